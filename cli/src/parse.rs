@@ -144,10 +144,11 @@ impl Since {
 
 /// How far back a list goes: `24h`, or a time such as `2026-03-01`.
 pub fn since(text: &str) -> Result<Since, String> {
+    let before = SystemTime::now(); // a short duration from now may have passed once it is read
     let time = local_time(text, "24h, 2026-03-01 or 2026-03-01 09:30")?;
     // A plain number may be a duration or a Unix time, which has passed.
     match forms::duration(text) {
-        Ok(age) if time > SystemTime::now() => Ok(Since::Age(age)),
+        Ok(age) if time > before => Ok(Since::Age(age)),
         _ => past_time(text).map(Since::Time),
     }
 }
