@@ -72,7 +72,8 @@ struct Leading {
 struct Gap {
     ms: i64,
     may_close_at_mono_ms: u64,
-    is_logged: bool,
+    /// Whether the group clock has gone on without the jump, because the other clocks are not known to be right.
+    is_refused: bool,
 }
 
 impl Leading {
@@ -134,7 +135,7 @@ impl GroupClock {
         let gap = Gap {
             ms: behind_ms,
             may_close_at_mono_ms: mono_ms,
-            is_logged: false,
+            is_refused: false,
         };
         state.leading = Some(Leading {
             epoch,
@@ -209,7 +210,7 @@ impl GroupClock {
             let new = Gap {
                 ms: behind_ms,
                 may_close_at_mono_ms: mono_ms.saturating_add(FAR_BEHIND_FOR_MS),
-                is_logged: false,
+                is_refused: false,
             };
             leading.gap = Some(Gap {
                 ms: behind_ms,
@@ -229,6 +230,12 @@ impl GroupClock {
     pub fn gap_ms(&self) -> Option<u64> {
         let gap = self.state.lock().leading?.gap?;
         u64::try_from(gap.ms).ok()
+    }
+
+    /// Whether a jump is being decided or recorded, so that the time of the next entry may be far too early.
+    pub fn is_about_to_jump(&self) -> bool {
+        let gap = self.state.lock().leading.and_then(|leading| leading.gap);
+        gap.is_some_and(|gap| !gap.is_refused && gap.may_close_at_mono_ms <= self.clock.mono_ms())
     }
 
     /// The time to which the group clock has to jump: the median of the wall clocks, if it is known to be right. A
@@ -253,7 +260,7 @@ impl GroupClock {
         if was_suspended || is_synchronized || is_accepted || leading.level < levels::THIRD {
             return Some(Timestamp(median_ms));
         }
-        if !std::mem::replace(&mut gap.is_logged, true) {
+        if !std::mem::replace(&mut gap.is_refused, true) {
             tracing::warn!(
                 epoch = leading.epoch,
                 behind_ms = gap.ms,

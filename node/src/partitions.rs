@@ -94,7 +94,8 @@ impl Partition {
     /// Waits until this node acts as leader, if it was elected a moment ago.
     ///
     /// Until then its entries have no time, and those of an idle cluster would count as old as the last one before them.
-    /// A run that started in one could time out as soon as the group clock continues.
+    /// A run that started in one could time out as soon as the group clock continues. The same holds until a jump of
+    /// the group clock is recorded, for example after all nodes were down for a long time.
     pub async fn end_of_claim(&self) {
         if self.is_claiming() {
             let end = async {
@@ -109,7 +110,7 @@ impl Partition {
     /// Whether this node was elected and is about to act as leader. It does not do so while it cannot use its replica,
     /// or while no majority of the replicas agrees.
     fn is_claiming(&self) -> bool {
-        !self.is_led_here()
+        (!self.is_led_here() || self.clock.is_about_to_jump())
             && self.replica.watch_leader().borrow().is_self
             && self.failure().is_none()
             && !matches!(self.replica.verdict(), Verdict::Disputed(_))

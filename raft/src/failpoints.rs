@@ -3,7 +3,7 @@
 //! They exist with feature `chaos` only. Without it nothing of them is in the binary, not even their names.
 
 /// Every point, with what has happened when a process reaches it. `holdfast serve --list-failpoints` prints this list.
-pub const POINTS: [(&str, &str); 21] = [
+pub const POINTS: [(&str, &str); 22] = [
     (
         "log::before-write",
         "a batch is about to be written to the log",
@@ -70,6 +70,10 @@ pub const POINTS: [(&str, &str); 21] = [
     (
         "lead::after-claim",
         "this node has applied its claim and done nothing else",
+    ),
+    (
+        "lead::before-jump",
+        "this node has decided that the group clock jumps, and has not yet proposed it",
     ),
     (
         "lead::before-reload",

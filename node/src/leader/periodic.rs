@@ -7,7 +7,7 @@ use std::{
 
 use bytes::Bytes;
 use holdfast_proto::forms::format_duration;
-use holdfast_raft::{StampSource, Verdict};
+use holdfast_raft::{StampSource, Verdict, failpoints};
 use holdfast_scheduler::{
     bounds,
     commands::store_part,
@@ -92,6 +92,7 @@ impl LeaderTask {
         if clock.stamp().level < levels::THIRD.0 {
             return clock.jump_to(to); // Some members may not know the command.
         }
+        failpoints::reach("lead::before-jump");
         let clock = Arc::clone(clock);
         let jump = LeaderCommand::JumpClock(to).into();
         self.partition.replica.propose_with(jump, move |result| {
