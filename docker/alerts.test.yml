@@ -73,6 +73,7 @@ tests:
       - { series: 'holdfast_certificate_expiry_seconds{instance="n2"}', values: "3600x240" }
       - { series: 'holdfast_certificate_lifetime_seconds{instance="n2"}', values: "86400x240" }
       - { series: 'holdfast_api_keys_expiring{instance="n1"}', values: "1x240" }
+      - { series: 'holdfast_client_certificates_expiring_total{instance="n1"}', values: "0x60 1x180" }
       - { series: 'holdfast_disk_watermark{level="soft", instance="n1"}', values: "1x240" }
       - { series: 'holdfast_disk_watermark{level="hard", instance="n1"}', values: "0x240" }
       - { series: 'holdfast_disk_watermark{level="soft", instance="n2"}', values: "1x240" }
@@ -104,6 +105,7 @@ tests:
           - { labels: '{alertname="HoldfastSlowSync"}', value: 1 }
           - { labels: '{alertname="HoldfastDiskFillsUp"}', value: 1 }
           - { labels: '{alertname="HoldfastCertificateExpires"}', value: 2 }
+          - { labels: '{alertname="HoldfastClientCertificateExpires"}', value: 1 }
           - { labels: '{alertname="HoldfastKeyExpires"}', value: 1 }
           - { labels: '{alertname="HoldfastDiskFull"}', value: 1 }
           - { labels: '{alertname="HoldfastBackupOld"}', value: 1 }

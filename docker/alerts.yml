@@ -72,6 +72,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The certificate of {{ $labels.instance }}, or its CA, expires in {{ $value | humanizeDuration }}"
+      - alert: HoldfastClientCertificateExpires
+        # Such a client connects again every ten minutes.
+        expr: increase(holdfast_client_certificates_expiring_total[30m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The certificate of a client expires soon; the log of {{ $labels.instance }} names it"
       - alert: HoldfastKeyExpires
         expr: sum(holdfast_api_keys_expiring) > 0
         labels: { severity: warning }

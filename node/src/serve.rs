@@ -1,6 +1,7 @@
 //! Starts a node, and connects its parts.
 
 mod api_server;
+mod client_certificates;
 mod cluster_settings;
 mod connections;
 mod health;
@@ -241,7 +242,7 @@ impl Node {
             consensus: Some(consensus),
         };
         node.follow_certificate(tls.as_ref(), &clock, &stopped);
-        let context = node.context(&settings, clock);
+        let context = node.context(&settings, Arc::clone(&clock));
         node.spawn(follow_groups(
             Arc::clone(&node.groups),
             Arc::clone(&node.partitions),
@@ -253,7 +254,7 @@ impl Node {
             connections_max,
             idle: Some(settings.listen.idle).filter(|idle| !idle.is_zero()),
         };
-        node.spawn_api(&settings, listeners.api, limits, tls)?;
+        node.spawn_api(&settings, listeners.api, limits, tls, &clock)?;
         node.spawn_admin(&settings, listeners.admin, limits.for_admin(), &stopped)?;
         node.spawn_background_tasks(&settings, &stopped);
         telemetry::log_start(&settings, addresses.api, addresses.peer, addresses.admin);
@@ -297,6 +298,7 @@ impl Node {
         listener: StdListener,
         limits: Limits,
         tls: Option<Arc<NodeTls>>,
+        clock: &Arc<dyn Clock>,
     ) -> Result<(), ServeError> {
         let listener = listeners::into_tokio(listener)?;
         let closing = self.closing.subscribe();
@@ -304,6 +306,7 @@ impl Node {
         let encryption = encryption.map(|(tls, settings)| Encryption {
             tls,
             settings: Arc::new(settings),
+            clock: Arc::clone(clock),
         });
         let http = Http::new(
             Arc::clone(&self.api),

@@ -3,7 +3,7 @@
 use std::{
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
-    time::Duration,
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 use holdfast::{Client, wire};
@@ -14,7 +14,7 @@ use crate::{
     support::{
         ClusterOptions, CommandOutput, TIMEOUT, TestCluster, call_args,
         chains::{self, Load},
-        holdfast, worker_client,
+        holdfast, restart_with, worker_client,
     },
 };
 
@@ -147,6 +147,60 @@ async fn changed_certificates_are_used_without_a_restart_and_broken_ones_are_not
     })
     .await;
     healthcheck(&test, &next.join("ca.pem")).exits_with(0, &[]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_that_stays_connected_is_named_once_its_certificate_is_about_to_expire() {
+    let test = TestCluster::start(ClusterOptions {
+        nodes: 1,
+        tls: Some("accept"),
+        ..ClusterOptions::default()
+    })
+    .await;
+    let certificates = test.cluster.certificates().unwrap();
+    let ca = certificates.ca();
+    let dir = ca.parent().unwrap().to_str().unwrap();
+    let issue = [
+        "cert", "issue", "--client", "shop", "--days", "2", "--dir", dir,
+    ];
+    call_args(&issue).exits_with(0, &[]);
+    // It is valid for three whole days, so the notice begins 18 hours before a midnight.
+    let now = SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap()
+        .as_secs();
+    let until_notice = 2 * 86_400 - now % 86_400 - 18 * 3_600;
+    let ahead = format!("{}s", until_notice - 4);
+    restart_with(&test.cluster, 1, "HOLDFAST_TESTING__CLOCK_AHEAD", &ahead);
+    test.cluster.wait_ready(TIMEOUT).await.unwrap();
+    let address = test.endpoints()[0].replace("http://", "");
+    let connect = async |certificate: PathBuf| {
+        let client = Client::builder().endpoints(&[&address]).ca_certificate(&ca);
+        client
+            .client_certificate(certificate)
+            .connect()
+            .await
+            .unwrap()
+    };
+    let clients = [
+        connect(certificates.client()).await,
+        connect(ca.with_file_name("shop.pem")).await,
+    ];
+    test.wait_until("the metric counts the client", async |test| {
+        for client in &clients {
+            client.topology().await.unwrap();
+        }
+        let page = test.cluster.text(1, "/metrics").await.ok()?;
+        let name = "holdfast_client_certificates_expiring_total ";
+        let count = page.lines().find_map(|line| line.strip_prefix(name));
+        (count.unwrap() != "0").then_some(())
+    })
+    .await;
+    let log = test.cluster.node(1).log_tail(200);
+    let named = log.lines().filter(|line| line.contains("expires within"));
+    let named: Vec<&str> = named.collect();
+    assert!(!named.is_empty(), "{log}");
+    assert!(named.iter().all(|line| line.contains("CN=shop")), "{log}");
 }
 
 // ---- refusals

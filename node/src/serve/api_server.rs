@@ -59,6 +59,7 @@ type MaybeEncrypted = Option<Extension<Encrypted>>;
 pub struct Encryption {
     pub tls: Arc<NodeTls>,
     pub settings: Arc<TlsSettings>,
+    pub clock: Arc<dyn holdfast_raft::Clock>,
 }
 
 /// What decides about a request before it reaches its route.
@@ -134,11 +135,17 @@ pub(crate) async fn serve(
         return;
     };
     let (tls, tls_settings) = match encryption {
-        Some(Encryption { tls, settings }) => {
+        Some(Encryption {
+            tls,
+            settings,
+            clock,
+        }) => {
+            super::client_certificates::expiring().increment(0); // so that the first increase is seen
             let refused_clients = Arc::clone(&api.access.refused_clients);
             let port = TlsPort {
                 tls,
                 refused_clients,
+                clock,
             };
             (Some(port), Some(settings))
         }

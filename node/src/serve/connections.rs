@@ -29,8 +29,10 @@ use tokio::{
 use tonic::codegen::Service;
 
 use holdfast_proto::tls::{Accepted, Begin, NodeTls, Port, Stream};
+use holdfast_raft::Clock;
 
 use self::tracked_stream::{Activity, TrackedStream};
+use super::client_certificates;
 use crate::api::{
     access::{Caller, refused_clients::RefusedClients},
     http::Encrypted,
@@ -71,6 +73,7 @@ impl Limits {
 pub struct TlsPort {
     pub tls: Arc<NodeTls>,
     pub refused_clients: Arc<RefusedClients>,
+    pub clock: Arc<dyn Clock>,
 }
 
 /// The open connections of a listener.
@@ -276,7 +279,7 @@ where
 }
 
 async fn serve_connection(client: Client, idle: Option<Duration>, mut stop: watch::Receiver<bool>) {
-    let activity = Arc::clone(&client.stream.activity);
+    let (activity, port) = (Arc::clone(&client.stream.activity), client.tls.clone());
     let opened = tokio::select! {
         opened = client.open() => opened,
         () = activity.close.notified() => None,
@@ -287,12 +290,23 @@ async fn serve_connection(client: Client, idle: Option<Duration>, mut stop: watc
         return;
     };
     activity.reset();
+    let new_calls_for = port
+        .zip(service.encrypted.as_ref())
+        .and_then(|(port, encrypted)| {
+            // Each node reports its own certificate.
+            let certificate = encrypted
+                .certificate
+                .as_ref()
+                .filter(|_| !encrypted.may_be_node)?;
+            client_certificates::check(certificate, &port.tls, port.clock.wall_ms())
+        });
     let builder = builder(idle);
     let service = TowerToHyperService::new(service);
     let serving = builder.serve_connection(TokioIo::new(stream), service);
     let mut serving = pin!(serving.into_owned());
     tokio::select! {
         served = serving.as_mut() => return log_end(served),
+        () = tokio::time::sleep(new_calls_for.unwrap_or_default()), if new_calls_for.is_some() => {}
         () = activity.close.notified() => {}
         () = activity.never_used(idle) => {}
         () = stopped(&mut stop) => {}

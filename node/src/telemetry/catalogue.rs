@@ -374,6 +374,10 @@ pub static SECTIONS: [(&str, &[Metric]); 6] = [
                 "holdfast_certificate_lifetime_seconds",
                 "time for which the certificate that expires first is valid in total",
             ),
+            counter(
+                "holdfast_client_certificates_expiring_total",
+                "connections of clients whose certificate expires within 14 days and a quarter of its lifetime; the log names them; alert on any increase",
+            ),
             gauge(
                 "holdfast_api_keys_expiring",
                 "on the leader of partition 1: API keys that programs use, and that have just expired, or expire within a week and a quarter of their lifetime; alert above 0",

@@ -100,7 +100,7 @@ impl PeerCertificate {
 
     /// The validity of the certificate of the chain that expires first. Its CA, one of `authorities`, is a part of the
     /// chain, because many programs refuse certificates whose CA has expired.
-    pub(super) fn validity(&self, authorities: &[CertificateDer<'_>]) -> Option<Validity> {
+    pub fn validity(&self, authorities: &[CertificateDer<'_>]) -> Option<Validity> {
         let (chain, authorities) = (parse_all(&self.chain), parse_all(authorities));
         let issuer = chain.last()?.issuer().as_raw();
         let validity = |certificate: &X509Certificate<'_>| {
