@@ -13,13 +13,14 @@ mod heartbeats;
 mod leadership;
 mod limit_waiters;
 mod messages;
+mod missed_cancels;
 mod open_run_check;
 mod periodic;
 mod requested_journals;
 mod schedules;
 mod stalled;
 
-use std::{pin::pin, sync::Arc, time::Duration};
+use std::{collections::VecDeque, pin::pin, sync::Arc, time::Duration};
 
 use tokio::{
     sync::{mpsc, watch},
@@ -38,6 +39,7 @@ use holdfast_scheduler::{
     reply::Reply,
     rows::Fault,
     time::Timestamp,
+    values::run::Run,
 };
 
 pub use self::messages::ToLeader;
@@ -112,6 +114,7 @@ pub struct LeaderTask {
     /// Searches for steps that may pass a limit, at most one for each limit.
     searches: JoinSet<SearchResult>,
     requested_journals: RequestedJournals,
+    missed_cancels: VecDeque<Arc<Run>>,
     /// `core` knows the effects of all entries up to this index.
     effects_index: u64,
     /// Whether `core` lacks something, because rows could not be read. They are read again within a second.
@@ -159,6 +162,7 @@ impl LeaderTask {
             fired_sender,
             searches: JoinSet::new(),
             requested_journals: RequestedJournals::default(),
+            missed_cancels: VecDeque::new(),
             effects_index: 0,
             must_reload: false,
             hint: LeaderHint::default(),

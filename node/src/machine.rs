@@ -260,6 +260,7 @@ impl Machine for Engine {
             Effect::DriveAdvanced { run, .. }
             | Effect::JournalGrew { run, .. }
             | Effect::RunChanged { run, .. } => Dirty::Run(run.clone()),
+            Effect::MissedCancel(run) => Dirty::Run(run.id.clone()),
             Effect::SessionAttached { session, .. } | Effect::SessionEnded(session) => {
                 Dirty::Session(*session)
             }

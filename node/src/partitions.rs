@@ -17,7 +17,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use holdfast_codec::wire;
+use holdfast_codec::wire::{self, offers::Offers};
 use holdfast_proto::v1::{self, to_worker::Message};
 use holdfast_raft::{NodeId, ProposeError, Replica, Verdict};
 use holdfast_scheduler::{
@@ -25,7 +25,7 @@ use holdfast_scheduler::{
     explain::Queues,
     ids::{LimitName, PartitionId, RunId, SerialKey, Ticket},
     memory_indexes::MemoryIndexes,
-    rows::Fault,
+    rows::{Fault, ReadRows},
     time::Timestamp,
     values::run_order::QueuePlace,
 };
@@ -133,6 +133,16 @@ impl Partition {
     pub fn approximate_now(&self) -> Timestamp {
         let offsets_ms = || self.replica.clock_offsets_ms();
         self.clock.approximate_now(offsets_ms)
+    }
+
+    /// Makes messages to workers from these rows.
+    pub fn offers<'a, R: ReadRows + ?Sized>(&'a self, rows: &'a R) -> Offers<'a, R> {
+        Offers {
+            rows,
+            group: self.group,
+            namespace: &self.namespace,
+            now: self.approximate_now(),
+        }
     }
 
     /// The leader, as far as this node knows. A leader without a quorum does not know whether it still leads.

@@ -11,6 +11,7 @@ use crate::{
     ids::{Fence, LimitName, Name, Priority, Protocol, RunId, SessionId, Version},
     reply::{JournalRow, Status, StepGrant},
     time::{Millis, Timestamp},
+    values::run::Run,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -84,6 +85,8 @@ pub enum Effect {
         fence: Fence,
         why: &'static str,
     },
+    /// A run was cancelled while it had no driver, so its function has not seen this. The run is as it was then.
+    MissedCancel(Arc<Run>),
     /// Something in a run falls due at this time.
     Due(Timestamp),
     /// Steps wait for a limit, and the leader has to check them at this time.

@@ -78,14 +78,12 @@ pub const SECOND: FeatureLevel = FeatureLevel(4);
 /// - a restarted run takes over the result of a child that a person has repaired;
 /// - a run whose journal does not fit the code of a worker goes to another one, and is quarantined only if there is none;
 /// - a child run whose workflow no worker has registered waits for one;
-/// - new runs withdraw what their functions drop after a race.
-/// - the report of a worker that was lost counts as long as no other attempt has begun.
+/// - new runs withdraw what their functions drop after a race;
 /// - the report of a worker that was lost counts as long as no other attempt has begun;
 /// - a step that must not be repeated fails after the loss of its worker if its retry policy says so;
 /// - the outputs of the items of maps can be large;
-/// - runs have warnings about what their functions request after a cancellation.
-/// - a run restarts from what has failed, and keeps its other results;
-/// - a run whose journal does not fit the code of a worker goes to another one, and is quarantined only if there is none.
+/// - runs have warnings about what their functions request after a cancellation;
+/// - a run restarts from what has failed, and keeps its other results.
 pub const THIRD: FeatureLevel = FeatureLevel(5);
 /// The newest level that this release supports.
 pub const NEWEST: FeatureLevel = THIRD;

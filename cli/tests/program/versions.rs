@@ -38,6 +38,21 @@ async fn order_v3(cx: Cx, n: u32) -> Result<String, Fail> {
     order(cx, n, "v3").await
 }
 
+/// Requests another step each time it is replayed.
+async fn order_by_the_clock(cx: Cx, _: u32) -> Result<String, Fail> {
+    cx.step(SHIP, format!("{:?}", std::time::Instant::now()))
+        .await?;
+    order(cx, 1, "clock").await
+}
+
+/// Requests a step after its run was cancelled.
+async fn order_that_tells(cx: Cx, n: u32) -> Result<String, Fail> {
+    if cx.wait(APPROVAL).await.is_err() {
+        cx.step(PACK, n).await?;
+    }
+    Ok(String::new())
+}
+
 #[test]
 #[ignore = "a worker process of the other tests"]
 fn worker_process() {
@@ -61,6 +76,8 @@ fn worker_process() {
             "v1" => worker.workflow(ORDER, order_v1),
             "v2" => worker.workflow(ORDER.version(2), order_v2),
             "v3" => worker.workflow(ORDER.version(3), order_v3),
+            "clock" => worker.workflow(ORDER, order_by_the_clock),
+            "tells" => worker.workflow(ORDER, order_that_tells),
             other => panic!("no worker {other}"),
         };
         worker.run().await.unwrap();
@@ -275,4 +292,31 @@ async fn ctrl_c_ends_a_replay_together_with_its_worker() {
     let rest: Vec<String> = lines.collect(); // until no process has the pipe any more
     assert_eq!(rest, ["holdfast: interrupted"]);
     assert_eq!(replay.wait().unwrap().code(), Some(1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deploy_check_finds_a_function_that_reads_the_clock_and_names_the_cause() {
+    let test = TestCluster::one_node().await;
+    let _worker = test.worker("clock");
+    wait_checked(&test, 1).await;
+    start_waiting(&test, "a").await;
+    test.call("deploy check order@v1")
+        .exits_with(8, &["ship#0", "cx.now()", "1 of 1"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_step_after_a_cancellation_is_named_although_no_worker_has_the_function_in_memory() {
+    let test = TestCluster::one_node().await;
+    let first = test.worker_named("tells", "first");
+    wait_checked(&test, 1).await;
+    let run = start_waiting(&test, "a").await;
+    first.stop(TIMEOUT).await.unwrap();
+    run.cancel("too late").await.unwrap();
+    let second = test.worker_named("tells", "second");
+    let warned = test.wait_until("the run has a warning", async |_| {
+        run.describe().await.ok()?.warnings.pop()
+    });
+    assert_eq!(warned.await.left_out, "step pack");
+    let log = second.log_tail(20);
+    assert!(log.contains("does not happen any more: step pack"), "{log}");
 }

@@ -37,6 +37,8 @@ pub(crate) enum ToNode {
     Message(StreamMessage),
     /// The result of an attempt that the node assigned. The stream keeps it until the node has answered.
     Report(v1::Report),
+    /// The progress of an attempt. The stream keeps the newest one, and sends it again after a reconnect.
+    Progress(v1::Progress),
     /// A value that a step saves. The stream keeps it until the node has answered, and passes the answer on.
     Save(v1::Save, oneshot::Sender<v1::Saved>),
     /// The driver thread needs the whole journal of a run.

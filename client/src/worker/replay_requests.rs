@@ -71,6 +71,8 @@ pub(super) struct Replayer {
     pub(super) payloads: Payloads,
     /// The protocol version of the partition that the runs belong to.
     pub(super) protocol: u32,
+    /// Sends the warnings about a run that was cancelled.
+    pub(super) warn: Box<dyn Fn(Arc<v1::Advance>) + Send>,
 }
 
 impl Replayer {
@@ -128,7 +130,12 @@ impl Replayer {
         let state = Rc::new(state.with_payloads(self.payloads.clone()));
         state.set_protocol(self.protocol);
         let function = (workflow.call)(Rc::clone(&state), drive.input.clone());
-        Driver::new(state, function).find_misfit(drive)
+        let driver = Driver::new(state, function);
+        if drive.fence == 0 {
+            return driver.find_misfit(drive);
+        }
+        (self.warn)(driver.replay_cancelled(drive)?);
+        None
     }
 }
 
@@ -188,6 +195,7 @@ mod tests {
             registry: Arc::new(Registry::new("orders")),
             payloads: Payloads::default(),
             protocol: 1,
+            warn: Box::new(drop),
         };
         let (answer, answered) = std::sync::mpsc::channel();
         replayer.start(vec![part("order-7", &[0], false)], move |misfits| {

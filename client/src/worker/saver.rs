@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use holdfast_proto::v1::{self, from_worker::Message};
+use holdfast_proto::v1;
 use parking_lot::Mutex;
 use tokio::{
     sync::{Mutex as AsyncMutex, oneshot},
@@ -106,7 +106,7 @@ impl Saver {
             fence: self.fence,
             progress,
         };
-        let message = ToNode::Message(Message::Progress(progress).into());
+        let message = ToNode::Progress(progress);
         self.nodes.send(self.run.partition, message);
     }
 

@@ -76,6 +76,8 @@ pub(super) struct PartitionStream {
     /// Reports that the node has not answered, by fence.
     pub(super) reports: HashMap<u64, v1::Report>,
     pub(super) saves: PendingSaves,
+    /// The newest progress of attempts, by fence. Nodes do not answer it, so it is kept as long as its attempt.
+    pub(super) progress: HashMap<u64, v1::Progress>,
     pub(super) replays: IncompleteReplays,
     /// The worker drops suspended functions if it has too many. Those that it drove last under this fence or an older
     /// one may be gone.
@@ -185,6 +187,7 @@ impl PartitionStream {
                     {
                         newest_leader.set(find_newest_leader(self.caller.clone(), self.partition).fuse());
                     }
+                    self.forget_old_progress();
                     if stream.send_heartbeat().await.is_err() {
                         return RECONNECT;
                     }
@@ -210,9 +213,13 @@ impl PartitionStream {
         }
     }
 
-    /// Sends again what the last node has not answered. The report of an attempt ends its lease, so the values that
-    /// attempts save come first.
-    async fn send_unanswered(&self, stream: &mut OpenStream) -> Result<(), Disconnected> {
+    /// Sends again what the last node has not answered. The report of an attempt ends its lease, so the progress and
+    /// the values of attempts come first.
+    async fn send_unanswered(&mut self, stream: &mut OpenStream) -> Result<(), Disconnected> {
+        self.forget_old_progress();
+        for progress in self.progress.values() {
+            stream.send(FromWorker::Progress(progress.clone())).await?;
+        }
         for save in self.saves.messages() {
             stream.send(save).await?;
         }
@@ -220,6 +227,12 @@ impl PartitionStream {
             stream.send(FromWorker::Report(report.clone())).await?;
         }
         Ok(())
+    }
+
+    fn forget_old_progress(&mut self) {
+        let (executor, partition) = (&self.executor, self.partition);
+        self.progress
+            .retain(|fence, _| executor.has_started(partition, *fence));
     }
 
     async fn send_credit(&self, stream: &mut OpenStream) -> Result<(), Disconnected> {
@@ -267,6 +280,12 @@ impl PartitionStream {
             ToNode::Report(report) => {
                 self.reports.insert(report.fence, report.clone());
                 stream.send(FromWorker::Report(report)).await
+            }
+            ToNode::Progress(progress) => {
+                if !progress.progress.is_empty() {
+                    self.progress.insert(progress.fence, progress.clone());
+                }
+                stream.send(FromWorker::Progress(progress)).await
             }
             ToNode::Save(save, answer) => {
                 let message = self.saves.add(save, answer);
@@ -394,10 +413,15 @@ impl PartitionStream {
             return;
         };
         let (partition, executor) = (self.partition, self.executor.clone());
+        let warnings = executor.clone();
         let replayer = Replayer {
             registry: Arc::clone(&self.registry),
             payloads: self.caller.payloads().clone(),
             protocol: executor.protocol(partition),
+            warn: Box::new(move |advance| {
+                let message = StreamMessage::Advance(advance);
+                warnings.send_to_node(partition, ToNode::Message(message));
+            }),
         };
         replayer.start(runs, move |misfits| {
             let replayed = FromWorker::Replayed(v1::Replayed { number, misfits });
@@ -478,6 +502,7 @@ impl PartitionStream {
         self.held_runs = HeldRuns::default();
         self.reports.clear();
         self.saves.clear();
+        self.progress.clear();
         self.executor.end_session(self.partition);
         self.drivers.send(ToDriver::SessionEnded(self.partition));
     }

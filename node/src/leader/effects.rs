@@ -62,6 +62,8 @@ impl LeaderTask {
                 if *status == Status::Quarantined && self.core.epoch().is_some() {
                     self.announce_quarantine(run.clone()).await;
                 }
+            } else if let Effect::MissedCancel(run) = effect {
+                self.note_missed_cancel(run);
             }
         }
         if pending.is_empty() {

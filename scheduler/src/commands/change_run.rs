@@ -102,6 +102,9 @@ pub fn cancel_run<R: Rows>(
         ..Delivery::default()
     };
     context.deliver(&mut run, delivery);
+    if run.drive.is_none() && run.last_advance.is_some() {
+        context.emit(Effect::MissedCancel(Arc::new(run.clone())));
+    }
     begin_ending(context, &mut run, End::Cancelled(reason))?;
     store_or_finish(context, run)
 }

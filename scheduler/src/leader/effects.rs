@@ -71,6 +71,7 @@ impl LeaderCore {
             | Effect::Progressed { .. }
             | Effect::LeaseEnded { .. }
             | Effect::DriveAdvanced { .. }
+            | Effect::MissedCancel(_)
             | Effect::Due(_)
             | Effect::LimitWaits { .. }
             | Effect::ScheduleDue { .. } => self.view.apply_effect(effect, mono),

@@ -146,6 +146,11 @@ impl Driver {
             cancel: Some(reason),
         });
         self.poll();
+        self.late_warnings()
+    }
+
+    /// An Advance with nothing but warnings about what the function has requested after its run was cancelled.
+    pub(super) fn late_warnings(&mut self) -> Option<Arc<v1::Advance>> {
         let mut advance = self.next_advance()?;
         Arc::make_mut(&mut advance).intents.clear();
         Some(advance).filter(|advance| !advance.warnings.is_empty())

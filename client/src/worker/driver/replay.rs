@@ -4,7 +4,7 @@
 //! it at once. If the function does not request a recorded operation at all, the checks in this file notice it after the
 //! replay.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, sync::Arc};
 
 use holdfast_proto::{
     spans::RunSpan,
@@ -119,6 +119,12 @@ impl Driver {
             diverged,
             failure,
         })
+    }
+
+    /// Replays a whole journal that ends with a cancellation. Returns warnings about what the function requests then.
+    pub(crate) fn replay_cancelled(mut self, drive: v1::Drive) -> Option<Arc<v1::Advance>> {
+        self.replay(drive);
+        self.late_warnings()
     }
 
     /// Checks that the function has requested all recorded operations, and that it has returned if it did so before.

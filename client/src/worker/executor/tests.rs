@@ -13,7 +13,7 @@ use crate::{
     cx::{self, StepBody},
     error::ResultExt,
     notice::tests::EventLog,
-    worker::{lease_watchdog::LeaseWatchdog, messages::RunKey, stream_message::StreamMessage},
+    worker::{lease_watchdog::LeaseWatchdog, messages::RunKey},
 };
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -74,12 +74,10 @@ impl Bench {
 
     /// The progress that an attempt sends next.
     async fn progress(&mut self) -> v1::Progress {
-        if let ToNode::Message(StreamMessage::Other(message)) = self.sent.recv().await.unwrap()
-            && let Some(v1::from_worker::Message::Progress(progress)) = message.message
-        {
-            return progress;
-        }
-        panic!("the next message is not progress");
+        let ToNode::Progress(progress) = self.sent.recv().await.unwrap() else {
+            panic!("the next message is not progress");
+        };
+        progress
     }
 
     /// Answers the next value that an attempt saves.

@@ -78,3 +78,25 @@ async fn an_attempt_that_was_replaced_is_stopped_when_it_saves_a_value() {
     stream.answer_report(&report, ReportOutcome::Stale);
     tokio::join!(running.end(), answer_until_goodbye(stream));
 }
+
+#[tokio::test]
+async fn the_last_progress_is_sent_again_before_the_failure_if_the_connection_breaks() {
+    let mut node = Node::start().await;
+    let client = node.client().await;
+    let running = RunningWorker::start(worker(&client, async |cx: StepCx, _| {
+        cx.heartbeat(40).await?;
+        Err(holdfast::StepError::retryable("row 41 is too long"))
+    }));
+    let mut stream = node.welcomed(3).await;
+    stream.send(execute("charge", 9, 1));
+    let progress = stream.next().await;
+    assert!(matches!(&progress, Some(From::Progress(sent)) if sent.progress == "40"));
+    let report = stream.report().await;
+    drop(stream);
+
+    let mut stream = node.welcomed(3).await;
+    assert_eq!(stream.next().await, progress);
+    assert_eq!(stream.report().await, report);
+    stream.answer_report(&report, ReportOutcome::Accepted);
+    tokio::join!(running.end(), answer_until_goodbye(stream));
+}

@@ -53,7 +53,7 @@ impl Batch {
         target: &Target,
         after: Option<&RunId>,
     ) -> Result<(Self, Option<RunId>), Fault> {
-        let offers = offers(rows, partition);
+        let offers = partition.offers(rows);
         let open = views::open_runs_after(rows, after, RUNS_MAX)?;
         let (mut batch, mut last) = (Self::default(), None);
         let mut has_more = open.len() >= RUNS_MAX;
@@ -69,17 +69,5 @@ impl Batch {
             }
         }
         Ok((batch, last.filter(|_| has_more)))
-    }
-}
-
-pub(super) fn offers<'a, R: ReadRows + ?Sized>(
-    rows: &'a R,
-    partition: &'a Partition,
-) -> Offers<'a, R> {
-    Offers {
-        rows,
-        group: partition.group,
-        namespace: &partition.namespace,
-        now: partition.approximate_now(),
     }
 }

@@ -21,7 +21,7 @@ use holdfast_scheduler::{
 
 use super::{
     Target, WorkflowsApi,
-    batch::{Batch, offers},
+    batch::Batch,
     candidate::{self, Candidate},
 };
 use crate::{
@@ -202,7 +202,7 @@ impl Selected {
         target: &Target,
         ids: Vec<RunId>,
     ) -> Result<Self, Fault> {
-        let (offers, mut selected) = (offers(rows, partition), Self::default());
+        let (offers, mut selected) = (partition.offers(rows), Self::default());
         let mut ids = ids.into_iter();
         for id in ids.by_ref() {
             let decided = match views::run(rows, &id)? {
