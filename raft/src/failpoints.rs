@@ -73,7 +73,7 @@ pub const POINTS: [(&str, &str); 22] = [
     ),
     (
         "lead::before-jump",
-        "this node has decided that the group clock jumps, and has not yet proposed it",
+        "this node is about to decide whether the group clock jumps",
     ),
     (
         "lead::before-reload",

@@ -369,7 +369,7 @@ async fn a_node_that_has_a_folder_of_its_own_instead_of_the_shared_one_is_named(
     test.wait_until("the node reports that it lacks the backup", async |test| {
         let metrics = test.cluster.text(1, "/metrics").await.ok()?;
         let log = test.cluster.node(1).log_tail(200);
-        let is_reported = metrics.contains("holdfast_backup_place_failed 1");
+        let is_reported = metrics.contains("\nholdfast_backup_place_failed 1");
         (is_reported && log.contains("a folder of its own there")).then_some(())
     })
     .await;

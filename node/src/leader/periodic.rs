@@ -81,7 +81,11 @@ impl LeaderTask {
         if clock.gap_ms().is_none() {
             return;
         }
-        let accepted = self.read_rows(|rows| cluster::accepted_jump(rows)).await;
+        let accepted = self.read_rows(|rows| {
+            failpoints::reach("lead::before-jump");
+            cluster::accepted_jump(rows)
+        });
+        let accepted = accepted.await;
         let Some(to) = clock.confirmed_jump(accepted.unwrap_or_default()) else {
             return;
         };
@@ -93,7 +97,6 @@ impl LeaderTask {
         if clock.stamp().level < levels::THIRD.0 {
             return clock.jump_to(to); // Some members may not know the command.
         }
-        failpoints::reach("lead::before-jump");
         let clock = Arc::clone(clock);
         let jump = LeaderCommand::JumpClock(to).into();
         self.partition.replica.propose_with(jump, move |result| {

@@ -121,23 +121,12 @@ async fn a_worker_that_attaches_just_after_an_election_uses_the_newest_protocol(
 #[cfg(feature = "chaos")]
 #[tokio::test(flavor = "multi_thread")]
 async fn a_run_that_starts_just_after_an_election_has_its_whole_timeout() {
-    // The group clock of the new leader stands still until its claim is applied.
-    start_two_hours_later("lead::before-claim=sleep(1000)").await;
-}
-
-#[cfg(feature = "chaos")]
-#[tokio::test(flavor = "multi_thread")]
-async fn a_run_that_starts_just_before_a_jump_of_the_clock_has_its_whole_timeout() {
-    start_two_hours_later("lead::before-jump=sleep(1000)").await;
-}
-
-/// Restarts all nodes with a later time and a failpoint, and finishes a run that may take one hour.
-#[cfg(feature = "chaos")]
-async fn start_two_hours_later(failpoint: &str) {
     let mut cluster = Cluster::formed(1).await;
     drop(cluster.worker(1).await); // It has registered the workflow.
     let later = cluster.restart_all(|overrides| {
-        holdfast_raft::failpoints::arm(failpoint).unwrap();
+        // The group clock of the new leader is two hours behind until its claim and its jump are applied.
+        let slow = "lead::before-claim=sleep(1000);lead::before-jump=sleep(300)";
+        holdfast_raft::failpoints::arm(slow).unwrap();
         overrides.set("testing.clock_ahead", "2h")
     });
     later.await;
