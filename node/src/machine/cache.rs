@@ -28,42 +28,15 @@ pub(super) struct Cache {
 #[expect(clippy::option_option, reason = "an absent row is not an unknown row")]
 impl Cache {
     pub(super) fn accepts(key: &Key) -> bool {
-        match key {
+        matches!(
+            key,
             Key::Group
-            | Key::Run(_)
-            | Key::Session(_)
-            | Key::Limit(_)
-            | Key::Workflow(_)
-            | Key::Version(..) => true,
-            Key::Finished(_)
-            | Key::Input(..)
-            | Key::Journal(..)
-            | Key::Signal(..)
-            | Key::ReceivedSignal(..)
-            | Key::View(..)
-            | Key::ByClass(..)
-            | Key::ByWorkflow(..)
-            | Key::ByTime(..)
-            | Key::ByEnd(..)
-            | Key::Token(_)
-            | Key::OpenQuestion(..)
-            | Key::ByAttribute(..)
-            | Key::Call(..)
-            | Key::Setting(_)
-            | Key::ApiKeys
-            | Key::Audit(..)
-            | Key::AuditOfRun(..)
-            | Key::Schedule(_)
-            | Key::ByParent(..)
-            | Key::UndoableChild(..)
-            | Key::LargePayload(..)
-            | Key::Part(..)
-            | Key::EarlyParts(..)
-            | Key::ClusterCall(..)
-            | Key::ClusterCallCount(..)
-            | Key::CallNumbers(_)
-            | Key::NumberedCall(..) => false,
-        }
+                | Key::Run(_)
+                | Key::Session(_)
+                | Key::Limit(_)
+                | Key::Workflow(_)
+                | Key::Version(..)
+        )
     }
 
     /// Returns `None` if the row is not cached, and `Some(None)` if it is known that there is no such row.
