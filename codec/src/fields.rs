@@ -251,12 +251,14 @@ macro_rules! map {
 /// | `3 => Publish { 1 => view, 2 => value }` | a message with these fields |
 /// | `4 => TimedOut({ 1 => activity })` | a message with this field |
 /// | `5 => Fired {}` | an empty message |
+/// | `6 => ChangeRun[RunAction::Pause](change)` | the second value of the variant; the number stands for the first one |
 /// | `_ => Timer(timer)` | one of several fields, which the type of `timer` declares |
 macro_rules! one_of {
     ($($type:ident { $(
         $(
             $number:literal => $variant:ident
             $(($value:ident))?
+            $([$first:path]($second:ident))?
             $(.$named:ident)?
             $({ $($numbers:tt => $field:ident),* $(,)? })?
             $(({ $only_number:literal => $only:ident }))?
@@ -273,10 +275,11 @@ macro_rules! one_of {
                 *part = Some(match number {
                     $( $( $number => {
                         $( let $value = $crate::fields::Value::read(field)?; )?
+                        $( let $second = $crate::fields::Value::read(field)?; )?
                         $( let $named = $crate::fields::Value::read(field)?; )?
                         $( read_fields!(field.message()?, stringify!($variant), { $($numbers => $field),* }); )?
                         $( read_fields!(field.message()?, stringify!($variant), { $only_number => $only }); )?
-                        Self::$variant $(($value))? $({ $named })? $({ $($field),* })? $(($only))?
+                        Self::$variant $(($value))? $(($first, $second))? $({ $named })? $({ $($field),* })? $(($only))?
                     } )? )*
                     _ => {
                         $( $(
@@ -296,8 +299,9 @@ macro_rules! one_of {
             fn write(&self, out: &mut $crate::fields::Writer) {
                 match self {
                     $(
-                        $( Self::$variant $(($value))? $({ $named })? $({ $($field),* })? $(($only))? => {
+                        $( Self::$variant $(($value))? $(($first, $second))? $({ $named })? $({ $($field),* })? $(($only))? => {
                             $( $crate::fields::Value::write($value, $number, out); )?
+                            $( $crate::fields::Value::write($second, $number, out); )?
                             $( $crate::fields::Value::write($named, $number, out); )?
                             $( out.message($number, |out| { $( write_field!(out, $numbers => $field); )* }); )?
                             $( out.message($number, |out| out.field($only_number, $only)); )?

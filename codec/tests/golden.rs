@@ -17,6 +17,7 @@ use std::{collections::BTreeSet, fmt::Write};
 
 use bytes::Bytes;
 use holdfast_codec::{keys, log, rows};
+use holdfast_scheduler::entry::RunAction;
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::new(), |mut text, byte| {
@@ -94,7 +95,8 @@ fn rows_keep_their_stored_bytes() {
 fn every_variant_has_a_sample() {
     let entries = samples::entries();
     let found: BTreeSet<_> = entries.iter().flat_map(samples::log_names).collect();
-    assert_eq!(found, all(samples::LOG_NAMES));
+    let actions = RunAction::ALL.iter().map(|action| action.name());
+    assert_eq!(found, &all(samples::LOG_NAMES) | &actions.collect());
     let rows = samples::rows();
     let found: BTreeSet<_> = rows
         .iter()

@@ -53,7 +53,7 @@ pub fn check_message(kind: u8, bytes: &[u8]) {
     check! {
         v1::StartRequest => |start| wire::start(&start), ClientCommand::Start;
         v1::SignalRequest => wire::signal, ClientCommand::Signal;
-        v1::ChangeRequest => wire::change, ClientCommand::Cancel;
+        v1::ChangeRequest => wire::change, |change| holdfast_scheduler::entry::RunAction::Cancel.command(change);
         v1::RetryRequest => wire::retry, ClientCommand::RetryNow;
         v1::SetCurrentRequest => wire::deploy, ClientCommand::Deploy;
         v1::SetLimitRequest => wire::set_limit, ClientCommand::SetLimit;

@@ -319,7 +319,7 @@ fn choose_successor(
 #[cfg(test)]
 mod tests {
     use holdfast_scheduler::{
-        entry::{ChangeRun, ReturnLeases, SetSetting},
+        entry::{ChangeRun, ReturnLeases, RunAction, SetSetting},
         ids::{Name, RequestId, RunId},
     };
 
@@ -409,13 +409,13 @@ mod tests {
         };
         for allowed in [
             ClientCommand::SetSetting(setting),
-            ClientCommand::Cancel(run()),
-            ClientCommand::Terminate(run()),
+            RunAction::Cancel.command(run()),
+            RunAction::Terminate.command(run()),
             ClientCommand::ReturnLeases(ReturnLeases::default()),
         ] {
             assert_eq!(disk.verify_command(&allowed), Ok(()), "{allowed:?}");
         }
-        let resumed = disk.verify_command(&ClientCommand::Resume(run()));
+        let resumed = disk.verify_command(&RunAction::Resume.command(run()));
         assert_eq!(resumed, disk.verify_proposals());
         assert!(resumed.is_err());
     }

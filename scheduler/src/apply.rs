@@ -108,18 +108,13 @@ fn apply_client_command<R: Rows>(
         ClientCommand::Start(start) => on_run(context, &start.run, start, start::apply),
         ClientCommand::Signal(signal) => on_run(context, &signal.run, signal, signal::apply),
         ClientCommand::Resolve(answer) => on_run(context, &answer.run, answer, resolve::apply),
-        ClientCommand::Cancel(change) => {
-            on_run_once(context, command, &change.run, change, change_run::cancel)
-        }
-        ClientCommand::Terminate(change) => {
-            on_run_once(context, command, &change.run, change, change_run::terminate)
-        }
-        ClientCommand::Pause(change) => {
-            on_run_once(context, command, &change.run, change, change_run::pause)
-        }
-        ClientCommand::Resume(change) => {
-            on_run_once(context, command, &change.run, change, change_run::resume)
-        }
+        ClientCommand::ChangeRun(action, change) => on_run_once(
+            context,
+            command,
+            &change.run,
+            change,
+            change_run::of(*action),
+        ),
         ClientCommand::RetryNow(retry) => {
             on_run_once(context, command, &retry.run, retry, retry_now::apply)
         }

@@ -11,7 +11,8 @@ use crate::{
         CallKind, ChangeRun, ChangeSchedule, ClientCommand, KeyChange, LimitSpec, RampVersion,
         RestartRun, RetryNow, ScheduleChange, SetLimit, SettleStep, StatedOutcome, Timing,
     },
-    ids::{Digest, Name, RequestId, RunId, Version},
+    ids::{Digest, FeatureLevel, Name, RequestId, RunId, Version},
+    levels,
     time::Millis,
     values::cluster_call::ClusterPart,
 };
@@ -26,10 +27,7 @@ impl ClientCommand {
             Self::Start(start) => of_run("start", &start.run).recorded(start.workflow.as_str()).starts_runs(),
             Self::Signal(signal) => of_run("signal", &signal.run).recorded(signal.name.as_str()),
             Self::Resolve(answer) => of_run("answer", &answer.run).recorded(answer.by.as_str()),
-            Self::Cancel(change) => of_change("cancel", change, CallKind::Cancel).frees_space(),
-            Self::Terminate(change) => of_change("terminate", change, CallKind::Terminate).frees_space(),
-            Self::Pause(change) => of_change("pause", change, CallKind::Pause).frees_space(),
-            Self::Resume(change) => of_change("resume", change, CallKind::Resume),
+            Self::ChangeRun(action, change) => of_change(*action, change),
             Self::RetryNow(retry) => of_retry(retry),
             Self::SettleStep(settle) => of_settled_step(settle),
             Self::RestartRun(restart) => of_restart(restart).starts_runs(),
@@ -77,12 +75,58 @@ impl ClientCommand {
     }
 }
 
-fn of_change<'a>(name: &'static str, change: &'a ChangeRun, kind: CallKind) -> CommandInfo<'a> {
+/// A change of a run that needs nothing but a reason. All layers handle these alike, so a new one needs little more
+/// than its effect and its row.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RunAction {
+    /// The run undoes its completed steps and ends.
+    Cancel,
+    /// The run ends at once, and nothing is undone.
+    Terminate,
+    Pause,
+    /// Continues a paused or quarantined run.
+    Resume,
+}
+
+impl RunAction {
+    pub const ALL: &[Self] = &[Self::Cancel, Self::Terminate, Self::Pause, Self::Resume];
+
+    /// Its name, how a repeat is recognized, what it does to the space of the cluster, and since when nodes know it.
+    #[rustfmt::skip]
+    fn row(self) -> (&'static str, Option<CallKind>, Growth, FeatureLevel) {
+        match self {
+            Self::Cancel => ("cancel", Some(CallKind::Cancel), Growth::Relief, levels::FIRST),
+            Self::Terminate => ("terminate", Some(CallKind::Terminate), Growth::Relief, levels::FIRST),
+            Self::Pause => ("pause", Some(CallKind::Pause), Growth::Relief, levels::FIRST),
+            Self::Resume => ("resume", Some(CallKind::Resume), Growth::Change, levels::FIRST),
+        }
+    }
+
+    /// Its word on the command line, in routes and in the audit log.
+    pub fn name(self) -> &'static str {
+        self.row().0
+    }
+
+    pub fn level(self) -> FeatureLevel {
+        self.row().3
+    }
+
+    pub fn command(self, change: ChangeRun) -> ClientCommand {
+        ClientCommand::ChangeRun(self, change)
+    }
+}
+
+fn of_change(action: RunAction, change: &ChangeRun) -> CommandInfo<'_> {
+    let (name, kind, growth, _) = action.row();
     let reason = change.reason.as_str();
-    let arguments = [reason.as_bytes()];
-    of_run(name, &change.run)
-        .recorded(reason)
-        .once(kind, &change.request, &arguments)
+    let info = CommandInfo {
+        growth,
+        ..of_run(name, &change.run).recorded(reason)
+    };
+    match kind {
+        Some(kind) => info.once(kind, &change.request, &[reason.as_bytes()]),
+        None => info,
+    }
 }
 
 fn of_retry(retry: &RetryNow) -> CommandInfo<'_> {
@@ -445,7 +489,7 @@ mod tests {
     #[test]
     fn all_releases_store_the_same_of_a_change_of_a_run() {
         let run = RunId::from_stored("order-1");
-        let pause = ClientCommand::Pause(ChangeRun {
+        let pause = RunAction::Pause.command(ChangeRun {
             run: run.clone(),
             reason: "lunch".to_owned(),
             request: key(),

@@ -24,6 +24,7 @@ pub use self::{
 };
 
 // Parts of commands that also decide something are defined beside that code.
+pub use crate::command_table::RunAction;
 pub use crate::values::{
     api_keys::{KeyHash, NodeSecret, Role},
     child::ChildRefusal,
@@ -122,13 +123,7 @@ pub enum ClientCommand {
     Signal(Signal),
     /// Answers a wait by its token.
     Resolve(Resolve),
-    /// The run undoes its completed steps and ends.
-    Cancel(ChangeRun),
-    /// The run ends at once, and nothing is undone.
-    Terminate(ChangeRun),
-    Pause(ChangeRun),
-    /// Continues a paused or quarantined run.
-    Resume(ChangeRun),
+    ChangeRun(RunAction, ChangeRun),
     RetryNow(RetryNow),
     Attach(Attach),
     Advance(Advance),
@@ -358,7 +353,7 @@ pub struct Resolve {
     pub payload: Bytes,
 }
 
-/// The arguments of cancel, terminate, pause and resume.
+/// The arguments of each `RunAction`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChangeRun {
     pub run: RunId,

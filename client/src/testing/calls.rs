@@ -18,7 +18,7 @@ use holdfast_proto::{
 };
 use holdfast_scheduler::{
     commands::restart_run::plan::preview_restart,
-    entry::{ChangeRun, ClientCommand, Command, Start},
+    entry::{ClientCommand, Command, RunAction, Start},
     explain,
     ids::{RunId, Seq, Version},
     leader::Input,
@@ -102,6 +102,14 @@ impl Node {
 
 impl State {
     fn answer(&mut self, call: &str, request: Bytes) -> Result<Bytes, Status> {
+        let method = call
+            .strip_prefix("Runs/")
+            .unwrap_or_default()
+            .to_lowercase();
+        if let Some(action) = RunAction::ALL.iter().find(|action| action.name() == method) {
+            let change = wire::change(decode(request)?).map_err(bad_request)?;
+            return Ok(encode(&self.change(action.command(change))?));
+        }
         Ok(match call {
             "Cluster/Topology" => encode(&topology()),
             "Runs/Get" => {
@@ -114,12 +122,6 @@ impl State {
             "Runs/GetView" => encode(&self.view(&decode(request)?)?),
             "Runs/ListViews" => encode(&self.views(&decode(request)?)?),
             "Runs/Signal" => encode(&self.signal(decode(request)?)?),
-            "Runs/Cancel" => encode(&self.change_run(decode(request)?, ClientCommand::Cancel)?),
-            "Runs/Terminate" => {
-                encode(&self.change_run(decode(request)?, ClientCommand::Terminate)?)
-            }
-            "Runs/Pause" => encode(&self.change_run(decode(request)?, ClientCommand::Pause)?),
-            "Runs/Resume" => encode(&self.change_run(decode(request)?, ClientCommand::Resume)?),
             "Runs/Retry" => {
                 let retry = wire::retry(decode(request)?).map_err(bad_request)?;
                 encode(&self.change(ClientCommand::RetryNow(retry))?)
@@ -169,15 +171,6 @@ impl State {
             }),
             (other, _) => unreachable!("{other:?} is not a reply to a change of a run"),
         }
-    }
-
-    fn change_run(
-        &mut self,
-        request: v1::ChangeRequest,
-        command: impl FnOnce(ChangeRun) -> ClientCommand,
-    ) -> Result<v1::ChangeReply, Status> {
-        let change = wire::change(request).map_err(bad_request)?;
-        self.change(command(change))
     }
 
     fn start(&mut self, mut start: Start) -> Result<v1::StartReply, Status> {

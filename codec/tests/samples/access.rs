@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use holdfast_scheduler::{
     entry::{
         Audited, ChangeRun, ClientCommand, Command, KeyChange, KeyHash, NewKey, NodeSecret,
-        Requester, Role,
+        Requester, Role, RunAction,
     },
     rows::{Key, NewestFirst, Row},
     time::{Millis, Timestamp},
@@ -53,7 +53,7 @@ fn new_key(role: Role) -> NewKey {
 }
 
 pub fn commands() -> Vec<Command> {
-    let cancel = ClientCommand::Cancel(ChangeRun {
+    let cancel = RunAction::Cancel.command(ChangeRun {
         run: run(),
         reason: "a duplicate".into(),
         request: request(),

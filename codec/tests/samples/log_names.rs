@@ -7,10 +7,7 @@ use super::{access, named, schedules};
 named!(COMMANDS, command(Command),
     Command::Client(ClientCommand::Start(_)) => "start",
     Command::Client(ClientCommand::Signal(_)) => "signal",
-    Command::Client(ClientCommand::Cancel(_)) => "cancel",
-    Command::Client(ClientCommand::Terminate(_)) => "terminate",
-    Command::Client(ClientCommand::Pause(_)) => "pause",
-    Command::Client(ClientCommand::Resume(_)) => "resume",
+    Command::Client(ClientCommand::ChangeRun(..)) => "change-run",
     Command::Client(ClientCommand::RetryNow(_)) => "retry",
     Command::Client(ClientCommand::Attach(_)) => "attach",
     Command::Client(ClientCommand::Advance(_)) => "advance",
@@ -128,6 +125,9 @@ pub fn log_names(entry: &Entry) -> Vec<&'static str> {
         return names;
     };
     for sample in commands {
+        if let Command::Client(ClientCommand::ChangeRun(action, _)) = sample {
+            names.push(action.name());
+        }
         names.push(command(sample));
         match sample {
             Command::Client(ClientCommand::Start(start)) => names.push(if_ended(&start.if_ended)),

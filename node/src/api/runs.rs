@@ -18,7 +18,7 @@ use holdfast_codec::wire;
 use holdfast_proto::{trace::TRACEPARENT, v1};
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
-    entry::{ChangeRun, ClientCommand},
+    entry::{ClientCommand, RunAction},
     error_report::ErrorReport,
     explain,
     ids::Seq,
@@ -56,18 +56,17 @@ fn change_reply(reply: Reply, position: v1::Position) -> Result<v1::ChangeReply,
 }
 
 impl RunsApi {
-    /// Cancels, terminates, pauses or resumes a run.
     async fn change(
         &self,
         request: Request<v1::ChangeRequest>,
-        command: impl FnOnce(ChangeRun) -> ClientCommand,
+        action: RunAction,
     ) -> Result<Response<v1::ChangeReply>, Status> {
         let call = Call::new(request);
         let change = wire::change(call.message.clone()).map_err(status::bad_request)?;
         let partition = self.0.partition_of(&change.run)?;
         self.0.verify_run(&partition, &change.run).await?;
         self.0
-            .propose(&partition, command(change), &call, change_reply)
+            .propose(&partition, action.command(change), &call, change_reply)
             .await
     }
 }
@@ -291,28 +290,28 @@ impl RunsApi {
         &self,
         request: Request<v1::ChangeRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        self.change(request, ClientCommand::Cancel).await
+        self.change(request, RunAction::Cancel).await
     }
 
     async fn terminate(
         &self,
         request: Request<v1::ChangeRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        self.change(request, ClientCommand::Terminate).await
+        self.change(request, RunAction::Terminate).await
     }
 
     async fn pause(
         &self,
         request: Request<v1::ChangeRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        self.change(request, ClientCommand::Pause).await
+        self.change(request, RunAction::Pause).await
     }
 
     async fn resume(
         &self,
         request: Request<v1::ChangeRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        self.change(request, ClientCommand::Resume).await
+        self.change(request, RunAction::Resume).await
     }
 
     async fn retry(

@@ -138,7 +138,7 @@ mod tests {
         apply::apply,
         entry::{
             Attach, BecomeLeader, Body, ChangeRun, ClientCommand, Command, Entry, IfEnded,
-            RunOrder, Start,
+            RunAction, RunOrder, Start,
         },
         ids::{Digest, Epoch, LogIndex, Name, NodeId, ProcessId, Protocol, RequestId, Version},
         levels,
@@ -186,7 +186,7 @@ mod tests {
             slots: 1,
             protocol: Protocol::FIRST,
         });
-        let pause = ClientCommand::Pause(ChangeRun {
+        let pause = RunAction::Pause.command(ChangeRun {
             run: RunId::from_stored("paused"),
             reason: "lunch".to_owned(),
             request: RequestId::from_stored("1"),

@@ -176,7 +176,7 @@ pub(super) mod tests {
         state::{GroupState, StateDb, ToApply},
     };
     use holdfast_scheduler::{
-        entry::{Attach, ChangeRun, ClientCommand, IfEnded, RunOrder, Start},
+        entry::{Attach, ChangeRun, ClientCommand, IfEnded, RunAction, RunOrder, Start},
         ids::{Digest, Name, ProcessId, Protocol, RequestId, Version},
     };
 
@@ -278,7 +278,7 @@ pub(super) mod tests {
     }
 
     fn terminate(id: &str) -> ClientCommand {
-        ClientCommand::Terminate(ChangeRun {
+        RunAction::Terminate.command(ChangeRun {
             run: run(id),
             reason: "test".to_owned(),
             request: RequestId::from_stored(id),

@@ -1,4 +1,4 @@
-//! `Cancel`, `Terminate`, `Pause` and `Resume`, of which a repeated call changes nothing.
+//! `ChangeRun`: what each `RunAction` does. A repeated call changes nothing.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::{
         run_status,
     },
     effect::Effect,
-    entry::{ChangeRun, Work},
+    entry::{ChangeRun, RunAction, Work},
     ids::IntentNo,
     journal::Delivery,
     levels,
@@ -24,6 +24,17 @@ use crate::{
         step::{Attempts, PendingUndo, truncated},
     },
 };
+
+type Apply<R> = fn(&mut ApplyContext<'_, R>, &ChangeRun, CallIdentity) -> Result<Reply, Fault>;
+
+pub fn of<R: Rows>(action: RunAction) -> Apply<R> {
+    match action {
+        RunAction::Cancel => cancel,
+        RunAction::Terminate => terminate,
+        RunAction::Pause => pause,
+        RunAction::Resume => resume,
+    }
+}
 
 /// Changes an open run, unless the same call did so before.
 pub fn change_once<R: Rows>(
@@ -129,7 +140,7 @@ fn already_ending(run: &Run) -> Rejected {
 }
 
 /// Ends the run at once. Nothing is undone, and the end lists the steps that could have been.
-pub fn terminate<R: Rows>(
+fn terminate<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     command: &ChangeRun,
     call: CallIdentity,
@@ -187,7 +198,7 @@ pub fn terminate_run<R: Rows>(
 }
 
 /// Steps that a worker executes continue, and their results count.
-pub fn pause<R: Rows>(
+fn pause<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     command: &ChangeRun,
     call: CallIdentity,
@@ -206,7 +217,7 @@ pub fn pause<R: Rows>(
     })
 }
 
-pub fn resume<R: Rows>(
+fn resume<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     command: &ChangeRun,
     call: CallIdentity,

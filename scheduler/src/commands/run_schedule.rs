@@ -6,7 +6,7 @@ use crate::{
     apply_context::ApplyContext,
     commands::{change_run, idempotency::CallIdentity, start},
     effect::Effect,
-    entry::{ChangeRun, ClientCommand, PassedTime, RunSchedule},
+    entry::{ChangeRun, PassedTime, RunAction, RunSchedule},
     ids::{Name, RequestId},
     reply::Reply,
     rows::{Fault, Key, Row, Rows, TypedRows},
@@ -71,7 +71,7 @@ fn pass_time<R: Rows>(
             reason: format!("replaced by {next}"),
             request: RequestId::from_stored(next.as_str()),
         };
-        let call = CallIdentity::of(&ClientCommand::Cancel(change.clone()), &change.run);
+        let call = CallIdentity::of(&RunAction::Cancel.command(change.clone()), &change.run);
         change_run::cancel(context, &change, call)?;
     }
     Ok(())

@@ -137,7 +137,7 @@ fn a_run_that_panics_three_times_without_completing_a_step_is_quarantined() {
     assert_eq!(panic_again(&mut story), Status::Quarantined);
     let why = story.explain(&id);
     assert!(why.contains("panicked 3 times"), "{why}");
-    story.send(ClientCommand::Resume(story.change(&id, "r")));
+    story.send(RunAction::Resume.command(story.change(&id, "r")));
     assert_eq!(panic_again(&mut story), Status::Ready, "counted anew");
 }
 
@@ -241,7 +241,7 @@ fn an_advance_with_an_old_fence_is_still_refused_after_the_run_has_ended() {
     let stale = Reply::Rejected(Rejected::StaleFence(first.fence));
     assert_eq!(story.send(ClientCommand::Advance(advance.clone())), stale);
     let change = story.change(&id, "t");
-    story.send(ClientCommand::Terminate(change));
+    story.send(RunAction::Terminate.command(change));
     assert_eq!(story.send(ClientCommand::Advance(advance)), stale);
 }
 
@@ -306,7 +306,7 @@ fn a_repeated_advance_gets_the_deliveries_of_the_first_reply_and_no_later_ones()
 
         story.signal(&id, "c", "s3");
         assert_eq!(story.send(advance.clone()), first);
-        story.send(ClientCommand::Terminate(story.change(&id, "t")));
+        story.send(RunAction::Terminate.command(story.change(&id, "t")));
         assert_eq!(story.status(&id), Status::Terminated);
         assert_eq!(story.send(advance), first);
     }
@@ -437,8 +437,8 @@ fn a_run_that_was_paused_and_resumed_during_a_step_is_not_woken_after_its_drive(
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], vec![charge()]);
-    story.send(ClientCommand::Pause(story.change(&id, "p")));
-    story.send(ClientCommand::Resume(story.change(&id, "r")));
+    story.send(RunAction::Pause.command(story.change(&id, "p")));
+    story.send(RunAction::Resume.command(story.change(&id, "r")));
     let done = driver.done(0);
     story.advance(&mut driver, vec![done], vec![sleep(1_000)]);
     let reply = story.advance(&mut driver, vec![], vec![]);
@@ -477,11 +477,11 @@ fn a_drive_that_a_pause_has_interrupted_opens_no_steps_after_the_run_was_resumed
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], vec![charge()]);
-    story.send(ClientCommand::Pause(story.change(&id, "p")));
+    story.send(RunAction::Pause.command(story.change(&id, "p")));
     let ship = IntentKind::Step(step("ship"));
     let reply = story.advance(&mut driver, vec![], vec![ship.clone()]);
     assert_eq!(outcome(&reply), &AdvanceOutcome::Interrupted);
-    story.send(ClientCommand::Resume(story.change(&id, "r")));
+    story.send(RunAction::Resume.command(story.change(&id, "r")));
     driver.next_intent -= 1; // the step was refused
     let done = driver.done(0);
     let reply = story.advance(&mut driver, vec![done], vec![ship]);

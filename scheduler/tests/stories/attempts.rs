@@ -223,7 +223,7 @@ fn a_step_that_has_given_up_gets_all_its_attempts_again_when_its_run_is_resumed(
             let why = story.explain(&id);
             assert!(why.contains("gave up after 2 attempts: 503"), "{why}");
             let change = story.change(&id, &format!("resume-{attempt}"));
-            story.send(ClientCommand::Resume(change));
+            story.send(RunAction::Resume.command(change));
         }
         story.wait(100).fire_timers();
         driver = story.drive(&id, worker);
@@ -365,7 +365,7 @@ fn retry_does_not_resume_a_run_that_a_person_has_paused() {
     });
     story.advance(&mut driver, vec![], vec![kind]);
     let change = story.change(&id, "p");
-    story.send(ClientCommand::Pause(change));
+    story.send(RunAction::Pause.command(change));
     let failed = driver.failed(0);
     story.advance(&mut driver, vec![failed], vec![]);
     assert_eq!(story.explain(&id), "paused by a person: because");
@@ -402,7 +402,7 @@ fn a_resumed_run_is_paused_again_if_a_step_that_must_not_be_repeated_was_lost() 
     assert_eq!(story.status(&id), Status::Quarantined);
     let change = story.change(&id, "r");
     assert_eq!(
-        story.send(ClientCommand::Resume(change)),
+        story.send(RunAction::Resume.command(change)),
         Reply::Changed(Status::Paused)
     );
     assert!(story.explain(&id).contains("must not be repeated"));

@@ -266,7 +266,7 @@ fn a_restart_keeps_payloads_of_a_limited_size() {
         let mut intents = vec![record(PAYLOAD_MAX); bounds::KEPT_BYTES_MAX / PAYLOAD_MAX];
         intents.extend([record(more), IntentKind::Step(step("ship"))]);
         story.advance(&mut driver, vec![], intents);
-        story.send(ClientCommand::Terminate(story.change(&id, "t")));
+        story.send(RunAction::Terminate.command(story.change(&id, "t")));
         let reply = restart_from(&mut story, &id, "ship");
         if is_kept {
             assert!(matches!(reply, Reply::Started { .. }), "{reply:?}");
@@ -289,7 +289,7 @@ fn results_that_came_after_the_step_count_for_the_size_that_a_restart_keeps() {
     let payload = "x".repeat(PAYLOAD_MAX);
     let signals = (0..waits).map(|number| signal(&id, number, &payload));
     story.apply_commands(story.epoch, signals.collect());
-    story.send(ClientCommand::Terminate(story.change(&id, "t")));
+    story.send(RunAction::Terminate.command(story.change(&id, "t")));
     let reply = restart_from(&mut story, &id, "ship");
     assert_eq!(too_large(&reply).0, "payloads that the restart keeps");
 }
@@ -428,7 +428,7 @@ fn each_resume_of_a_run_with_a_full_journal_allows_the_same_amount_again() {
             let full = begin_next_step(&mut story, &mut driver, grow);
             assert_eq!([half, full], [Status::Running, Status::Paused], "{request}");
             let change = story.change(&id, request);
-            story.send(ClientCommand::Resume(change));
+            story.send(RunAction::Resume.command(change));
             driver = story.drive(&id, worker);
         }
         let done = driver.done(driver.next_intent - 1);

@@ -12,7 +12,7 @@ use super::{
 const DAY: u64 = 24 * 3600 * 1000;
 
 fn pause(story: &Story, id: &RunId, key: &str) -> ClientCommand {
-    ClientCommand::Pause(story.change(id, key))
+    RunAction::Pause.command(story.change(id, key))
 }
 
 /// Pauses a run under each of the keys `c0`, `c1` and so on. Only the first pause changes it.
@@ -80,7 +80,7 @@ fn a_change_is_recognized_until_the_last_moment_of_its_day_even_if_many_follow()
     story.worker("w1");
     let id = story.start("order-1");
     pause_often(&mut story, &id, 0..1);
-    let resume = ClientCommand::Resume(story.change(&id, "resume-1"));
+    let resume = RunAction::Resume.command(story.change(&id, "resume-1"));
     assert_eq!(story.send(resume.clone()), Reply::Changed(Status::Ready));
     story.wait(DAY - 1);
     pause_often(&mut story, &id, 1..20);
@@ -112,7 +112,7 @@ fn a_key_that_is_used_again_after_a_day_is_remembered_for_another_day() {
     pause_often(&mut story, &id, 0..20);
     story.wait(DAY);
     pause_often(&mut story, &id, 19..40); // the first one leaves the old call of `c19`
-    let other = ClientCommand::Pause(ChangeRun {
+    let other = RunAction::Pause.command(ChangeRun {
         reason: "stock-taking".into(),
         ..story.change(&id, "c19")
     });

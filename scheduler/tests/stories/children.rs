@@ -103,20 +103,17 @@ fn a_run_that_waits_for_a_child_names_it_even_if_others_have_ended() {
 
 #[test]
 fn a_child_that_does_not_complete_is_a_failure_with_its_cause() {
-    let change = |command: fn(ChangeRun) -> ClientCommand| {
+    let change = |action: RunAction| {
         let (mut story, _, mut driver) = story_with_parent();
         story.advance(&mut driver, vec![], vec![child("ship")]);
         let change = story.change(&run_id("ship"), "c");
-        story.send(command(change));
+        story.send(action.command(change));
         last_outcomes(&story, &driver.run)
     };
     let cancelled = failed("CHILD_CANCELLED", "it was cancelled: because", 1);
-    assert_eq!(change(ClientCommand::Cancel), [(IntentNo(0), cancelled)]);
+    assert_eq!(change(RunAction::Cancel), [(IntentNo(0), cancelled)]);
     let terminated = failed("CHILD_TERMINATED", "it was terminated: because", 1);
-    assert_eq!(
-        change(ClientCommand::Terminate),
-        [(IntentNo(0), terminated)]
-    );
+    assert_eq!(change(RunAction::Terminate), [(IntentNo(0), terminated)]);
 
     let (mut story, worker, mut driver) = story_with_parent();
     story.advance(&mut driver, vec![], vec![child("ship")]);
@@ -189,7 +186,7 @@ fn a_terminated_run_ends_once_its_children_are_terminated() {
             reason: reason.into(),
             ..story.change(&parent, request)
         };
-        let reply = story.send(ClientCommand::Terminate(change));
+        let reply = story.send(RunAction::Terminate.command(change));
         assert_eq!(reply, Reply::Changed(Status::Undoing));
     }
     end_children(&mut story);
@@ -215,7 +212,7 @@ fn a_terminated_run_has_no_lease_while_its_children_end() {
     let undo = Work::Undo(parent.clone(), IntentNo(0));
     assert_eq!(story.grant(undo, worker), Reply::Done);
     let change = story.change(&parent, "t");
-    story.send(ClientCommand::Terminate(change));
+    story.send(RunAction::Terminate.command(change));
     assert!(story.live_run(&parent).leases().is_empty());
 }
 
@@ -267,11 +264,11 @@ fn a_paused_run_gets_the_result_of_its_child_once_it_is_resumed() {
     let parent = driver.run.clone();
     story.advance(&mut driver, vec![], vec![child("ship")]);
     let change = story.change(&parent, "p");
-    story.send(ClientCommand::Pause(change));
+    story.send(RunAction::Pause.command(change));
     end(&mut story, "ship", worker, complete());
     assert_eq!(story.status(&parent), Status::Paused);
     let change = story.change(&parent, "r");
-    story.send(ClientCommand::Resume(change));
+    story.send(RunAction::Resume.command(change));
     end(&mut story, "order-1", worker, complete());
     assert_eq!(story.status(&parent), Status::Completed);
 }

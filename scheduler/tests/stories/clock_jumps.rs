@@ -40,7 +40,7 @@ fn collect(story: &mut Story, retention_ms: u64) -> u32 {
 
 fn terminated(story: &mut Story, id: &str) -> RunId {
     let id = story.start(id);
-    story.send(ClientCommand::Terminate(story.change(&id, "t")));
+    story.send(RunAction::Terminate.command(story.change(&id, "t")));
     id
 }
 
@@ -68,7 +68,7 @@ fn calls_and_audit_records_from_before_a_jump_are_remembered() {
     story.wait(100 * DAY_MS).worker("w1");
     create(&mut story, new_key("first", Role::Admin));
     let id = story.start("order-1");
-    let pause = ClientCommand::Pause(story.change(&id, "p"));
+    let pause = RunAction::Pause.command(story.change(&id, "p"));
     send_with_key(&mut story, "first", pause.clone());
     let set = ClientCommand::SetSetting(SetSetting {
         name: name("retention.completed"),
@@ -79,7 +79,7 @@ fn calls_and_audit_records_from_before_a_jump_are_remembered() {
     jump(&mut story, 400 * DAY_MS);
 
     story.wait(1);
-    let resume = ClientCommand::Resume(story.change(&id, "r"));
+    let resume = RunAction::Resume.command(story.change(&id, "r"));
     send_with_key(&mut story, "first", resume);
     send_with_key(&mut story, "first", pause);
     assert_eq!(story.status(&id), Status::Ready, "the pause is a repeat");

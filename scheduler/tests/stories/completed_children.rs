@@ -207,7 +207,7 @@ fn a_child_that_has_withdrawn_a_step_completes_after_the_undo_of_that_step() {
 fn a_terminated_run_names_the_completed_children_that_it_does_not_undo() {
     let mut booking = booking(levels::NEWEST);
     let change = booking.story.change(&run_id("order-1"), "t");
-    booking.story.send(ClientCommand::Terminate(change));
+    booking.story.send(RunAction::Terminate.command(change));
     let AnyRun::Final(order) = booking.story.run(&run_id("order-1")) else {
         panic!("no child is open")
     };
@@ -242,7 +242,7 @@ fn a_completed_child_starts_again_only_after_the_end_of_its_parent() {
 fn a_restart_keeps_a_completed_child_and_undoes_it_if_the_run_fails_again() {
     let mut booking = booking(levels::NEWEST);
     let change = booking.story.change(&run_id("order-1"), "t");
-    booking.story.send(ClientCommand::Terminate(change));
+    booking.story.send(RunAction::Terminate.command(change));
     let reply = restart(
         &mut booking.story,
         &run_id("order-1"),

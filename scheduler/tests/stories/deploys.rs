@@ -62,7 +62,7 @@ fn a_ramp_gives_a_version_its_share_of_the_new_runs_and_an_id_always_the_same_ve
     assert!((30..90).contains(&on_ramp), "{on_ramp} of 200 runs");
     for id in &ids {
         let change = story.change(&run_id(id), "t");
-        story.send(ClientCommand::Terminate(change));
+        story.send(RunAction::Terminate.command(change));
     }
     let again = ids.iter().map(|id| {
         let reply = story.send(ClientCommand::Start(Start {

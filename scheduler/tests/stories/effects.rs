@@ -150,9 +150,9 @@ fn a_resumed_run_has_its_earlier_place_at_a_limit() {
         (view.waiting, oldest)
     };
     assert_eq!(waiting(&story), (2, Some(1_000)));
-    story.send(ClientCommand::Pause(story.change(&first, "p")));
+    story.send(RunAction::Pause.command(story.change(&first, "p")));
     assert_eq!(waiting(&story), (1, Some(0)));
-    story.send(ClientCommand::Resume(story.change(&first, "r")));
+    story.send(RunAction::Resume.command(story.change(&first, "r")));
     assert_eq!(waiting(&story), (2, Some(1_000)));
     let explained = story.explain(&second);
     assert!(explained.contains("place 2 of 2"), "{explained}");

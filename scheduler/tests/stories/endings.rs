@@ -140,7 +140,7 @@ fn an_undo_that_fails_permanently_pauses_the_run_and_resume_retries_it() {
     );
     let change = story.change(&id, "resume-1");
     assert_eq!(
-        story.send(ClientCommand::Resume(change)),
+        story.send(RunAction::Resume.command(change)),
         Reply::Changed(Status::Undoing)
     );
     story.undo(&id, 0, worker);
@@ -220,7 +220,7 @@ fn terminate_undoes_nothing_and_lists_the_steps_that_were_not_undone() {
     story.advance(&mut driver, vec![], vec![charge()]);
     let change = story.change(&id, "t");
     assert_eq!(
-        story.send(ClientCommand::Terminate(change)),
+        story.send(RunAction::Terminate.command(change)),
         Reply::Changed(Status::Terminated)
     );
     let stops = story.effects.iter().filter_map(|effect| match effect {
@@ -360,7 +360,7 @@ fn a_run_that_fails_while_it_is_paused_undoes_its_steps_once_it_is_resumed() {
     assert!(run.is_paused_by_system() && run.is_ending());
     let undo = Work::Undo(id.clone(), IntentNo(0));
     assert_eq!(story.grant(undo, worker), Reply::NothingToDo);
-    let resume = ClientCommand::Resume(story.change(&id, "r"));
+    let resume = RunAction::Resume.command(story.change(&id, "r"));
     assert_eq!(story.send(resume), Reply::Changed(Status::Undoing));
     story.undo(&id, 0, worker);
     assert_eq!(story.status(&id), Status::Failed);
@@ -377,7 +377,7 @@ fn a_run_that_fails_during_the_pause_of_a_person_waits_for_that_person() {
     fails.retry.give_up = GiveUp::Compensate;
     let steps = vec![charge(), IntentKind::Step(fails)];
     story.advance(&mut driver, vec![], steps);
-    story.send(ClientCommand::Pause(story.change(&id, "p")));
+    story.send(RunAction::Pause.command(story.change(&id, "p")));
     let results = vec![driver.done(0), driver.failed(1)];
     story.advance(&mut driver, results, vec![]);
     let run = story.live_run(&id);

@@ -63,20 +63,20 @@ fn an_ended_run_is_explained_by_its_end_and_the_time_since_then() {
     });
     assert_eq!(without_message, "failed 5 s ago [REJECTED]");
 
-    let by_person = |command: fn(ChangeRun) -> ClientCommand, reason: &str| {
+    let by_person = |action: RunAction, reason: &str| {
         explain_ended(|story, id, _| {
             let change = ChangeRun {
                 reason: reason.to_owned(),
                 ..story.change(id, "c")
             };
-            story.send(command(change));
+            story.send(action.command(change));
         })
     };
-    let cancelled = by_person(ClientCommand::Cancel, "too late");
+    let cancelled = by_person(RunAction::Cancel, "too late");
     assert_eq!(cancelled, "cancelled 5 s ago: too late");
-    let without_reason = by_person(ClientCommand::Cancel, " ");
+    let without_reason = by_person(RunAction::Cancel, " ");
     assert_eq!(without_reason, "cancelled 5 s ago");
-    let terminated = by_person(ClientCommand::Terminate, "too late");
+    let terminated = by_person(RunAction::Terminate, "too late");
     assert_eq!(terminated, "terminated 5 s ago: too late");
 }
 
@@ -167,7 +167,7 @@ fn a_run_that_is_scheduled_or_paused_says_until_when_or_why() {
     );
 
     let id = story.start("paused");
-    story.send(ClientCommand::Pause(ChangeRun {
+    story.send(RunAction::Pause.command(ChangeRun {
         reason: String::new(),
         ..story.change(&id, "p")
     }));

@@ -156,7 +156,7 @@ fn a_function_that_only_folds_is_quarantined_and_other_runs_go_on() {
     assert!(why.contains("folded 1000 times in a row"), "{why}");
 
     let change = story.change(&id, "resume-1");
-    story.send(ClientCommand::Resume(change));
+    story.send(RunAction::Resume.command(change));
     assert_eq!(fold_once(&mut story), Status::Ready);
     let mut driver = story.drive(&other, worker);
     story.advance(&mut driver, vec![], vec![complete()]);

@@ -255,7 +255,7 @@ fn a_stuck_undo_can_be_settled_and_another_cancel_is_refused() {
     story.report(&id, 0, fence, stuck);
     assert_eq!(story.status(&id), Status::Paused);
 
-    let again = ClientCommand::Cancel(story.change(&id, "cancel-2"));
+    let again = RunAction::Cancel.command(story.change(&id, "cancel-2"));
     let Reply::Rejected(Rejected::NotNow { why, .. }) = story.send(again) else {
         panic!("a cancel without effect was accepted")
     };
@@ -476,7 +476,7 @@ fn a_restarted_run_has_no_warning_about_a_signal_that_it_never_got() {
         story.signal(id, "approval", "wrong");
     });
     assert_eq!(story.live_run(&id).warnings.len(), 1);
-    story.send(ClientCommand::Terminate(story.change(&id, "t")));
+    story.send(RunAction::Terminate.command(story.change(&id, "t")));
     story.send(ClientCommand::RestartRun(RestartRun {
         run: id.clone(),
         from: RestartPoint::Beginning,

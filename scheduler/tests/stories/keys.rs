@@ -258,7 +258,7 @@ fn a_change_with_a_key_is_recorded_once_with_its_run_and_in_the_cluster() {
     let id = run_id("order-1");
     let start = ClientCommand::Start(start("order-1", "1"));
     send_with_key(&mut story, "shop", start);
-    let cancel = ClientCommand::Cancel(story.change(&id, "c1"));
+    let cancel = RunAction::Cancel.command(story.change(&id, "c1"));
     for _ in 0..2 {
         send_with_key(story.wait(10), "ada", cancel.clone());
     }
@@ -293,7 +293,7 @@ fn the_command_of_a_client_is_found_whether_it_was_sent_with_a_key_or_without() 
 fn a_refused_change_and_one_without_a_key_are_not_recorded() {
     let mut story = Story::new();
     story.worker("w1");
-    let missing = ClientCommand::Cancel(story.change(&run_id("missing"), "c1"));
+    let missing = RunAction::Cancel.command(story.change(&run_id("missing"), "c1"));
     send_with_key(&mut story, "ada", missing);
     let id = story.start("order-1");
     story.cancel(&id);

@@ -133,7 +133,7 @@ fn a_late_report_does_not_resume_what_a_person_has_paused() {
     let worker = story.worker("p1");
     let fence = lease(&mut story, &id, worker);
     let change = story.change(&id, "pause");
-    story.send(ClientCommand::Pause(change));
+    story.send(RunAction::Pause.command(change));
     story.lose_worker(worker);
     assert_eq!(report(&mut story, &id, fence, sent()), Reported::Accepted);
     assert_eq!(last_outcome(&story, &id), Outcome::Done(bytes("\"sent\"")));

@@ -42,7 +42,7 @@ fn a_leader_that_has_missed_effects_of_a_run_knows_everything_after_it_has_read_
     let reload = |story: &Story| Input::ReloadRun(id.clone(), story.rows.run(&id).unwrap());
     leader.handle_input(reload(&story), 0, story.now);
     assert_eq!(overview(&leader), overview(&story.leader_from_rows()));
-    story.send(ClientCommand::Terminate(story.change(&id, "t")));
+    story.send(RunAction::Terminate.command(story.change(&id, "t")));
     leader.handle_input(reload(&story), 0, story.now);
     assert_eq!(overview(&leader), overview(&story.leader_from_rows()));
 }

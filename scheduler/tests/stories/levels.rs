@@ -165,7 +165,7 @@ fn until_the_level_rises_a_run_with_a_full_journal_is_paused_again_after_a_resum
         assert!(why.contains(&format!("50000 rows; {advice}")), "{why}");
 
         let change = story.change(&id, "resume-1");
-        story.send(ClientCommand::Resume(change));
+        story.send(RunAction::Resume.command(change));
         let mut driver = story.drive(&id, worker);
         let done = driver.done(0);
         story.advance(&mut driver, vec![done], vec![charge()]);
@@ -276,13 +276,13 @@ fn below_the_second_level_a_run_remembers_its_newest_changes_itself() {
     let id = story.start("order-1");
     let pause_and_resume = |story: &mut Story, number: u32| {
         let [pause, resume] = ["pause", "resume"].map(|change| format!("{change}-{number}"));
-        story.send(ClientCommand::Pause(story.change(&id, &pause)));
-        story.send(ClientCommand::Resume(story.change(&id, &resume)));
+        story.send(RunAction::Pause.command(story.change(&id, &pause)));
+        story.send(RunAction::Resume.command(story.change(&id, &resume)));
     };
     for number in 0..4 {
         pause_and_resume(&mut story, number);
     }
-    let first = ClientCommand::Pause(story.change(&id, "pause-0"));
+    let first = RunAction::Pause.command(story.change(&id, "pause-0"));
     assert_eq!(story.send(first.clone()), Reply::Changed(Status::Ready));
     pause_and_resume(&mut story, 4);
     let is_forgotten = story.send(first) == Reply::Changed(Status::Paused);
@@ -296,8 +296,8 @@ fn from_the_second_level_on_the_key_of_a_change_is_refused_with_another_reason()
         story.worker("w1");
         let id = story.start("order-1");
         let change = story.change(&id, "pause-1");
-        story.send(ClientCommand::Pause(change.clone()));
-        let reply = story.send(ClientCommand::Pause(ChangeRun {
+        story.send(RunAction::Pause.command(change.clone()));
+        let reply = story.send(RunAction::Pause.command(ChangeRun {
             reason: "stock-taking".into(),
             ..change
         }));

@@ -121,7 +121,7 @@ fn a_change_of_a_family_reaches_steps_that_wait_already() {
         assert_eq!(admit(&mut story, "stripe:a"), admitted);
     }
     let change = story.change(&run_id("order-1"), "t");
-    story.send(ClientCommand::Terminate(change));
+    story.send(RunAction::Terminate.command(change));
     assert_eq!(row(&story, "stripe:a"), None);
     assert_eq!(row(&story, "stripe:*"), None);
 }

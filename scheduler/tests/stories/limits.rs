@@ -218,11 +218,11 @@ fn a_resumed_run_waits_for_its_limit_again() {
     });
     story.advance(&mut holds, vec![], vec![limited()]);
     story.advance(&mut waits, vec![], vec![limited()]);
-    story.send(ClientCommand::Pause(story.change(&waits.run, "p")));
+    story.send(RunAction::Pause.command(story.change(&waits.run, "p")));
     let done = holds.done(0);
     story.advance(&mut holds, vec![done], vec![complete()]);
     assert_eq!(admit(&mut story), 0);
-    story.send(ClientCommand::Resume(story.change(&waits.run, "r")));
+    story.send(RunAction::Resume.command(story.change(&waits.run, "r")));
     assert!(is_checked_again(&story));
     assert_eq!(admit(&mut story), 1);
 }
@@ -243,7 +243,7 @@ fn a_paused_run_keeps_no_place_for_a_step_that_no_worker_has_begun() {
         let done = holds.done(0);
         story.advance(&mut holds, vec![done], vec![complete()]);
         assert_eq!(admit(&mut story), 1);
-        story.send(ClientCommand::Pause(story.change(&paused.run, "p")));
+        story.send(RunAction::Pause.command(story.change(&paused.run, "p")));
         assert_eq!(admit(&mut story), expected);
     }
 }
@@ -340,7 +340,7 @@ fn a_removed_limit_admits_all_waiters_and_its_row_is_deleted_after_use() {
         story.rows.limit(&stripe()).unwrap().is_some(),
         "two steps use it"
     );
-    story.send(ClientCommand::Terminate(story.change(&id, "t")));
+    story.send(RunAction::Terminate.command(story.change(&id, "t")));
     assert_eq!(story.rows.limit(&stripe()).unwrap(), None);
 }
 
@@ -525,7 +525,7 @@ fn explain_gives_the_position_at_a_limit_and_the_estimated_wait() {
         let mut driver = story.drive(&id, worker);
         story.advance(&mut driver, vec![], vec![limited()]);
     }
-    story.send(ClientCommand::Terminate(story.change(&run_id("gone"), "t")));
+    story.send(RunAction::Terminate.command(story.change(&run_id("gone"), "t")));
     let explain = |story: &Story, id| story.explain(&run_id(id));
     let waits = "step charge is waiting for limit stripe for 0 ms: place";
     assert_eq!(

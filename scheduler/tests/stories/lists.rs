@@ -159,7 +159,7 @@ fn the_journal_of_each_generation_is_read_in_parts() {
         let record = IntentKind::Record(bytes("1"));
         story.advance(&mut driver, vec![], vec![record, charge()]);
     }
-    story.send(ClientCommand::Terminate(story.change(&id, "t")));
+    story.send(RunAction::Terminate.command(story.change(&id, "t")));
     story.send(ClientCommand::Start(Start {
         if_ended: IfEnded::NewGeneration,
         ..start("order-1", "1")
@@ -426,7 +426,7 @@ fn runs_that_the_system_has_paused_are_counted_apart_from_those_of_people() {
     for id in ["one", "two"] {
         story.wait(1);
         let id = story.start(id);
-        story.send(ClientCommand::Pause(story.change(&id, "p")));
+        story.send(RunAction::Pause.command(story.change(&id, "p")));
     }
     let count = |limit| views::count_paused(&story.rows, limit).unwrap();
     assert_eq!(count(9), (1, 2));

@@ -244,10 +244,10 @@ fn only_one_item_waits_for_a_limit() {
 #[test]
 fn a_paused_run_takes_results_and_begins_no_items_until_it_is_resumed() {
     let (mut story, id, worker, mut driver) = begin(map(3, 1));
-    story.send(ClientCommand::Pause(story.change(&id, "pause")));
+    story.send(RunAction::Pause.command(story.change(&id, "pause")));
     end_items(&mut story, &mut driver, &[1]);
     assert_eq!(story.live_run(&id).maps[0].begun, 1);
-    story.send(ClientCommand::Resume(story.change(&id, "resume")));
+    story.send(RunAction::Resume.command(story.change(&id, "resume")));
     assert_eq!(granted(&story.drive(&id, worker)), [2]);
 }
 
@@ -289,7 +289,7 @@ fn an_item_is_completed_by_its_number_which_the_list_of_steps_has() {
 fn the_outcomes_of_a_map_that_never_ended_are_in_the_journal_of_its_run() {
     let (mut story, id, _, mut driver) = begin(map(3, 1));
     end_items(&mut story, &mut driver, &[1]);
-    story.send(ClientCommand::Terminate(story.change(&id, "stop")));
+    story.send(RunAction::Terminate.command(story.change(&id, "stop")));
     let rows = story.journal(&id);
     let items = rows.last().and_then(|row| row.items.as_ref()).unwrap();
     assert_eq!(items.outcomes.len(), 1);

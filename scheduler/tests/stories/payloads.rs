@@ -149,7 +149,7 @@ fn each_row_of_a_restarted_run_fits_into_a_message_however_large_the_results_are
         let advance = driver.next_advance(vec![done], vec![]);
         send(&mut story, ClientCommand::Advance(advance));
     }
-    story.send(ClientCommand::Terminate(story.change(&id, "stop")));
+    story.send(RunAction::Terminate.command(story.change(&id, "stop")));
     let last = StepSelector::Entry(IntentNo(2));
     let restarted = restart(&mut story, &id, last, "again");
     assert!(started(&restarted));

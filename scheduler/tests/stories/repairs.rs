@@ -280,7 +280,7 @@ fn a_step_that_can_be_looked_up_is_looked_up_before_it_runs_again() {
     };
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], vec![pay()]);
-    story.send(ClientCommand::Terminate(story.change(&id, "stop")));
+    story.send(RunAction::Terminate.command(story.change(&id, "stop")));
     let stopped = driver.result(0, AttemptOutcome::Stopped);
     story.advance(&mut driver, vec![stopped], vec![]);
     assert_eq!(story.status(&id), Status::Terminated);
@@ -388,7 +388,7 @@ fn every_restart_can_name_what_it_repeats() {
     story.advance(&mut driver, vec![], vec![mail(), mail()]);
     let done = vec![driver.done(0), driver.done(1)];
     story.advance(&mut driver, done, vec![IntentKind::Step(step("ship"))]);
-    story.send(ClientCommand::Terminate(story.change(&id, "stop")));
+    story.send(RunAction::Terminate.command(story.change(&id, "stop")));
     let stopped = driver.result(2, AttemptOutcome::Stopped);
     story.advance(&mut driver, vec![stopped], vec![]);
     let ship = || effect("ship", EffectState::Unclear, 2, 1);

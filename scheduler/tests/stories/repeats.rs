@@ -277,9 +277,9 @@ fn a_request_id_can_be_reused_for_another_kind_of_change_but_not_for_another_rea
     story.worker("w1");
     let id = story.start("order-1");
     let change = story.change(&id, "key");
-    let pause = ClientCommand::Pause(change.clone());
+    let pause = RunAction::Pause.command(change.clone());
     assert_eq!(story.send(pause.clone()), Reply::Changed(Status::Paused));
-    let resume = ClientCommand::Resume(change.clone());
+    let resume = RunAction::Resume.command(change.clone());
     assert_eq!(story.send(resume), Reply::Changed(Status::Ready));
     let reply = story.send(pause);
     assert_eq!(reply, Reply::Changed(Status::Ready), "a repeat");
@@ -288,10 +288,10 @@ fn a_request_id_can_be_reused_for_another_kind_of_change_but_not_for_another_rea
         ..change.clone()
     };
     assert!(matches!(
-        story.send(ClientCommand::Pause(other)),
+        story.send(RunAction::Pause.command(other)),
         Reply::Rejected(Rejected::KeyReused { .. })
     ));
-    let cancelled = story.send(ClientCommand::Cancel(change));
+    let cancelled = story.send(RunAction::Cancel.command(change));
     assert_eq!(cancelled, Reply::Changed(Status::Cancelled));
 }
 
@@ -300,13 +300,13 @@ fn a_pause_that_is_repeated_within_a_day_has_no_effect_even_on_a_later_generatio
     let mut story = Story::new();
     let worker = story.worker("w1");
     let id = story.start("order-1");
-    let pause = ClientCommand::Pause(story.change(&id, "first"));
+    let pause = RunAction::Pause.command(story.change(&id, "first"));
     story.send(pause.clone());
     for n in 0..9 {
-        story.send(ClientCommand::Resume(story.change(&id, &format!("r{n}"))));
-        story.send(ClientCommand::Pause(story.change(&id, &format!("p{n}"))));
+        story.send(RunAction::Resume.command(story.change(&id, &format!("r{n}"))));
+        story.send(RunAction::Pause.command(story.change(&id, &format!("p{n}"))));
     }
-    story.send(ClientCommand::Resume(story.change(&id, "last")));
+    story.send(RunAction::Resume.command(story.change(&id, "last")));
     assert_eq!(story.send(pause.clone()), Reply::Changed(Status::Ready));
     finish(&mut story, worker, complete());
     story.send(restart(IfEnded::NewGeneration, "restart"));
@@ -353,9 +353,9 @@ fn a_cancelled_run_keeps_its_id_even_if_it_never_did_anything() {
         let id = story.start("order-1");
         let change = story.change(&id, "end-1");
         story.send(if is_terminated {
-            ClientCommand::Terminate(change)
+            RunAction::Terminate.command(change)
         } else {
-            ClientCommand::Cancel(change)
+            RunAction::Cancel.command(change)
         });
         assert!(matches!(
             story.start_with("order-1", "2"),
@@ -463,10 +463,10 @@ fn client_command(story: &Story, kind: u8, number: usize) -> ClientCommand {
             id: request(&key),
             payload: bytes("1"),
         }),
-        4 => ClientCommand::Pause(change),
-        5 => ClientCommand::Resume(change),
-        6 => ClientCommand::Cancel(change),
-        7 => ClientCommand::Terminate(change),
+        4 => RunAction::Pause.command(change),
+        5 => RunAction::Resume.command(change),
+        6 => RunAction::Cancel.command(change),
+        7 => RunAction::Terminate.command(change),
         8 => restart(IfEnded::ReturnResult, &key),
         9 => ClientCommand::RestartRun(RestartRun {
             run: id,

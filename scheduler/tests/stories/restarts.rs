@@ -36,7 +36,7 @@ fn ship() -> IntentKind {
 
 fn terminate(story: &mut Story, id: &RunId) {
     let change = story.change(id, "stop");
-    let reply = story.send(ClientCommand::Terminate(change));
+    let reply = story.send(RunAction::Terminate.command(change));
     assert_eq!(reply, Reply::Changed(Status::Terminated));
 }
 
@@ -328,7 +328,7 @@ fn a_repeated_restart_begins_one_generation_and_a_step_is_named_exactly() {
 
 fn terminate_again(story: &mut Story, id: &RunId) {
     let change = story.change(id, "stop-again");
-    story.send(ClientCommand::Terminate(change));
+    story.send(RunAction::Terminate.command(change));
 }
 
 #[test]
@@ -410,7 +410,7 @@ fn a_restarted_run_has_its_time_limit_again_from_its_new_start() {
             let mut driver = story.drive(&id, worker);
             story.advance(&mut driver, vec![], vec![ship()]);
             let request = format!("stop-{}", story.last_index);
-            story.send(ClientCommand::Terminate(story.change(&id, &request)));
+            story.send(RunAction::Terminate.command(story.change(&id, &request)));
             story.wait(700);
             let reply = restart(&mut story, &id, from, &request);
             assert!(matches!(reply, Reply::Started { created: true, .. }));

@@ -193,7 +193,7 @@ fn the_id_of_a_run_whose_data_was_deleted_stays_in_use() {
     assert!(matches!(same, Reply::Started { created: false, .. }));
     let other = story.start_with("order-1", "2");
     assert_eq!(other, Reply::Rejected(Rejected::IdConflict(id.clone())));
-    let reply = story.send(ClientCommand::Cancel(story.change(&id, "late")));
+    let reply = story.send(RunAction::Cancel.command(story.change(&id, "late")));
     assert!(
         matches!(reply, Reply::Rejected(Rejected::RunEnded { .. })),
         "{reply:?}"

@@ -227,7 +227,7 @@ fn a_run_that_waits_for_nothing_is_paused_with_an_explanation() {
             .explain(&id)
             .contains("awaits nothing that could wake it")
     );
-    let resume = ClientCommand::Resume(story.change(&id, "r"));
+    let resume = RunAction::Resume.command(story.change(&id, "r"));
     assert_eq!(story.send(resume), Reply::Changed(Status::Ready));
 }
 
@@ -238,7 +238,7 @@ fn a_paused_run_is_not_granted_until_it_is_resumed() {
     let id = story.start("order-1");
     let change = story.change(&id, "p");
     assert_eq!(
-        story.send(ClientCommand::Pause(change)),
+        story.send(RunAction::Pause.command(change)),
         Reply::Changed(Status::Paused)
     );
     assert_eq!(
@@ -247,7 +247,7 @@ fn a_paused_run_is_not_granted_until_it_is_resumed() {
     );
     let change = story.change(&id, "r");
     assert_eq!(
-        story.send(ClientCommand::Resume(change)),
+        story.send(RunAction::Resume.command(change)),
         Reply::Changed(Status::Ready)
     );
     story.drive(&id, worker);
@@ -268,8 +268,8 @@ fn the_journal_says_why_a_run_was_paused_and_resumed() {
                 reason: reason.into(),
                 ..story.change(&id, &format!("resume-{request}"))
             };
-            story.send(ClientCommand::Pause(story.change(&id, request)));
-            story.send(ClientCommand::Resume(change));
+            story.send(RunAction::Pause.command(story.change(&id, request)));
+            story.send(RunAction::Resume.command(change));
         }
         let journal = story.journal(&id);
         let notes: Vec<String> = journal.into_iter().filter_map(|row| row.note).collect();

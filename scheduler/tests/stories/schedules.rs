@@ -82,7 +82,7 @@ fn has_started(reply: &Reply) -> bool {
 fn end_run(story: &mut Story, minutes: u64) {
     let id = run_of(story, minutes);
     let terminate = story.change(&id, "end");
-    let reply = story.send(ClientCommand::Terminate(terminate));
+    let reply = story.send(RunAction::Terminate.command(terminate));
     assert_eq!(reply, Reply::Changed(Status::Terminated));
 }
 

@@ -314,7 +314,7 @@ impl Story {
     }
 
     pub fn cancel(&mut self, id: &RunId) -> Reply {
-        self.send(ClientCommand::Cancel(self.change(id, "cancel-1")))
+        self.send(RunAction::Cancel.command(self.change(id, "cancel-1")))
     }
 
     pub fn run(&self, id: &RunId) -> AnyRun {

@@ -87,10 +87,10 @@ fn a_run_that_is_resumed_after_its_deadline_has_its_whole_timeout_again() {
             ..start("order-1", "1")
         }));
         let id = run_id("order-1");
-        story.send(ClientCommand::Pause(story.change(&id, "pause")));
+        story.send(RunAction::Pause.command(story.change(&id, "pause")));
         story.wait(60_000).fire_timers();
         assert_eq!(story.status(&id), Status::Paused);
-        story.send(ClientCommand::Resume(story.change(&id, "resume")));
+        story.send(RunAction::Resume.command(story.change(&id, "resume")));
         for (ms, status) in [
             (0, Status::Ready),
             (499, Status::Ready),
@@ -128,8 +128,8 @@ fn a_run_that_was_paused_before_its_start_time_waits_for_a_worker_from_that_time
             ..start("order-1", "1")
         }));
         let id = run_id("order-1");
-        story.send(ClientCommand::Pause(story.change(&id, "pause")));
-        story.send(ClientCommand::Resume(story.change(&id, "resume")));
+        story.send(RunAction::Pause.command(story.change(&id, "pause")));
+        story.send(RunAction::Resume.command(story.change(&id, "resume")));
         let early = story.grant(Work::Run(id.clone()), worker);
         assert_eq!(early, Reply::NothingToDo);
         story.wait(60_000).fire_timers();

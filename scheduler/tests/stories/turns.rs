@@ -35,10 +35,10 @@ fn a_run_keeps_its_turn_while_it_retries_is_paused_or_undoes_its_steps() {
     story.advance(&mut driver, vec![failed], vec![]);
     assert_eq!(story.status(&next), Status::Waiting, "during a retry");
     let pause = story.change(&first, "pause");
-    story.send(ClientCommand::Pause(pause));
+    story.send(RunAction::Pause.command(pause));
     assert_eq!(story.status(&next), Status::Waiting, "during a pause");
     let resume = story.change(&first, "resume");
-    story.send(ClientCommand::Resume(resume));
+    story.send(RunAction::Resume.command(resume));
     story.wait(100).fire_timers();
     let mut driver = story.drive(&first, worker);
     let done = driver.done(0);
@@ -57,7 +57,7 @@ fn a_run_that_waits_for_its_turn_can_be_paused_cancelled_and_signalled() {
     let [cancelled, paused, last] =
         ["cancelled", "paused", "last"].map(|id| story.start_with_key(id, "ada"));
     let pause = story.change(&paused, "pause");
-    story.send(ClientCommand::Pause(pause));
+    story.send(RunAction::Pause.command(pause));
     story.signal(&last, "go", "s1");
     assert_eq!(story.status(&last), Status::Waiting);
     assert_eq!(story.cancel(&cancelled), Reply::Changed(Status::Cancelled));
@@ -65,7 +65,7 @@ fn a_run_that_waits_for_its_turn_can_be_paused_cancelled_and_signalled() {
     story.cancel(&first);
     assert_eq!(story.status(&last), Status::Waiting, "after the paused run");
     let resume = story.change(&paused, "resume");
-    story.send(ClientCommand::Resume(resume));
+    story.send(RunAction::Resume.command(resume));
     assert_eq!(story.status(&paused), Status::Ready);
     story.cancel(&paused);
     story.drive(&last, worker);
@@ -78,9 +78,9 @@ fn a_run_that_is_resumed_before_its_turn_waits_for_it() {
     story.start_with_key("first", "ada");
     let next = story.start_with_key("next", "ada");
     let pause = story.change(&next, "pause");
-    story.send(ClientCommand::Pause(pause));
+    story.send(RunAction::Pause.command(pause));
     let resume = story.change(&next, "resume");
-    story.send(ClientCommand::Resume(resume));
+    story.send(RunAction::Resume.command(resume));
     assert_eq!(story.status(&next), Status::Waiting);
 }
 
@@ -121,7 +121,7 @@ fn a_restarted_run_gets_the_last_place_of_its_key() {
         vec![IntentKind::Step(step("ship"))],
     );
     let change = story.change(&id, "stop");
-    story.send(ClientCommand::Terminate(change));
+    story.send(RunAction::Terminate.command(change));
     let next = story.start_with_key("next", "ada");
     let reply = restart_from(&mut story, &id, "ship");
     assert!(matches!(reply, Reply::Started { .. }), "{reply:?}");
@@ -186,7 +186,7 @@ fn a_waiting_run_names_the_run_that_has_its_turn_and_why_that_has_not_ended() {
     story.start_with_key("second", "ada");
     let third = story.start_with_key("third", "ada");
     let pause = story.change(&first, "pause");
-    story.send(ClientCommand::Pause(pause));
+    story.send(RunAction::Pause.command(pause));
     assert_eq!(
         story.explain(&third),
         "waiting for its turn with serial key ada, place 3, after run first: paused by a person: because"

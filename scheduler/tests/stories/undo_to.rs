@@ -174,7 +174,7 @@ fn a_stuck_undo_pauses_the_run_and_a_resumed_run_continues_after_it() {
     end_undo(&mut story, &id, worker, terminal());
     assert_eq!(story.status(&id), Status::Paused);
     let change = story.change(&id, "resume-1");
-    story.send(ClientCommand::Resume(change));
+    story.send(RunAction::Resume.command(change));
     story.undo(&id, 2, worker);
     assert_eq!(story.status(&id), Status::Ready);
 }

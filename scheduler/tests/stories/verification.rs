@@ -37,7 +37,7 @@ fn story_with_four_runs() -> Story {
     let intents = vec![limited(), child("shipment"), question("approval", 7, None)];
     story.advance(&mut driver, vec![done], intents);
     let pause = story.change(&run_id("shipment"), "pause");
-    story.send(ClientCommand::Pause(pause));
+    story.send(RunAction::Pause.command(pause));
     story
 }
 

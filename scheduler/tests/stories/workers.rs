@@ -278,7 +278,7 @@ fn a_worker_that_restarts_again_and_again_tries_a_run_only_a_few_times() {
     story.worker("w8");
     assert_eq!(story.status(&id), Status::Quarantined);
     let change = story.change(&id, "resume");
-    story.send(ClientCommand::Resume(change));
+    story.send(RunAction::Resume.command(change));
     assert_eq!(story.status(&id), Status::Ready);
 }
 

@@ -7,10 +7,7 @@ named!(COMMANDS, command_name(Command),
     Command::Client(ClientCommand::Start(_)) => "start",
     Command::Client(ClientCommand::Signal(_)) => "signal",
     Command::Client(ClientCommand::Resolve(_)) => "resolve",
-    Command::Client(ClientCommand::Cancel(_)) => "cancel",
-    Command::Client(ClientCommand::Terminate(_)) => "terminate",
-    Command::Client(ClientCommand::Pause(_)) => "pause",
-    Command::Client(ClientCommand::Resume(_)) => "resume",
+    Command::Client(ClientCommand::ChangeRun(..)) => "change run",
     Command::Client(ClientCommand::RetryNow(_)) => "retry",
     Command::Client(ClientCommand::Attach(_)) => "attach",
     Command::Client(ClientCommand::Advance(_)) => "advance",
@@ -172,17 +169,19 @@ pub fn events() -> Vec<Event> {
                 payload: bytes("1"),
             }))
         }),
-        event("cancel", |s| client(ClientCommand::Cancel(change(s)))),
-        event("terminate", |s| client(ClientCommand::Terminate(change(s)))),
+        event("cancel", |s| client(RunAction::Cancel.command(change(s)))),
+        event("terminate", |s| {
+            client(RunAction::Terminate.command(change(s)))
+        }),
         event("terminate, no reason", |s| {
             let reason = " ".to_owned();
-            client(ClientCommand::Terminate(ChangeRun {
+            client(RunAction::Terminate.command(ChangeRun {
                 reason,
                 ..change(s)
             }))
         }),
-        event("pause", |s| client(ClientCommand::Pause(change(s)))),
-        event("resume", |s| client(ClientCommand::Resume(change(s)))),
+        event("pause", |s| client(RunAction::Pause.command(change(s)))),
+        event("resume", |s| client(RunAction::Resume.command(change(s)))),
         event("retry", |_| {
             client(ClientCommand::RetryNow(RetryNow {
                 run: id(),
@@ -336,7 +335,7 @@ pub fn events() -> Vec<Event> {
                     by: "ada".into(),
                     from: String::new(),
                 },
-                command: ClientCommand::Cancel(change(s)),
+                command: RunAction::Cancel.command(change(s)),
             })
         }),
         event("noop", |_| client(ClientCommand::Noop(bytes("")))),

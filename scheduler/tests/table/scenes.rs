@@ -117,8 +117,8 @@ pub fn runs() -> Vec<(&'static str, Scene)> {
         }));
         scene
     };
-    let pause = |s: &Scene| client(ClientCommand::Pause(s.story.change(&id(), "pause")));
-    let cancel = |s: &Scene| client(ClientCommand::Cancel(s.story.change(&id(), "cancel")));
+    let pause = |s: &Scene| client(RunAction::Pause.command(s.story.change(&id(), "pause")));
+    let cancel = |s: &Scene| client(RunAction::Cancel.command(s.story.change(&id(), "cancel")));
     let with_timeout = || {
         let mut scene = Scene::new();
         let timeout = Some(Millis(50));
@@ -215,7 +215,7 @@ pub fn runs() -> Vec<(&'static str, Scene)> {
         (
             "was terminated",
             Scene::driving(vec![charge()])
-                .with(|s| client(ClientCommand::Terminate(s.story.change(&id(), "before")))),
+                .with(|s| client(RunAction::Terminate.command(s.story.change(&id(), "before")))),
         ),
         ("ran out of time", with_timeout().after(50)),
         (
@@ -378,7 +378,7 @@ pub fn steps() -> Vec<(&'static str, Scene)> {
             "local, last attempt, paused by a person",
             Executor::Driver
                 .execute(single_attempt(step("charge")))
-                .with(|s| client(ClientCommand::Pause(s.story.change(&id(), "pause")))),
+                .with(|s| client(RunAction::Pause.command(s.story.change(&id(), "pause")))),
         ),
         (
             "local, failed once",
@@ -455,8 +455,8 @@ fn quarantined_meanwhile() -> Scene {
     };
     let scene = Executor::Queue.execute(give_up(spec, GiveUp::Compensate));
     let mut scene = scene
-        .with(|s| client(ClientCommand::Pause(s.story.change(&id(), "pause"))))
-        .with(|s| client(ClientCommand::Resume(s.story.change(&id(), "resume"))));
+        .with(|s| client(RunAction::Pause.command(s.story.change(&id(), "pause"))))
+        .with(|s| client(RunAction::Resume.command(s.story.change(&id(), "resume"))));
     scene.drive();
     let key = StepKey {
         scope: "0".into(),

@@ -102,10 +102,7 @@ impl Choices {
                 id: self.request(),
                 payload: self.bytes(),
             }),
-            ClientCommand::Cancel(_) => ClientCommand::Cancel(self.change()),
-            ClientCommand::Terminate(_) => ClientCommand::Terminate(self.change()),
-            ClientCommand::Pause(_) => ClientCommand::Pause(self.change()),
-            ClientCommand::Resume(_) => ClientCommand::Resume(self.change()),
+            ClientCommand::ChangeRun(action, _) => action.command(self.change()),
             ClientCommand::RetryNow(_) => ClientCommand::RetryNow(RetryNow {
                 run: self.run_id(),
                 step: self.maybe(Self::name),

@@ -22,7 +22,7 @@ use holdfast_raft::{
     host::sim::{self, Dice},
 };
 use holdfast_scheduler::{
-    entry::{ChangeRun, ClientCommand, IfEnded, RunOrder, Signal, Start},
+    entry::{ChangeRun, ClientCommand, IfEnded, RunAction, RunOrder, Signal, Start},
     ids::{Digest, Name, RequestId, RunId},
     reply::{Rejected, Reply},
     values::run::{Mode, Run},
@@ -478,7 +478,7 @@ fn signal(run: u64) -> ClientCommand {
 }
 
 fn resume(run: u64) -> ClientCommand {
-    ClientCommand::Resume(ChangeRun {
+    RunAction::Resume.command(ChangeRun {
         run: run_id(run),
         reason: "the faults killed its workers".to_owned(),
         request: RequestId::new("resume").expect("the request id is valid"),

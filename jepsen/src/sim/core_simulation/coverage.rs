@@ -7,7 +7,7 @@ use holdfast_scheduler::{
     effect::Effect,
     entry::{
         AttemptOutcome, Audited, Body, ClientCommand, Command, Entry, ExpireLeases, Intent,
-        IntentKind, LeaderCommand, RestartPoint, Work,
+        IntentKind, LeaderCommand, RestartPoint, RunAction, Work,
     },
     ids::{PayloadId, Version},
     large_payload,
@@ -384,10 +384,10 @@ fn kind_of_client_command(command: &ClientCommand) -> Milestone {
     match command {
         ClientCommand::Start(_) => Milestone::Start,
         ClientCommand::Signal(_) => Milestone::Signal,
-        ClientCommand::Cancel(_) => Milestone::Cancel,
-        ClientCommand::Terminate(_) => Milestone::Terminate,
-        ClientCommand::Pause(_) => Milestone::Pause,
-        ClientCommand::Resume(_) => Milestone::Resume,
+        ClientCommand::ChangeRun(RunAction::Cancel, _) => Milestone::Cancel,
+        ClientCommand::ChangeRun(RunAction::Terminate, _) => Milestone::Terminate,
+        ClientCommand::ChangeRun(RunAction::Pause, _) => Milestone::Pause,
+        ClientCommand::ChangeRun(RunAction::Resume, _) => Milestone::Resume,
         ClientCommand::RetryNow(_) => Milestone::Retry,
         ClientCommand::Attach(_) => Milestone::Attach,
         ClientCommand::Advance(_) => Milestone::Advance,

@@ -198,12 +198,9 @@ fn describe_client_command(command: &ClientCommand) -> String {
                 resolve.token, resolve.run
             )
         }
-        ClientCommand::Cancel(change) => format!("cancel {} ({})", change.run, change.request),
-        ClientCommand::Terminate(change) => {
-            format!("terminate {} ({})", change.run, change.request)
+        ClientCommand::ChangeRun(action, change) => {
+            format!("{} {} ({})", action.name(), change.run, change.request)
         }
-        ClientCommand::Pause(change) => format!("pause {} ({})", change.run, change.request),
-        ClientCommand::Resume(change) => format!("resume {} ({})", change.run, change.request),
         ClientCommand::RetryNow(retry) => format!("retry {} ({})", retry.run, retry.request),
         ClientCommand::Attach(attach) => describe_attach(attach),
         ClientCommand::Advance(advance) => describe_advance(advance),

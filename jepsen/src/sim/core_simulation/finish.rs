@@ -6,7 +6,7 @@ use holdfast_scheduler::{
     effect::Needs,
     entry::{
         AdmitWaiters, Advance, AttemptOutcome, ChangeRun, ClientCommand, Command, GrantLease,
-        IntentKind, LeaderCommand, Report, Signal, StepResult, Work,
+        IntentKind, LeaderCommand, Report, RunAction, Signal, StepResult, Work,
     },
     ids::{Fence, IntentNo, Name, Protocol, RequestId, SessionId, Version},
     large_payload,
@@ -94,7 +94,7 @@ impl Generator {
         let is_held =
             |run: &&Arc<Run>| matches!(run.mode, Mode::Paused { .. } | Mode::Quarantined { .. });
         for run in self.open_runs().iter().filter(is_held) {
-            self.apply_client_command(ClientCommand::Resume(ChangeRun {
+            self.apply_client_command(RunAction::Resume.command(ChangeRun {
                 run: run.id.clone(),
                 reason: String::new(),
                 request: RequestId::from_stored(&format!("end{round}")),

@@ -26,8 +26,8 @@ use bytes::Bytes;
 use holdfast_scheduler::{
     apply::Applied,
     entry::{
-        Body, ClientCommand, CollectExpiredRuns, Command, Entry, LeaderCommand, SettleStep, Start,
-        StepSpec,
+        Body, ClientCommand, CollectExpiredRuns, Command, Entry, LeaderCommand, RunAction,
+        SettleStep, Start, StepSpec,
     },
     ids::{
         Digest, Epoch, Fence, Generation, IntentNo, LimitName, Name, PayloadId, RequestId, RunId,
@@ -413,7 +413,7 @@ impl InvariantChecker {
     fn record_cancels(&mut self, entry: &Observation<'_>) {
         let created: BTreeSet<&RunId> = entry.new_generations().map(|(run, _)| run).collect();
         for (command, reply) in entry.client_commands() {
-            let ClientCommand::Cancel(change) = command else {
+            let ClientCommand::ChangeRun(RunAction::Cancel, change) = command else {
                 continue;
             };
             let id = (change.run.clone(), change.request.clone());

@@ -5,9 +5,9 @@ use holdfast_scheduler::{
     entry::{
         Advance, ChangeRun, ClientCommand, Deploy, IfEnded, KeyChange, KeyHash, LimitSpec, MoveRun,
         NewKey, NodeSecret, Progress, RampVersion, RememberCall, Report, Resolve, RestartPoint,
-        RestartRun, RetireVersion, RetryNow, ReturnLeases, Role, RunOrder, SaveValue, SetLimit,
-        SetSetting, SettleStep, Signal, Start, StatedOutcome, StepResult, StepSelector, Warning,
-        Work,
+        RestartRun, RetireVersion, RetryNow, ReturnLeases, Role, RunAction, RunOrder, SaveValue,
+        SetLimit, SetSetting, SettleStep, Signal, Start, StatedOutcome, StepResult, StepSelector,
+        Warning, Work,
     },
     ids::{
         AdvanceNo, DeliveryNo, Digest, IntentNo, Name, Priority, Protocol, RequestId, SerialKey,
@@ -32,10 +32,10 @@ impl Generator {
             }
             Operation::Signal => ClientCommand::Signal(self.signal()),
             Operation::Resolve => ClientCommand::Resolve(self.resolve()),
-            Operation::Cancel => ClientCommand::Cancel(self.change()),
-            Operation::Terminate => ClientCommand::Terminate(self.change()),
-            Operation::Pause => ClientCommand::Pause(self.change()),
-            Operation::Resume => ClientCommand::Resume(self.change()),
+            Operation::Cancel => RunAction::Cancel.command(self.change()),
+            Operation::Terminate => RunAction::Terminate.command(self.change()),
+            Operation::Pause => RunAction::Pause.command(self.change()),
+            Operation::Resume => RunAction::Resume.command(self.change()),
             Operation::RetryNow if self.dice.chance(20) => ClientCommand::SettleStep(self.settle()),
             Operation::RetryNow => ClientCommand::RetryNow(RetryNow {
                 run: self.random_run(),

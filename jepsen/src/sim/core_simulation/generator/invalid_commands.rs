@@ -5,7 +5,7 @@ use holdfast_scheduler::{
     bounds,
     entry::{
         Advance, AttemptOutcome, ChangeRun, ClientCommand, Deploy, IntentKind, LimitSpec, Progress,
-        SaveValue, SetLimit, Signal, Start, StepResult, Work,
+        RunAction, SaveValue, SetLimit, Signal, Start, StepResult, Work,
     },
     ids::{AdvanceNo, DeliveryNo, IntentNo, LimitName, Protocol, Version},
     time::Millis,
@@ -39,7 +39,7 @@ impl Generator {
                 ..self.signal()
             }),
             3..6 => ClientCommand::Signal(self.largest_signal()),
-            6 => ClientCommand::Terminate(ChangeRun {
+            6 => RunAction::Terminate.command(ChangeRun {
                 reason: " ".to_owned(),
                 ..self.change()
             }),

@@ -6,7 +6,8 @@ use bytes::Bytes;
 use holdfast_scheduler::{
     entry::{
         Advance, AttemptOutcome, Audited, Body, ChangeRun, ClientCommand, Command, IfEnded, Intent,
-        Resolve, RetryNow, SaveValue, SettleStep, Start, StatedOutcome, StepResult, StepSelector,
+        Resolve, RetryNow, RunAction, SaveValue, SettleStep, Start, StatedOutcome, StepResult,
+        StepSelector,
     },
     ids::{Digest, Fence, Generation, IntentNo, Name, RequestId, RunId, SessionId},
     reply::{Advanced, Rejected, Reply, Reported, Status},
@@ -81,10 +82,10 @@ impl InvariantChecker {
             (ClientCommand::RestartRun(restart), _) => {
                 self.check_restart(&restart.run, reply, entry)?;
             }
-            (ClientCommand::Cancel(change), Reply::Changed(_)) => {
+            (ClientCommand::ChangeRun(RunAction::Cancel, change), Reply::Changed(_)) => {
                 self.request_end(&change.run, Status::Cancelled);
             }
-            (ClientCommand::Terminate(change), Reply::Changed(_)) => {
+            (ClientCommand::ChangeRun(RunAction::Terminate, change), Reply::Changed(_)) => {
                 self.request_end(&change.run, Status::Terminated);
             }
             (ClientCommand::Signal(signal), Reply::Changed(_)) => {
@@ -93,13 +94,14 @@ impl InvariantChecker {
             }
             (ClientCommand::Resolve(resolve), Reply::Changed(_)) => self.check_answer(resolve)?,
             (
-                ClientCommand::Cancel(change)
-                | ClientCommand::Terminate(change)
-                | ClientCommand::Pause(change),
+                ClientCommand::ChangeRun(
+                    RunAction::Cancel | RunAction::Terminate | RunAction::Pause,
+                    change,
+                ),
                 Reply::Rejected(Rejected::RunEnded { status, .. }),
             ) if number == 0 => self.check_late_change(change, *status)?,
             (
-                ClientCommand::Resume(ChangeRun { run, .. })
+                ClientCommand::ChangeRun(RunAction::Resume, ChangeRun { run, .. })
                 | ClientCommand::RetryNow(RetryNow { run, .. }),
                 Reply::Changed(_),
             ) => self.resume(run, entry.index),

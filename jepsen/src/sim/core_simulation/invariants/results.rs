@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use holdfast_scheduler::{
     entry::{
-        Advance, AttemptOutcome, ClientCommand, IntentKind, Report, SettleStep, StatedOutcome,
-        StepResult,
+        Advance, AttemptOutcome, ClientCommand, IntentKind, Report, RunAction, SettleStep,
+        StatedOutcome, StepResult,
     },
     ids::{IntentNo, RunId},
     reply::{AdvanceOutcome, Advanced, End, JournalRow, Outcome, Reply, Status},
@@ -106,14 +106,14 @@ impl InvariantChecker {
             return Ok(());
         };
         let (change, has_happened) = match command {
-            ClientCommand::Pause(change) => {
+            ClientCommand::ChangeRun(RunAction::Pause, change) => {
                 let is_held = matches!(status, Status::Paused | Status::Quarantined);
                 (change, is_held)
             }
-            ClientCommand::Cancel(change) | ClientCommand::Terminate(change) => {
+            ClientCommand::ChangeRun(RunAction::Cancel | RunAction::Terminate, change) => {
                 (change, *status == Status::Undoing || status.is_final())
             }
-            ClientCommand::Resume(change) => (change, true),
+            ClientCommand::ChangeRun(RunAction::Resume, change) => (change, true),
             _ => return Ok(()),
         };
         let id = &change.run;
