@@ -78,6 +78,7 @@ keys! {
     71 => ClusterCallCount(day, part),
     72 => CallNumbers(run),
     73 => NumberedCall(run, number),
+    80 => ByWorkflowEnd(class, workflow, ended, run),
 }
 
 pub fn encode(key: &Key) -> Bytes {

@@ -9,6 +9,7 @@ mod dump;
 mod keys;
 mod log_filter;
 mod reader;
+pub mod workflow_retention;
 
 use std::{
     collections::BTreeMap,

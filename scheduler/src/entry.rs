@@ -15,7 +15,9 @@ use bytes::Bytes;
 pub use self::{
     deploys::{Deploy, MoveRun, RampVersion, RestartPoint, RestartRun, RetireVersion},
     intents::{ChildSpec, Intent, IntentKind, MapSpec, StepSpec, TimerSpec, Withdrawal},
-    leader_commands::{AdmitWaiters, CollectExpiredRuns, ExpireLeases, GrantLease, Work},
+    leader_commands::{
+        AdmitWaiters, CollectExpiredRuns, ExpireLeases, GrantLease, Work, WorkflowCutoff,
+    },
     schedules::{ChangeSchedule, NewSchedule, PassedTime, RunSchedule, ScheduleChange},
     worker_commands::{
         Advance, Attach, AttemptOutcome, Progress, Report, ReturnLeases, SaveValue, StepResult,

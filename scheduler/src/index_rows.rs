@@ -14,7 +14,7 @@ use crate::{
     effect::{Effect, EndedRun},
     entry::Work,
     ids::{LimitName, Name, RunId, Version},
-    limit_families,
+    levels, limit_families,
     reply::Status,
     rows::{Fault, Key, NewestFirst, Row, Rows, StatusClass, TypedRows},
     schedules,
@@ -322,10 +322,24 @@ pub fn end_key(run: &FinishedRun) -> Key {
     Key::ByEnd(run.retention_class(), run.ended_steadily(), run.id.clone())
 }
 
+/// The key that takes the place of `end_key` if the runs of another workflow expire earlier.
+pub fn workflow_end_key(run: &FinishedRun) -> Key {
+    let (class, ended) = (run.retention_class(), run.ended_steadily());
+    Key::ByWorkflowEnd(class, run.workflow.clone(), ended, run.id.clone())
+}
+
+/// Deletes whichever of these two keys a run has.
+pub fn delete_end_key<R: Rows>(context: &mut ApplyContext<'_, R>, run: &FinishedRun) {
+    context.delete(end_key(run));
+    if context.level >= levels::THIRD {
+        context.delete(workflow_end_key(run));
+    }
+}
+
 /// Removes a finished run from all indexes, because its id starts again or its retention period is
 /// over.
 pub fn remove_finished_run<R: Rows>(context: &mut ApplyContext<'_, R>, run: &FinishedRun) {
-    context.delete(end_key(run));
+    delete_end_key(context, run);
     if let Some(parent) = run.parent_run.as_ref().filter(|_| run.kept_for_parent) {
         let intent = Reverse(parent.intent);
         context.delete(Key::UndoableChild(

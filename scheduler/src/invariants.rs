@@ -305,18 +305,6 @@ fn check_run_indexes<R: ReadRows + ?Sized>(
     for run in runs {
         expected.extend(index_keys(AnyRun::Live(run.clone()).summary()));
     }
-    let first = Key::Finished(RunId::from_stored(""));
-    let finished = KeyRange::starting_at(first, PrefixDepth::Kind);
-    rows.scan(&finished, &mut |_, row| {
-        let Row::Finished(run) = row else {
-            return false;
-        };
-        expected.insert(index_rows::end_key(&run));
-        if !run.forgotten {
-            expected.extend(index_keys(AnyRun::Final(run).summary()));
-        }
-        true
-    })?;
     let mut found = BTreeSet::new();
     let (name, version) = (Name::from_stored(""), Version(0));
     let (newest, id) = (NewestFirst::from_number(0), RunId::from_stored(""));
@@ -324,14 +312,28 @@ fn check_run_indexes<R: ReadRows + ?Sized>(
     for first in [
         Key::ByAttribute(name.clone(), smallest, newest, id.clone()),
         Key::ByClass(StatusClass::Live, newest, id.clone()),
-        Key::ByWorkflow(name, version, newest, id.clone()),
+        Key::ByWorkflow(name.clone(), version, newest, id.clone()),
         Key::ByTime(newest, id.clone()),
         Key::ByParent(id.clone(), newest, id.clone()),
-        Key::ByEnd(RetentionClass::Completed, Timestamp(0), id),
+        Key::ByEnd(RetentionClass::Completed, Timestamp(0), id.clone()),
+        Key::ByWorkflowEnd(RetentionClass::Completed, name, Timestamp(0), id),
     ] {
         let index = KeyRange::starting_at(first, PrefixDepth::Kind);
         rows.scan(&index, &mut |key, _| found.insert(key))?;
     }
+    let first = Key::Finished(RunId::from_stored(""));
+    let finished = KeyRange::starting_at(first, PrefixDepth::Kind);
+    rows.scan(&finished, &mut |_, row| {
+        let Row::Finished(run) = row else {
+            return false;
+        };
+        let moved = found.get(&index_rows::workflow_end_key(&run)).cloned();
+        expected.insert(moved.unwrap_or_else(|| index_rows::end_key(&run)));
+        if !run.forgotten {
+            expected.extend(index_keys(AnyRun::Final(run).summary()));
+        }
+        true
+    })?;
     compare("the indexes of runs", &found, &expected, violations);
     Ok(())
 }

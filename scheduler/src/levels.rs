@@ -83,7 +83,8 @@ pub const SECOND: FeatureLevel = FeatureLevel(4);
 /// - a step that must not be repeated fails after the loss of its worker if its retry policy says so;
 /// - the outputs of the items of maps can be large;
 /// - runs have warnings about what their functions request after a cancellation;
-/// - a run restarts from what has failed, and keeps its other results.
+/// - a run restarts from what has failed, and keeps its other results;
+/// - workflows can have retention periods of their own.
 pub const THIRD: FeatureLevel = FeatureLevel(5);
 /// The newest level that this release supports.
 pub const NEWEST: FeatureLevel = THIRD;

@@ -94,6 +94,9 @@ pub enum Key {
     CallNumbers(RunId),
     /// Leads from a number to its call.
     NumberedCall(RunId, u32),
+    /// Takes the place of `ByEnd` for a run that is kept longer than those of some other workflow. So the runs that expire
+    /// next are at the start of each index.
+    ByWorkflowEnd(RetentionClass, Name, Timestamp, RunId),
 }
 
 /// For errors, which get into logs: without the value of an attribute.
@@ -296,6 +299,7 @@ impl KeyRange {
             (Key::ClusterCallCount(a, x), Key::ClusterCallCount(b, y)) => (a == b, x == y),
             (Key::CallNumbers(a), Key::CallNumbers(b)) => (a == b, true),
             (Key::NumberedCall(a, x), Key::NumberedCall(b, y)) => (a == b, x == y),
+            (Key::ByWorkflowEnd(a, x, ..), Key::ByWorkflowEnd(b, y, ..)) => (a == b, x == y),
             _ => return false, // of another kind
         };
         match self.depth {

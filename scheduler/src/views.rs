@@ -16,7 +16,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::{
-    entry::CollectExpiredRuns,
     ids::{Generation, Name, RunId, Seq, SessionId, Version},
     reply::{JournalRow, Status},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, TypedRows},
@@ -227,21 +226,4 @@ pub fn unread_signals<R: ReadRows + ?Sized>(rows: &R, run: &Run) -> Result<Vec<N
         names.push(name);
     }
     Ok(names)
-}
-
-/// Whether `CollectExpiredRuns` would find a run to delete.
-pub fn has_expired_runs<R: ReadRows + ?Sized>(
-    rows: &R,
-    expired: &CollectExpiredRuns,
-) -> Result<bool, Fault> {
-    let mut found = false;
-    for (class, before) in expired.cutoffs() {
-        let first = Key::ByEnd(class, Timestamp(0), RunId::from_stored(""));
-        let all = KeyRange::starting_at(first, PrefixDepth::One);
-        rows.scan(&all, &mut |key, _| {
-            found |= matches!(key, Key::ByEnd(_, ended, _) if ended < before);
-            false // the first one ended first
-        })?;
-    }
-    Ok(found)
 }

@@ -8,7 +8,7 @@ use holdfast_scheduler::{
         RampVersion, RememberCall, Report, Resolve, RestartPoint, RestartRun, RetireVersion,
         RetryNow, RetryPolicy, ReturnLeases, RunAction, RunOrder, SaveValue, SetLimit, SetSetting,
         SettleStep, Signal, Start, StatedOutcome, StepResult, StepSelector, StepSpec, StorePart,
-        TimerSpec, Warning, Withdrawal, Work, WorkflowFailure,
+        TimerSpec, Warning, Withdrawal, Work, WorkflowCutoff, WorkflowFailure,
     },
     ids::{Fence, IntentNo, LimitName, Name, RequestId, RunId, StepKey, Version},
     values::{attribute::Attribute, child::ChildRefusal},
@@ -238,7 +238,9 @@ message! {
         2 => failed_before,
         3 => ids_before,
         4 => max_runs,
+        5 => of_workflows,
     }
+    WorkflowCutoff { 1 => class, 2 => workflow, 3 => before }
 }
 
 message! {

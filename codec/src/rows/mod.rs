@@ -96,6 +96,7 @@ pub fn decode(key: &Key, bytes: &Bytes) -> Result<Row, DecodeError> {
         | Key::ByWorkflow(..)
         | Key::ByTime(..)
         | Key::ByEnd(..)
+        | Key::ByWorkflowEnd(..)
         | Key::OpenQuestion(..)
         | Key::ByAttribute(..)
         | Key::ByParent(..)

@@ -309,6 +309,7 @@ fn leader_commands() -> Vec<LeaderCommand> {
             failed_before: Timestamp(1_690_000_000_000),
             ids_before: Timestamp(1_680_000_000_000),
             max_runs: 128,
+            of_workflows: Vec::new(),
         }),
         LeaderCommand::Repair(run()),
     ]
@@ -389,7 +390,19 @@ fn later_commands() -> Vec<Command> {
             1_700_000_000_456,
         )))])
         .chain([super::deploys::restart_from_a_failure()])
+        .chain([collect_by_workflow()])
         .collect()
+}
+
+fn collect_by_workflow() -> Command {
+    Command::Leader(LeaderCommand::CollectExpiredRuns(CollectExpiredRuns {
+        of_workflows: vec![WorkflowCutoff {
+            class: holdfast_scheduler::rows::RetentionClass::Completed,
+            workflow: name("ping"),
+            before: Timestamp(1_700_000_000_789),
+        }],
+        ..CollectExpiredRuns::default()
+    }))
 }
 
 pub fn shape() -> &'static str {

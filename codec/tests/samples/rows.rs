@@ -201,6 +201,8 @@ pub fn rows() -> Vec<(Key, Row)> {
     rows.push(row_that_withdraws_what_is_dropped());
     rows.extend(super::deploys::rows_restarted_from_a_failure());
     rows.push(row_with_a_lost_lease());
+    let kept_longer = Key::ByWorkflowEnd(RetentionClass::Failed, name("order"), AT, run());
+    rows.push((kept_longer, Row::Mark));
     rows
 }
 

@@ -6,20 +6,19 @@ use std::{
 };
 
 use bytes::Bytes;
-use holdfast_proto::forms::format_duration;
+use holdfast_proto::forms::{duration, format_duration};
 use holdfast_raft::{StampSource, Verdict, failpoints};
 use holdfast_scheduler::{
     bounds,
-    commands::store_part,
-    entry::{ClientCommand, CollectExpiredRuns, LeaderCommand},
+    commands::{collect_expired_runs, store_part},
+    entry::{ClientCommand, CollectExpiredRuns, LeaderCommand, WorkflowCutoff},
     explain,
-    ids::{FeatureLevel, Fence, RunId},
+    ids::{FeatureLevel, Fence, Name, RunId},
     leader::{Input, LeaderCore, LeaseTimes},
     levels, limit_families,
     reply::Reply,
     rows::TypedRows,
     time::Timestamp,
-    views,
 };
 use tokio::{sync::mpsc, task::JoinSet};
 
@@ -30,6 +29,7 @@ use crate::{
     settings::{
         at_start,
         cluster::{self, EffectiveRetention, Notice},
+        workflow_retention::{self, WorkflowRetention},
     },
 };
 
@@ -277,13 +277,23 @@ impl LeaderTask {
                 let period_ms = period.map_or(u64::MAX, millis);
                 Timestamp(steady_now.0.saturating_sub(period_ms))
             };
+            let own = workflow_retention::stored(rows)?;
+            let own = own.iter().filter_map(|(name, period)| {
+                let own = WorkflowRetention::of(name.as_str())?;
+                Some(WorkflowCutoff {
+                    class: own.class,
+                    workflow: Name::from_stored(own.workflow),
+                    before: ended_before(duration(period).ok()),
+                })
+            });
             let expired = CollectExpiredRuns {
+                of_workflows: own.collect(),
                 completed_before: ended_before(retention.completed),
                 failed_before: ended_before(retention.failed),
                 ids_before: ended_before(retention.ids),
                 max_runs: u32::try_from(bounds::RUNS_PER_COMMAND_MAX).unwrap_or(u32::MAX),
             };
-            let is_due = views::has_expired_runs(rows, &expired)?
+            let is_due = !collect_expired_runs::due_keys(rows, &expired, steady_now, 1)?.is_empty()
                 || store_part::has_abandoned(rows, steady_now)?;
             Ok(is_due.then_some(expired))
         };

@@ -20,7 +20,10 @@ use holdfast_scheduler::{
     time::Timestamp,
 };
 
-use super::{KEYS, Retention, Settings, at_start, backups, lifetime_in_cluster, snapshot_rate};
+use super::{
+    KEYS, Retention, Settings, at_start, backups, lifetime_in_cluster, snapshot_rate,
+    workflow_retention::WorkflowRetention,
+};
 use crate::machine::Engine;
 
 /// The name under which a node announces the address at which clients reach it.
@@ -49,6 +52,9 @@ pub fn names() -> [&'static str; 3] {
 }
 
 pub fn description(name: &str) -> &'static str {
+    if let Some(own) = WorkflowRetention::of(name) {
+        return description(own.replaced);
+    }
     if name == LEVEL_HOLD {
         return "whether nodes can return to the older release after all of them are upgraded";
     }
@@ -61,6 +67,11 @@ pub fn description(name: &str) -> &'static str {
 
 /// Checks a setting before it is stored in the cluster. An empty value removes it.
 pub fn verify(name: &str, value: &str) -> Result<(), String> {
+    if let Some(own) = WorkflowRetention::of(name) {
+        let valid = Name::new(own.workflow).and(Name::new(name));
+        valid.map_err(|why| format!("{name}: {why}"))?;
+        return verify(own.replaced, value);
+    }
     let names = [
         &names()[..],
         &at_start::NAMES[..],
@@ -104,6 +115,12 @@ pub fn is_level_held(value: &str) -> bool {
 
 /// Describes the effect of a change, for the operator who made it.
 pub fn describe_change(name: &str, value: &str) -> String {
+    if let Some(own) = WorkflowRetention::of(name).filter(|_| value.is_empty()) {
+        return format!(
+            "{name} is no longer set; {} applies to {}",
+            own.replaced, own.workflow
+        );
+    }
     match value {
         value if name == LEVEL_HOLD && is_level_held(value) => format!(
             "the feature level stays as it is, so nodes can return to any release that supports it, see `holdfast cluster status`; `holdfast cluster set {LEVEL_HOLD}=false` lets it rise"

@@ -3,6 +3,9 @@
 //! First everything but the id and the status goes, later these as well. Large payloads whose run never
 //! started go, too. Rows are deleted one by one. Compaction frees the space, and no scan passes the
 //! deleted rows (`rows::KeyRange`).
+//!
+//! All runs that end get into one index, `Key::ByEnd`. If workflows have different retention periods, a run leaves it
+//! after the shortest one: it is deleted, or it moves to the index of its workflow, `Key::ByWorkflowEnd`.
 
 use std::sync::Arc;
 
@@ -19,7 +22,7 @@ use crate::{
     ids::{Generation, IntentNo, Name, RequestId, RunId, Seq},
     index_rows, levels,
     reply::{End, Reply},
-    rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
+    rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, RetentionClass, Row, Rows, TypedRows},
     time::Timestamp,
     values::{
         attribute::Attributes,
@@ -44,11 +47,14 @@ pub fn apply<R: Rows>(
     let max_runs = usize::try_from(command.max_runs).unwrap_or(usize::MAX);
     let max_runs = max_runs.clamp(1, bounds::RUNS_PER_COMMAND_MAX);
     // One more than allowed, to learn whether there are more.
-    let mut expired = expired_runs(context, command, max_runs + 1)?;
+    let mut expired = due_keys(context, command, context.steady_now, max_runs + 1)?;
     let mut has_more = expired.len() > max_runs;
     expired.truncate(max_runs);
     let (mut count, mut rows) = (0, 0);
-    for id in &expired {
+    for key in &expired {
+        let (Key::ByEnd(.., id) | Key::ByWorkflowEnd(.., id)) = key else {
+            continue;
+        };
         if rows >= ROWS_MAX {
             has_more = true;
             break;
@@ -56,7 +62,8 @@ pub fn apply<R: Rows>(
         rows += context
             .finished(id)?
             .map_or(1, |run| u64::from(run.journal_rows.0) + 8);
-        let reply = context.with_run_savepoint(id, |context| collect(context, id))?;
+        let reply =
+            context.with_run_savepoint(id, |context| collect_or_move(context, command, id))?;
         let is_continued = matches!(reply, Reply::Processed { .. });
         count += u32::from(is_continued || reply == Reply::Done);
         if is_continued {
@@ -73,28 +80,85 @@ pub fn apply<R: Rows>(
     Ok(Reply::Processed { count, has_more })
 }
 
-fn expired_runs<R: Rows>(
-    context: &ApplyContext<'_, R>,
+/// The keys of the runs that have expired, and of those that have to move to the index of their workflow.
+pub fn due_keys<R: ReadRows + ?Sized>(
+    rows: &R,
     command: &CollectExpiredRuns,
-    max_runs: usize,
-) -> Result<Vec<RunId>, Fault> {
-    let mut expired = Vec::new();
-    for (class, before) in command.cutoffs() {
-        let before = before.min(context.steady_now);
-        let first = Key::ByEnd(class, Timestamp(0), RunId::from_stored(""));
-        let runs = KeyRange::starting_at(first, PrefixDepth::One);
-        context.scan(&runs, &mut |key, _| {
-            let Key::ByEnd(_, ended, id) = key else {
+    steady_now: Timestamp,
+    max: usize,
+) -> Result<Vec<Key>, Fault> {
+    let (mut due, first_id) = (Vec::new(), RunId::from_stored(""));
+    let mut add = |range: KeyRange, before: Timestamp| {
+        rows.scan(&range, &mut |key, _| {
+            let (Key::ByEnd(_, ended, _) | Key::ByWorkflowEnd(_, _, ended, _)) = &key else {
                 return false;
             };
-            if ended >= before || expired.len() >= max_runs {
-                return false;
-            }
-            expired.push(id);
-            true
-        })?;
+            let is_due = *ended < before.min(steady_now) && due.len() < max;
+            due.extend(is_due.then_some(key));
+            is_due
+        })
+    };
+    for class in [
+        RetentionClass::Completed,
+        RetentionClass::Failed,
+        RetentionClass::Id,
+    ] {
+        let first = Key::ByEnd(class, Timestamp(0), first_id.clone());
+        add(
+            KeyRange::starting_at(first, PrefixDepth::One),
+            command.latest_cutoff(class),
+        )?;
+        for workflow in workflows_with_index(rows, class)? {
+            let before = command.cutoff(class, &workflow);
+            let first = Key::ByWorkflowEnd(class, workflow, Timestamp(0), first_id.clone());
+            add(KeyRange::starting_at(first, PrefixDepth::Two), before)?;
+        }
     }
-    Ok(expired)
+    Ok(due)
+}
+
+/// The workflows that have runs of this class in `Key::ByWorkflowEnd`. Reads one row for each.
+fn workflows_with_index<R: ReadRows + ?Sized>(
+    rows: &R,
+    class: RetentionClass,
+) -> Result<Vec<Name>, Fault> {
+    let mut workflows: Vec<Name> = Vec::new();
+    loop {
+        let count = workflows.len();
+        let (workflow, ended) = match workflows.last() {
+            Some(last) => (last.clone(), Timestamp(u64::MAX)),
+            None => (Name::from_stored(""), Timestamp(0)),
+        };
+        let first = Key::ByWorkflowEnd(class, workflow, ended, RunId::from_stored(""));
+        rows.scan(
+            &KeyRange::starting_at(first, PrefixDepth::One),
+            &mut |key, _| {
+                if let Key::ByWorkflowEnd(_, workflow, ..) = key {
+                    workflows.push(workflow);
+                }
+                false
+            },
+        )?;
+        if workflows.len() == count {
+            return Ok(workflows);
+        }
+    }
+}
+
+fn collect_or_move<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    command: &CollectExpiredRuns,
+    id: &RunId,
+) -> Result<Reply, Fault> {
+    let Some(run) = context.finished(id)? else {
+        return Ok(Reply::NothingToDo);
+    };
+    if run.ended_steadily() < command.cutoff(run.retention_class(), &run.workflow) {
+        return collect(context, id);
+    }
+    context.delete(index_rows::end_key(&run));
+    context.put(index_rows::workflow_end_key(&run), Row::Mark);
+    Ok(Reply::Done)
 }
 
 fn collect<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result<Reply, Fault> {

@@ -190,7 +190,7 @@ pub fn keep_repaired<R: Rows>(
     let Some(version) = version_for(context, &finished.workflow, &finished.id)? else {
         return Ok(false);
     };
-    context.delete(index_rows::end_key(&finished));
+    index_rows::delete_end_key(context, &finished);
     finished.kept_for_parent = true;
     finished.parent_run = Some(link);
     context.put(index_rows::end_key(&finished), Row::Mark);
@@ -263,7 +263,7 @@ pub fn release<R: Rows>(context: &mut ApplyContext<'_, R>, parent: &RunId) -> Re
         let finished = context.finished(&child.id)?;
         if let Some(finished) = finished.filter(|finished| finished.kept_for_parent) {
             let mut finished = Arc::unwrap_or_clone(finished);
-            context.delete(index_rows::end_key(&finished));
+            index_rows::delete_end_key(context, &finished);
             finished.kept_for_parent = false;
             context.put(index_rows::end_key(&finished), Row::Mark);
             let key = Key::Finished(finished.id.clone());

@@ -1,7 +1,7 @@
 //! Commands of the leader: it grants and ends leases, admits steps, and deletes old runs.
 
 use crate::{
-    ids::{Fence, IntentNo, LimitName, RunId, SessionId},
+    ids::{Fence, IntentNo, LimitName, Name, RunId, SessionId},
     rows::RetentionClass,
     time::Timestamp,
 };
@@ -55,7 +55,7 @@ pub enum ExpireLeases {
 }
 
 /// Deletes what is kept of runs that ended before these times of the steady clock (`Group::steady_clock`).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CollectExpiredRuns {
     /// Deletes the data of runs that completed before this.
     pub completed_before: Timestamp,
@@ -64,14 +64,39 @@ pub struct CollectExpiredRuns {
     /// Deletes the ids and statuses of runs that ended before this.
     pub ids_before: Timestamp,
     pub max_runs: u32,
+    /// Replace the times above for single workflows.
+    pub of_workflows: Vec<WorkflowCutoff>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct WorkflowCutoff {
+    pub class: RetentionClass,
+    pub workflow: Name,
+    pub before: Timestamp,
 }
 
 impl CollectExpiredRuns {
-    pub fn cutoffs(&self) -> [(RetentionClass, Timestamp); 3] {
-        [
-            (RetentionClass::Completed, self.completed_before),
-            (RetentionClass::Failed, self.failed_before),
-            (RetentionClass::Id, self.ids_before),
-        ]
+    /// The runs of this class and workflow that ended before the returned time have expired.
+    pub fn cutoff(&self, class: RetentionClass, workflow: &Name) -> Timestamp {
+        let mut own = self.of_workflows.iter();
+        let own = own.find(|own| own.class == class && own.workflow == *workflow);
+        own.map_or(self.default_cutoff(class), |own| own.before)
+    }
+
+    /// No run of this class has expired that ended at this time or later.
+    pub fn latest_cutoff(&self, class: RetentionClass) -> Timestamp {
+        let own = self.of_workflows.iter().filter(|own| own.class == class);
+        own.fold(self.default_cutoff(class), |latest, own| {
+            latest.max(own.before)
+        })
+    }
+
+    fn default_cutoff(&self, class: RetentionClass) -> Timestamp {
+        match class {
+            RetentionClass::Completed => self.completed_before,
+            RetentionClass::Failed => self.failed_before,
+            RetentionClass::Id => self.ids_before,
+            RetentionClass::WithParent => Timestamp(0),
+        }
     }
 }

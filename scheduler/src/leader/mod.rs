@@ -361,7 +361,7 @@ impl LeaderCore {
     fn collect(&mut self, runs: CollectExpiredRuns) {
         if self.epoch.is_some() && !self.is_collecting {
             self.is_collecting = true;
-            let command = LeaderCommand::CollectExpiredRuns(runs);
+            let command = LeaderCommand::CollectExpiredRuns(runs.clone());
             self.propose(Proposal::Collect(runs), command);
         }
     }

@@ -238,6 +238,7 @@ fn tokens_are_deleted_with_the_data_of_their_run() {
         failed_before: story.now,
         ids_before: Timestamp(0),
         max_runs: 9,
+        of_workflows: Vec::new(),
     }));
     assert!(!has_tokens(&story.rows));
     assert_eq!(answers(&story, &id), []);

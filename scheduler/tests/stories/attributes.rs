@@ -108,6 +108,7 @@ fn a_run_is_found_by_its_latest_attributes_until_its_data_is_deleted() {
         failed_before: completed,
         ids_before: Timestamp(0),
         max_runs: 9,
+        of_workflows: Vec::new(),
     }));
     assert_eq!(rows_by_attribute(&story), 0);
 }

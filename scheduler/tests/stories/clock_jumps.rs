@@ -31,6 +31,7 @@ fn collect(story: &mut Story, retention_ms: u64) -> u32 {
         failed_before: before,
         ids_before: before,
         max_runs: 9,
+        of_workflows: Vec::new(),
     }));
     match collected {
         Reply::Processed { count, .. } => count,

@@ -319,6 +319,7 @@ fn the_data_of_a_completed_child_is_kept_as_long_as_that_of_its_parent() {
                     failed_before: now,
                     ids_before: Timestamp(0),
                     max_runs: 9,
+                    of_workflows: Vec::new(),
                 }));
         }
         let AnyRun::Final(book) = booking.story.run(&run_id("book")) else {

@@ -66,6 +66,7 @@ fn collect_ended_before(story: &mut Story, before: Timestamp) {
         failed_before: before,
         ids_before: Timestamp(0),
         max_runs: 10,
+        of_workflows: Vec::new(),
     }));
 }
 

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use holdfast_scheduler::{
     apply::apply,
     bounds,
-    commands::store_part,
+    commands::{collect_expired_runs::due_keys, store_part},
     entry::*,
     ids::*,
     levels,
@@ -46,6 +46,7 @@ fn collect(story: &mut Story, [completed, failed, ids]: [u64; 3], at_most: u32) 
         failed_before: ended_before(failed),
         ids_before: ended_before(ids),
         max_runs: at_most,
+        of_workflows: Vec::new(),
     }))
 }
 
@@ -245,9 +246,10 @@ fn no_run_is_deleted_before_the_group_clock_has_reached_its_time() {
         failed_before: later,
         ids_before: later,
         max_runs: 9,
+        of_workflows: Vec::new(),
     };
     assert_eq!(
-        story.propose(LeaderCommand::CollectExpiredRuns(all)),
+        story.propose(LeaderCommand::CollectExpiredRuns(all.clone())),
         deleted(0, false)
     );
 }
@@ -268,8 +270,11 @@ fn the_leader_finds_a_run_as_soon_as_its_retention_period_is_over() {
             failed_before: Timestamp(failed),
             ids_before: Timestamp(ids),
             max_runs: 9,
+            of_workflows: Vec::new(),
         };
-        views::has_expired_runs(&story.rows, &expired).unwrap()
+        !due_keys(&story.rows, &expired, Timestamp(u64::MAX), 1)
+            .unwrap()
+            .is_empty()
     };
     // Both runs still have their data, so no id alone can expire.
     assert!(!is_found([completed, cancelled, cancelled + 1]));
@@ -484,6 +489,7 @@ fn a_command_that_cannot_delete_any_expired_run_does_not_say_that_there_are_more
         failed_before: story.now,
         ids_before: story.now,
         max_runs: 1,
+        of_workflows: Vec::new(),
     };
     let body = Body::Batch {
         epoch: story.epoch,
@@ -511,4 +517,70 @@ fn a_run_with_a_long_journal_fills_the_command_that_deletes_it() {
         .put(Key::Finished(first), Row::Finished(Arc::new(long)));
     assert_eq!(collect(&mut story, [0, 0, 9_000], 9), deleted(1, true));
     assert_eq!(collect(&mut story, [0, 0, 9_000], 9), deleted(1, false));
+}
+
+/// Deletes runs that completed an hour ago, except that each of these workflows has a period of its own.
+fn collect_by_workflow(story: &mut Story, periods_ms: &[(&str, u64)]) {
+    let now = story.now;
+    let own = periods_ms
+        .iter()
+        .map(|(workflow, period_ms)| WorkflowCutoff {
+            class: RetentionClass::Completed,
+            workflow: name(workflow),
+            before: Timestamp(now.0.saturating_sub(*period_ms)),
+        });
+    let command = CollectExpiredRuns {
+        completed_before: Timestamp(now.0.saturating_sub(HOUR_MS)),
+        of_workflows: own.collect(),
+        max_runs: 10,
+        ..CollectExpiredRuns::default()
+    };
+    story.propose(LeaderCommand::CollectExpiredRuns(command));
+}
+
+const HOUR_MS: u64 = 3_600_000;
+
+/// Completes a run of each of the workflows `order`, `ping` and `report`. Each has the name of its workflow.
+fn runs_of_three_workflows(story: &mut Story) -> [RunId; 3] {
+    let worker = story.worker_for("w1", &[("order", 1), ("ping", 1), ("report", 1)]);
+    ["order", "ping", "report"].map(|workflow| {
+        story.send(ClientCommand::Start(Start {
+            workflow: name(workflow),
+            ..start(workflow, "1")
+        }));
+        let mut driver = story.drive(&run_id(workflow), worker);
+        story.advance(&mut driver, vec![], vec![complete()]);
+        run_id(workflow)
+    })
+}
+
+#[test]
+fn a_workflow_can_keep_its_runs_for_a_longer_or_a_shorter_time_than_the_others() {
+    let mut story = Story::new();
+    let ids = runs_of_three_workflows(&mut story);
+    for (wait_ms, expected) in [
+        (500, [false, false, false]),
+        (1_000, [false, true, false]),
+        (HOUR_MS, [false, true, true]),
+        (24 * HOUR_MS, [true, true, true]),
+    ] {
+        collect_by_workflow(
+            story.wait(wait_ms),
+            &[("order", 24 * HOUR_MS), ("ping", 1_000)],
+        );
+        assert_eq!(ids.each_ref().map(|id| has_no_data(&story, id)), expected);
+    }
+}
+
+#[test]
+fn runs_that_were_kept_longer_expire_when_their_workflow_has_no_period_of_its_own_any_more() {
+    let mut story = Story::new();
+    let [order, ping, _] = runs_of_three_workflows(&mut story);
+    let longer = [("order", 24 * HOUR_MS), ("ping", 24 * HOUR_MS)];
+    collect_by_workflow(story.wait(2 * HOUR_MS), &longer);
+    assert!(!has_no_data(&story, &order));
+    restart(&mut story, &ping, None, "again"); // the check of the indexes notices a key that stays
+    collect_by_workflow(&mut story, &[]);
+    assert!(has_no_data(&story, &order));
+    assert_eq!(story.status(&ping), Status::Ready);
 }

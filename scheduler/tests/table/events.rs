@@ -383,6 +383,7 @@ pub fn events() -> Vec<Event> {
                 failed_before: all,
                 ids_before: all,
                 max_runs: 9,
+                of_workflows: Vec::new(),
             }))
         }),
         event("repair", |_| leader(LeaderCommand::Repair(id()))),

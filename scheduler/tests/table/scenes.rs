@@ -231,6 +231,7 @@ pub fn runs() -> Vec<(&'static str, Scene)> {
                     failed_before: completed,
                     ids_before: Timestamp(0),
                     max_runs: 9,
+                    of_workflows: Vec::new(),
                 }))
             }),
         ),

@@ -39,8 +39,9 @@ pub(super) async fn set(client: &Client, setting: &str, is_confirmed: bool) -> R
 
 pub(super) async fn unset(client: &Client, name: String) -> Result<(), Failure> {
     let known = client.cluster_settings(wire::SettingsRequest {}).await?;
-    let mut known = known.settings.iter();
-    if known.any(|setting| setting.name == name && !setting.is_set) {
+    let known = known.settings.iter().find(|setting| setting.name == name);
+    // The settings of single workflows are listed only if they are set.
+    if known.map_or(of_workflow(&name).is_some(), |setting| !setting.is_set) {
         let message = format!(
             "not found: {name} is not set in the cluster; `holdfast cluster settings` lists the settings"
         );
@@ -78,8 +79,17 @@ fn confirm_lifetime(name: &str, value: &str) -> Result<bool, Failure> {
     terminal::confirm(&format!("{name}={value} deletes {deleted}. Continue?"))
 }
 
+/// Splits a name such as `retention.completed.order` into the setting and the workflow.
+fn of_workflow(name: &str) -> Option<(&str, &str)> {
+    let (_, workflow) = name.strip_prefix("retention.")?.split_once('.')?;
+    Some((&name[..name.len() - workflow.len() - 1], workflow))
+}
+
 /// Describes what a setting deletes after this time.
 fn deleted_after(name: &str, lifetime: Duration) -> Option<String> {
+    if let Some((setting, workflow)) = of_workflow(name) {
+        return deleted_after(setting, lifetime).map(|runs| format!("{runs}, of {workflow}"));
+    }
     let age = forms::duration_in_words(lifetime);
     match name {
         "retention.completed" => Some(format!("all runs that completed more than {age} ago")),

@@ -3,6 +3,7 @@
 mod changes;
 mod clusters;
 mod offline;
+mod retention;
 mod runs;
 mod schedules;
 mod work;

@@ -271,6 +271,11 @@ impl Choices {
                     failed_before: self.time(),
                     ids_before: self.time(),
                     max_runs: self.n32(),
+                    of_workflows: self.list(|choices| WorkflowCutoff {
+                        class: choices.retention_class(),
+                        workflow: choices.name(),
+                        before: choices.time(),
+                    }),
                 })
             }
             LeaderCommand::Repair(_) => LeaderCommand::Repair(self.run_id()),

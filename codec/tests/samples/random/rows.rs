@@ -57,15 +57,13 @@ impl Choices {
                 Key::ByWorkflow(name, version, newest(self), self.run_id())
             }
             Key::ByTime(..) => Key::ByTime(newest(self), self.run_id()),
-            Key::ByEnd(..) => {
-                let keeps = self.one_of(&[
-                    RetentionClass::Completed,
-                    RetentionClass::Failed,
-                    RetentionClass::Id,
-                    RetentionClass::WithParent,
-                ]);
-                Key::ByEnd(keeps, self.time(), self.run_id())
-            }
+            Key::ByEnd(..) => Key::ByEnd(self.retention_class(), self.time(), self.run_id()),
+            Key::ByWorkflowEnd(..) => Key::ByWorkflowEnd(
+                self.retention_class(),
+                self.name(),
+                self.time(),
+                self.run_id(),
+            ),
             Key::Token(_) => Key::Token(self.token()),
             Key::OpenQuestion(..) => {
                 Key::OpenQuestion(self.time(), self.run_id(), self.intent_no())
@@ -101,6 +99,11 @@ impl Choices {
             Key::CallNumbers(_) => Key::CallNumbers(self.run_id()),
             Key::NumberedCall(..) => Key::NumberedCall(self.run_id(), self.n32()),
         }
+    }
+
+    pub(super) fn retention_class(&mut self) -> RetentionClass {
+        use RetentionClass::{Completed, Failed, Id, WithParent};
+        self.one_of(&[Completed, Failed, Id, WithParent])
     }
 
     fn cluster_part(&mut self) -> ClusterPart {
@@ -190,6 +193,7 @@ impl Choices {
             | Key::ByWorkflow(..)
             | Key::ByTime(..)
             | Key::ByEnd(..)
+            | Key::ByWorkflowEnd(..)
             | Key::OpenQuestion(..)
             | Key::ByAttribute(..)
             | Key::ByParent(..)

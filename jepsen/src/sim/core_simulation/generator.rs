@@ -526,6 +526,7 @@ impl Generator {
             failed_before: failed,
             ids_before: ids,
             max_runs: 1 + self.dice.below_u32(3),
+            of_workflows: Vec::new(),
         })
     }
 

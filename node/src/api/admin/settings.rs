@@ -15,6 +15,8 @@ use holdfast_scheduler::{
     ids::{Name, RequestId},
     levels,
     reply::Reply,
+    rows::TypedRows,
+    views,
 };
 
 use super::{ClusterApi, backups::error_code};
@@ -30,6 +32,7 @@ use crate::{
     settings::{
         at_start, backups,
         cluster::{self, CLOCK_JUMP, EffectiveRetention, LEVEL_HOLD, Notice, SNAPSHOT_RATE},
+        workflow_retention::{self, WorkflowRetention},
     },
 };
 
@@ -158,10 +161,12 @@ impl ClusterApi {
                 cluster::stored_value(rows, SNAPSHOT_RATE)?,
                 backups::stored(rows)?,
                 cluster::stored_value(rows, CLOCK_JUMP)?,
+                workflow_retention::stored(rows)?,
             ))
         });
         let (stored, position) = read.await?;
-        let (stored, stored_at_start, snapshot_rate, schedule, accepted_jump) = stored;
+        let (stored, stored_at_start, snapshot_rate, schedule, accepted_jump, of_workflows) =
+            stored;
         let in_force = EffectiveRetention::new(&stored, &cluster::notices(&first.replica));
         let values = in_force.values().into_iter().zip(&stored);
         let settings = cluster::names().into_iter().zip(values);
@@ -172,6 +177,18 @@ impl ClusterApi {
             about: cluster::description(name).to_owned(),
             others: Vec::new(),
         });
+        let settings =
+            settings.chain(
+                of_workflows
+                    .into_iter()
+                    .map(|(name, value)| v1::ClusterSetting {
+                        name: name.to_string(),
+                        value,
+                        is_set: true,
+                        about: cluster::description(name.as_str()).to_owned(),
+                        others: Vec::new(),
+                    }),
+            );
         let members = cluster::notices_by_node(&first.replica);
         let settings_at_start = at_start::NAMES.into_iter().map(|name| {
             let stored = stored_at_start.get(name).map(String::as_str);
@@ -226,7 +243,10 @@ impl ClusterApi {
         if self.0.first_call(partition, &command).await?.is_none() {
             self.verify_at_start(partition, &call.message).await?;
         }
-        let done = cluster::describe_change(&call.message.name, &call.message.value);
+        let mut done = cluster::describe_change(&call.message.name, &call.message.value);
+        if let Some(warning) = self.verify_workflow(partition, &call.message).await? {
+            done = format!("{done}; {warning}");
+        }
         let convert = |reply, position| match reply {
             Reply::Done => {
                 audit::log_change(partition, &done);
@@ -239,6 +259,29 @@ impl ClusterApi {
         };
         let proposed = self.0.propose(partition, command, call, convert);
         Ok(proposed.await?.into_inner())
+    }
+
+    /// Refuses the retention of a workflow while some nodes would ignore it. Returns a warning if no worker has registered
+    /// the workflow: its first one may still come, but after a typo, runs would be deleted too early.
+    async fn verify_workflow(
+        &self,
+        partition: &Partition,
+        setting: &v1::SetSettingRequest,
+    ) -> Result<Option<String>, Status> {
+        let own = WorkflowRetention::of(&setting.name);
+        let Some(own) = own.filter(|_| !setting.value.is_empty()) else {
+            return Ok(None);
+        };
+        let what = "the retention of a single workflow needs";
+        self.0.verify_level(partition, levels::THIRD, what).await?;
+        let workflow = Name::from_stored(own.workflow);
+        let read = self.0.read(partition, Freshness::Linear, move |rows| {
+            if rows.workflow(&workflow)?.is_some() {
+                return Ok(None);
+            }
+            Ok(Some(views::unknown_workflow(rows, &workflow)?.to_string()))
+        });
+        Ok(read.await?.0)
     }
 
     /// Refuses a place for backups to which this node cannot write, because hardly any other node could.

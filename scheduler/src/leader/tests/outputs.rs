@@ -161,6 +161,7 @@ fn expired_runs_are_deleted_by_one_command_after_the_other() {
             failed_before: Timestamp(1),
             ids_before: Timestamp(1),
             max_runs: 9,
+            of_workflows: Vec::new(),
         })
     };
     let count = |outputs: &[Output]| proposed(outputs).len();

@@ -1,0 +1,41 @@
+//! Deleting the data of runs: by the retention of their workflow, and by hand.
+
+use super::cluster_with_worker;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_workflow_has_a_retention_of_its_own_until_it_is_removed() {
+    let (test, _worker) = cluster_with_worker().await;
+    test.wait_newest_level().await;
+    let set = |setting: &str| test.call(&format!("cluster set {setting}"));
+    set("retention.failed.ordre=365d").exits_with(
+        0,
+        &[
+            "365 days",
+            "no worker has registered workflow ordre",
+            "order",
+        ],
+    );
+    set("retention.failed.order=soon").exits_with(2, &["not a duration"]);
+    set("retention.failed.=1h").exits_with(2, &["retention.failed.:"]);
+    set("retention.completed.order=365d").exits_with(0, &["365 days"]);
+    test.call("cluster settings")
+        .exits_with(0, &["retention.completed.order", "365d"]);
+    test.call("run start order x --id kept --wait")
+        .exits_with(0, &[]);
+    test.call("run start order waits --id expires")
+        .exits_with(0, &[]);
+    test.call("run terminate expires --reason test --yes")
+        .exits_with(0, &[]);
+
+    set("retention.completed=1s").exits_with(0, &[]);
+    set("retention.failed.order=1s").exits_with(0, &[]);
+    let wait_for_list = async |expected: &str| {
+        test.wait_until("runs have expired", async |test| {
+            (test.call("run list -o id").stdout == expected).then_some(())
+        })
+        .await;
+    };
+    wait_for_list("kept\n").await;
+    set("retention.completed.order=").exits_with(0, &["retention.completed applies to order"]);
+    wait_for_list("").await;
+}
