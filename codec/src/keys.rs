@@ -79,6 +79,7 @@ keys! {
     72 => CallNumbers(run),
     73 => NumberedCall(run, number),
     80 => ByWorkflowEnd(class, workflow, ended, run),
+    81 => Deleted(digest),
 }
 
 pub fn encode(key: &Key) -> Bytes {

@@ -168,7 +168,8 @@ proptest! {
             Key::ReceivedSignal(..) => ReceivedSignalRow, Key::ApiKeys => ApiKeysRow,
             Key::Audit(..) | Key::AuditOfRun(..) => AuditRow, Key::Schedule(_) => ScheduleRow,
             Key::ClusterCall(..) => ClusterCallRow, Key::ClusterCallCount(..) => ClusterCallCountRow,
-            Key::CallNumbers(_) => CallNumbersRow, Key::NumberedCall(..) => NumberedCallRow
+            Key::CallNumbers(_) => CallNumbersRow, Key::NumberedCall(..) => NumberedCallRow,
+            Key::Deleted(_) => DeletedRow
         }
     }
 

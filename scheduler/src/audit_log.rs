@@ -3,11 +3,14 @@
 //! Records of a run are kept as long as its data. The others are kept for 90 days: each new record
 //! deletes some that are older.
 
+use std::collections::BTreeSet;
+
 use crate::{
     apply_context::ApplyContext,
     bounds,
-    command_table::{CommandInfo, Target},
-    entry::{Audited, ClientCommand, Requester},
+    command_table::{CommandInfo, Target, changes_run},
+    commands::change_run::delete::digest_of,
+    entry::{Audited, ClientCommand, Requester, RunAction},
     ids::RunId,
     reply::Reply,
     rows::{CommandPosition, Fault, Key, KeyRange, NewestFirst, PrefixDepth, ReadRows, Row, Rows},
@@ -55,14 +58,22 @@ fn record<R: Rows>(
 ) -> Result<(), Fault> {
     let steady_now = context.steady_now;
     let position = (context.log_index.0, context.slot.0);
+    let is_deletion = change.name == RunAction::Delete.name();
+    let subject = change.target.name();
     let record = AuditRecord {
         at: context.now,
         requester: requester.clone(),
         action: change.name.to_owned(),
-        subject: change.target.name().to_owned(),
+        subject: if is_deletion {
+            digest_of(subject).to_string()
+        } else {
+            subject.to_owned()
+        },
         detail: truncated_to(detail, bounds::AUDIT_TEXT_BYTES_MAX),
     };
-    if let Target::Run(run) = change.target {
+    if let Target::Run(run) = change.target
+        && !is_deletion
+    {
         let key = Key::AuditOfRun(run.clone(), position);
         context.put(key, Row::Audit(record.clone()));
     }
@@ -97,6 +108,33 @@ pub fn delete_records_of<R: Rows>(
 ) -> Result<(), Fault> {
     let first = Key::AuditOfRun(run.clone(), (0, 0));
     context.delete_range(&KeyRange::starting_at(first, PrefixDepth::One))
+}
+
+/// Leaves only who has changed these runs, when and how. No index leads from a run to such records, so this reads all.
+pub fn hide_runs<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    runs: &BTreeSet<&str>,
+) -> Result<(), Fault> {
+    let mut found = Vec::new();
+    let first = Key::Audit(NewestFirst::from_number(0), (0, 0));
+    context.scan(
+        &KeyRange::starting_at(first, PrefixDepth::Kind),
+        &mut |key, row| {
+            if let Row::Audit(record) = row
+                && runs.contains(record.subject.as_str())
+                && changes_run(&record.action)
+            {
+                found.push((key, record));
+            }
+            true
+        },
+    )?;
+    for (key, mut record) in found {
+        record.subject = digest_of(&record.subject).to_string();
+        record.detail.clear();
+        context.put(key, Row::Audit(record));
+    }
+    Ok(())
 }
 
 /// A page of the changes of the cluster, and of runs by hand, with the newest first.

@@ -75,6 +75,19 @@ impl ClientCommand {
     }
 }
 
+/// Whether the command with this name changes a run by hand. A limit or a schedule may have the same name as a run.
+pub fn changes_run(name: &str) -> bool {
+    let others = [
+        "answer",
+        "retry",
+        "complete-step",
+        "fail-step",
+        "restart",
+        "move",
+    ];
+    others.contains(&name) || RunAction::ALL.iter().any(|action| action.name() == name)
+}
+
 /// A change of a run that needs nothing but a reason. All layers handle these alike, so a new one needs little more
 /// than its effect and its row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -86,10 +99,18 @@ pub enum RunAction {
     Pause,
     /// Continues a paused or quarantined run.
     Resume,
+    /// Deletes a finished run and its children before their retention period has passed.
+    Delete,
 }
 
 impl RunAction {
-    pub const ALL: &[Self] = &[Self::Cancel, Self::Terminate, Self::Pause, Self::Resume];
+    pub const ALL: &[Self] = &[
+        Self::Cancel,
+        Self::Terminate,
+        Self::Pause,
+        Self::Resume,
+        Self::Delete,
+    ];
 
     /// Its name, how a repeat is recognized, what it does to the space of the cluster, and since when nodes know it.
     #[rustfmt::skip]
@@ -99,6 +120,8 @@ impl RunAction {
             Self::Terminate => ("terminate", Some(CallKind::Terminate), Growth::Relief, levels::FIRST),
             Self::Pause => ("pause", Some(CallKind::Pause), Growth::Relief, levels::FIRST),
             Self::Resume => ("resume", Some(CallKind::Resume), Growth::Change, levels::FIRST),
+            // Nothing of the run may be remembered. Its ID cannot be used again, so a repeat has no effect anyway.
+            Self::Delete => ("delete", None, Growth::Relief, levels::THIRD),
         }
     }
 

@@ -334,6 +334,17 @@ fn check_run_indexes<R: ReadRows + ?Sized>(
         }
         true
     })?;
+    // The digest of a deleted run is only in the index from which it expires.
+    let mut digests = BTreeSet::new();
+    let deleted = KeyRange::starting_at(Key::Deleted(RunId::from_stored("")), PrefixDepth::Kind);
+    rows.scan(&deleted, &mut |key, _| digests.insert(key))?;
+    found.retain(|key| match key {
+        Key::ByWorkflowEnd(RetentionClass::Id, .., id) => {
+            !digests.remove(&Key::Deleted(id.clone()))
+        }
+        _ => true,
+    });
+    expected.extend(digests);
     compare("the indexes of runs", &found, &expected, violations);
     Ok(())
 }

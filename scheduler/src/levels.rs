@@ -84,7 +84,7 @@ pub const SECOND: FeatureLevel = FeatureLevel(4);
 /// - the outputs of the items of maps can be large;
 /// - runs have warnings about what their functions request after a cancellation;
 /// - a run restarts from what has failed, and keeps its other results;
-/// - workflows can have retention periods of their own.
+/// - workflows can have retention periods of their own, and people can delete runs.
 pub const THIRD: FeatureLevel = FeatureLevel(5);
 /// The newest level that this release supports.
 pub const NEWEST: FeatureLevel = THIRD;

@@ -242,6 +242,8 @@ pub enum Rejected {
     IdConflict(RunId),
     #[error("run {run} has ended as {status}")]
     RunEnded { run: RunId, status: Status },
+    #[error("run {0} has ended and was deleted; use another id")]
+    RunDeleted(RunId),
     #[error("no run {0}")]
     NoSuchRun(RunId),
     /// The run's status does not permit the change.

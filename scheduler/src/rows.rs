@@ -97,6 +97,8 @@ pub enum Key {
     /// Takes the place of `ByEnd` for a run that is kept longer than those of some other workflow. So the runs that expire
     /// next are at the start of each index.
     ByWorkflowEnd(RetentionClass, Name, Timestamp, RunId),
+    /// The digest of the ID of a run that a person has deleted. It is in `ByWorkflowEnd` like an ID.
+    Deleted(RunId),
 }
 
 /// For errors, which get into logs: without the value of an attribute.
@@ -208,6 +210,8 @@ pub enum Row {
     Count(u32),
     CallNumbers(CallNumbers),
     NumberedCall(NumberedCall),
+    /// How the run had ended.
+    Deleted(Status),
 }
 
 /// This replica cannot continue: it cannot decode a row, or does not know a command or a level.
@@ -267,7 +271,9 @@ impl KeyRange {
     pub fn reaches(&self, key: &Key) -> bool {
         let (same_first, same_second) = match (&self.start, key) {
             (Key::Group, Key::Group) => (true, true),
-            (Key::Run(a), Key::Run(b)) | (Key::Finished(a), Key::Finished(b)) => (a == b, true),
+            (Key::Run(a), Key::Run(b))
+            | (Key::Finished(a), Key::Finished(b))
+            | (Key::Deleted(a), Key::Deleted(b)) => (a == b, true),
             (Key::Input(a, x), Key::Input(b, y)) => (a == b, x == y),
             (Key::Journal(a, x, _), Key::Journal(b, y, _)) => (a == b, x == y),
             (Key::Signal(a, x, _), Key::Signal(b, y, _)) => (a == b, x == y),
@@ -390,6 +396,7 @@ typed! {
     group() -> Group(Group) = Key::Group;
     run(id: &RunId) -> Run(Arc<Run>) = Key::Run(id.clone());
     finished(id: &RunId) -> Finished(Arc<FinishedRun>) = Key::Finished(id.clone());
+    deleted(digest: &RunId) -> Deleted(Status) = Key::Deleted(digest.clone());
     input(id: &RunId, generation: Generation) -> Bytes(Bytes) = Key::Input(id.clone(), generation);
     journal_row(id: &RunId, generation: Generation, seq: Seq) -> Journal(Arc<JournalRow>)
         = Key::Journal(id.clone(), generation, seq);

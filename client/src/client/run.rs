@@ -136,6 +136,9 @@ impl<O> Run<O> {
         pause(pause);
         /// Resumes a run that is paused or quarantined, and stores the reason.
         resume_because(resume);
+        /// Deletes a finished run and its children, with their IDs. A start with such an ID is refused until the ID would
+        /// have expired. Returns the status with which the run had ended. The audit log keeps the reason.
+        delete(delete);
     }
 
     /// Resumes a run that is paused or quarantined.

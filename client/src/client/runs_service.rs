@@ -36,6 +36,7 @@ calls! {
     terminate(ChangeRequest) -> ChangeReply;
     pause(ChangeRequest) -> ChangeReply;
     resume(ChangeRequest) -> ChangeReply;
+    delete(ChangeRequest) -> ChangeReply;
     retry(RetryRequest) -> ChangeReply;
     restart(RestartRequest) -> StartReply;
     preview_restart(RestartRequest) -> RestartPreview;

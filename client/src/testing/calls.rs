@@ -164,7 +164,8 @@ impl State {
 
     /// Changes a run, and returns its status afterwards.
     fn change(&mut self, command: ClientCommand) -> Result<v1::ChangeReply, Status> {
-        match self.apply_change(command)? {
+        match self.apply_change(command.clone())? {
+            (Reply::Processed { has_more: true, .. }, _) => self.change(command),
             (Reply::Changed(status), position) => Ok(v1::ChangeReply {
                 position: Some(position),
                 status: wire::status_to_wire(status).into(),

@@ -431,6 +431,7 @@ calls! {
     cancel: wire::ChangeRequest => wire::ChangeReply = |script, request| script.cancels.answer(request);
     terminate: wire::ChangeRequest => wire::ChangeReply = not_scripted;
     pause: wire::ChangeRequest => wire::ChangeReply = not_scripted;
+    delete: wire::ChangeRequest => wire::ChangeReply = not_scripted;
     resume: wire::ChangeRequest => wire::ChangeReply = not_scripted;
     retry: wire::RetryRequest => wire::ChangeReply = not_scripted;
     settle_step: wire::SettleStepRequest => wire::ChangeReply = |script, request| script.settles.answer(request);

@@ -57,6 +57,7 @@ one_of! {
         43 => RetireVersion(version),
         60 => StorePart(part),
         100 => RememberCall(call),
+        111 => ChangeRun[RunAction::Delete](change),
     }
 
     LeaderCommand {

@@ -61,6 +61,7 @@ fn write_row(out: &mut Writer, row: &Row) {
         Row::Audit(record) => record.write_fields(out),
         Row::Schedule(schedule) => schedule.write_fields(out),
         Row::ClusterCall(call) => call.write_fields(out),
+        Row::Deleted(status) => out.field(1, status),
         Row::Count(count) => out.field(1, count),
         Row::CallNumbers(numbers) => numbers.write_fields(out),
         Row::NumberedCall(call) => call.write_fields(out),
@@ -113,6 +114,7 @@ pub fn decode(key: &Key, bytes: &Bytes) -> Result<Row, DecodeError> {
         Key::Schedule(_) => Row::Schedule(Message::read_fields(reader)?),
         Key::ClusterCall(..) => Row::ClusterCall(Message::read_fields(reader)?),
         Key::ClusterCallCount(..) => Row::Count(read_only_field(reader)?),
+        Key::Deleted(_) => Row::Deleted(read_only_field(reader)?),
         Key::CallNumbers(_) => Row::CallNumbers(Message::read_fields(reader)?),
         Key::NumberedCall(..) => Row::NumberedCall(Message::read_fields(reader)?),
     })

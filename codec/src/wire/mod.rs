@@ -73,9 +73,10 @@ pub fn error_code(rejected: &Rejected) -> Code {
         Rejected::IdConflict(_) => codes::ID_CONFLICT,
         Rejected::KeyReused { .. } => codes::KEY_REUSED,
         Rejected::TooManyCalls { .. } | Rejected::PayloadMissing(_) => codes::OVERLOADED,
-        Rejected::RunEnded { .. } | Rejected::NotNow { .. } | Rejected::VersionInUse { .. } => {
-            codes::RUN_ENDED
-        }
+        Rejected::RunEnded { .. }
+        | Rejected::RunDeleted(_)
+        | Rejected::NotNow { .. }
+        | Rejected::VersionInUse { .. } => codes::RUN_ENDED,
         Rejected::StaleFence(_) => codes::STALE_FENCE,
         Rejected::SessionEnded(_) => codes::SESSION_ENDED,
         Rejected::SignalOverflow { .. } => codes::SIGNAL_OVERFLOW,

@@ -33,6 +33,7 @@ named!(KINDS, kind(Key),
     Key::ByTime(..) => "by-time",
     Key::ByEnd(..) => "ended",
     Key::ByWorkflowEnd(..) => "by-workflow-end",
+    Key::Deleted(_) => "deleted",
     Key::Token(_) => "token",
     Key::OpenQuestion(..) => "asked",
     Key::ByAttribute(..) => "by-attribute",
@@ -186,6 +187,7 @@ pub fn row_names(key: &Key, row: &Row) -> Vec<&'static str> {
             names.extend(row.outcomes.iter().map(|(_, done)| outcome(done)));
             names.extend(row.intents.iter().flat_map(intent_names));
         }
+        Row::Deleted(ended) => names.push(status(ended)),
         Row::Version(row) => names.extend(row.open.keys().map(status)),
         Row::ApiKeys(keys) => {
             let keys = keys.by_name.values();

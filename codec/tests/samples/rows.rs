@@ -203,6 +203,7 @@ pub fn rows() -> Vec<(Key, Row)> {
     rows.push(row_with_a_lost_lease());
     let kept_longer = Key::ByWorkflowEnd(RetentionClass::Failed, name("order"), AT, run());
     rows.push((kept_longer, Row::Mark));
+    rows.push((Key::Deleted(run()), Row::Deleted(Status::Cancelled)));
     rows
 }
 

@@ -22,6 +22,7 @@ use holdfast_scheduler::{
     error_report::ErrorReport,
     explain,
     ids::Seq,
+    levels,
     reply::Reply,
     steps, views,
 };
@@ -65,9 +66,24 @@ impl RunsApi {
         let change = wire::change(call.message.clone()).map_err(status::bad_request)?;
         let partition = self.0.partition_of(&change.run)?;
         self.0.verify_run(&partition, &change.run).await?;
-        self.0
-            .propose(&partition, action.command(change), &call, change_reply)
-            .await
+        if action.level() > levels::FIRST {
+            let what = format!("`run {}` needs", action.name());
+            self.0
+                .verify_level(&partition, action.level(), &what)
+                .await?;
+        }
+        // A large change takes several commands, and the reply has a status only after the last one.
+        let convert = |reply, position| match reply {
+            Reply::Processed { has_more: true, .. } => Ok(v1::ChangeReply::default()),
+            reply => change_reply(reply, position),
+        };
+        loop {
+            let command = action.command(change.clone());
+            let reply = self.0.propose(&partition, command, &call, convert).await?;
+            if reply.get_ref().status() != v1::RunStatus::Unspecified {
+                return Ok(reply);
+            }
+        }
     }
 }
 
@@ -88,6 +104,7 @@ grpc_service! {
         terminate(v1::ChangeRequest) -> v1::ChangeReply;
         pause(v1::ChangeRequest) -> v1::ChangeReply;
         resume(v1::ChangeRequest) -> v1::ChangeReply;
+        delete(v1::ChangeRequest) -> v1::ChangeReply;
         retry(v1::RetryRequest) -> v1::ChangeReply;
         settle_step(v1::SettleStepRequest) -> v1::ChangeReply;
         restart(v1::RestartRequest) -> v1::StartReply;
@@ -312,6 +329,13 @@ impl RunsApi {
         request: Request<v1::ChangeRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
         self.change(request, RunAction::Resume).await
+    }
+
+    async fn delete(
+        &self,
+        request: Request<v1::ChangeRequest>,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        self.change(request, RunAction::Delete).await
     }
 
     async fn retry(

@@ -105,6 +105,7 @@ fn run_of(rejected: &Rejected) -> Option<&RunId> {
     match rejected {
         Rejected::IdConflict(run)
         | Rejected::NoSuchRun(run)
+        | Rejected::RunDeleted(run)
         | Rejected::RunEnded { run, .. }
         | Rejected::NotNow { run, .. }
         | Rejected::SignalOverflow { run, .. }

@@ -1,4 +1,6 @@
-//! `ChangeRun`: what each `RunAction` does. A repeated call changes nothing.
+//! `ChangeRun`: what each `RunAction` does, of which a repeated call changes nothing.
+
+pub mod delete;
 
 use std::sync::Arc;
 
@@ -33,6 +35,7 @@ pub fn of<R: Rows>(action: RunAction) -> Apply<R> {
         RunAction::Terminate => terminate,
         RunAction::Pause => pause,
         RunAction::Resume => resume,
+        RunAction::Delete => |context, command, _| delete::apply(context, &command.run),
     }
 }
 

@@ -13,6 +13,7 @@ use crate::{
     apply_context::ApplyContext,
     bounds,
     commands::{
+        change_run::delete::status_of_deleted,
         change_run::{cancel_run, terminate_run},
         completed_children::keep_repaired,
         ending::store_or_finish,
@@ -133,6 +134,7 @@ fn plan_start<R: Rows>(
             return Ok(ChildStart::Repaired);
         }
         (None, Some(finished)) => IdUse::Finished(finished),
+        (None, None) if status_of_deleted(context, &spec.run)?.is_some() => IdUse::Deleted,
         (None, None) => IdUse::Unused,
     };
     Ok(decide_start(parent, intent, spec, id_use))

@@ -33,7 +33,7 @@ use crate::{
 
 /// About how many rows one command deletes. A run with more rows is deleted by a command of its
 /// own, because all rows of a run are deleted together.
-const ROWS_MAX: u64 = 4_096;
+pub const ROWS_MAX: u64 = 4_096;
 
 /// How many earlier generations the end of a run deletes. More than one, so that their number falls: the first
 /// release has kept all of them.
@@ -59,11 +59,9 @@ pub fn apply<R: Rows>(
             has_more = true;
             break;
         }
-        rows += context
-            .finished(id)?
-            .map_or(1, |run| u64::from(run.journal_rows.0) + 8);
+        rows += context.finished(id)?.map_or(1, |run| rows_of(&run));
         let reply =
-            context.with_run_savepoint(id, |context| collect_or_move(context, command, id))?;
+            context.with_run_savepoint(id, |context| collect_or_move(context, command, key, id))?;
         let is_continued = matches!(reply, Reply::Processed { .. });
         count += u32::from(is_continued || reply == Reply::Done);
         if is_continued {
@@ -78,6 +76,11 @@ pub fn apply<R: Rows>(
     // If nothing could be deleted, the same command would fail again.
     let has_more = has_more && count > 0;
     Ok(Reply::Processed { count, has_more })
+}
+
+/// About how many rows a run has.
+pub fn rows_of(run: &FinishedRun) -> u64 {
+    u64::from(run.journal_rows.0) + 8
 }
 
 /// The keys of the runs that have expired, and of those that have to move to the index of their workflow.
@@ -148,8 +151,14 @@ fn workflows_with_index<R: ReadRows + ?Sized>(
 fn collect_or_move<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     command: &CollectExpiredRuns,
+    key: &Key,
     id: &RunId,
 ) -> Result<Reply, Fault> {
+    if context.deleted(id)?.is_some() {
+        context.delete(Key::Deleted(id.clone()));
+        context.delete(key.clone());
+        return Ok(Reply::Done);
+    }
     let Some(run) = context.finished(id)? else {
         return Ok(Reply::NothingToDo);
     };
@@ -161,7 +170,8 @@ fn collect_or_move<R: Rows>(
     Ok(Reply::Done)
 }
 
-fn collect<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result<Reply, Fault> {
+/// Deletes the data of a run, or its ID if the data is gone. `Processed` means that the next command has to continue.
+pub fn collect<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result<Reply, Fault> {
     let Some(run) = context.finished(id)? else {
         return Ok(Reply::NothingToDo);
     };

@@ -8,6 +8,7 @@ use crate::{
     apply_context::ApplyContext,
     bounds,
     commands::{
+        change_run::delete::status_of_deleted,
         completed_children::refuse_if_undoable,
         idempotency::{self, CallIdentity, CallLookup},
         resolve::delete_folded_tokens,
@@ -163,6 +164,9 @@ fn start_or_attach_to<R: Rows>(
     let earlier = match run {
         Some(AnyRun::Live(run)) => return attach_to_open_run(context, command, &run),
         Some(AnyRun::Final(run)) => Some(run),
+        None if status_of_deleted(context, &command.run)?.is_some() => {
+            return Ok(Rejected::RunDeleted(command.run.clone()).into());
+        }
         None => None,
     };
     let reply = earlier

@@ -160,6 +160,22 @@ pub fn delete_abandoned<R: Rows>(context: &mut ApplyContext<'_, R>) -> Result<()
     Ok(())
 }
 
+/// Deletes what clients have stored for commands that would be refused, because their run is deleted.
+pub fn delete_early_parts<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &RunId,
+) -> Result<(), Fault> {
+    for (stored, of) in early_parts(context, Timestamp(u64::MAX), usize::MAX)? {
+        if of == *run {
+            context.delete(Key::EarlyParts(stored, of));
+        }
+    }
+    for payload in payloads_of(context, run)? {
+        delete(context, run, payload);
+    }
+    Ok(())
+}
+
 fn all_early_parts() -> KeyRange {
     let first = Key::EarlyParts(Timestamp(0), RunId::from_stored(""));
     KeyRange::starting_at(first, PrefixDepth::Kind)

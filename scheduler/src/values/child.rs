@@ -97,6 +97,7 @@ pub enum IdUse<'a> {
     Unused,
     Open(&'a Run),
     Finished(&'a FinishedRun),
+    Deleted,
     /// The parent itself, or a run above it.
     Ancestor,
 }
@@ -144,6 +145,10 @@ pub fn decide_start(
         IdUse::Open(_) | IdUse::Finished(_) => ChildStart::Refused(ChildRefusal::new(
             "CHILD_ID_IN_USE",
             format!("there is a run {id} already; give the child another id"),
+        )),
+        IdUse::Deleted => ChildStart::Refused(ChildRefusal::new(
+            "CHILD_ID_IN_USE",
+            format!("run {id} has ended and was deleted; give the child another id"),
         )),
         IdUse::Ancestor => ChildStart::Refused(ChildRefusal::new(
             "CHILD_CYCLE",

@@ -19,6 +19,7 @@ mod children;
 mod clock_jumps;
 mod cluster_calls;
 mod completed_children;
+mod deletion;
 mod deploys;
 mod effects;
 mod endings;

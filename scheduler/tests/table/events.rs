@@ -182,6 +182,7 @@ pub fn events() -> Vec<Event> {
         }),
         event("pause", |s| client(RunAction::Pause.command(change(s)))),
         event("resume", |s| client(RunAction::Resume.command(change(s)))),
+        event("delete", |s| client(RunAction::Delete.command(change(s)))),
         event("retry", |_| {
             client(ClientCommand::RetryNow(RetryNow {
                 run: id(),

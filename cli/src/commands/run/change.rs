@@ -54,7 +54,21 @@ pub enum Change {
         after_help = "Examples:\n  holdfast run resume order-17\n  holdfast run resume order-17 --reason fixed"
     )]
     Resume(WithReason),
-    /// Restart a finished run: a failed one from what has failed, a completed one from the beginning
+    /// Delete a finished run and its child runs, with all of their data and their ids
+    #[command(
+        after_help = "Examples:\n  holdfast run delete order-17\n  holdfast run delete order-17 --reason 'ticket 4711' --yes"
+    )]
+    Delete {
+        #[command(flatten)]
+        run: FullRunId,
+        /// Stored in the audit log
+        #[arg(long, default_value = "", hide_default_value = true)]
+        reason: String,
+        /// Do not ask for confirmation
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Restart a finished run, from what has failed or else from the beginning
     #[command(
         after_help = "Examples:\n  holdfast run restart order-17\n  holdfast run restart order-17 --from ship\n  holdfast run restart order-17 --from-beginning --yes"
     )]
@@ -89,7 +103,10 @@ pub struct WithReason {
 impl Change {
     fn id(&self) -> &str {
         let run = match self {
-            Self::Signal { run, .. } | Self::Retry { run, .. } | Self::Restart { run, .. } => run,
+            Self::Signal { run, .. }
+            | Self::Delete { run, .. }
+            | Self::Retry { run, .. }
+            | Self::Restart { run, .. } => run,
             Self::Terminate { change, .. }
             | Self::Cancel(change)
             | Self::Pause(change)
@@ -132,6 +149,7 @@ impl Change {
             Self::Signal { .. }
             | Self::Terminate { .. }
             | Self::Resume(_)
+            | Self::Delete { .. }
             | Self::Restart { .. }
             | Self::Retry { .. } => &[],
         }
@@ -177,6 +195,13 @@ impl Change {
             Self::Resume(change) => {
                 let status = run.resume_because(&change.reason).await?;
                 format!("Resumed {id}: {}", words::status(status))
+            }
+            Self::Delete { reason, yes, .. } => {
+                if !yes && !confirm_delete(id)? {
+                    return Ok(());
+                }
+                run.delete(&reason).await?;
+                format!("Deleted {id}. Backups keep it until they expire")
             }
             Self::Restart { restart, .. } => match restart.apply(client, run).await? {
                 Some(message) => message,
@@ -286,6 +311,17 @@ async fn confirm_terminate(run: &AnyRun) -> Result<bool, Failure> {
     };
     let question = format!("Terminate {}? {lost}. This cannot be reverted", run.id());
     terminal::confirm(&question)
+}
+
+fn confirm_delete(id: &str) -> Result<bool, Failure> {
+    if !terminal::is_interactive() {
+        return Err(Failure::usage(
+            "delete cannot be reverted; confirm with --yes",
+        ));
+    }
+    terminal::confirm(&format!(
+        "Delete {id} and its child runs? This cannot be reverted"
+    ))
 }
 
 #[cfg(test)]

@@ -27,8 +27,9 @@ async fn a_workflow_has_a_retention_of_its_own_until_it_is_removed() {
     test.call("run terminate expires --reason test --yes")
         .exits_with(0, &[]);
 
-    set("retention.completed=1s").exits_with(0, &[]);
-    set("retention.failed.order=1s").exits_with(0, &[]);
+    set("retention.completed=1s --yes").exits_with(0, &[]);
+    set("retention.failed.order=1s").exits_with(2, &["of order; confirm with --yes"]);
+    set("retention.failed.order=1s --yes").exits_with(0, &[]);
     let wait_for_list = async |expected: &str| {
         test.wait_until("runs have expired", async |test| {
             (test.call("run list -o id").stdout == expected).then_some(())
@@ -36,6 +37,34 @@ async fn a_workflow_has_a_retention_of_its_own_until_it_is_removed() {
         .await;
     };
     wait_for_list("kept\n").await;
-    set("retention.completed.order=").exits_with(0, &["retention.completed applies to order"]);
+    let unset = || test.call("cluster unset retention.completed.order");
+    unset().exits_with(0, &["retention.completed applies to order"]);
+    unset().exits_with(3, &["is not set"]);
     wait_for_list("").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_finished_run_is_deleted_with_its_child_and_does_not_start_again() {
+    let (test, _worker) = cluster_with_worker().await;
+    test.wait_newest_level().await;
+    let start = "run start order ships --id ada";
+    test.call(start).exits_with(0, &[]);
+    test.wait_until("the child has started", async |test| {
+        (test.call("run list -o id").stdout.lines().count() == 2).then_some(())
+    })
+    .await;
+    test.call("run delete ada --yes")
+        .exits_with(8, &["have ended"]);
+    test.call("run cancel ada").exits_with(0, &[]);
+    test.wait_status("ada", holdfast::Status::Cancelled).await;
+    test.call("run delete ada")
+        .exits_with(2, &["confirm with --yes"]);
+    test.call("run delete ada --yes")
+        .exits_with(0, &["Deleted ada"]);
+    assert_eq!(test.call("run list -o id").stdout, "");
+    test.call("run show ada").exits_with(3, &["no run ada"]);
+    test.call(start)
+        .exits_with(8, &["has ended and was deleted"]);
+    test.call("run delete eve --yes")
+        .exits_with(3, &["no run eve"]);
 }

@@ -64,6 +64,7 @@ impl Choices {
                 self.time(),
                 self.run_id(),
             ),
+            Key::Deleted(_) => Key::Deleted(self.run_id()),
             Key::Token(_) => Key::Token(self.token()),
             Key::OpenQuestion(..) => {
                 Key::OpenQuestion(self.time(), self.run_id(), self.intent_no())
@@ -284,6 +285,7 @@ impl Choices {
                 oldest: self.n32(),
                 next: self.n32(),
             }),
+            Key::Deleted(_) => Row::Deleted(self.one_of(&[Status::Completed, Status::TimedOut])),
             Key::NumberedCall(..) => Row::NumberedCall(NumberedCall {
                 at: self.time(),
                 request: self.request(),

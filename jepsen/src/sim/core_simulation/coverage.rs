@@ -406,7 +406,8 @@ fn kind_of_client_command(command: &ClientCommand) -> Milestone {
         ClientCommand::MoveRun(_) => Milestone::MoveRun,
         ClientCommand::RestartRun(_) => Milestone::RestartRun,
         ClientCommand::SetLimit(_) => Milestone::SetLimit,
-        ClientCommand::Noop(_) => Milestone::Noop,
+        // The generator deletes no runs. `scheduler/tests/table` tries that in every state.
+        ClientCommand::Noop(_) | ClientCommand::ChangeRun(RunAction::Delete, _) => Milestone::Noop,
         ClientCommand::Resolve(_) => Milestone::Resolve,
         ClientCommand::SettleStep(_) => Milestone::Settle,
         ClientCommand::SetSetting(_) => Milestone::SetSetting,
@@ -439,7 +440,7 @@ fn kind_of_refusal(rejected: &Rejected) -> Milestone {
         Rejected::UnknownVersion { .. } => Milestone::UnknownVersion,
         Rejected::VersionInUse { .. } => Milestone::VersionInUse,
         Rejected::IdConflict(_) => Milestone::IdConflict,
-        Rejected::RunEnded { .. } => Milestone::RunEnded,
+        Rejected::RunEnded { .. } | Rejected::RunDeleted(_) => Milestone::RunEnded,
         Rejected::NoSuchRun(_) => Milestone::NoSuchRun,
         Rejected::NotNow { .. } => Milestone::NotNow,
         Rejected::StaleFence(_) => Milestone::StaleFence,

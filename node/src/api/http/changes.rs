@@ -1,4 +1,4 @@
-//! The routes that change a run: signal, cancel, terminate, pause, resume and retry.
+//! The routes that change a run: signal, cancel, terminate, pause, resume, retry and delete.
 
 use std::sync::Arc;
 
@@ -29,6 +29,7 @@ pub fn routes() -> OpenApiRouter<Arc<Http>> {
         .routes(routes!(pause))
         .routes(routes!(resume))
         .routes(routes!(retry))
+        .routes(routes!(delete))
 }
 
 /// A changed run.
@@ -174,6 +175,22 @@ async fn resume(
     Body(request): Body<ChangeRequest>,
 ) -> ApiResult<Changed> {
     let reply = http.runs.resume(request.into_wire(&id, key)).await?;
+    Ok(changed(id, reply))
+}
+
+/// Delete a finished run and its children, with their IDs. The audit log keeps the reason.
+#[utoipa::path(
+    post, operation_id = "delete_run", path = "/runs/{id}/delete", tag = "runs",
+    params(("id" = String, Path), ("Idempotency-Key" = Option<String>, Header)),
+    request_body = Option<ChangeRequest>, responses((status = 200, body = Changed))
+)]
+async fn delete(
+    State(http): State<Arc<Http>>,
+    Id(id): Id,
+    key: IdempotencyKey,
+    Body(request): Body<ChangeRequest>,
+) -> ApiResult<Changed> {
+    let reply = http.runs.delete(request.into_wire(&id, key)).await?;
     Ok(changed(id, reply))
 }
 
