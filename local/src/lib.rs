@@ -5,4 +5,5 @@
 
 pub mod cluster;
 pub mod http;
+pub mod proxy;
 pub mod shop;

@@ -8,7 +8,6 @@
 pub mod chains;
 mod dev;
 mod output;
-mod proxy;
 
 use std::{
     collections::BTreeMap,
@@ -19,12 +18,12 @@ use std::{
 
 use holdfast::{Client, ClientError, RunError, Status, StepCx, wire};
 use holdfast_local::cluster::{Cluster, ClusterSpec, Process, ProcessSpec};
+use holdfast_local::proxy::Proxy;
 
 #[allow(unused_imports, reason = "each test program uses its own part")]
 pub use dev::{DevNode, call_args, holdfast};
 #[allow(unused_imports, reason = "each test program uses its own part")]
 pub use output::{CommandOutput, without_spans};
-pub use proxy::Proxy;
 
 /// Long enough for a slow machine.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
@@ -123,7 +122,8 @@ impl TestCluster {
         let mut proxies = Vec::new();
         if options.behind_proxies {
             for id in cluster.ids() {
-                let proxy = Proxy::start(cluster.ports(id).api).await;
+                let api = format!("127.0.0.1:{}", cluster.ports(id).api);
+                let proxy = Proxy::start(&api, Duration::ZERO).await.unwrap();
                 restart_with(&cluster, id, "HOLDFAST_ADVERTISE__API", &proxy.address());
                 proxies.push(proxy);
             }

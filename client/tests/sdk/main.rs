@@ -3,6 +3,9 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 mod client;
+#[expect(dead_code, reason = "these tests only need its delay")]
+#[path = "../../../local/src/proxy.rs"]
+mod proxy;
 mod snippets;
 mod support;
 mod ui;

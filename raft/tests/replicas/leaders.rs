@@ -9,7 +9,9 @@ use crate::support::{
     TIMEOUT, add,
     cluster::{Cluster, Node, NodeOptions, RunningNodes},
     load::Load,
-    new_id, wait_until, with_timeout,
+    new_id,
+    proxy::Link,
+    wait_until, with_timeout,
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -69,7 +71,7 @@ async fn a_leader_that_was_replaced_still_counts_as_a_member_before_the_next_one
     let old = cluster.node(cluster.leader(1).await);
     old.pause(Duration::from_secs(4));
     // From now on the old leader receives no calls, but its own reach the others.
-    old.proxy.as_ref().unwrap().close();
+    old.proxy.as_ref().unwrap().set(Link::Down);
     wait_until("the old leader knows that it was replaced", || {
         !old.status(1).is_leader
     })
@@ -88,7 +90,7 @@ async fn a_leader_that_loses_the_other_nodes_right_after_its_election_knows_it()
     let cluster = Cluster::form_with(1, options).await;
     // The replies to its first requests are still on their way.
     for node in &cluster.nodes {
-        node.proxy.as_ref().unwrap().close();
+        node.proxy.as_ref().unwrap().set(Link::Down);
     }
     let (_, leader) = cluster.running.leader(1).unwrap();
     wait_until("the leader knows that it is cut off", || {

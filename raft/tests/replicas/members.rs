@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::support::cluster::{Cluster, Node, NodeOptions, hold_syncs};
 use crate::support::load::Load;
+use crate::support::proxy::Link;
 use crate::support::{TIMEOUT, add, new_id, take_image, times_counted, wait_until};
 use futures::future::join_all;
 use holdfast_raft::{
@@ -309,7 +310,7 @@ async fn a_change_of_members_names_a_new_node_that_is_lost_and_does_not_wait_for
     let adding = Arc::clone(&groups);
     let adding = tokio::spawn(async move { adding.add_within(GROUP, new, CATCH_UP_MAX).await });
     wait_until("the node joins", || groups.joining().is_some()).await;
-    cluster.node(4).proxy.as_ref().unwrap().close();
+    cluster.node(4).proxy.as_ref().unwrap().set(Link::Down);
 
     let other = NodeId(cluster.follower(1).await);
     let refused = groups.remove(GROUP, other).await.unwrap_err();

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::support::cluster::{Cluster, NodeOptions, hold_syncs};
+use crate::support::proxy::Link;
 use crate::support::{
     Command, Register, add, arm, count, entry, new_id, take_image, to_apply, wait_until,
     with_timeout,
@@ -142,14 +143,14 @@ async fn a_follower_that_was_cut_off_comes_back_without_an_election() {
     let follower = cluster.node(cluster.follower(1).await);
     let proxy = follower.proxy.as_ref().unwrap();
     // The follower receives nothing, but its pre-votes reach the others.
-    proxy.close();
+    proxy.set(Link::Down);
     let replica = follower.replica(1);
     wait_until(
         "the follower has heard nothing for several elections",
         || replica.leader_silent_for() > Some(SEVERAL_ELECTIONS),
     )
     .await;
-    proxy.open();
+    proxy.set(Link::Up);
     cluster.propose(1, &add(new_id())).await;
     cluster.wait_agreed(1).await;
     for node in &cluster.nodes {

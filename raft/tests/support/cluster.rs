@@ -176,7 +176,7 @@ impl Node {
         let listen_address = format!("127.0.0.1:{}", free_port());
         let mut proxy = None;
         if options.has_proxy {
-            proxy = Some(Proxy::start(listen_address.clone(), options.delay).await);
+            proxy = Some(Proxy::start(&listen_address, options.delay).await.unwrap());
         }
         Self {
             id,
@@ -193,7 +193,7 @@ impl Node {
     /// The address for other nodes.
     pub fn address(&self) -> String {
         let proxy = self.proxy.as_ref();
-        proxy.map_or_else(|| self.listen_address.clone(), |p| p.address.clone())
+        proxy.map_or_else(|| self.listen_address.clone(), Proxy::address)
     }
 
     pub fn init_member(&self) -> InitMember {

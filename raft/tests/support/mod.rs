@@ -5,6 +5,7 @@ pub mod cluster;
 pub mod counters;
 pub mod delayed_log;
 pub mod load;
+#[path = "../../../local/src/proxy.rs"]
 pub mod proxy;
 
 use std::collections::BTreeMap;

@@ -1,9 +1,10 @@
 //! Without a quorum nothing is acknowledged, and steps stop before their leases expire.
 
 use holdfast::Status;
+use holdfast_local::proxy::Link;
 
 use super::{GO, second_work, start};
-use crate::support::{ClusterOptions, Proxy, TIMEOUT, TestCluster, unix_ms};
+use crate::support::{ClusterOptions, TIMEOUT, TestCluster, unix_ms};
 
 /// The default term of a lease. When it expires, a worker must have stopped the step.
 const LEASE_TERM_MS: u64 = 5_000;
@@ -87,13 +88,13 @@ async fn a_worker_without_a_connection_to_any_node_stops_its_steps_before_their_
     let run = start(&test, "holds").await;
     test.wait_recorded("holds", "work").await;
     let cut_at = unix_ms();
-    test.proxies.iter().for_each(Proxy::cut);
+    test.proxies.iter().for_each(|proxy| proxy.set(Link::Cut));
     let stopped = test.wait_recorded("holds", "stopped").await;
     assert!(
         stopped.at_ms <= cut_at + LEASE_TERM_MS,
         "after its lease: {stopped:?}, connections cut at {cut_at}"
     );
-    test.proxies.iter().for_each(Proxy::mend);
+    test.proxies.iter().for_each(|proxy| proxy.set(Link::Up));
     run.result_within(TIMEOUT).await.unwrap();
     let second = second_work(&test, "holds");
     assert!(second.at_ms >= stopped.at_ms, "{second:?} {stopped:?}");

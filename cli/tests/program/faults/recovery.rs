@@ -3,8 +3,9 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use holdfast::Run;
+use holdfast_local::proxy::Proxy;
 
-use crate::support::{ClusterOptions, Proxy, TIMEOUT, TestCluster, chains::CHAIN};
+use crate::support::{ClusterOptions, TIMEOUT, TestCluster, chains::CHAIN};
 
 const RUNS: usize = 8;
 const STEPS: u32 = 12;
@@ -79,7 +80,7 @@ async fn when_connections_are_closed_repeatedly_no_step_is_started_twice() {
     let mut closed = 0;
     test.wait_until("enough connections were closed", async |test| {
         let proxies = test.proxies.iter();
-        closed += proxies.map(Proxy::drop_connections).sum::<usize>();
+        closed += proxies.map(Proxy::break_connections).sum::<usize>();
         tokio::time::sleep(Duration::from_millis(100)).await; // The worker connects again.
         let all_started = test.records().counts().len() == RUNS * STEPS as usize;
         (closed >= 5 || all_started).then_some(())

@@ -8,12 +8,7 @@ use std::{
 
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
-    net::{
-        TcpListener, TcpStream,
-        tcp::{OwnedReadHalf, OwnedWriteHalf},
-    },
-    sync::mpsc,
-    time::{Instant, sleep_until},
+    net::TcpListener,
 };
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{
@@ -22,6 +17,7 @@ use tonic::{
 };
 
 use super::*;
+use crate::proxy::Proxy;
 
 /// An HTTP/2 server without gRPC, like the metrics port of a node.
 #[derive(Clone)]
@@ -94,46 +90,12 @@ async fn a_port_with_other_grpc_services_is_named_together_with_the_right_one() 
     }
 }
 
-/// Returns an address that forwards to a node, with this delay in each direction.
-async fn far_from(node: &str, one_way: Duration) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    let node = node.to_owned();
-    tokio::spawn(async move {
-        while let Ok((client, _)) = listener.accept().await {
-            let node = TcpStream::connect(&node).await.unwrap();
-            let (from_client, to_client) = client.into_split();
-            let (from_node, to_node) = node.into_split();
-            tokio::spawn(forward(from_client, to_node, one_way));
-            tokio::spawn(forward(from_node, to_client, one_way));
-        }
-    });
-    address
-}
-
-async fn forward(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, one_way: Duration) {
-    let (sent, mut in_transit) = mpsc::unbounded_channel::<(Instant, Vec<u8>)>();
-    tokio::spawn(async move {
-        while let Some((due, bytes)) = in_transit.recv().await {
-            sleep_until(due).await;
-            if to.write_all(&bytes).await.is_err() {
-                return;
-            }
-        }
-    });
-    let mut buffer = vec![0; 16_384];
-    while let Ok(read @ 1..) = from.read(&mut buffer).await {
-        let due = Instant::now() + one_way;
-        if sent.send((due, buffer[..read].to_vec())).is_err() {
-            return;
-        }
-    }
-}
-
 #[tokio::test]
 async fn a_node_far_away_is_not_taken_for_dead() {
     let node = Node::start().await;
-    let far = far_from(&node.address, Duration::from_millis(500)).await;
+    let proxy = Proxy::start(&node.address, Duration::from_millis(500)).await;
+    let proxy = proxy.unwrap();
+    let far = proxy.address();
     *node.script.topology.lock() = led_by(1, &[&far]);
     let signals = &node.script.signals;
     for _ in 0..50 {
