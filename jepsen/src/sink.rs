@@ -9,7 +9,7 @@ mod server;
 
 pub use self::client::SinkClient;
 pub use self::rules::{SinkMode, SinkRules};
-pub use self::server::{Sink, SinkError};
+pub use self::server::Sink;
 
 use serde::{Deserialize, Serialize};
 

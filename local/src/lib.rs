@@ -6,4 +6,5 @@
 pub mod cluster;
 pub mod http;
 pub mod proxy;
+pub mod receiver;
 pub mod shop;

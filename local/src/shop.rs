@@ -13,5 +13,5 @@ mod state;
 pub use self::audit::{Audit, KeyCalls, OrderEffects, Stock};
 pub use self::client::{Caller, Receipt, ShopClient, ShopError};
 pub use self::ledger::{Action, CallLine, Line, Verdict, read_ledger};
-pub use self::server::{LedgerError, Shop, ShopOptions};
+pub use self::server::{Shop, ShopOptions};
 pub use self::state::{Behaviour, Throttle};

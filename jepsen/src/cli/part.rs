@@ -54,9 +54,7 @@ impl SinkArgs {
                 return HARNESS_FAILED;
             }
         };
-        if let Ok(address) = sink.address() {
-            print_line(&format!("sink listening on http://{address}/"));
-        }
+        print_line(&format!("sink listening on http://{}/", sink.address()));
         match sink.serve().await {
             Ok(()) => VALID,
             Err(cause) => {

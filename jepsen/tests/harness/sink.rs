@@ -15,7 +15,7 @@ async fn start_sink(mode: SinkMode, folder: &Path) -> (SinkClient, PathBuf) {
     let file = folder.join("effects.jsonl");
     let any_port = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     let sink = Sink::open(mode, &file, any_port).await.unwrap();
-    let address = sink.address().unwrap();
+    let address = sink.address();
     tokio::spawn(sink.serve());
     (SinkClient::new(address), file)
 }
@@ -118,7 +118,7 @@ async fn a_users_own_worker_reports_effects_by_name() {
     let any_port = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     let sink = Sink::open(SinkMode::Idempotent, &file, any_port).await;
     let sink = sink.unwrap();
-    let address = sink.address().unwrap();
+    let address = sink.address();
     tokio::spawn(sink.serve());
     let report = async |key: &str, fence: u64| {
         let body = format!(r#"{{"run":"r-1","effect":"charge","key":"{key}","fence":{fence}}}"#);

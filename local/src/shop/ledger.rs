@@ -1,15 +1,12 @@
-//! The ledger file: one JSON line per call, in the order in which the shop decided them.
-//!
-//! A line is synced to disk before its caller is answered. Only the last line can be incomplete, after a crash of the
-//! shop.
+//! The lines of the shop's ledger: each call with its verdict.
 
 use std::collections::BTreeMap;
-use std::fs::{File, OpenOptions};
-use std::io::{self, Write};
+use std::io;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use tokio::sync::{mpsc, oneshot};
+
+use crate::receiver::read_complete_lines;
 
 /// What a caller asks the shop to do.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -105,73 +102,4 @@ pub enum Line {
 /// Reads a ledger. An incomplete last line is left out, since its caller was never answered.
 pub fn read_ledger(path: impl AsRef<Path>) -> io::Result<Vec<Line>> {
     Ok(read_complete_lines(path.as_ref())?.0)
-}
-
-/// The complete lines, and how many bytes they take.
-fn read_complete_lines(path: &Path) -> io::Result<(Vec<Line>, u64)> {
-    let bytes = std::fs::read(path)?;
-    let end = bytes
-        .iter()
-        .rposition(|byte| *byte == b'\n')
-        .map_or(0, |last| last + 1);
-    let mut lines = Vec::new();
-    for (number, line) in (1..).zip(bytes[..end].split(|byte| *byte == b'\n')) {
-        if line.is_empty() {
-            continue;
-        }
-        lines.push(serde_json::from_slice(line).map_err(|cause| {
-            let message = format!("{} line {number}: {cause}", path.display());
-            io::Error::new(io::ErrorKind::InvalidData, message)
-        })?);
-    }
-    Ok((lines, end as u64))
-}
-
-/// A line to be written, with the channel that reports that it is on disk.
-pub(crate) struct Pending {
-    pub line: Line,
-    pub synced: oneshot::Sender<()>,
-}
-
-/// Lines that may wait for the disk. Callers beyond this number wait before their call is decided.
-pub(crate) const PENDING_LINES_MAX: usize = 1024;
-
-/// Opens or creates the file, cuts off an incomplete last line, and returns the other lines.
-pub(crate) fn open(path: &Path) -> io::Result<(File, Vec<Line>)> {
-    if let Some(folder) = path.parent() {
-        std::fs::create_dir_all(folder)?;
-    }
-    let file = OpenOptions::new().create(true).append(true).open(path)?;
-    let (lines, length) = read_complete_lines(path)?;
-    file.set_len(length)?;
-    file.sync_all()?;
-    Ok((file, lines))
-}
-
-/// Writes lines until all senders are dropped, and syncs all waiting lines at once. It returns at the first error,
-/// because the state of the file after a failed sync is unknown; the callers that wait then see their channel closed.
-pub(crate) fn write_all(mut file: File, mut queue: mpsc::Receiver<Pending>) -> io::Result<()> {
-    let mut waiting = Vec::new();
-    let mut bytes = Vec::new();
-    while let Some(first) = queue.blocking_recv() {
-        let mut next = Some(first);
-        while let Some(pending) = next {
-            serde_json::to_writer(&mut bytes, &pending.line)?;
-            bytes.push(b'\n');
-            waiting.push(pending.synced);
-            next = if waiting.len() < PENDING_LINES_MAX {
-                queue.try_recv().ok()
-            } else {
-                None
-            };
-        }
-        file.write_all(&bytes)?;
-        file.sync_data()?;
-        bytes.clear();
-        for synced in waiting.drain(..) {
-            // A caller that has disconnected does not wait any more.
-            let _ = synced.send(());
-        }
-    }
-    Ok(())
 }

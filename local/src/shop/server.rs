@@ -1,10 +1,8 @@
 //! The HTTP server of the shop: decides each call, records it in the ledger, and responds.
 //!
-//! Calls are decided and queued for the disk under one lock, so the file has them in the order of the decisions. The
-//! response is sent after the sync. If the ledger cannot be written, the shop closes.
+//! If the ledger cannot be written, the shop closes.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -16,30 +14,14 @@ use axum::extract::{Path, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
-use parking_lot::Mutex;
 use serde_json::{Value, json};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::client::Caller;
-use super::ledger::{self, Action, CallLine, Line, PENDING_LINES_MAX, Pending, Verdict};
+use super::ledger::{Action, CallLine, Line, Verdict};
 use super::state::{Behaviour, Decision, ShopState};
-
-#[derive(Debug, thiserror::Error)]
-pub enum LedgerError {
-    #[error("cannot use the ledger {path}; it must be a writable file")]
-    File {
-        path: String,
-        #[source]
-        cause: io::Error,
-    },
-    #[error("the shop cannot listen on {addr}; choose another address")]
-    Listen {
-        addr: SocketAddr,
-        #[source]
-        cause: io::Error,
-    },
-}
+use crate::receiver::{Ledger, OpenError, Port};
 
 #[derive(Debug, Clone)]
 pub struct ShopOptions {
@@ -85,56 +67,42 @@ pub struct Shop {
 
 #[derive(Debug)]
 struct Shared {
-    state: Mutex<ShopState>,
-    queue: mpsc::Sender<Pending>,
+    ledger: Ledger<ShopState, Line>,
+    latency: Duration,
 }
 
 impl Shop {
     /// Opens the ledger, rebuilds the state from it, and starts the server in the current runtime.
-    pub async fn open(options: ShopOptions) -> Result<Self, LedgerError> {
-        let failed = |cause| LedgerError::File {
-            path: options.ledger.display().to_string(),
-            cause,
-        };
-        let (file, mut lines) = ledger::open(&options.ledger).map_err(failed)?;
-        let (queue, pending) = mpsc::channel(PENDING_LINES_MAX);
+    pub async fn open(options: ShopOptions) -> Result<Self, OpenError> {
         let (close, closing) = watch::channel(false);
         let close_on_error = close.clone();
-        std::thread::Builder::new()
-            .name("ledger".to_string())
-            .spawn(move || {
-                if let Err(cause) = ledger::write_all(file, pending) {
-                    tracing::error!(%cause, "cannot write the ledger; closing the shop");
-                    close_on_error.send_replace(true);
-                }
-            })
-            .map_err(failed)?;
-        if lines.is_empty() {
-            let opened = Line::Opened {
-                stock: options.stock.clone(),
-            };
-            write(&queue, opened.clone()).await.map_err(failed)?;
-            lines.push(opened);
-        }
-        let mut state = ShopState::replay(&lines);
-        state.behaviour = options.behaviour.clone();
-        let shared = Arc::new(Shared {
-            state: Mutex::new(state),
-            queue,
-        });
-        let cannot_listen = |cause| LedgerError::Listen {
-            addr: options.addr,
-            cause,
+        let on_error = move |cause| {
+            tracing::error!(%cause, "cannot write the ledger; closing the shop");
+            close_on_error.send_replace(true);
         };
-        let listener = tokio::net::TcpListener::bind(options.addr)
-            .await
-            .map_err(cannot_listen)?;
-        let addr = listener.local_addr().map_err(cannot_listen)?;
-        let server = tokio::spawn(serve(listener, shared, closing));
+        let opened = [Line::Opened {
+            stock: options.stock,
+        }];
+        let latency = options.behaviour.latency;
+        let mut is_new = false;
+        let replay = |lines: &[Line]| {
+            is_new = lines.is_empty();
+            let mut state = ShopState::replay(if is_new { &opened } else { lines });
+            state.behaviour = options.behaviour;
+            state
+        };
+        let ledger = Ledger::open(&options.ledger, replay, on_error)?;
+        if is_new {
+            let ([line], path) = (opened, options.ledger);
+            let recorded = ledger.record(|_| (line, ())).await;
+            recorded.map_err(|cause| OpenError::Ledger { path, cause })?;
+        }
+        let port = Port::open(options.addr).await?;
+        let shared = Arc::new(Shared { ledger, latency });
         Ok(Self {
-            addr,
+            addr: port.address,
             close,
-            server: Some(server),
+            server: Some(tokio::spawn(serve(port.listener, shared, closing))),
         })
     }
 
@@ -269,32 +237,22 @@ async fn call(shared: &Shared, body: &[u8], action: impl Fn(&Value) -> Option<Ac
 }
 
 async fn process(shared: &Shared, caller: &Caller, action: Action) -> Response {
-    let not_recorded = || {
-        let body = json!({ "error": "the ledger cannot be written" });
-        respond(StatusCode::INTERNAL_SERVER_ERROR, &body)
-    };
-    let half_latency = shared.state.lock().behaviour.latency / 2;
-    pause(half_latency).await;
-    let Ok(permit) = shared.queue.reserve().await else {
-        return not_recorded();
-    };
-    let (synced, on_disk) = oneshot::channel();
-    let decision = {
-        let mut state = shared.state.lock();
+    pause(shared.latency / 2).await;
+    let recorded = shared.ledger.record(|state| {
         let decision = state.decide(caller, &action, Instant::now());
         let line = line(caller, action, state.next_seq, decision.verdict);
         state.next_seq += 1;
         state.apply(&line);
-        permit.send(Pending {
-            line: Line::Call(line),
-            synced,
-        });
-        decision
+        (Line::Call(line), decision)
+    });
+    let decision = match recorded.await {
+        Ok(decision) => decision,
+        Err(cause) => {
+            let body = json!({ "error": cause.to_string() });
+            return respond(StatusCode::INTERNAL_SERVER_ERROR, &body);
+        }
     };
-    if on_disk.await.is_err() {
-        return not_recorded();
-    }
-    pause(half_latency).await;
+    pause(shared.latency / 2).await;
     response(caller, &decision)
 }
 
@@ -303,16 +261,6 @@ async fn pause(duration: Duration) {
     if !duration.is_zero() {
         tokio::time::sleep(duration).await;
     }
-}
-
-async fn write(queue: &mpsc::Sender<Pending>, line: Line) -> io::Result<()> {
-    let (synced, on_disk) = oneshot::channel();
-    let failed = || io::Error::other("the first line could not be written");
-    queue
-        .send(Pending { line, synced })
-        .await
-        .map_err(|_| failed())?;
-    on_disk.await.map_err(|_| failed())
 }
 
 fn line(caller: &Caller, action: Action, seq: u64, verdict: Verdict) -> CallLine {
