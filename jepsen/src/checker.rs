@@ -245,6 +245,14 @@ pub enum Overall {
 }
 
 impl Overall {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Valid => "valid",
+            Self::Violated => "violated",
+            Self::Unknown => "unknown",
+        }
+    }
+
     pub fn exit_code(self) -> u8 {
         match self {
             Self::Valid => 0,

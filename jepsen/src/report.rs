@@ -1,13 +1,12 @@
-//! Reports on a recorded test run: a summary in text, and a page with charts.
+//! Reports on a recorded test run: a summary in text, and a page with tables.
 //!
 //! A report needs only the folder of the test run, so it can be made again at any time. The page
 //! loads nothing from elsewhere.
 
-mod charts;
 mod html;
 mod proof;
 mod summary;
-mod svg;
+mod timeline;
 
 use std::io;
 use std::path::Path;
@@ -16,7 +15,6 @@ use crate::checker::recorded::Records;
 use crate::checker::test_run::TestRun;
 use crate::checker::{self, RESULTS, Report};
 
-pub use self::charts::Gap;
 pub use self::proof::proof_summary;
 pub use self::summary::summary;
 
@@ -36,18 +34,14 @@ fn write_results(folder: &Path, report: &Report) -> io::Result<()> {
     std::fs::write(folder.join(RESULTS), text)
 }
 
-/// Checks a folder and writes the verdicts, the page, its charts and the failover times into it.
+/// Checks a folder and writes the verdicts, the page and the failover times into it.
 pub fn write(folder: &Path) -> io::Result<Report> {
     let recorded = Records::read(folder);
     let report = checker::check(&recorded);
     let test = TestRun::new(&recorded);
     write_results(folder, &report)?;
-    let charts = charts::all(&test);
-    for (name, chart) in &charts {
-        std::fs::write(folder.join(name), chart)?;
-    }
     std::fs::write(folder.join("failover.csv"), failover_csv(&report))?;
-    std::fs::write(folder.join(PAGE), html::page(&test, &report, &charts))?;
+    std::fs::write(folder.join(PAGE), html::page(&test, &report))?;
     Ok(report)
 }
 

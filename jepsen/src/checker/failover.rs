@@ -73,6 +73,13 @@ impl Distribution {
             max,
         })
     }
+
+    /// `p50 … · max … (n=312)`; with many samples also the 99th percentile. `format` adds the unit.
+    pub fn describe(&self, format: impl Fn(u64) -> String) -> String {
+        let (p50, max, n) = (format(self.p50), format(self.max), self.n);
+        let p99 = self.p99.map(|us| format!(" · p99 {}", format(us)));
+        format!("p50 {p50}{} · max {max} (n={n})", p99.unwrap_or_default())
+    }
 }
 
 /// Every failover of the test run, in time order.

@@ -21,7 +21,7 @@ pub fn check(args: &CheckArgs) -> ExitCode {
     print_verdict(&args.store, report::check(&args.store))
 }
 
-/// Runs the checkers, and writes the report with its charts as well.
+/// Runs the checkers, and writes the page of the report as well.
 pub fn report(args: &CheckArgs) -> ExitCode {
     let code = print_verdict(&args.store, report::write(&args.store));
     let page = args.store.join(report::PAGE);

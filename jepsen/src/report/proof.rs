@@ -2,7 +2,6 @@
 
 use std::fmt::Write as _;
 
-use crate::checker::Overall;
 use crate::checker::proof::Proof;
 
 /// Problems that the text lists. The JSON form has all of them.
@@ -10,11 +9,7 @@ const PROBLEMS_MAX: usize = 10;
 
 pub fn proof_summary(proof: &Proof) -> String {
     let mut text = String::new();
-    let verdict = match proof.verdict {
-        Overall::Valid => "VALID",
-        Overall::Violated => "VIOLATED",
-        Overall::Unknown => "UNKNOWN",
-    };
+    let verdict = proof.verdict.name().to_uppercase();
     let (kills, lost, doubled) = (proof.kills, proof.lost, proof.doubled);
     let doubled = match proof.judged.effects {
         0 => format!("{doubled} doubled steps (effects were not judged)"),

@@ -2,11 +2,11 @@
 
 use std::fmt::Write as _;
 
-use super::charts::{describe_latencies, latencies, longest_gaps};
+use super::timeline::{describe_latencies, gaps, longest_ms};
+use crate::checker::Report;
 use crate::checker::failover::Failover;
 use crate::checker::recorded::Records;
 use crate::checker::test_run::{MS, TestRun};
-use crate::checker::{Overall, Report};
 use crate::records::{FaultStatus, Verdict};
 
 /// Faults that the summary lists.
@@ -105,20 +105,11 @@ fn write_totals(test: &TestRun<'_>, report: &Report, text: &mut String) {
         faults.join(" · ")
     };
     let _ = writeln!(text, "FAULTS {faults}");
-    let failover = report.failover.as_ref().map_or("none".to_owned(), |times| {
-        let p99 = times.p99.map(|us| format!(" · p99 {}", seconds(us)));
-        format!(
-            "p50 {}{} · max {} (n={})",
-            seconds(times.p50),
-            p99.unwrap_or_default(),
-            seconds(times.max),
-            times.n
-        )
-    });
+    let failover = report.failover.as_ref();
+    let failover = failover.map_or("none".to_owned(), |times| times.describe(seconds));
     let _ = writeln!(text, "FAILOVER {failover}");
-    let latencies = describe_latencies(&latencies(test.recorded.history.iter()));
-    let (gaps, _) = longest_gaps(test);
-    let gap_ms = gaps.first().map_or(0, |gap| (gap.to - gap.from) / MS);
+    let latencies = describe_latencies(test.recorded.history.iter());
+    let gap_ms = longest_ms(gaps(test).iter()).unwrap_or(0);
     let _ = writeln!(
         text,
         "LATENCY {latencies} · longest time without an answer {gap_ms} ms"
@@ -150,10 +141,5 @@ fn write_verdicts(report: &Report, text: &mut String) {
             }
         }
     }
-    let overall = match report.overall {
-        Overall::Valid => "VALID",
-        Overall::Violated => "VIOLATED",
-        Overall::Unknown => "UNKNOWN",
-    };
-    let _ = writeln!(text, "{overall}");
+    let _ = writeln!(text, "{}", report.overall.name().to_uppercase());
 }

@@ -297,30 +297,23 @@ fn a_violation_comes_with_everything_that_was_recorded_about_the_run_in_time_ord
 }
 
 #[test]
-fn a_report_is_one_page_with_charts_that_loads_nothing() {
+fn a_report_is_one_page_with_a_timeline_that_loads_nothing() {
     let folder = folder_with(&correct_test_run(9, "idempotent"));
     let report = report::write(folder.path()).unwrap();
     assert_eq!(report.overall, Overall::Valid);
     let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap();
     let page = read("report.html");
     assert!(page.contains("S26") && page.contains("kill on n1"));
-    assert_eq!(page.matches("<svg").count(), 5);
-    let without_namespace = page.replace("http://www.w3.org/2000/svg", "");
-    assert!(!without_namespace.contains("http") && !page.contains("<script"));
-    for name in [
-        "latency.svg",
-        "latency-quantiles.svg",
-        "rate.svg",
-        "availability.svg",
-    ] {
-        let chart = read(name);
-        assert!(
-            chart.starts_with("<svg") && chart.trim_end().ends_with("</svg>"),
-            "{name}"
-        );
-    }
+    assert!(!page.contains("http") && !page.contains("<script"));
+    let (_, timeline) = page.split_once("<h2>Timeline").unwrap();
+    assert!(timeline.contains("n2 in group 1"), "{timeline}");
+    // Each operation is in one row, whose second cell counts the successful ones.
+    let rows = timeline.split("<tr><td>").skip(1);
+    let ok = rows.map(|row| row.split("</td><td>").nth(1).unwrap());
+    let ok: usize = ok.map(|cell| cell.parse::<usize>().unwrap()).sum();
+    assert_eq!(ok, report.totals.ok);
     // With so few samples there is no 99th percentile.
-    assert!(!read("latency-quantiles.svg").contains("p99"));
+    assert!(timeline.contains("p50") && !timeline.contains("p99"));
     let failovers = read("failover.csv");
     assert_eq!(failovers.lines().count(), 2, "{failovers}");
     let results: Report = serde_json::from_str(&read("results.json")).unwrap();
