@@ -21,7 +21,7 @@ pub use self::summary::summary;
 /// The file name of the page.
 pub const PAGE: &str = "report.html";
 
-/// Checks a folder and writes the verdicts into it.
+/// Checks a folder and writes the verdicts and the failover times into it.
 pub fn check(folder: &Path) -> io::Result<Report> {
     let report = checker::check_folder(folder);
     write_results(folder, &report)?;
@@ -31,16 +31,16 @@ pub fn check(folder: &Path) -> io::Result<Report> {
 fn write_results(folder: &Path, report: &Report) -> io::Result<()> {
     let mut text = serde_json::to_string_pretty(report)?;
     text.push('\n');
-    std::fs::write(folder.join(RESULTS), text)
+    std::fs::write(folder.join(RESULTS), text)?;
+    std::fs::write(folder.join("failover.csv"), failover_csv(report))
 }
 
-/// Checks a folder and writes the verdicts, the page and the failover times into it.
+/// Checks a folder and writes the page as well.
 pub fn write(folder: &Path) -> io::Result<Report> {
     let recorded = Records::read(folder);
     let report = checker::check(&recorded);
     let test = TestRun::new(&recorded);
     write_results(folder, &report)?;
-    std::fs::write(folder.join("failover.csv"), failover_csv(&report))?;
     std::fs::write(folder.join(PAGE), html::page(&test, &report))?;
     Ok(report)
 }

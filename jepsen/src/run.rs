@@ -6,7 +6,6 @@
 mod children;
 mod conduct;
 mod coverage;
-pub(crate) mod failover;
 mod heal;
 mod journals;
 mod member;

@@ -1,7 +1,7 @@
 //! The folder that a test run writes to, and files of JSON lines in it.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
+use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
@@ -79,6 +79,19 @@ impl JsonLines {
     }
 }
 
+/// The text of a file from an offset to its last complete line, and the offset of what follows.
+pub fn read_complete_lines(path: &Path, offset: u64) -> io::Result<(String, u64)> {
+    let mut file = File::open(path)?;
+    file.seek(SeekFrom::Start(offset))?;
+    let mut bytes = Vec::new();
+    file.read_to_end(&mut bytes)?;
+    let line_end = bytes.iter().rposition(|byte| *byte == b'\n');
+    let length = line_end.map_or(0, |index| index + 1);
+    bytes.truncate(length);
+    let text = String::from_utf8_lossy(&bytes).into_owned();
+    Ok((text, offset + length as u64))
+}
+
 /// `2026-01-31T12-00-00Z`: names that sort by time and contain no colon.
 fn folder_name(time: Timestamp) -> String {
     time.strftime("%Y-%m-%dT%H-%M-%SZ").to_string()
@@ -103,5 +116,16 @@ mod tests {
         assert_ne!(first.folder(), second.folder());
         let latest = fs::canonicalize(root.path().join("latest")).unwrap();
         assert_eq!(latest, second.folder());
+    }
+
+    #[test]
+    fn an_incomplete_line_is_read_once_it_is_complete() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("workers.w1.jsonl");
+        let read = |offset| read_complete_lines(&path, offset).unwrap();
+        fs::write(&path, "one\ntw").unwrap();
+        assert_eq!(read(0), ("one\n".to_string(), 4));
+        fs::write(&path, "one\ntwo\n").unwrap();
+        assert_eq!(read(4), ("two\n".to_string(), 8));
     }
 }

@@ -3,12 +3,11 @@
 use std::ffi::OsString;
 use std::io;
 use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Parser as _;
-use holdfast_jepsen::checker::Report;
 use holdfast_jepsen::load::Workload;
 use holdfast_jepsen::nemesis::FaultKind;
 use holdfast_jepsen::network::{self, NetworkKind};
@@ -291,7 +290,7 @@ impl Run {
         let (line, command) = (self.profile_number, options.command.clone());
         let (folder, result) = conduct_in_new_folder(options, interrupted).await;
         let verdict = match &result {
-            Ok(finished) => print_verdict(finished, self.write_report(finished.store.folder())),
+            Ok(finished) => self.judge(finished, summary),
             Err(cause) => {
                 let reason = format!("the test run could not be set up: {cause}");
                 print_error(&reason);
@@ -308,7 +307,6 @@ impl Run {
         let Ok(finished) = result else {
             return code;
         };
-        summary.add_run(code, &finished);
         if let Some(testbed) = finished.still_running {
             print_line("all processes are still running; press Ctrl-C to stop them");
             if testbed.network.kind() == NetworkKind::Namespaces {
@@ -324,12 +322,19 @@ impl Run {
         code
     }
 
-    fn write_report(&self, folder: &Path) -> io::Result<Report> {
-        if self.no_report {
+    /// Runs the checkers, prints their verdict, and adds the test run to the summary.
+    fn judge(&self, finished: &FinishedTestRun, summary: &mut Summary) -> TestRunVerdict {
+        let folder = finished.store.folder();
+        let report = if self.no_report {
             report::check(folder)
         } else {
             report::write(folder)
+        };
+        let verdict = print_verdict(finished, &report);
+        if let Ok(report) = &report {
+            summary.add_run(verdict.code, finished, report);
         }
+        verdict
     }
 
     fn options(&self, seed: u64) -> Result<Options, String> {

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use holdfast_jepsen::checker::Report;
+use holdfast_jepsen::checker::failover::Distribution;
 use holdfast_jepsen::nemesis::FAULTS;
 use holdfast_jepsen::run::FinishedTestRun;
 
@@ -20,7 +22,7 @@ pub struct Summary {
     pairs: BTreeSet<(String, String)>,
     installed: BTreeMap<String, u64>,
     false_suspicions: BTreeMap<String, u64>,
-    failovers_ms: BTreeMap<String, Vec<Option<f64>>>,
+    failovers_us: BTreeMap<String, Vec<Option<u64>>>,
     judged: Vec<JudgedRun>,
 }
 
@@ -46,7 +48,7 @@ impl Summary {
         self.lines.push(("-".to_owned(), line.to_string()));
     }
 
-    pub fn add_run(&mut self, code: u8, run: &FinishedTestRun) {
+    pub fn add_run(&mut self, code: u8, run: &FinishedTestRun, report: &Report) {
         let installed: Vec<_> = run.coverage.installed_faults.iter().collect();
         for (index, (fault, count)) in installed.iter().enumerate() {
             *self.installed.entry((*fault).clone()).or_default() += **count;
@@ -59,9 +61,9 @@ impl Summary {
         for (fault, count) in &run.coverage.false_suspicions {
             *self.false_suspicions.entry(fault.clone()).or_default() += count;
         }
-        for (fault, ms) in &run.failovers_ms {
-            let times = self.failovers_ms.entry(fault.clone()).or_default();
-            times.push(*ms);
+        for failover in &report.failovers {
+            let times = self.failovers_us.entry(failover.fault.clone());
+            times.or_default().push(failover.first_step_us);
         }
     }
 
@@ -103,7 +105,7 @@ impl Summary {
             text.extend(count_rows(&self.false_suspicions));
         }
         text.push("TIME TO THE FIRST COMPLETED STEP".to_owned());
-        let failovers = self.failovers_ms.iter();
+        let failovers = self.failovers_us.iter();
         text.extend(
             failovers.map(|(fault, times)| format!("  {fault:<13} {}", percentiles(times))),
         );
@@ -164,20 +166,13 @@ fn possible_pairs() -> Vec<(&'static str, &'static str)> {
     pairs
 }
 
-/// Percentiles by nearest rank. `None` is a failover after which no step completed in time.
-fn percentiles(times_ms: &[Option<f64>]) -> String {
-    let mut known: Vec<f64> = times_ms.iter().flatten().copied().collect();
-    known.sort_by(f64::total_cmp);
-    let late = times_ms.len() - known.len();
-    let seconds = |percent: usize| {
-        let rank = (known.len() * percent).div_ceil(100).max(1);
-        known.get(rank - 1).map_or(0.0, |ms| ms / 1000.0)
-    };
-    let (p50, p99, max) = (seconds(50), seconds(99), seconds(100));
-    format!(
-        "{} times: p50 {p50:.3} s, p99 {p99:.3} s, max {max:.3} s; {late} not in time",
-        times_ms.len()
-    )
+/// `None` is a failover after which no step completed.
+fn percentiles(times_us: &[Option<u64>]) -> String {
+    let seconds = |us: u64| format!("{}.{:03} s", us / 1_000_000, us % 1_000_000 / 1000);
+    let known = Distribution::of(times_us.iter().flatten().copied().collect());
+    let known = known.map_or("none".to_owned(), |times| times.describe(seconds));
+    let without_step = times_us.iter().filter(|time| time.is_none()).count();
+    format!("{known} · {without_step} without a step")
 }
 
 #[cfg(test)]
@@ -186,9 +181,9 @@ mod tests {
 
     #[test]
     fn percentiles_use_the_nearest_rank_and_name_missing_times() {
-        let mut times: Vec<Option<f64>> = (1..=100).map(|n| Some(f64::from(n) * 10.0)).collect();
+        let mut times: Vec<Option<u64>> = (1..=1000).map(|ms| Some(ms * 1000)).collect();
         times.push(None);
-        let expected = "101 times: p50 0.500 s, p99 0.990 s, max 1.000 s; 1 not in time";
+        let expected = "p50 0.500 s · p99 0.990 s · max 1.000 s (n=1000) · 1 without a step";
         assert_eq!(percentiles(&times), expected);
     }
 

@@ -36,14 +36,14 @@ impl TestRunVerdict {
 }
 
 /// Prints the report of the checkers, and what the harness itself has seen.
-pub fn print_verdict(finished: &FinishedTestRun, report: io::Result<Report>) -> TestRunVerdict {
+pub fn print_verdict(finished: &FinishedTestRun, report: &io::Result<Report>) -> TestRunVerdict {
     let folder = finished.store.folder();
     let mut verdict = match report {
         Ok(report) => {
-            print_line(report::summary(&Records::read(folder), &report).trim_end());
+            print_line(report::summary(&Records::read(folder), report).trim_end());
             TestRunVerdict {
                 code: report.overall.exit_code(),
-                problems: problems_in(&report),
+                problems: problems_in(report),
             }
         }
         Err(cause) => {

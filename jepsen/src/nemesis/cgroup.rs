@@ -11,7 +11,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use super::network::fate_of_leader;
-use super::process::{ExitPermission, measure_failover, restart};
+use super::process::{ExitPermission, restart};
 use super::targets::{LEADER_PERCENT, reserve_node};
 use crate::clock::monotonic_ns;
 use crate::dice::Dice;
@@ -315,7 +315,7 @@ pub(super) async fn limit_memory(testbed: &Arc<Testbed>, dice: &mut Dice) {
         return;
     };
     let node = reserve_node(testbed, dice, FAULT, LEADER_PERCENT).await;
-    let Some((member, leader, _reservation)) = node else {
+    let Some((member, _, _reservation)) = node else {
         return;
     };
     let targets = [member.name.as_str()];
@@ -343,9 +343,6 @@ pub(super) async fn limit_memory(testbed: &Arc<Testbed>, dice: &mut Dice) {
         (false, _) => (Indeterminate, "it needed no more memory".to_string()),
     };
     testbed.record_at(began, FAULT, &targets, status, &note);
-    if let Some(leader) = leader.filter(|_| has_ended) {
-        measure_failover(testbed, t, FAULT, &leader);
-    }
     drop(group);
     restart(testbed, FAULT, &member).await;
 }

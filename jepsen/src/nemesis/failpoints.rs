@@ -6,9 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::process::{ExitPermission, measure_failover, restart};
+use super::process::{ExitPermission, restart};
 use super::targets::{reserve, reserve_node};
-use crate::clock::monotonic_ns;
 use crate::dice::Dice;
 use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped};
 use crate::run::{Member, Testbed};
@@ -44,7 +43,7 @@ pub(super) async fn kill_at_failpoint(testbed: &Arc<Testbed>, dice: &mut Dice) {
         _ => 60,
     };
     let node = reserve_node(testbed, dice, FAULT, leader_percent).await;
-    let Some((member, leader, _reservation)) = node else {
+    let Some((member, _, _reservation)) = node else {
         return;
     };
     let targets = [member.name.as_str()];
@@ -55,7 +54,6 @@ pub(super) async fn kill_at_failpoint(testbed: &Arc<Testbed>, dice: &mut Dice) {
         return;
     }
     let ended = member.process.wait_exit(REACH_TIMEOUT).await;
-    let t = monotonic_ns();
     if let Err(cause) = member.set_failpoints("") {
         testbed.log(&format!("{}: {cause}", member.name));
     }
@@ -65,13 +63,9 @@ pub(super) async fn kill_at_failpoint(testbed: &Arc<Testbed>, dice: &mut Dice) {
     } else {
         testbed.record(FAULT, &targets, Skipped, &format!("{note}: not reached"));
     }
-    if member.process.is_running() {
-        return;
+    if !member.process.is_running() {
+        restart(testbed, FAULT, &member).await;
     }
-    if let Some(leader) = leader {
-        measure_failover(testbed, t, FAULT, &leader);
-    }
-    restart(testbed, FAULT, &member).await;
 }
 
 /// The first part of a failpoint's name, such as `log` in `log::before-write`.

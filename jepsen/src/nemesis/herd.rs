@@ -4,21 +4,20 @@
 //! leader and the network show how much work follows, second by second. More than the limits below is a violation.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::process::{is_gone, measure_failover, restart};
+use super::process::{is_gone, restart};
 use super::targets::random_leader;
 use crate::clock::monotonic_ns;
 use crate::dice::Dice;
 use crate::records::FaultStatus::{Indeterminate, Installed, Skipped};
 use crate::records::{AppliedEntry, TapEvent};
 use crate::run::{Leader, Member, Reservation, Testbed};
+use crate::store::read_complete_lines;
 use holdfast_local::cluster::Process;
 
 const FAULT: &str = "herd";
@@ -105,21 +104,13 @@ impl Checkpoint {
         let offset = offset.unwrap_or_default();
         let (tap, t) = (member.tap().to_owned(), self.t);
         let counts = tokio::task::spawn_blocking(move || {
-            // A tap that cannot be read has no events. Incomplete lines are ignored.
-            let text = read_from(&tap, offset).unwrap_or_default();
+            // A tap that cannot be read has no events.
+            let (text, _) = read_complete_lines(&tap, offset).unwrap_or_default();
             let lines = text.lines();
             EventCounts::of(lines.filter_map(|line| serde_json::from_str(line).ok()), t)
         });
         counts.await.unwrap_or_default()
     }
-}
-
-fn read_from(path: &Path, offset: u64) -> io::Result<String> {
-    let mut file = File::open(path)?;
-    file.seek(SeekFrom::Start(offset))?;
-    let mut bytes = Vec::new();
-    file.read_to_end(&mut bytes)?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 pub(super) async fn kill_leader_of_herd(testbed: &Arc<Testbed>, dice: &mut Dice) {
@@ -188,7 +179,6 @@ async fn kill_leader(testbed: &Arc<Testbed>, dice: &mut Dice) {
     }
     let note = format!("kill -9 of the leader of {WORKERS} more workers");
     testbed.record_at(killed_at.t, FAULT, &targets, Installed, &note);
-    measure_failover(testbed, killed_at.t, FAULT, &leader);
     let bytes = bytes_in_busiest_second(testbed).await;
     restart(testbed, FAULT, member).await;
     check_limits(testbed, &killed_at, member.id, bytes).await;

@@ -9,7 +9,6 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::time::Instant;
 
-use super::process::measure_failover;
 use super::targets::{LEADER_PERCENT, find_leader, find_node, reserve, reserve_node};
 use crate::clock::monotonic_ns;
 use crate::dice::Dice;
@@ -19,8 +18,6 @@ use crate::run::{Leader, Member, SUSPECTED, Testbed};
 
 /// The durations of cuts, from a fraction of an election to more than a session's term.
 const CUT_TIMES_MS: [u64; 5] = [300, 1000, 2500, 5000, 8000];
-/// A leader that is cut off for this long loses its leadership.
-const LEADER_LOST_AFTER: Duration = Duration::from_millis(2500);
 /// Nodes exchange heartbeats at least twice a second, so a working fault is met within this time.
 const HIT_TIMEOUT: Duration = Duration::from_millis(1500);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -261,9 +258,6 @@ async fn cut_off(testbed: &Arc<Testbed>, dice: &mut Dice, fault: &str, direction
         return;
     };
     let links = links_to_nodes(testbed, &member, direction);
-    if let Some(leader) = leader.as_ref().filter(|_| time >= LEADER_LOST_AFTER) {
-        measure_failover(testbed, monotonic_ns(), fault, leader);
-    }
     let targets = [member.name.as_str()];
     install(testbed, fault, &targets, &links, LinkFault::Cut).await;
     testbed.sleep_in_fault_phase(time).await;

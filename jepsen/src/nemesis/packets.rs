@@ -7,7 +7,7 @@ use super::network::{
     Direction, clear_and_confirm, confirm, install, links_to_everyone, links_to_nodes,
     random_cut_time, repair, repair_and_check_leader, set_and_confirm,
 };
-use super::process::{is_gone, measure_failover, restart};
+use super::process::{is_gone, restart};
 use super::targets::{LEADER_PERCENT, reserve_leader, reserve_node};
 use crate::clock::monotonic_ns;
 use crate::dice::Dice;
@@ -99,7 +99,7 @@ pub(super) async fn vanish(testbed: &Arc<Testbed>, dice: &mut Dice) {
     const FAULT: &str = "vanish";
     let away_time = Duration::from_millis(dice.between(AWAY_TIME_MS.0, AWAY_TIME_MS.1));
     let node = reserve_node(testbed, dice, FAULT, LEADER_PERCENT).await;
-    let Some((member, leader, _reservation)) = node else {
+    let Some((member, _, _reservation)) = node else {
         return;
     };
     let targets = [member.name.as_str()];
@@ -111,9 +111,6 @@ pub(super) async fn vanish(testbed: &Arc<Testbed>, dice: &mut Dice) {
     }
     let pid = member.process.pid();
     let killed = member.process.kill9();
-    if let Some(leader) = &leader {
-        measure_failover(testbed, t, FAULT, leader);
-    }
     let confirmed = confirm(testbed, &links, LinkFault::Cut).await;
     let (status, note) = match (killed, confirmed) {
         (Err(cause), _) => (Indeterminate, cause.to_string()),

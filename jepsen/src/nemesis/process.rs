@@ -12,7 +12,7 @@ use super::targets::{random_leader, reserve, reserve_follower, reserve_leader, r
 use crate::clock::monotonic_ns;
 use crate::dice::Dice;
 use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped};
-use crate::run::{Leader, Member, Testbed, failover, process_state};
+use crate::run::{Member, Testbed, process_state};
 use holdfast_local::cluster::Process;
 
 /// A killed process stays down for at most this time, and for at most half of the interval between faults.
@@ -24,8 +24,6 @@ const STORM_TIME: Duration = Duration::from_secs(30);
 const STORM_INTERVAL: Duration = Duration::from_secs(2);
 /// Fractions and multiples of the longest election timeout and of a session's term, in milliseconds.
 const PAUSES_MS: [u64; 6] = [200, 400, 1200, 2500, 5000, 15_000];
-/// A leader that is paused for this long loses its leadership.
-const LEADER_LOST_AFTER: Duration = Duration::from_millis(1200);
 /// A signal takes effect when the process next returns from the kernel, so soon but not at once.
 const PAUSE_TIMEOUT: Duration = Duration::from_millis(100);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
@@ -51,18 +49,6 @@ fn random_down_time(testbed: &Testbed, dice: &mut Dice) -> Duration {
     Duration::from_millis(dice.between(0, longest_ms))
 }
 
-/// Starts to measure the time from a fault to the first step under a new leader.
-pub(super) fn measure_failover(testbed: &Arc<Testbed>, t: u64, fault: &str, leader: &Leader) {
-    let lost = failover::LostLeader {
-        t,
-        fault: fault.to_string(),
-        node: leader.member.name.clone(),
-        group: leader.group,
-        epoch: leader.epoch,
-    };
-    tokio::spawn(failover::measure(Arc::clone(testbed), lost));
-}
-
 pub(super) async fn kill_leader(testbed: &Arc<Testbed>, dice: &mut Dice) {
     const FAULT: &str = "kill-leader";
     let down_time = random_down_time(testbed, dice);
@@ -71,8 +57,6 @@ pub(super) async fn kill_leader(testbed: &Arc<Testbed>, dice: &mut Dice) {
     };
     let member = &leader.member;
     let pid = member.process.pid();
-    // Everything that the leader did lies before this time.
-    let t = monotonic_ns();
     if member.process.kill9().is_err() {
         testbed.record(FAULT, &[&member.name], Skipped, ENDED_BEFORE);
         return;
@@ -84,7 +68,6 @@ pub(super) async fn kill_leader(testbed: &Arc<Testbed>, dice: &mut Dice) {
         return;
     }
     testbed.record(FAULT, &[&member.name], Installed, &note);
-    measure_failover(testbed, t, FAULT, &leader);
     testbed.sleep_in_fault_phase(down_time).await;
     restart(testbed, FAULT, member).await;
 }
@@ -112,7 +95,6 @@ pub(super) async fn kill_leader_briefly(testbed: &Arc<Testbed>, dice: &mut Dice)
         Err(cause) => (Indeterminate, cause.to_string()),
     };
     testbed.record_at(t, FAULT, &targets, status, &note);
-    measure_failover(testbed, t, FAULT, &leader);
     restart(testbed, FAULT, member).await;
 }
 
@@ -152,8 +134,7 @@ pub(super) async fn restart(testbed: &Testbed, fault: &str, member: &Member) {
 
 pub(super) async fn kill_all(testbed: &Arc<Testbed>, dice: &mut Dice) {
     let down_time = random_down_time(testbed, dice);
-    let leader = random_leader(testbed, dice).await;
-    kill_several(testbed, "kill-all", testbed.members(), leader, down_time).await;
+    kill_several(testbed, "kill-all", testbed.members(), down_time).await;
 }
 
 pub(super) async fn kill_majority(testbed: &Arc<Testbed>, dice: &mut Dice) {
@@ -163,14 +144,13 @@ pub(super) async fn kill_majority(testbed: &Arc<Testbed>, dice: &mut Dice) {
     let leader_id = leader.as_ref().map(|leader| leader.member.id);
     members.sort_by_key(|member| (Some(member.id) != leader_id, member.id));
     members.truncate(members.len() / 2 + 1);
-    kill_several(testbed, "majority", members, leader, down_time).await;
+    kill_several(testbed, "majority", members, down_time).await;
 }
 
 async fn kill_several(
     testbed: &Arc<Testbed>,
     fault: &str,
     members: Vec<Arc<Member>>,
-    leader: Option<Leader>,
     down_time: Duration,
 ) {
     let ids: Vec<u16> = members.iter().map(|member| member.id).collect();
@@ -178,11 +158,7 @@ async fn kill_several(
         testbed.record(fault, &[], Skipped, "another fault is active");
         return;
     };
-    let t = monotonic_ns();
     kill_together(testbed, fault, &members);
-    if let Some(leader) = &leader {
-        measure_failover(testbed, t, fault, leader);
-    }
     testbed.sleep_in_fault_phase(down_time).await;
     restart_together(testbed, fault, &members).await;
 }
@@ -288,13 +264,9 @@ pub(super) async fn pause_node(testbed: &Arc<Testbed>, dice: &mut Dice) {
     } else {
         "follower"
     };
-    let t = monotonic_ns();
     let note = format!("SIGSTOP, {role} for {time:?}");
     if !pause(testbed, FAULT, &member.process, &note).await {
         return;
-    }
-    if let Some(leader) = leader.filter(|_| time >= LEADER_LOST_AFTER) {
-        measure_failover(testbed, t, FAULT, &leader);
     }
     testbed.sleep_in_fault_phase(time).await;
     resume(testbed, FAULT, &member.process);

@@ -42,8 +42,6 @@ pub struct FinishedTestRun {
     pub harness_errors: Vec<String>,
     /// What the harness itself saw a node do that no node may do.
     pub violations: Vec<String>,
-    /// The fault and the time of each failover; `None` if no step completed in time.
-    pub failovers_ms: Vec<(String, Option<f64>)>,
     /// The testbed, if its processes were to be left running.
     pub still_running: Option<Arc<Testbed>>,
 }
@@ -165,7 +163,6 @@ pub(super) async fn finish(
         open_runs,
         harness_errors,
         violations,
-        failovers_ms: testbed.failovers.times_ms(),
         still_running: leave_running.then_some(testbed),
     })
 }

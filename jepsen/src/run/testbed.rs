@@ -12,9 +12,7 @@ use std::time::{Duration, Instant};
 use futures::stream::{FuturesUnordered, StreamExt};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
-use twox_hash::XxHash3_64;
 
-use super::failover::FailoverTimes;
 use super::member::{Leader, Member, unmount};
 use super::options::Options;
 use crate::clock::monotonic_ns;
@@ -61,7 +59,6 @@ pub struct Testbed {
     pub network: Network,
     /// A client whose calls no fault affects.
     pub api: ApiClient,
-    pub failovers: FailoverTimes,
     /// The failpoints of the nodes' binary. A released one has none.
     pub failpoints: Vec<String>,
     /// What the harness itself saw a node do that no node may do.
@@ -169,13 +166,6 @@ impl Testbed {
             term,
             epoch,
         })
-    }
-
-    /// The group that a run belongs to.
-    pub fn group_of(&self, run: &str) -> u32 {
-        let root = run.split('~').next().unwrap_or_default();
-        let partitions = u64::from(self.options.partitions.max(1));
-        u32::try_from(XxHash3_64::oneshot(root.as_bytes()) % partitions).unwrap_or_default() + 1
     }
 
     /// Reserves nodes for a fault, unless that would leave less than a majority of healthy nodes.

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 
 use crate::checker::log::run_of_event;
 use crate::records::{AppliedEntry, TapEvent};
-use crate::run::failover::read_complete_lines;
+use crate::store::read_complete_lines;
 
 /// A node writes an entry to its file before it sends any message about it. So a message about a commit never comes
 /// before the commit is found here.

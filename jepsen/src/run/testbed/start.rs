@@ -16,7 +16,6 @@ use crate::network::Network;
 use crate::proxy::KnownProcesses;
 use crate::records::{EFFECTS, NEMESIS};
 use crate::run::children::ChildRole;
-use crate::run::failover::FailoverTimes;
 use crate::run::member::{Member, MemberSpec, failpoints_of, supports_tap};
 use crate::run::options::Options;
 use crate::run::served::wait_until_served;
@@ -59,7 +58,6 @@ impl Testbed {
             failpoints: failpoints_of(&options),
             network,
             api: ApiClient::default(),
-            failovers: FailoverTimes::new(store.folder()),
             violations: Mutex::default(),
             stalls: Mutex::default(),
             members,
