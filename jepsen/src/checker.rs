@@ -49,7 +49,7 @@ use self::test_run::TestRun;
 pub const RESULTS: &str = "results.json";
 /// Each node has to answer this many operations after the faults ended, or nothing is known about
 /// it.
-const OPS_PER_NODE_MIN: usize = 20;
+pub(crate) const OPS_PER_NODE_MIN: usize = 20;
 
 type Checker = fn(&TestRun<'_>) -> Verdict;
 
@@ -374,7 +374,7 @@ pub fn check(recorded: &Records) -> Report {
 }
 
 /// Why too little happened for a verdict.
-fn missing_coverage(test: &TestRun<'_>) -> Vec<String> {
+pub fn missing_coverage(test: &TestRun<'_>) -> Vec<String> {
     let recorded = test.recorded;
     let mut reasons = Vec::new();
     let ops = recorded.history.len();

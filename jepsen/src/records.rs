@@ -40,6 +40,9 @@ pub const PROOF: &str = "proof.json";
 /// The code with which a run of the load fails if it gets the result of something else than it has awaited.
 pub const WRONG_RESULT: &str = "WRONG_RESULT";
 
+/// Marks the note of a healed fault whose leader was replaced although it was alive.
+pub const SUSPECTED: &str = "suspected wrongly";
+
 /// A position in the log. Only positions in the same group can be compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Position {

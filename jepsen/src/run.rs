@@ -5,7 +5,6 @@
 
 mod children;
 mod conduct;
-mod coverage;
 mod heal;
 mod journals;
 mod member;
@@ -17,10 +16,8 @@ mod testbed;
 
 pub use self::children::{CHILD_ROLE_VARIABLE, ChildCommand, ChildRole};
 pub use self::conduct::{FinishedTestRun, conduct, conduct_in};
-pub(crate) use self::coverage::SUSPECTED;
-pub use self::coverage::{Coverage, OperationCounts, Requirement};
 pub use self::member::{Leader, Member};
-pub use self::options::{Options, ProgressFn};
+pub use self::options::{Options, ProgressFn, Requirement};
 pub use self::prove::{ProofOptions, prove};
 pub use self::testbed::{Reservation, SetupError, Testbed};
 

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use holdfast::{Client, Cx, Fail, Step, Worker, Workflow};
+use holdfast_jepsen::checker::{missing_coverage, recorded::Records, test_run::TestRun};
 use holdfast_jepsen::load::Workload;
 use holdfast_jepsen::nemesis::FaultKind;
 use holdfast_jepsen::records::{
@@ -91,6 +92,13 @@ fn assert_no_problems(run: &FinishedTestRun) {
     assert_eq!(run.open_runs, 0);
 }
 
+fn assert_can_be_judged(run: &FinishedTestRun) {
+    let recorded = Records::read(run.store.folder());
+    let test = TestRun::new(&recorded);
+    assert_eq!(missing_coverage(&test), Vec::<String>::new());
+    assert!(test.successful_ops().count() * 2 >= recorded.history.len());
+}
+
 fn read_lines<T: DeserializeOwned>(run: &FinishedTestRun, name: &str) -> Vec<T> {
     let text = std::fs::read_to_string(run.store.path(name)).unwrap();
     text.lines()
@@ -139,7 +147,7 @@ async fn under_killed_leaders_and_cuts_every_acknowledged_start_ends_once_on_eve
     })
     .await;
     assert_no_problems(&run);
-    assert_eq!(run.coverage.missing, Vec::<String>::new());
+    assert_can_be_judged(&run);
     assert!(installed_faults(&run) >= 2);
 
     let acknowledged = acknowledged_starts(&read_lines(&run, HISTORY));
@@ -179,10 +187,10 @@ async fn without_faults_every_call_is_answered_and_every_file_is_complete() {
     })
     .await;
     assert_no_problems(&run);
-    assert_eq!(run.coverage.operations.unknown, 0);
-    assert_eq!(run.coverage.missing, Vec::<String>::new());
+    assert_can_be_judged(&run);
 
     let operations: Vec<Op> = read_lines(&run, HISTORY);
+    assert!(operations.iter().all(|op| op.outcome != Outcome::Info));
     // The only refusals are those of starts with the id of another run.
     let unexpected: Vec<&Op> = operations
         .iter()

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Parser as _;
+use holdfast_jepsen::checker::recorded::Records;
 use holdfast_jepsen::load::Workload;
 use holdfast_jepsen::nemesis::FaultKind;
 use holdfast_jepsen::network::{self, NetworkKind};
@@ -330,9 +331,10 @@ impl Run {
         } else {
             report::write(folder)
         };
-        let verdict = print_verdict(finished, &report);
+        let recorded = Records::read(folder);
+        let verdict = print_verdict(finished, &recorded, &report);
         if let Ok(report) = &report {
-            summary.add_run(verdict.code, finished, report);
+            summary.add_run(verdict.code, &recorded.faults, &report.failovers);
         }
         verdict
     }

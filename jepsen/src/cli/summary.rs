@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use holdfast_jepsen::checker::Report;
-use holdfast_jepsen::checker::failover::Distribution;
+use holdfast_jepsen::checker::failover::{Distribution, Failover};
 use holdfast_jepsen::nemesis::FAULTS;
-use holdfast_jepsen::run::FinishedTestRun;
+use holdfast_jepsen::records::{Fault, FaultStatus, SUSPECTED};
 
 use super::verdict::TestRunVerdict;
 use super::{VALID, VIOLATED};
@@ -18,7 +17,7 @@ const LISTED_PAIRS_MAX: usize = 40;
 pub struct Summary {
     /// Exit code and arguments of each line of a profile.
     lines: Vec<(String, String)>,
-    /// Pairs of faults that occurred in the same run. Only runs that were judged valid count.
+    /// Pairs of faults that occurred in the same run, in both orders. Only runs that were judged valid count.
     pairs: BTreeSet<(String, String)>,
     installed: BTreeMap<String, u64>,
     false_suspicions: BTreeMap<String, u64>,
@@ -48,20 +47,24 @@ impl Summary {
         self.lines.push(("-".to_owned(), line.to_string()));
     }
 
-    pub fn add_run(&mut self, code: u8, run: &FinishedTestRun, report: &Report) {
-        let installed: Vec<_> = run.coverage.installed_faults.iter().collect();
-        for (index, (fault, count)) in installed.iter().enumerate() {
-            *self.installed.entry((*fault).clone()).or_default() += **count;
-            if code == VALID {
-                let others = installed[index..].iter().map(|(other, _)| (*other).clone());
-                self.pairs
-                    .extend(others.map(|other| ((*fault).clone(), other)));
+    pub fn add_run(&mut self, code: u8, faults: &[Fault], failovers: &[Failover]) {
+        let mut installed = BTreeSet::new();
+        for fault in faults {
+            let name = fault.fault.clone();
+            if fault.status == FaultStatus::Installed {
+                installed.insert(&fault.fault);
+                *self.installed.entry(name).or_default() += 1;
+            } else if fault.status == FaultStatus::Healed && fault.note.contains(SUSPECTED) {
+                *self.false_suspicions.entry(name).or_default() += 1;
             }
         }
-        for (fault, count) in &run.coverage.false_suspicions {
-            *self.false_suspicions.entry(fault.clone()).or_default() += count;
+        if code == VALID {
+            for &one in &installed {
+                let pairs = installed.iter().map(|&other| (one.clone(), other.clone()));
+                self.pairs.extend(pairs);
+            }
         }
-        for failover in &report.failovers {
+        for failover in failovers {
             let times = self.failovers_us.entry(failover.fault.clone());
             times.or_default().push(failover.first_step_us);
         }
@@ -143,9 +146,7 @@ impl Summary {
     }
 
     fn has_pair(&self, one: &str, other: &str) -> bool {
-        let has =
-            |one: &str, other: &str| self.pairs.contains(&(one.to_string(), other.to_string()));
-        has(one, other) || has(other, one)
+        self.pairs.contains(&(one.to_owned(), other.to_owned()))
     }
 }
 
@@ -211,11 +212,38 @@ line 1, violated: jepsen run --nemesis kill --seed 1
         assert!(summary.text().ends_with(expected), "{}", summary.text());
     }
 
+    fn fault(name: &str, status: FaultStatus, note: &str) -> Fault {
+        Fault {
+            t: 0,
+            fault: name.to_owned(),
+            targets: Vec::new(),
+            status,
+            note: note.to_owned(),
+        }
+    }
+
+    #[test]
+    fn a_false_suspicion_counts_once_when_its_fault_is_healed() {
+        let suspected = format!("{SUSPECTED}: n1 was alive, n2 leads now");
+        let faults = [
+            fault("deaf", FaultStatus::Installed, &suspected),
+            fault("deaf", FaultStatus::Healed, &suspected),
+            fault("deaf", FaultStatus::Healed, "n1 is still the leader"),
+        ];
+        let mut summary = Summary::default();
+        summary.add_run(VALID, &faults, &[]);
+        assert_eq!(summary.false_suspicions, [("deaf".to_owned(), 1)].into());
+    }
+
     #[test]
     fn a_pair_of_faults_counts_in_either_order() {
         let mut summary = Summary::default();
-        let pair = ("kill".to_string(), "pause".to_string());
-        summary.pairs.insert(pair);
+        let faults = [
+            fault("kill", FaultStatus::Installed, ""),
+            fault("pause", FaultStatus::Installed, ""),
+            fault("wipe", FaultStatus::Skipped, ""),
+        ];
+        summary.add_run(VALID, &faults, &[]);
         assert!(summary.has_pair("pause", "kill"));
         assert!(!summary.has_pair("pause", "wipe"));
         let possible = possible_pairs().len();

@@ -2,8 +2,8 @@
 
 use std::io;
 
-use holdfast_jepsen::checker::Report;
 use holdfast_jepsen::checker::recorded::Records;
+use holdfast_jepsen::checker::{Report, Totals};
 use holdfast_jepsen::report;
 use holdfast_jepsen::run::FinishedTestRun;
 
@@ -36,11 +36,15 @@ impl TestRunVerdict {
 }
 
 /// Prints the report of the checkers, and what the harness itself has seen.
-pub fn print_verdict(finished: &FinishedTestRun, report: &io::Result<Report>) -> TestRunVerdict {
+pub fn print_verdict(
+    finished: &FinishedTestRun,
+    recorded: &Records,
+    report: &io::Result<Report>,
+) -> TestRunVerdict {
     let folder = finished.store.folder();
     let mut verdict = match report {
         Ok(report) => {
-            print_line(report::summary(&Records::read(folder), report).trim_end());
+            print_line(report::summary(recorded, report).trim_end());
             TestRunVerdict {
                 code: report.overall.exit_code(),
                 problems: problems_in(report),
@@ -66,8 +70,9 @@ pub fn print_verdict(finished: &FinishedTestRun, report: &io::Result<Report>) ->
         verdict.code = VIOLATED;
         verdict.add("VIOLATED", violation);
     }
-    let reasons = finished.harness_errors.iter();
-    for reason in reasons.chain(&finished.coverage.missing) {
+    let totals = report.as_ref().map(|report| &report.totals);
+    let too_few = totals.ok().and_then(too_few_succeeded);
+    for reason in finished.harness_errors.iter().chain(&too_few) {
         print_line(&format!("UNKNOWN {reason}"));
         // A violation stays one, whatever else could not be observed.
         if verdict.code == VALID {
@@ -77,6 +82,12 @@ pub fn print_verdict(finished: &FinishedTestRun, report: &io::Result<Report>) ->
     }
     print_line(&folder.display().to_string());
     verdict
+}
+
+/// The checkers accept a refusal as an answer. The load of a test run also has to succeed in half of its operations.
+fn too_few_succeeded(totals: &Totals) -> Option<String> {
+    let Totals { ok, ops, .. } = totals;
+    (ok * 2 < *ops).then(|| format!("only {ok} of {ops} operations succeeded"))
 }
 
 /// A line for each violated invariant, and for each reason why others are unknown.
@@ -117,6 +128,17 @@ mod tests {
         assert_eq!(problems[0], h1);
         assert_eq!(problems[1], "UNKNOWN harness: n2: no answer");
         assert!(problems.iter().all(|problem| !problem.contains('\n')));
+    }
+
+    #[test]
+    fn half_of_the_operations_have_to_succeed() {
+        let totals = |ok| Totals {
+            ops: 100,
+            ok,
+            ..Totals::default()
+        };
+        assert_eq!(too_few_succeeded(&totals(50)), None);
+        assert!(too_few_succeeded(&totals(49)).is_some());
     }
 
     #[test]

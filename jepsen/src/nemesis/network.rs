@@ -14,7 +14,8 @@ use crate::clock::monotonic_ns;
 use crate::dice::Dice;
 use crate::network::{CLIENTS, ConnectOutcome, Link, LinkFault};
 use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped};
-use crate::run::{Leader, Member, SUSPECTED, Testbed};
+use crate::records::SUSPECTED;
+use crate::run::{Leader, Member, Testbed};
 
 /// The durations of cuts, from a fraction of an election to more than a session's term.
 const CUT_TIMES_MS: [u64; 5] = [300, 1000, 2500, 5000, 8000];

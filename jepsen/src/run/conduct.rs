@@ -13,7 +13,6 @@ use futures::future::LocalBoxFuture;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::coverage::Coverage;
 use super::testbed::{SetupError, Testbed, system_error};
 use super::{Options, heal, journals, samples};
 use crate::clock::monotonic_ns;
@@ -35,7 +34,6 @@ const ELECTION_MS: u64 = 1600;
 /// The result of a test run. The checkers judge the files in `store`.
 pub struct FinishedTestRun {
     pub store: RunStore,
-    pub coverage: Coverage,
     /// Workflow runs that had not ended long after the repair.
     pub open_runs: u64,
     /// What went wrong in the harness. With errors the test run proves nothing.
@@ -136,11 +134,6 @@ pub(super) async fn finish(
     mut harness_errors: Vec<String>,
 ) -> Result<FinishedTestRun, SetupError> {
     let violations = testbed.violations.lock().clone();
-    let nodes: Vec<String> = testbed
-        .members()
-        .iter()
-        .map(|member| member.name.clone())
-        .collect();
     let leave_running = testbed.options.leave_running;
     if !leave_running {
         testbed.tear_down().await;
@@ -153,13 +146,8 @@ pub(super) async fn finish(
     setup.observed_violations.clone_from(&violations);
     setup.stalls.clone_from(&testbed.stalls.lock());
     write_setup(&testbed.store, &setup)?;
-    let folder = testbed.store.folder();
-    let requirements = &testbed.options.requirements;
-    let coverage = Coverage::read(folder, requirements, &nodes, setup.phases[2])
-        .map_err(system_error("the recorded files cannot be read"))?;
     Ok(FinishedTestRun {
         store: testbed.store.clone(),
-        coverage,
         open_runs,
         harness_errors,
         violations,

@@ -8,8 +8,8 @@ use futures::future::join_all;
 use holdfast::wire as v1;
 
 use super::conduct::generator;
-use super::coverage::OK_PER_NODE_MIN;
 use super::testbed::{START_TIMEOUT, Testbed};
+use crate::checker::OPS_PER_NODE_MIN;
 use crate::load::{ApiClient, CALL_TIMEOUT, Clients, PlannedCall, with_timeout};
 use crate::nemesis::{complete_upgrade, restore_settings};
 use crate::records::Call;
@@ -22,7 +22,7 @@ const RESUME_INTERVAL: Duration = Duration::from_secs(3);
 const CANCEL_AFTER: Duration = Duration::from_secs(25);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Some calls may fail because of an election, so there are more attempts than necessary.
-const ATTEMPTS_PER_NODE: u64 = 3 * OK_PER_NODE_MIN;
+const ATTEMPTS_PER_NODE: usize = 3 * OPS_PER_NODE_MIN;
 
 /// Removes all faults, starts what is not running, and waits until every node is ready. Returns what went wrong.
 pub(super) async fn repair_everything(testbed: &Arc<Testbed>) -> Vec<String> {
@@ -70,7 +70,7 @@ pub(super) async fn query_every_node(testbed: &Arc<Testbed>, clients: &Arc<Clien
 
 /// One client's share: it queries the nodes one after the other, beginning with `first`.
 async fn query_nodes(testbed: &Testbed, clients: &Clients, nodes: usize, first: usize) {
-    let answers_min = OK_PER_NODE_MIN.div_ceil(nodes as u64);
+    let answers_min = OPS_PER_NODE_MIN.div_ceil(nodes);
     let api = ApiClient::default();
     let client = clients.new_client();
     let generator = generator(&testbed.options, client, client + 1); // it is an additional client
@@ -89,7 +89,7 @@ async fn query_nodes(testbed: &Testbed, clients: &Clients, nodes: usize, first: 
             }
             let call = PlannedCall { node, ..call };
             let result = clients.call(&api, client, call, &mut seen).await;
-            answers += u64::from(result.error.is_none());
+            answers += usize::from(result.error.is_none());
         }
     }
 }

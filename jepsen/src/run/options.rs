@@ -1,10 +1,11 @@
 //! The options of a test run.
 
 use std::path::PathBuf;
+use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{ChildCommand, Requirement};
+use super::ChildCommand;
 use crate::load::Workload;
 use crate::nemesis::FaultKind;
 use crate::network::NetworkKind;
@@ -12,6 +13,25 @@ use crate::sink::SinkMode;
 
 /// Receives progress messages, one line each.
 pub type ProgressFn = Arc<dyn Fn(&str) + Send + Sync>;
+
+/// A fault that must have been installed at least this often, written as `kill-leader>=5`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Requirement {
+    pub fault: String,
+    pub count: u32,
+}
+
+impl FromStr for Requirement {
+    type Err = String;
+    fn from_str(text: &str) -> Result<Self, String> {
+        let invalid = || format!("invalid requirement {text}; expected for example kill-leader>=5");
+        let (fault, count) = text.split_once(">=").ok_or_else(invalid)?;
+        Ok(Self {
+            fault: fault.trim().to_string(),
+            count: count.trim().parse().map_err(|_| invalid())?,
+        })
+    }
+}
 
 #[derive(Clone)]
 pub struct Options {
@@ -97,5 +117,17 @@ impl Options {
             leave_running: false,
             on_progress: Arc::new(|_| {}),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_requirement_names_a_fault_and_a_count() {
+        let Requirement { fault, count } = "kill>=2".parse().unwrap();
+        assert_eq!((fault.as_str(), count), ("kill", 2));
+        assert!("kill=2".parse::<Requirement>().is_err());
     }
 }

@@ -22,9 +22,9 @@ use tokio::task::JoinSet;
 use self::commits::Commits;
 use self::plan::{Plan, run_id};
 use super::conduct::{finish, setup_of, write_setup};
-use super::coverage::OK_PER_NODE_MIN;
 use super::testbed::{SetupError, Testbed, system_error};
 use super::{FinishedTestRun, Options, ProgressFn, heal, journals, samples};
+use crate::checker::OPS_PER_NODE_MIN;
 use crate::checker::log::is_final;
 use crate::clock::monotonic_ns;
 use crate::dice::Dice;
@@ -275,7 +275,7 @@ impl Prover {
         let api = ApiClient::default();
         for node in 0..self.testbed.members().len() {
             let mut answers = 0;
-            for _ in 0..3 * OK_PER_NODE_MIN {
+            for _ in 0..3 * OPS_PER_NODE_MIN {
                 let read = PlannedCall {
                     node,
                     call: Call::Get {
@@ -288,8 +288,8 @@ impl Prover {
                 };
                 let (client, mut seen) = (self.clients.new_client(), BTreeMap::new());
                 let result = self.clients.call(&api, client, read, &mut seen).await;
-                answers += u64::from(result.error.is_none());
-                if answers > OK_PER_NODE_MIN {
+                answers += usize::from(result.error.is_none());
+                if answers > OPS_PER_NODE_MIN {
                     break;
                 }
             }

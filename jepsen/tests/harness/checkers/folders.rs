@@ -124,16 +124,22 @@ fn a_violation_that_the_harness_observed_violates_h1() {
 }
 
 #[test]
-fn a_required_fault_that_was_skipped_makes_the_verdict_unknown() {
-    let mut recorded = correct_test_run(4, "idempotent");
-    let faults = recorded.faults.iter_mut();
-    for fault in faults.filter(|fault| fault.fault == "kill-worker") {
-        fault.status = FaultStatus::Skipped;
+fn a_required_fault_that_was_not_seen_to_take_effect_makes_the_verdict_unknown() {
+    for status in [
+        FaultStatus::Skipped,
+        FaultStatus::Indeterminate,
+        FaultStatus::Healed,
+    ] {
+        let mut recorded = correct_test_run(4, "idempotent");
+        let faults = recorded.faults.iter_mut();
+        for fault in faults.filter(|fault| fault.fault == "kill-worker") {
+            fault.status = status;
+        }
+        let report = check(&recorded);
+        let reasons = &report.reasons;
+        assert!(reasons[0].contains("kill-worker"), "{reasons:?}");
+        assert_ne!(report.overall, Overall::Valid);
     }
-    let report = check(&recorded);
-    let reasons = &report.reasons;
-    assert!(reasons[0].contains("kill-worker"), "{reasons:?}");
-    assert_ne!(report.overall, Overall::Valid);
 }
 
 fn failed_read(id: u64) -> Op {
@@ -166,6 +172,7 @@ fn a_cluster_that_returns_only_errors_makes_the_verdict_unknown() {
         ..Records::default()
     };
     assert_unknown(&check(&recorded), "only 0 of 200 operations");
+    assert_unknown(&check(&Records::default()), "only 0 of 0 operations");
 }
 
 #[test]
