@@ -215,6 +215,19 @@ impl FaultKind {
         )
     }
 
+    /// Whether it needs the workflows of the harness, which a user's workers do not have.
+    fn needs_own_workers(self) -> bool {
+        matches!(
+            self,
+            Self::Herd
+                | Self::InterruptedBatch
+                | Self::RolledBackWorker
+                | Self::WrongPayload
+                | Self::Deploy
+                | Self::Schedule
+        )
+    }
+
     pub fn name(self) -> &'static str {
         let entry = FAULTS.iter().find(|(kind, _, _)| *kind == self);
         entry.map_or("", |(_, name, _)| name)
@@ -253,6 +266,12 @@ impl FaultKind {
                 && testbed.failpoints.is_empty() =>
             {
                 Some("needs a binary with feature chaos")
+            }
+            _ if self.needs_own_workers() && testbed.options.user_workflow.is_some() => {
+                Some("not possible with --worker-cmd")
+            }
+            _ if self == Self::Schedule && testbed.options.partitions > 1 => {
+                Some("needs one partition")
             }
             _ if self == Self::MixedCluster => mixed_cluster::missing_in(testbed),
             _ => self.missing_requirement(),

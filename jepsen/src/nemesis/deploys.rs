@@ -15,9 +15,9 @@ use super::fault_client::FaultClient;
 use super::leader_call::call_leader;
 use crate::clock::monotonic_ns;
 use crate::load::{
-    Action, ApiClient, CALL_TIMEOUT, Certainty, Clients, MOVED, StepAction, UNUSED, with_timeout,
+    Action, CALL_TIMEOUT, Certainty, Clients, MOVED, StepAction, UNUSED, with_timeout,
 };
-use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped};
+use crate::records::FaultStatus::{Healed, Indeterminate, Installed};
 use crate::run::Testbed;
 
 const FAULT: &str = "deploy";
@@ -39,23 +39,12 @@ const RUN_TIMEOUT: Duration = Duration::from_secs(40);
 const MOVE_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(super) async fn move_runs(testbed: &Arc<Testbed>, clients: &Arc<Clients>) {
-    if testbed.options.user_workflow.is_some() {
-        testbed.record(FAULT, &[], Skipped, "not possible with --worker-cmd");
-        return;
-    }
     let t = monotonic_ns();
     if let Err(error) = share_new_runs(testbed).await {
         testbed.record_at(t, FAULT, &[], Indeterminate, &error);
         return;
     }
-    let api = Arc::new(ApiClient::default());
-    let new_client = |_| FaultClient::new(clients, &api, MOVED.name());
-    let mut run_clients: Vec<FaultClient> = (0..RUNS).map(new_client).collect();
-    let starts = run_clients.iter_mut().map(|client| {
-        let actions = actions(client.serial + 1);
-        client.start_program(MOVED.name(), actions)
-    });
-    join_all(starts).await;
+    let mut run_clients = FaultClient::start_programs(clients, MOVED.name(), RUNS, actions).await;
     retire_versions(testbed).await;
     let runs: Vec<String> = run_clients
         .iter()
@@ -120,7 +109,7 @@ async fn restart_once(testbed: &Testbed, client: &mut FaultClient) -> bool {
     true
 }
 
-fn actions(first_serial: u64) -> Vec<Action> {
+fn actions(run_serial: u64) -> Vec<Action> {
     let step = |serial| StepAction {
         serial,
         duration_ms: 50,
@@ -138,10 +127,10 @@ fn actions(first_serial: u64) -> Vec<Action> {
         timeout_ms: WAIT_MS,
     };
     let large = Action::Large {
-        step: step(first_serial + 1),
+        step: step(run_serial + 2),
         bytes: PARCEL_BYTES,
     };
-    vec![Action::Step(step(first_serial)), wait, large]
+    vec![Action::Step(step(run_serial + 1)), wait, large]
 }
 
 /// Lets about half of the new runs use each version.

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use tokio::time::Instant;
 
 use crate::checker::log::is_final;
@@ -41,6 +42,24 @@ impl FaultClient {
             run: format!("{prefix}-{number}"),
             serial: first_serial(number),
         }
+    }
+
+    /// Starts this many runs at the same time, each with a client of its own. `actions` gets the serial of a run.
+    pub(super) async fn start_programs(
+        clients: &Arc<Clients>,
+        workflow: &str,
+        count: usize,
+        actions: impl Fn(u64) -> Vec<Action>,
+    ) -> Vec<Self> {
+        let api = Arc::new(ApiClient::default());
+        let new_client = |_| Self::new(clients, &api, workflow);
+        let mut run_clients: Vec<Self> = (0..count).map(new_client).collect();
+        let mut starts = Vec::new();
+        for client in &mut run_clients {
+            starts.push(client.start_program(workflow, actions(client.serial)));
+        }
+        join_all(starts).await;
+        run_clients
     }
 
     /// Makes a call once, at the next node. `input` is the input of a start, or the payload of a signal if that is not

@@ -114,10 +114,6 @@ impl Checkpoint {
 }
 
 pub(super) async fn kill_leader_of_herd(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    if testbed.options.user_workflow.is_some() {
-        testbed.record(FAULT, &[], Skipped, "not possible with --worker-cmd");
-        return;
-    }
     let start = Checkpoint::now(testbed);
     let herd = match testbed.start_herd(FAULT, WORKERS) {
         Ok(herd) => herd,

@@ -17,8 +17,7 @@ use crate::checker::log::is_final;
 use crate::clock::monotonic_ns;
 use crate::dice::Dice;
 use crate::load::{
-    ASIDE, Action, ApiClient, CALL_TIMEOUT, Clients, SIGNALS, first_serial, status_name,
-    with_timeout,
+    ASIDE, Action, CALL_TIMEOUT, Clients, SIGNALS, first_serial, status_name, with_timeout,
 };
 use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped};
 use crate::records::{Answer, Call};
@@ -108,10 +107,6 @@ fn output_of(command: &Process) -> String {
 }
 
 pub(super) async fn interrupt(testbed: &Arc<Testbed>, clients: &Arc<Clients>, dice: &mut Dice) {
-    if testbed.options.user_workflow.is_some() {
-        testbed.record(FAULT, &[], Skipped, "not possible with --worker-cmd");
-        return;
-    }
     if has_open_runs(testbed).await != Some(false) {
         let reason = "runs of the previous batch may still be open";
         testbed.record(FAULT, &[], Skipped, reason);
@@ -145,18 +140,11 @@ pub(super) async fn interrupt(testbed: &Arc<Testbed>, clients: &Arc<Clients>, di
 
 /// Starts the runs that the batch will change. Each has a client of its own.
 async fn start_runs(clients: &Arc<Clients>) -> Vec<FaultClient> {
-    let api = Arc::new(ApiClient::default());
-    let new_client = |_| FaultClient::new(clients, &api, ASIDE.name());
-    let mut run_clients: Vec<FaultClient> = (0..RUNS).map(new_client).collect();
-    let starts = run_clients.iter_mut().map(|client| {
-        let waits = [WAIT_MS, SECOND_WAIT_MS].map(|timeout_ms| Action::Wait {
-            signal: 0,
-            timeout_ms,
-        });
-        client.start_program(ASIDE.name(), waits.to_vec())
+    let waits = [WAIT_MS, SECOND_WAIT_MS].map(|timeout_ms| Action::Wait {
+        signal: 0,
+        timeout_ms,
     });
-    join_all(starts).await;
-    run_clients
+    FaultClient::start_programs(clients, ASIDE.name(), RUNS, |_| waits.to_vec()).await
 }
 
 /// Whether runs of the batch's workflow are open. `None`: no node answers.

@@ -12,8 +12,8 @@ use super::fault_client::FaultClient;
 use super::process::kill_worker;
 use crate::clock::monotonic_ns;
 use crate::dice::Dice;
-use crate::load::{Action, ApiClient, Clients, PATCHED};
-use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped};
+use crate::load::{Action, Clients, PATCHED};
+use crate::records::FaultStatus::{Healed, Indeterminate, Installed};
 use crate::run::Testbed;
 
 const FAULT: &str = "rolled-back-worker";
@@ -27,15 +27,8 @@ const RUN_TIMEOUT: Duration = Duration::from_secs(60);
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) async fn connect(testbed: &Arc<Testbed>, clients: &Arc<Clients>, dice: &mut Dice) {
-    if testbed.options.user_workflow.is_some() {
-        return testbed.record(FAULT, &[], Skipped, "not possible with --worker-cmd");
-    }
-    let api = Arc::new(ApiClient::default());
-    let new_client = |_| FaultClient::new(clients, &api, PATCHED.name());
-    let mut runs: Vec<FaultClient> = (0..RUNS).map(new_client).collect();
-    let sleeps = vec![Action::Sleep { ms: SLEEP_MS }; SLEEPS];
-    let starts = runs.iter_mut();
-    join_all(starts.map(|run| run.start_program(PATCHED.name(), sleeps.clone()))).await;
+    let sleeps = |_| vec![Action::Sleep { ms: SLEEP_MS }; SLEEPS];
+    let mut runs = FaultClient::start_programs(clients, PATCHED.name(), RUNS, sleeps).await;
     let t = monotonic_ns();
     let worker = match testbed.start_rolled_back_worker(FAULT) {
         Ok(worker) => worker,

@@ -13,7 +13,7 @@ use super::leader_call::call_leader;
 use crate::clock::monotonic_ns;
 use crate::load::{Action, CALL_TIMEOUT, Clients, Program, TIMED, first_serial, with_timeout};
 use crate::records::Call;
-use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped};
+use crate::records::FaultStatus::{Healed, Indeterminate, Installed};
 use crate::run::Testbed;
 
 const FAULT: &str = "schedule";
@@ -25,11 +25,6 @@ const SLEEP_MS: u64 = 1_500;
 const PAGE_SIZE: u32 = 500;
 
 pub(super) async fn run_every_second(testbed: &Arc<Testbed>, clients: &Arc<Clients>) {
-    if testbed.options.user_workflow.is_some() || testbed.options.partitions > 1 {
-        let reason = "needs one partition, and is not possible with --worker-cmd";
-        testbed.record(FAULT, &[], Skipped, reason);
-        return;
-    }
     let client = clients.new_client();
     let (name, serial) = (format!("second-{client}"), first_serial(client));
     let overlap = overlap_of(client);

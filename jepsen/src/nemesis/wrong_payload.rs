@@ -13,7 +13,7 @@ use tonic::{Code, Status};
 use super::fault_client::FaultClient;
 use crate::clock::monotonic_ns;
 use crate::load::{Action, ApiClient, CALL_TIMEOUT, Clients, PLAY, SIGNALS, with_timeout};
-use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped};
+use crate::records::FaultStatus::{Healed, Indeterminate, Installed};
 use crate::records::{Call, Outcome};
 use crate::run::Testbed;
 
@@ -47,10 +47,6 @@ impl WrongValues {
 }
 
 pub(super) async fn send(testbed: &Arc<Testbed>, clients: &Arc<Clients>) {
-    if testbed.options.user_workflow.is_some() {
-        testbed.record(FAULT, &[], Skipped, "not possible with --worker-cmd");
-        return;
-    }
     let t = monotonic_ns();
     let api = Arc::new(ApiClient::default());
     let runs = (0..RUNS).map(|_| {
