@@ -6,6 +6,7 @@
 mod api_client;
 mod clients;
 mod generator;
+mod node_client;
 mod play;
 mod program;
 mod worker;
@@ -14,10 +15,12 @@ mod workload;
 pub use self::api_client::{ApiClient, CallResult};
 pub use self::clients::{Clients, NodeAddresses};
 pub use self::generator::{Generator, PlannedCall};
+pub use self::node_client::NodeClient;
 pub use self::program::{Action, Attempt, Certainty, Program, SIGNALS, StepAction};
 pub use self::worker::{WorkerConfig, run_worker, run_worker_herd};
 pub use self::workload::{PROVE, WORKLOADS, Workload};
 
-pub(crate) use self::api_client::{CALL_TIMEOUT, serial_in_output, status_name, with_timeout};
+pub(crate) use self::api_client::{CALL_TIMEOUT, serial_in_output, status_name};
 pub(crate) use self::generator::first_serial;
+pub(crate) use self::node_client::with_timeout;
 pub(crate) use self::play::{ASIDE, MOVED, PATCHED, PLAY, TIMED, UNUSED};

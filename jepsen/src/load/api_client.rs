@@ -7,24 +7,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use holdfast::wire as v1;
-use holdfast_proto::LARGE_MESSAGE_BYTES_MAX;
 use parking_lot::Mutex;
-use tonic::transport::{Channel, Endpoint};
-use tonic::{Code, Request, Response, Status};
+use tonic::transport::Channel;
+use tonic::{Code, Request, Status};
 use tonic_types::StatusExt;
-use v1::cluster_client::ClusterClient;
-use v1::limits_client::LimitsClient;
 use v1::runs_client::RunsClient;
-use v1::schedules_client::SchedulesClient;
-use v1::waits_client::WaitsClient;
-use v1::workers_client::WorkersClient;
-use v1::workflows_client::WorkflowsClient;
 
+use super::NodeClient;
 use super::generator::order_of;
 use crate::clock::monotonic_ns;
 use crate::records::{Answer, Call, Outcome, Position};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(1000);
 /// How long a node holds a request for the result of a run that has not ended.
 const RESULT_WAIT: Duration = Duration::from_millis(1500);
 pub(crate) const CALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -66,23 +59,18 @@ impl CallResult {
 /// Clients for nodes by address. Each `ApiClient` has its own connections.
 #[derive(Debug, Default)]
 pub struct ApiClient {
-    channels: Mutex<BTreeMap<String, Channel>>,
+    nodes: Mutex<BTreeMap<String, NodeClient>>,
 }
 
 impl ApiClient {
-    /// The channel to a node. It connects at the first call.
-    fn channel(&self, address: &str) -> Result<Channel, Status> {
-        let mut channels = self.channels.lock();
-        if let Some(channel) = channels.get(address) {
-            return Ok(channel.clone());
+    fn node(&self, address: &str) -> Result<NodeClient, Status> {
+        let mut nodes = self.nodes.lock();
+        if let Some(node) = nodes.get(address) {
+            return Ok(node.clone());
         }
-        let endpoint = Endpoint::from_shared(format!("http://{address}"))
-            .map_err(|cause| Status::invalid_argument(format!("{address}: {cause}")))?
-            .connect_timeout(CONNECT_TIMEOUT)
-            .tcp_nodelay(true);
-        let channel = endpoint.connect_lazy();
-        channels.insert(address.to_string(), channel.clone());
-        Ok(channel)
+        let node = NodeClient::new(address).map_err(Status::invalid_argument)?;
+        nodes.insert(address.to_string(), node.clone());
+        Ok(node)
     }
 
     /// Makes one call. `input` is the input of a start, or the payload of a signal if that is not its serial.
@@ -100,13 +88,13 @@ impl ApiClient {
         call: &Call,
         input: Option<&str>,
     ) -> Result<CallResult, Status> {
-        let channel = self.channel(address)?;
+        let node = self.node(address)?;
         match call {
             Call::Start { .. } | Call::Result { .. } | Call::Get { .. } => {
-                start_or_read_run(RunsClient::new(channel), call, input).await
+                start_or_read_run(node.runs(), call, input).await
             }
             Call::Signal { .. } | Call::Cancel { .. } | Call::Terminate { .. } => {
-                change_run(RunsClient::new(channel), call, input).await
+                change_run(node.runs(), call, input).await
             }
             Call::SetCurrent { workflow, version } => {
                 let request = v1::SetCurrentRequest {
@@ -114,8 +102,7 @@ impl ApiClient {
                     version: *version,
                     request_id: new_request_id(),
                 };
-                let mut client = WorkflowsClient::new(channel);
-                let reply = client.set_current(with_deadline(request)).await?;
+                let reply = node.workflows().set_current(with_deadline(request)).await?;
                 let reply = reply.into_inner();
                 let answer = Answer::Version {
                     version: reply.previous,
@@ -124,7 +111,7 @@ impl ApiClient {
             }
             Call::GetCurrent { workflow } => {
                 let request = with_deadline(v1::ListWorkflowsRequest {});
-                let reply = WorkflowsClient::new(channel).list(request).await?;
+                let reply = node.workflows().list(request).await?;
                 Ok(current_version(&reply.into_inner(), workflow))
             }
             Call::SetLimit {
@@ -144,61 +131,12 @@ impl ApiClient {
                     spec: Some(spec),
                     request_id: new_request_id(),
                 };
-                let reply = LimitsClient::new(channel)
-                    .set(with_deadline(request))
-                    .await?;
+                let reply = node.limits().set(with_deadline(request)).await?;
                 let position = reply.into_inner().positions.first().copied();
                 Ok(CallResult::ok(Answer::Done { already: false }, position))
             }
         }
     }
-
-    /// What a node knows about the cluster.
-    pub async fn status(
-        &self,
-        address: &str,
-        timeout: Duration,
-    ) -> Result<v1::ClusterStatusReply, Status> {
-        let mut client = self.cluster(address)?;
-        let request = v1::ClusterStatusRequest { own: true };
-        with_timeout(timeout, client.status(request)).await
-    }
-
-    pub fn cluster(&self, address: &str) -> Result<ClusterClient<Channel>, Status> {
-        Ok(ClusterClient::new(self.channel(address)?))
-    }
-
-    pub fn runs(&self, address: &str) -> Result<RunsClient<Channel>, Status> {
-        let client = RunsClient::new(self.channel(address)?);
-        Ok(client.max_decoding_message_size(LARGE_MESSAGE_BYTES_MAX)) // for journals
-    }
-
-    pub fn workflows(&self, address: &str) -> Result<WorkflowsClient<Channel>, Status> {
-        Ok(WorkflowsClient::new(self.channel(address)?))
-    }
-
-    pub fn schedules(&self, address: &str) -> Result<SchedulesClient<Channel>, Status> {
-        Ok(SchedulesClient::new(self.channel(address)?))
-    }
-
-    pub fn waits(&self, address: &str) -> Result<WaitsClient<Channel>, Status> {
-        Ok(WaitsClient::new(self.channel(address)?))
-    }
-
-    pub fn workers(&self, address: &str) -> Result<WorkersClient<Channel>, Status> {
-        Ok(WorkersClient::new(self.channel(address)?))
-    }
-}
-
-/// Limits the time of a call, and returns the message of its response.
-pub(crate) async fn with_timeout<T>(
-    timeout: Duration,
-    call: impl Future<Output = Result<Response<T>, Status>>,
-) -> Result<T, Status> {
-    tokio::time::timeout(timeout, call)
-        .await
-        .map_err(|_| Status::deadline_exceeded("no answer in time"))?
-        .map(Response::into_inner)
 }
 
 /// Adds a header with the time for which the client will wait.

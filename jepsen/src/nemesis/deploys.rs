@@ -86,14 +86,11 @@ async fn restart_once(testbed: &Testbed, client: &mut FaultClient) -> bool {
         request_id: format!("restart-{run}"),
         from_failure: false,
     };
-    let restarted = call_leader(testbed, |address| {
-        let (client, request) = (testbed.api.runs(&address), request.clone());
-        async move {
-            match with_timeout(CALL_TIMEOUT, client?.restart(request)).await {
-                // The run has not ended in time, or has failed before this step.
-                Err(status) if status.code() == Code::FailedPrecondition => Ok(None),
-                restarted => restarted.map(Some),
-            }
+    let restarted = call_leader(testbed, request, |leader, request| async move {
+        match with_timeout(CALL_TIMEOUT, leader.runs().restart(request)).await {
+            // The run has not ended in time, or has failed before this step.
+            Err(status) if status.code() == Code::FailedPrecondition => Ok(None),
+            restarted => restarted.map(Some),
         }
     });
     let Ok(Some(reply)) = restarted.await else {
@@ -141,9 +138,8 @@ async fn share_new_runs(testbed: &Testbed) -> Result<(), String> {
         percent: 50,
         request_id: String::new(),
     };
-    let shared = call_leader(testbed, |address| {
-        let (client, request) = (testbed.api.workflows(&address), request.clone());
-        async move { with_timeout(CALL_TIMEOUT, client?.set_ramp(request)).await }
+    let shared = call_leader(testbed, request, |leader, request| async move {
+        with_timeout(CALL_TIMEOUT, leader.workflows().set_ramp(request)).await
     });
     shared.await.map(drop)
 }
@@ -170,15 +166,12 @@ async fn retire(testbed: &Testbed, workflow: &str) -> Result<bool, String> {
         version: UNCHANGED,
         request_id: String::new(),
     };
-    call_leader(testbed, |address| {
-        let (client, request) = (testbed.api.workflows(&address), request.clone());
-        async move {
-            match with_timeout(CALL_TIMEOUT, client?.retire(request)).await {
-                Err(status) if status.code() == Code::FailedPrecondition => Ok(false),
-                // An earlier request has retired it, and no worker has registered it since.
-                Err(status) if status.code() == Code::NotFound => Ok(true),
-                retired => retired.map(|_| true),
-            }
+    call_leader(testbed, request, |leader, request| async move {
+        match with_timeout(CALL_TIMEOUT, leader.workflows().retire(request)).await {
+            Err(status) if status.code() == Code::FailedPrecondition => Ok(false),
+            // An earlier request has retired it, and no worker has registered it since.
+            Err(status) if status.code() == Code::NotFound => Ok(true),
+            retired => retired.map(|_| true),
         }
     })
     .await
@@ -191,9 +184,8 @@ async fn deploy_change(testbed: &Testbed, t: u64) -> Result<(), String> {
         version: CHANGED,
         request_id: format!("{FAULT}-{t}"),
     };
-    let deployed = call_leader(testbed, |address| {
-        let (client, request) = (testbed.api.workflows(&address), request.clone());
-        async move { with_timeout(CALL_TIMEOUT, client?.set_current(request)).await }
+    let deployed = call_leader(testbed, request, |leader, request| async move {
+        with_timeout(CALL_TIMEOUT, leader.workflows().set_current(request)).await
     });
     deployed.await.map(drop)
 }
@@ -205,9 +197,8 @@ async fn check(testbed: &Testbed, version: u32) -> Result<Vec<String>, String> {
         version,
         ..Default::default()
     };
-    let reply = call_leader(testbed, |address| {
-        let (client, request) = (testbed.api.workflows(&address), request.clone());
-        async move { with_timeout(MOVE_TIMEOUT, client?.check(request)).await }
+    let reply = call_leader(testbed, request, |leader, request| async move {
+        with_timeout(MOVE_TIMEOUT, leader.workflows().check(request)).await
     });
     let mut diverging = reply.await?.diverging;
     // The others could not be replayed, for example because the worker was too slow.
@@ -234,9 +225,8 @@ async fn move_to(testbed: &Testbed, version: u32, runs: &[String]) -> Result<usi
         run_ids: runs.to_vec(),
         request_id: String::new(),
     };
-    let reply = call_leader(testbed, |address| {
-        let (client, request) = (testbed.api.workflows(&address), request.clone());
-        async move { with_timeout(MOVE_TIMEOUT, client?.move_runs(request)).await }
+    let reply = call_leader(testbed, request, |leader, request| async move {
+        with_timeout(MOVE_TIMEOUT, leader.workflows().move_runs(request)).await
     });
     let replied = reply.await?.runs.into_iter();
     let moved: Vec<String> = replied
@@ -264,9 +254,8 @@ async fn version_of(testbed: &Testbed, run: &str) -> Result<u32, String> {
         run_id: run.to_owned(),
         ..Default::default()
     };
-    let reply = call_leader(testbed, |address| {
-        let (client, request) = (testbed.api.runs(&address), request.clone());
-        async move { with_timeout(CALL_TIMEOUT, client?.get(request)).await }
+    let reply = call_leader(testbed, request, |leader, request| async move {
+        with_timeout(CALL_TIMEOUT, leader.runs().get(request)).await
     });
     let summary = reply.await?.run.and_then(|run| run.summary);
     Ok(summary.map_or(0, |summary| summary.version))

@@ -150,7 +150,7 @@ async fn start_runs(clients: &Arc<Clients>) -> Vec<FaultClient> {
 /// Whether runs of the batch's workflow are open. `None`: no node answers.
 async fn has_open_runs(testbed: &Testbed) -> Option<bool> {
     let leader = testbed.leader(1).await?;
-    let mut client = testbed.api.runs(&leader.member.direct_api()).ok()?;
+    let mut client = leader.member.client.runs();
     let mut request = v1::ListRequest {
         workflow: ASIDE.name().to_owned(),
         page_size: 500,

@@ -4,23 +4,25 @@ use std::time::{Duration, Instant};
 
 use tonic::{Code, Status};
 
+use crate::load::NodeClient;
 use crate::run::Testbed;
 
 /// Another fault may prevent answers for some of this time.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(40);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// Makes a call with the address of the leader, until it succeeds or its content is refused. The call has to be safe to
+/// Makes a call to the leader, until it succeeds or its content is refused. The call has to be safe to
 /// repeat.
-pub(super) async fn call_leader<T, F: Future<Output = Result<T, Status>>>(
+pub(super) async fn call_leader<R: Clone, T, F: Future<Output = Result<T, Status>>>(
     testbed: &Testbed,
-    call: impl Fn(String) -> F,
+    request: R,
+    call: impl Fn(NodeClient, R) -> F,
 ) -> Result<T, String> {
     let deadline = Instant::now() + ANSWER_TIMEOUT;
     loop {
         let error = match testbed.leader(1).await {
             None => "there is no leader".to_owned(),
-            Some(leader) => match call(leader.member.direct_api()).await {
+            Some(leader) => match call(leader.member.client.clone(), request.clone()).await {
                 Ok(reply) => return Ok(reply),
                 Err(status) if status.code() == Code::InvalidArgument => {
                     return Err(status.message().to_owned());

@@ -45,7 +45,7 @@ pub(super) async fn transfer_leadership(testbed: &Arc<Testbed>, dice: &mut Dice)
     }
     let to = dice.pick(&others);
     let targets = [from.name.as_str(), to.name.as_str()];
-    if let Err(error) = request_transfer(testbed, &leader, to.id, TRANSFER_TIMEOUT).await {
+    if let Err(error) = request_transfer(&leader, to.id, TRANSFER_TIMEOUT).await {
         testbed.record(FAULT, &targets, Indeterminate, &error);
         return;
     }
@@ -62,7 +62,6 @@ pub(super) async fn transfer_leadership(testbed: &Arc<Testbed>, dice: &mut Dice)
 
 /// Requests that a leader hands its group over to another node.
 pub(super) async fn request_transfer(
-    testbed: &Testbed,
     leader: &Leader,
     to: u16,
     timeout: Duration,
@@ -72,8 +71,7 @@ pub(super) async fn request_transfer(
         to: u64::from(to),
         ..v1::TransferLeaderRequest::default()
     };
-    let address = leader.member.direct_api();
-    let mut cluster = testbed.api.cluster(&address).map_err(message)?;
+    let mut cluster = leader.member.client.cluster();
     let reply = with_timeout(timeout, cluster.transfer_leader(request)).await;
     reply.map(drop).map_err(message)
 }
@@ -105,7 +103,7 @@ pub(super) async fn change(testbed: &Arc<Testbed>, dice: &mut Dice) {
             return;
         }
     };
-    if let Err(error) = add(testbed, &leader, &new).await {
+    if let Err(error) = add(&leader, &new).await {
         testbed.record(FAULT, &[&new.name], Indeterminate, &error);
         // The node may have been added although the request failed.
         tokio::time::sleep(ADDITION_TIME).await;
@@ -141,13 +139,12 @@ async fn old_follower(testbed: &Testbed, new: &Member, dice: &mut Dice) -> Optio
     Some(other.unwrap_or(follower))
 }
 
-async fn add(testbed: &Testbed, leader: &Leader, new: &Member) -> Result<(), String> {
+async fn add(leader: &Leader, new: &Member) -> Result<(), String> {
     let request = v1::AddNodeRequest {
         peer: new.peer(),
         ..v1::AddNodeRequest::default()
     };
-    let address = leader.member.direct_api();
-    let mut cluster = testbed.api.cluster(&address).map_err(message)?;
+    let mut cluster = leader.member.client.cluster();
     let reply = with_timeout(CHANGE_TIMEOUT, cluster.add(request)).await;
     reply.map(drop).map_err(message)
 }
@@ -161,11 +158,8 @@ async fn remove(testbed: &Testbed, old: &Arc<Member>) -> Result<(), String> {
             node: u64::from(old.id),
             ..v1::RemoveNodeRequest::default()
         };
-        let removed = async {
-            let mut cluster = testbed.api.cluster(&leader.member.direct_api())?;
-            with_timeout(CHANGE_TIMEOUT, cluster.remove(request)).await
-        };
-        match removed.await {
+        let mut cluster = leader.member.client.cluster();
+        match with_timeout(CHANGE_TIMEOUT, cluster.remove(request)).await {
             Ok(_) => break,
             Err(status) if Instant::now() > deadline => return Err(message(status)),
             // An earlier attempt may have succeeded although its answer was lost.
@@ -182,8 +176,7 @@ pub(super) async fn is_member(testbed: &Testbed, id: u16) -> bool {
     let Some(leader) = testbed.leader(1).await else {
         return true;
     };
-    let address = leader.member.direct_api();
-    let status = testbed.api.status(&address, STATUS_TIMEOUT).await;
+    let status = leader.member.client.status(STATUS_TIMEOUT).await;
     let nodes = status.map(|status| status.nodes).unwrap_or_default();
     nodes.is_empty() || nodes.iter().any(|node| node.node == u64::from(id))
 }
@@ -247,8 +240,7 @@ async fn request_replacement(
     request: v1::ReplaceNodeRequest,
 ) -> Result<(), String> {
     let leader = testbed.leader(1).await.ok_or(NO_LEADER)?;
-    let address = leader.member.direct_api();
-    let mut cluster = testbed.api.cluster(&address).map_err(message)?;
+    let mut cluster = leader.member.client.cluster();
     let reply = with_timeout(CHANGE_TIMEOUT, cluster.replace(request)).await;
     reply.map(drop).map_err(message)
 }

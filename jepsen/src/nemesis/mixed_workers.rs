@@ -134,7 +134,7 @@ async fn wait_until_connected(testbed: &Testbed, count: usize) -> bool {
 
 async fn connected_workers(testbed: &Testbed) -> Option<usize> {
     let leader = testbed.leader(1).await?;
-    let mut client = testbed.api.workers(&leader.member.direct_api()).ok()?;
+    let mut client = leader.member.client.workers();
     let reply = with_timeout(CALL_TIMEOUT, client.list(v1::ListWorkersRequest {}));
     let workers = reply.await.ok()?.workers;
     let is_ours = |worker: &&v1::WorkerInfo| {

@@ -202,14 +202,13 @@ async fn recover(testbed: &Testbed, member: &Member) -> Result<(), String> {
 /// Restarts a node, and waits until it has applied more than was committed before. Returns the leader of that time.
 async fn acknowledge_more(testbed: &Testbed, member: &Member) -> Result<Leader, String> {
     let leader = testbed.leader(1).await.ok_or(NO_LEADER)?;
-    let committed = last_committed(testbed, &leader.member).await;
+    let committed = last_committed(&leader.member).await;
     let committed = committed.ok_or("the leader does not report its last committed entry")?;
     let restarted = testbed.restart_member(member).await;
     restarted.map_err(|cause| cause.to_string())?;
     let deadline = Instant::now() + ACKNOWLEDGE_TIMEOUT;
     while Instant::now() < deadline {
-        let address = member.direct_api();
-        let status = testbed.api.status(&address, STATUS_TIMEOUT).await;
+        let status = member.client.status(STATUS_TIMEOUT).await;
         let groups = status.map(|status| status.groups).unwrap_or_default();
         if groups.iter().any(|g| g.group == 1 && g.applied > committed) {
             return Ok(leader);
@@ -220,12 +219,8 @@ async fn acknowledge_more(testbed: &Testbed, member: &Member) -> Result<Leader, 
 }
 
 /// The index of the last committed entry of the first group, as far as a node knows.
-async fn last_committed(testbed: &Testbed, member: &Member) -> Option<u64> {
-    let status = testbed
-        .api
-        .status(&member.direct_api(), STATUS_TIMEOUT)
-        .await;
-    let groups = status.ok()?.groups;
+async fn last_committed(member: &Member) -> Option<u64> {
+    let groups = member.client.status(STATUS_TIMEOUT).await.ok()?.groups;
     let group = groups.iter().find(|group| group.group == 1)?;
     Some(group.committed.max(group.applied))
 }
@@ -327,7 +322,7 @@ pub(super) async fn remove_while_down(
         testbed.record(FAULT, &targets, Skipped, ENDED_BEFORE);
         return;
     }
-    let refusal = request_removal(testbed, &leader, live).await.err();
+    let refusal = request_removal(&leader, live).await.err();
     let is_removed = refusal.is_none() || !is_member(testbed, live.id).await;
     let (status, result) = match refusal {
         Some(error) if !is_removed && error.contains("would have to answer") => (Installed, error),
@@ -349,16 +344,14 @@ pub(super) async fn remove_while_down(
     restart(testbed, FAULT, &dead).await;
 }
 
-async fn request_removal(testbed: &Testbed, leader: &Leader, live: &Member) -> Result<(), String> {
+async fn request_removal(leader: &Leader, live: &Member) -> Result<(), String> {
     let request = v1::RemoveNodeRequest {
         node: u64::from(live.id),
         within_ms: u64::try_from(REMOVE_TIMEOUT.as_millis()).unwrap_or_default(),
         ..v1::RemoveNodeRequest::default()
     };
-    let removed = async {
-        let mut cluster = testbed.api.cluster(&leader.member.direct_api())?;
-        with_timeout(REMOVE_TIMEOUT * 2, cluster.remove(request)).await
-    };
+    let mut cluster = leader.member.client.cluster();
+    let removed = with_timeout(REMOVE_TIMEOUT * 2, cluster.remove(request));
     let removed = removed.await.map(drop);
     removed.map_err(|status| status.message().to_owned())
 }
@@ -422,7 +415,7 @@ pub(super) async fn make_leader(testbed: &Testbed, member: &Member) -> bool {
                 return true;
             }
             // A node that was just restarted may lag behind, and then the request has to be repeated.
-            let _ = request_transfer(testbed, &leader, member.id, STATUS_TIMEOUT).await;
+            let _ = request_transfer(&leader, member.id, STATUS_TIMEOUT).await;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

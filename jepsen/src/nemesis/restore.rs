@@ -14,7 +14,7 @@ use tokio::process::Command;
 use tokio::time::timeout;
 
 use crate::clock::monotonic_ns;
-use crate::load::{status_name, with_timeout};
+use crate::load::{NodeClient, status_name, with_timeout};
 use crate::records::FaultStatus::{Healed, Indeterminate, Installed};
 use crate::records::{RESTORED, RestoredBackup, Work};
 use crate::run::Testbed;
@@ -157,7 +157,7 @@ async fn restore(
     let steps = parse_steps(&holdfast(testbed, &init, START_TIMEOUT).await?)?;
     let leader = cluster.wait_leader(START_TIMEOUT).await;
     leader.map_err(|cause| cause.to_string())?;
-    let runs = list_runs(testbed, &address).await?;
+    let runs = list_runs(&address).await?;
     Ok(Restored { runs, steps })
 }
 
@@ -179,9 +179,8 @@ fn parse_steps(printed: &str) -> Result<Vec<Work>, String> {
     steps.ok_or_else(|| format!("the list of steps has an unknown form: {printed}"))
 }
 
-async fn list_runs(testbed: &Testbed, address: &str) -> Result<Vec<(String, u32, String)>, String> {
-    let client = testbed.api.runs(address);
-    let mut client = client.map_err(|status| status.message().to_owned())?;
+async fn list_runs(address: &str) -> Result<Vec<(String, u32, String)>, String> {
+    let mut client = NodeClient::new(address)?.runs();
     let mut request = v1::ListRequest {
         page_size: PAGE_SIZE,
         stale: true,

@@ -83,9 +83,8 @@ async fn create(
         overlap: overlap.into(),
         ..Default::default()
     };
-    let created = call_leader(testbed, |address| {
-        let (client, request) = (testbed.api.schedules(&address), request.clone());
-        async move { with_timeout(CALL_TIMEOUT, client?.create(request)).await }
+    let created = call_leader(testbed, request, |leader, request| async move {
+        with_timeout(CALL_TIMEOUT, leader.schedules().create(request)).await
     });
     created.await.map(drop)
 }
@@ -95,14 +94,11 @@ async fn delete(testbed: &Testbed, name: &str) -> Result<(), String> {
         name: name.to_owned(),
         request_id: format!("delete-{name}"),
     };
-    let deleted = call_leader(testbed, |address| {
-        let (client, request) = (testbed.api.schedules(&address), request.clone());
-        async move {
-            match with_timeout(CALL_TIMEOUT, client?.delete(request)).await {
-                // It was never created. The reply to a repeated attempt is that of the first one.
-                Err(status) if status.code() == tonic::Code::NotFound => Ok(()),
-                deleted => deleted.map(drop),
-            }
+    let deleted = call_leader(testbed, request, |leader, request| async move {
+        match with_timeout(CALL_TIMEOUT, leader.schedules().delete(request)).await {
+            // It was never created. The reply to a repeated attempt is that of the first one.
+            Err(status) if status.code() == tonic::Code::NotFound => Ok(()),
+            deleted => deleted.map(drop),
         }
     });
     deleted.await
@@ -115,9 +111,8 @@ async fn list_runs(testbed: &Testbed, name: &str) -> Result<Vec<v1::RunSummary>,
         page_size: PAGE_SIZE,
         ..Default::default()
     };
-    let listed = call_leader(testbed, |address| {
-        let (client, request) = (testbed.api.runs(&address), request.clone());
-        async move { with_timeout(CALL_TIMEOUT, client?.list(request)).await }
+    let listed = call_leader(testbed, request, |leader, request| async move {
+        with_timeout(CALL_TIMEOUT, leader.runs().list(request)).await
     });
     // The newest runs come first, so those of this schedule are on the first page.
     let mut runs = listed.await?.runs;

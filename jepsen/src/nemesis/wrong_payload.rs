@@ -12,7 +12,9 @@ use tonic::{Code, Status};
 
 use super::fault_client::FaultClient;
 use crate::clock::monotonic_ns;
-use crate::load::{Action, ApiClient, CALL_TIMEOUT, Clients, PLAY, SIGNALS, with_timeout};
+use crate::load::{
+    Action, ApiClient, CALL_TIMEOUT, Clients, NodeClient, PLAY, SIGNALS, with_timeout,
+};
 use crate::records::FaultStatus::{Healed, Indeterminate, Installed};
 use crate::records::{Call, Outcome};
 use crate::run::Testbed;
@@ -155,14 +157,14 @@ async fn answer_question(
     let mut was_sent = false;
     while Instant::now() < deadline {
         tokio::time::sleep(RETRY_DELAY).await;
-        let (token, address) = match open_question(testbed, &client.run).await {
+        let (token, node) = match open_question(testbed, &client.run).await {
             Ok(Some(question)) => question,
             Ok(None) if was_sent => return Ok(()), // the answer arrived, but its confirmation was lost
             Ok(None) | Err(_) => continue,
         };
         let payload = wrong.map_or_else(|| serial.to_string(), str::to_owned);
         let t = monotonic_ns();
-        let result = resolve(testbed, &address, &token, payload).await;
+        let result = resolve(&node, &token, payload).await;
         if wrong.is_some() {
             match result {
                 Ok(()) => values.add(false),
@@ -188,36 +190,32 @@ async fn answer_question(
     Err(format!("the question of {} was not answered", client.run))
 }
 
-async fn resolve(
-    testbed: &Testbed,
-    address: &str,
-    token: &str,
-    payload: String,
-) -> Result<(), Code> {
+async fn resolve(node: &NodeClient, token: &str, payload: String) -> Result<(), Code> {
     let answer = v1::resolve_request::Answer::Payload(payload.into_bytes().into());
     let request = v1::ResolveRequest {
         token: token.to_owned(),
         by: "jepsen".to_owned(),
         answer: Some(answer),
     };
-    let mut waits = testbed.api.waits(address).map_err(|status| status.code())?;
-    let reply = with_timeout(CALL_TIMEOUT, waits.resolve(request)).await;
+    let reply = with_timeout(CALL_TIMEOUT, node.waits().resolve(request)).await;
     reply.map(drop).map_err(|status| status.code())
 }
 
-/// The token of a run's open question, and the address of the node that returned it. `None` if the run has no open
+/// The token of a run's open question, and the node that returned it. `None` if the run has no open
 /// question.
-async fn open_question(testbed: &Testbed, run: &str) -> Result<Option<(String, String)>, Status> {
+async fn open_question(
+    testbed: &Testbed,
+    run: &str,
+) -> Result<Option<(String, NodeClient)>, Status> {
     let leader = testbed.leader(1).await;
     let leader = leader.ok_or_else(|| Status::unavailable("there is no leader"))?;
-    let address = leader.member.direct_api();
+    let node = leader.member.client.clone();
     let request = v1::ListWaitsRequest {
         page_size: 500,
         ..Default::default()
     };
-    let mut client = testbed.api.waits(&address)?;
-    let page = with_timeout(CALL_TIMEOUT, client.list(request)).await?;
+    let page = with_timeout(CALL_TIMEOUT, node.waits().list(request)).await?;
     let mut waits = page.waits.into_iter();
     let wait = waits.find(|wait| wait.run_id == run && !wait.token.is_empty());
-    Ok(wait.map(|wait| (wait.token, address)))
+    Ok(wait.map(|wait| (wait.token, node)))
 }

@@ -10,7 +10,7 @@ use holdfast::wire as v1;
 use super::conduct::generator;
 use super::testbed::{START_TIMEOUT, Testbed};
 use crate::checker::OPS_PER_NODE_MIN;
-use crate::load::{ApiClient, CALL_TIMEOUT, Clients, PlannedCall, with_timeout};
+use crate::load::{ApiClient, CALL_TIMEOUT, Clients, NodeClient, PlannedCall, with_timeout};
 use crate::nemesis::{complete_upgrade, restore_settings};
 use crate::records::Call;
 
@@ -126,18 +126,16 @@ async fn open_runs(testbed: &Testbed) -> Option<u64> {
     let mut open = 0;
     for group in 1..=testbed.options.partitions {
         let leader = testbed.leader(group).await?;
-        let address = leader.member.direct_api();
-        let status = testbed.api.status(&address, CALL_TIMEOUT).await.ok()?;
+        let status = leader.member.client.status(CALL_TIMEOUT).await.ok()?;
         let state = status.groups.iter().find(|state| state.group == group)?;
         open += state.open_runs;
     }
     Some(open)
 }
 
-/// Runs that only a person can continue, and the address of a leader.
-async fn runs_waiting_for_person(testbed: &Testbed) -> Option<(Vec<String>, String)> {
-    let address = testbed.leader(1).await?.member.direct_api();
-    let mut client = testbed.api.runs(&address).ok()?;
+/// Runs that only a person can continue, and the client of a leader.
+async fn runs_waiting_for_person(testbed: &Testbed) -> Option<(Vec<String>, NodeClient)> {
+    let leader = testbed.leader(1).await?.member.client.clone();
     let mut runs = Vec::new();
     for status in [v1::RunStatus::Paused, v1::RunStatus::Quarantined] {
         let request = v1::ListRequest {
@@ -145,19 +143,16 @@ async fn runs_waiting_for_person(testbed: &Testbed) -> Option<(Vec<String>, Stri
             page_size: 500,
             ..Default::default()
         };
-        if let Ok(page) = with_timeout(CALL_TIMEOUT, client.list(request)).await {
+        if let Ok(page) = with_timeout(CALL_TIMEOUT, leader.runs().list(request)).await {
             runs.extend(page.runs.into_iter().map(|run| run.run_id));
         }
     }
-    (!runs.is_empty()).then_some((runs, address))
+    (!runs.is_empty()).then_some((runs, leader))
 }
 
 /// `round` distinguishes the requests from those that were made before for the same runs.
 async fn resume_waiting_runs(testbed: &Testbed, round: u64) {
-    let Some((runs, address)) = runs_waiting_for_person(testbed).await else {
-        return;
-    };
-    let Ok(mut client) = testbed.api.runs(&address) else {
+    let Some((runs, leader)) = runs_waiting_for_person(testbed).await else {
         return;
     };
     for run in &runs {
@@ -167,7 +162,7 @@ async fn resume_waiting_runs(testbed: &Testbed, round: u64) {
             request_id: format!("heal-{round}-{run}"),
         };
         // The run may have moved on in the meantime.
-        let _ = with_timeout(CALL_TIMEOUT, client.resume(request)).await;
+        let _ = with_timeout(CALL_TIMEOUT, leader.runs().resume(request)).await;
     }
     testbed.log(&format!(
         "resumed {} runs that waited for a person",

@@ -46,7 +46,7 @@ async fn write_journal(testbed: &Testbed, member: &Member) -> Result<(), String>
     let incomplete_name = format!("{name}.part");
     let file = testbed.store.json_lines(&incomplete_name);
     let file = file.map_err(|cause| cause.to_string())?;
-    let client = testbed.api.runs(&member.direct_api()).map_err(message)?;
+    let client = member.client.runs();
     let mut page_token = String::new();
     loop {
         let request = v1::ListRequest {
@@ -99,7 +99,7 @@ async fn retry<T, F: Future<Output = Result<T, Status>>>(
 async fn wait_until_caught_up(testbed: &Testbed, member: &Member) -> Result<(), String> {
     let mut committed = BTreeMap::new();
     for other in testbed.members() {
-        let status = testbed.api.status(&other.direct_api(), CALL_TIMEOUT).await;
+        let status = other.client.status(CALL_TIMEOUT).await;
         for group in status.map_err(message)?.groups {
             let newest = committed.entry(group.group).or_insert(0);
             *newest = group.committed.max(*newest);
@@ -107,7 +107,7 @@ async fn wait_until_caught_up(testbed: &Testbed, member: &Member) -> Result<(), 
     }
     let deadline = Instant::now() + CATCH_UP_TIMEOUT;
     loop {
-        let status = testbed.api.status(&member.direct_api(), CALL_TIMEOUT).await;
+        let status = member.client.status(CALL_TIMEOUT).await;
         let groups = status.map_err(message)?.groups;
         let has_applied = |group: u32, index: u64| {
             let state = groups.iter().find(|state| state.group == group);

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use super::Options;
 use super::testbed::{SetupError, system_error};
+use crate::load::NodeClient;
 use crate::nemesis::FaultKind;
 use crate::network::{Network, NodeEndpoints};
 use crate::records::TAP_PREFIX;
@@ -33,6 +34,8 @@ pub struct Member {
     pub has_small_disk: bool,
     /// Whether a fault currently allows the process to end by itself.
     pub may_exit: AtomicBool,
+    /// A client whose calls no fault affects.
+    pub client: NodeClient,
     tap: PathBuf,
     failpoints: PathBuf,
     clock: PathBuf,
@@ -96,8 +99,10 @@ impl Member {
         for (variable, value) in &options.node_env {
             process = process.env(variable, value.as_str());
         }
+        let client = NodeClient::new(&endpoints.direct_api.to_string());
         Ok(Self {
             id,
+            client: client.map_err(SetupError::NotReady)?,
             process: Process::start(process)?,
             name,
             data,

@@ -89,10 +89,9 @@ fn usage_of(pid: u32) -> Option<(u64, u64)> {
 
 async fn group_rows(testbed: &Testbed) -> String {
     let members = testbed.members();
-    let replies = members.iter().map(|member| async {
-        let address = member.direct_api();
-        testbed.api.status(&address, STATUS_TIMEOUT).await
-    });
+    let replies = members
+        .iter()
+        .map(|member| member.client.status(STATUS_TIMEOUT));
     let replies = join_all(replies).await;
     let (t, mut rows) = (monotonic_ns(), String::new());
     for (member, status) in members.iter().zip(replies) {

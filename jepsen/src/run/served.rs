@@ -57,9 +57,7 @@ async fn served_workflows(testbed: &Testbed) -> Vec<String> {
     let Some(leader) = testbed.leader(1).await else {
         return Vec::new();
     };
-    let Ok(mut client) = testbed.api.workflows(&leader.member.direct_api()) else {
-        return Vec::new();
-    };
+    let mut client = leader.member.client.workflows();
     let Ok(reply) = client.list(v1::ListWorkflowsRequest {}).await else {
         return Vec::new();
     };

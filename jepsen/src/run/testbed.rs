@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use super::member::{Leader, Member, unmount};
 use super::options::Options;
 use crate::clock::monotonic_ns;
-use crate::load::{ApiClient, NodeAddresses};
+use crate::load::NodeAddresses;
 use crate::network::Network;
 use crate::records::{Fault, FaultStatus};
 use crate::store::{JsonLines, RunStore};
@@ -57,8 +57,6 @@ pub struct Testbed {
     pub options: Options,
     pub store: RunStore,
     pub network: Network,
-    /// A client whose calls no fault affects.
-    pub api: ApiClient,
     /// The failpoints of the nodes' binary. A released one has none.
     pub failpoints: Vec<String>,
     /// What the harness itself saw a node do that no node may do.
@@ -134,16 +132,13 @@ impl Testbed {
         let mut replies: FuturesUnordered<_> = members
             .iter()
             .filter(|member| member.process.is_running())
-            .map(|member| async {
-                let address = member.direct_api();
-                self.api.status(&address, STATUS_TIMEOUT).await.ok()
-            })
+            .map(|member| member.client.status(STATUS_TIMEOUT))
             .collect();
         let mut newest: Option<(u64, u64)> = None;
         let mut epoch = 0;
         let mut timeout = STATUS_TIMEOUT;
         while let Ok(Some(status)) = tokio::time::timeout(timeout, replies.next()).await {
-            let Some(status) = status else {
+            let Ok(status) = status else {
                 continue;
             };
             // A paused node never answers, so do not wait the full time for it.

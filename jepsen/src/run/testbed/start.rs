@@ -10,7 +10,7 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
 use super::{POLL_INTERVAL, START_TIMEOUT, SetupError, Testbed, system_error};
-use crate::load::{ApiClient, WorkerConfig};
+use crate::load::WorkerConfig;
 use crate::nemesis::first_program;
 use crate::network::Network;
 use crate::proxy::KnownProcesses;
@@ -57,7 +57,6 @@ impl Testbed {
             has_tap: supports_tap(&options),
             failpoints: failpoints_of(&options),
             network,
-            api: ApiClient::default(),
             violations: Mutex::default(),
             stalls: Mutex::default(),
             members,
@@ -187,13 +186,10 @@ impl Testbed {
                 .collect(),
             abandon: false,
         };
+        let mut cluster = members[0].client.cluster();
         let deadline = Instant::now() + START_TIMEOUT;
         loop {
-            let init = async {
-                let mut cluster = self.api.cluster(&members[0].direct_api())?;
-                cluster.init(request.clone()).await
-            };
-            match tokio::time::timeout(START_TIMEOUT, init).await {
+            match tokio::time::timeout(START_TIMEOUT, cluster.init(request.clone())).await {
                 Ok(Ok(_)) => break,
                 Ok(Err(status)) if Instant::now() > deadline => {
                     let message = format!("the cluster was not formed: {}", status.message());
