@@ -20,5 +20,3 @@ pub use self::member::{Leader, Member};
 pub use self::options::{Options, ProgressFn, Requirement};
 pub use self::prove::{ProofOptions, prove};
 pub use self::testbed::{Reservation, SetupError, Testbed};
-
-pub(crate) use self::member::process_state;

@@ -5,6 +5,7 @@
 
 pub mod cluster;
 pub mod http;
+pub mod procfs;
 pub mod proxy;
 pub mod receiver;
 pub mod shop;

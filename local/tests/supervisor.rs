@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use holdfast_local::cluster::{
     Cluster, ClusterError, ClusterSpec, Process, ProcessError, ProcessSpec,
 };
+use holdfast_local::procfs::Stat;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -19,8 +20,7 @@ fn shell(folder: &Path, script: &str) -> Process {
 
 /// The state letter in `/proc/PID/stat`; `None` if there is no such process.
 fn state(pid: u32) -> Option<char> {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    stat.rsplit_once(") ")?.1.chars().next()
+    Stat::of(pid).map(|stat| stat.state)
 }
 
 fn wait_until(what: &str, condition: impl Fn() -> bool) {

@@ -14,6 +14,7 @@ use holdfast_jepsen::records::{
     HISTORY, NEMESIS, Op, Outcome, SETUP, Setup, SinkResponse, TAP_PREFIX, WORKERS_PREFIX,
 };
 use holdfast_jepsen::run::{ChildCommand, ChildRole, FinishedTestRun, Options, conduct};
+use holdfast_local::procfs::Socket;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 
@@ -244,22 +245,10 @@ async fn wait_until_no_port_is_open() {
 
 /// The number of sockets on which this process listens.
 fn listening_sockets() -> usize {
-    const LISTENING: &str = "0A";
-    let files = std::fs::read_dir("/proc/self/fd").unwrap().flatten();
-    let own_inodes: BTreeSet<String> = files
-        .filter_map(|file| std::fs::read_link(file.path()).ok())
-        .filter_map(|link| {
-            let inode = link.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?;
-            Some(inode.to_string())
-        })
-        .collect();
     let table = std::fs::read_to_string("/proc/self/net/tcp").unwrap();
-    let is_own = |line: &&str| {
-        let columns: Vec<&str> = line.split_whitespace().collect();
-        let inode = columns.get(9);
-        columns.get(3) == Some(&LISTENING) && inode.is_some_and(|i| own_inodes.contains(*i))
-    };
-    table.lines().filter(is_own).count()
+    let listening = Socket::all_in(&table).filter(|socket| socket.is_listening);
+    let own = listening.filter(|socket| socket.belongs_to(std::process::id()));
+    own.count()
 }
 
 #[tokio::test(flavor = "multi_thread")]

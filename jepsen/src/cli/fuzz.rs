@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
+use holdfast_local::procfs::Stat;
+
 use super::{UNKNOWN, parse_time, print_line};
 
 /// The target that must fail.
@@ -233,13 +235,7 @@ impl Fuzz {
 
 /// The CPU time of all child processes that have ended.
 fn cpu_time_of_children() -> io::Result<Duration> {
-    /// The unit of times in `/proc/PID/stat`.
-    const TICKS_PER_SECOND: u64 = 100;
-    let stat = std::fs::read_to_string("/proc/self/stat")?;
-    // The program's name may contain spaces, so fields are counted from the parenthesis behind it.
-    let fields = stat.rsplit_once(") ").map_or("", |(_, rest)| rest);
-    // `cutime` and `cstime` are fields 16 and 17 of the line, and two fields were cut off.
-    let times = fields.split(' ').skip(13).take(2);
-    let ticks: u64 = times.filter_map(|field| field.parse::<u64>().ok()).sum();
-    Ok(Duration::from_millis(ticks * 1_000 / TICKS_PER_SECOND))
+    let stat = Stat::of(std::process::id());
+    let stat = stat.ok_or_else(|| io::Error::other("/proc/self/stat cannot be read"))?;
+    Ok(stat.cpu_time_of_children)
 }

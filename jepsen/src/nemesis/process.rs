@@ -12,8 +12,9 @@ use super::targets::{random_leader, reserve, reserve_follower, reserve_leader, r
 use crate::clock::monotonic_ns;
 use crate::dice::Dice;
 use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped};
-use crate::run::{Member, Testbed, process_state};
+use crate::run::{Member, Testbed};
 use holdfast_local::cluster::Process;
+use holdfast_local::procfs::Stat;
 
 /// A killed process stays down for at most this time, and for at most half of the interval between faults.
 const DOWN_TIME_MAX: Duration = Duration::from_secs(10);
@@ -121,7 +122,7 @@ fn kill(testbed: &Testbed, fault: &str, process: &Process) {
 }
 
 pub(super) fn is_gone(pid: Option<u32>) -> bool {
-    pid.is_some_and(|pid| process_state(pid).is_none())
+    pid.is_some_and(|pid| Stat::of(pid).is_none())
 }
 
 /// Starts a node if it is not running, waits until it is live, and records that the fault is repaired.
@@ -281,7 +282,8 @@ async fn pause(testbed: &Testbed, fault: &str, process: &Process, note: &str) ->
     }
     let deadline = Instant::now() + PAUSE_TIMEOUT;
     while Instant::now() < deadline {
-        if process.pid().and_then(process_state) == Some('T') {
+        let stat = process.pid().and_then(Stat::of);
+        if stat.is_some_and(|stat| stat.state == 'T') {
             testbed.record(fault, &targets, Installed, note);
             return true;
         }

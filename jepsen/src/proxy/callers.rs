@@ -4,6 +4,7 @@ use std::fs;
 use std::sync::Arc;
 use std::time::Instant;
 
+use holdfast_local::procfs::{Socket, Stat, pids};
 use parking_lot::Mutex;
 
 use super::CLIENTS;
@@ -61,14 +62,8 @@ impl CallerLookup {
             // Without the table all callers look like clients, so cuts between nodes have no effect.
             return Some(CLIENTS.to_string());
         };
-        let inode = connection_inode(&table, caller_port, own_port)?;
-        let socket = format!("socket:[{inode}]");
-        let has_socket = |pid: u32| {
-            let files = fs::read_dir(format!("/proc/{pid}/fd"));
-            files.into_iter().flatten().flatten().any(|file| {
-                fs::read_link(file.path()).is_ok_and(|link| link.as_os_str() == socket.as_str())
-            })
-        };
+        let socket = find_connection(&table, caller_port, own_port)?;
+        let has_socket = |pid: u32| socket.belongs_to(pid);
         let processes = (self.processes)();
         let is_known = |wanted: u32| processes.iter().any(|(_, pid)| *pid == wanted);
         let mut pids = processes.iter().map(|(_, pid)| *pid);
@@ -85,9 +80,7 @@ impl CallerLookup {
 /// Finds a process that has this property, among those that known processes have started, and returns its process
 /// group. If a script starts a worker, both are in the script's group.
 fn find_group(is_known: impl Fn(u32) -> bool, has_property: impl Fn(u32) -> bool) -> Option<u32> {
-    let entries = fs::read_dir("/proc").ok()?.flatten();
-    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
-    let mut started = pids.filter_map(|pid| {
+    let mut started = pids().filter_map(|pid| {
         let group = group_of(pid).filter(|group| *group != pid && is_known(*group));
         Some((pid, group?))
     });
@@ -96,21 +89,12 @@ fn find_group(is_known: impl Fn(u32) -> bool, has_property: impl Fn(u32) -> bool
 }
 
 fn group_of(pid: u32) -> Option<u32> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // After the name of the program come its state, its parent and its group.
-    stat.rsplit_once(") ")?.1.split(' ').nth(2)?.parse().ok()
+    Stat::of(pid).map(|stat| stat.group)
 }
 
-/// Searches the text of `/proc/net/tcp`. Column 1 has the local address, column 2 the remote one, and column 9 the
-/// inode, which is 0 for a closed connection.
-fn connection_inode(table: &str, local_port: u16, remote_port: u16) -> Option<u64> {
-    let (local, remote) = (format!(":{local_port:04X}"), format!(":{remote_port:04X}"));
-    table.lines().skip(1).find_map(|line| {
-        let columns: Vec<&str> = line.split_ascii_whitespace().collect();
-        let is_found = columns.get(1)?.ends_with(&local) && columns.get(2)?.ends_with(&remote);
-        let inode = columns.get(9)?.parse().ok()?;
-        (is_found && inode != 0).then_some(inode)
-    })
+fn find_connection(table: &str, local_port: u16, remote_port: u16) -> Option<Socket> {
+    let mut sockets = Socket::all_in(table);
+    sockets.find(|socket| (socket.local_port, socket.remote_port) == (local_port, remote_port))
 }
 
 #[cfg(test)]
@@ -149,9 +133,10 @@ mod tests {
              0: 0100007F:A000 0100007F:1F90 01 00000000:00000000 00:00000000 00000000  0 0 111 1 x\n\
              1: 0100007F:1F90 0100007F:A000 01 00000000:00000000 00:00000000 00000000  0 0 222 1 x\n\
              2: 0100007F:A001 0100007F:1F90 06 00000000:00000000 00:00000000 00000000  0 0 0 1 x\n";
-        assert_eq!(connection_inode(table, 0xA000, 0x1F90), Some(111));
-        assert_eq!(connection_inode(table, 0x1F90, 0xA000), Some(222));
-        assert_eq!(connection_inode(table, 0xA001, 0x1F90), None);
-        assert_eq!(connection_inode(table, 0xA002, 0x1F90), None);
+        let inode = |local, remote| Some(find_connection(table, local, remote)?.inode);
+        assert_eq!(inode(0xA000, 0x1F90), Some(111));
+        assert_eq!(inode(0x1F90, 0xA000), Some(222));
+        assert_eq!(inode(0xA001, 0x1F90), None);
+        assert_eq!(inode(0xA002, 0x1F90), None);
     }
 }

@@ -236,12 +236,6 @@ pub(super) fn unmount(folder: &Path) {
     let _ = Command::new("umount").arg(folder).output();
 }
 
-/// The state letter of a process in `/proc/PID/stat`, or `None` if the process has ended.
-pub(crate) fn process_state(pid: u32) -> Option<char> {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    stat.rsplit_once(") ")?.1.chars().next()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use holdfast_local::procfs::Stat;
 use tokio::io::AsyncWriteExt as _;
 
 use super::Testbed;
@@ -16,8 +17,6 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const STATUS_TIMEOUT: Duration = Duration::from_millis(800);
 const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 const STALL_MIN: Duration = Duration::from_millis(100);
-/// The unit of times in `/proc/PID/stat`.
-const TICKS_PER_SECOND: u64 = 100;
 /// The unit of sizes in `/proc/PID/statm`.
 const PAGE_KIB: u64 = 4;
 
@@ -77,14 +76,10 @@ fn process_rows(testbed: &Testbed) -> (String, String) {
 }
 
 /// CPU time in milliseconds and resident memory in KiB.
-fn usage_of(pid: u32) -> Option<(u64, u64)> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+fn usage_of(pid: u32) -> Option<(u128, u64)> {
     let statm = fs::read_to_string(format!("/proc/{pid}/statm")).ok()?;
-    let fields: Vec<&str> = stat.rsplit_once(") ")?.1.split(' ').collect();
-    let user: u64 = fields.get(11)?.parse().ok()?;
-    let system: u64 = fields.get(12)?.parse().ok()?;
     let pages: u64 = statm.split(' ').nth(1)?.parse().ok()?;
-    Some(((user + system) * 1000 / TICKS_PER_SECOND, pages * PAGE_KIB))
+    Some((Stat::of(pid)?.cpu_time.as_millis(), pages * PAGE_KIB))
 }
 
 async fn group_rows(testbed: &Testbed) -> String {

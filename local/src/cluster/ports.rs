@@ -11,6 +11,8 @@ use std::ops::Range;
 
 use parking_lot::Mutex;
 
+use crate::procfs::{Socket, pids};
+
 /// Bases tried before giving up.
 const BASES_TRIED_MAX: u16 = 50;
 /// The range for claims of any free ports. The system gives ports from 32,768 on to outgoing connections at any moment.
@@ -170,36 +172,15 @@ fn reserve(port: u16) -> bool {
 
 /// Pid and name of the process that listens on a port, from `/proc`; `None` if this user may not see them.
 fn holder(port: u16) -> Option<(u32, String)> {
-    let inode = ["/proc/net/tcp", "/proc/net/tcp6"]
+    let socket = ["/proc/net/tcp", "/proc/net/tcp6"]
         .iter()
-        .find_map(|table| listening_inode(&fs::read_to_string(table).ok()?, port))?;
-    let socket = format!("socket:[{inode}]");
-    fs::read_dir("/proc").ok()?.flatten().find_map(|entry| {
-        let pid: u32 = entry.file_name().to_str()?.parse().ok()?;
-        let holds = fs::read_dir(entry.path().join("fd"))
-            .ok()?
-            .flatten()
-            .any(|fd| {
-                fs::read_link(fd.path()).is_ok_and(|link| link.as_os_str() == socket.as_str())
-            });
-        let name = fs::read_to_string(entry.path().join("comm")).unwrap_or_default();
-        holds.then(|| (pid, name.trim().to_string()))
-    })
-}
-
-/// The inode of the socket that listens on `port`. Columns of `/proc/net/tcp`: 1 is the local address, 3 the state (0A:
-/// listening), 9 the inode.
-fn listening_inode(table: &str, port: u16) -> Option<u64> {
-    let ending = format!(":{port:04X}");
-    table.lines().skip(1).find_map(|line| {
-        let columns: Vec<&str> = line.split_ascii_whitespace().collect();
-        let listens = columns.get(1)?.ends_with(&ending) && *columns.get(3)? == "0A";
-        if listens {
-            columns.get(9)?.parse().ok()
-        } else {
-            None
-        }
-    })
+        .find_map(|file| {
+            let table = fs::read_to_string(file).ok()?;
+            Socket::all_in(&table).find(|socket| socket.is_listening && socket.local_port == port)
+        })?;
+    let pid = pids().find(|pid| socket.belongs_to(*pid))?;
+    let name = fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
+    Some((pid, name.trim().to_string()))
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use holdfast::{Client, wire};
 use holdfast_local::cluster::{Cluster, ClusterSpec, Process};
+use holdfast_local::procfs::Stat;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -171,16 +172,10 @@ pub fn own_usage() -> Usage {
     usage_of_pid(std::process::id())
 }
 
-#[expect(clippy::cast_precision_loss, reason = "hundredths of seconds")]
 fn usage_of_pid(pid: u32) -> Usage {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-    // The name in parentheses may contain spaces; the fields are counted after it.
-    let after_name = stat.rsplit(')').next().unwrap_or_default();
-    let fields: Vec<&str> = after_name.split_whitespace().collect();
-    let ticks = |index: usize| parse_number(fields.get(index).copied());
     let io = std::fs::read_to_string(format!("/proc/{pid}/io")).unwrap_or_default();
     Usage {
-        cpu_secs: (ticks(11) + ticks(12)) as f64 / 100.0,
+        cpu_secs: Stat::of(pid).map_or(0.0, |stat| stat.cpu_time.as_secs_f64()),
         written_bytes: number_after(&io, "write_bytes:"),
     }
 }
@@ -193,12 +188,10 @@ fn rss_mib(pid: u32) -> u64 {
 /// The number that follows a name at the beginning of a line.
 fn number_after(text: &str, name: &str) -> u64 {
     let mut values = text.lines().filter_map(|line| line.strip_prefix(name));
-    let value = values.next();
-    parse_number(value.and_then(|value| value.split_whitespace().next()))
-}
-
-fn parse_number(text: Option<&str>) -> u64 {
-    text.and_then(|text| text.parse().ok()).unwrap_or_default()
+    let number = values
+        .next()
+        .and_then(|value| value.split_whitespace().next());
+    number.and_then(|text| text.parse().ok()).unwrap_or(0)
 }
 
 fn bytes_in(folder: &Path) -> u64 {
