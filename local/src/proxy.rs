@@ -25,6 +25,8 @@ pub enum Link {
     Up,
     /// Connections stay open, as if a cable were cut. What is sent arrives when the link is up again.
     Cut,
+    /// Requests arrive, but answers are lost. Connections break when this ends, because they lack these bytes.
+    WithoutAnswers,
     /// Open connections are closed, and so is each new one.
     Down,
 }
@@ -68,8 +70,8 @@ impl Proxy {
     }
 
     pub fn set(&self, link: Link) {
-        self.route.link.send_replace(link);
-        if link == Link::Down {
+        let before = self.route.link.send_replace(link);
+        if link == Link::Down || (before == Link::WithoutAnswers && link != before) {
             self.break_connections();
         }
     }
@@ -117,13 +119,19 @@ impl Route {
         server.set_nodelay(true)?;
         let (from_caller, to_caller) = caller.split();
         let (from_server, to_server) = server.split();
-        let requests = self.copy(from_caller, to_server);
-        let answers = self.copy(from_server, to_caller);
+        let requests = self.copy(from_caller, to_server, || false);
+        let are_answers_lost = || *self.link.borrow() == Link::WithoutAnswers;
+        let answers = self.copy(from_server, to_caller, are_answers_lost);
         tokio::try_join!(requests, answers).map(drop)
     }
 
     /// Reads while earlier bytes are still on their way, so that the delay does not limit the rate.
-    async fn copy(&self, mut from: ReadHalf<'_>, mut to: WriteHalf<'_>) -> io::Result<()> {
+    async fn copy(
+        &self,
+        mut from: ReadHalf<'_>,
+        mut to: WriteHalf<'_>,
+        is_lost: impl Fn() -> bool,
+    ) -> io::Result<()> {
         let (queue, mut queued) = mpsc::channel(CHUNKS_MAX);
         let reading = async move {
             let mut buffer = vec![0; CHUNK_BYTES];
@@ -140,7 +148,9 @@ impl Route {
                     sleep_until(due).await;
                 }
                 self.wait_while_cut().await;
-                to.write_all(&bytes).await?;
+                if !is_lost() {
+                    to.write_all(&bytes).await?;
+                }
             }
             self.wait_while_cut().await;
             to.shutdown().await

@@ -1,6 +1,5 @@
 //! `holdfast conformance`: judges a worker that executes steps and is written in any language.
 
-mod network;
 mod rules;
 mod testbed;
 

@@ -3,11 +3,9 @@
 use std::time::Duration;
 
 use holdfast::{RunError, wire};
+use holdfast_local::proxy::Link;
 
-use super::{
-    network::Link,
-    testbed::{NAME, PATIENCE, Task, Testbed, completes, result, wait_until_lease_is_lost},
-};
+use super::testbed::{NAME, PATIENCE, Task, Testbed, completes, result, wait_until_lease_is_lost};
 
 /// A step that has to be stopped. The worker has one slot, so it would get no other step meanwhile.
 const TOO_LONG: Duration = Duration::from_secs(600);
@@ -137,9 +135,9 @@ async fn stops_when_cancelled(testbed: &Testbed) -> Result<(), String> {
 async fn loses_its_lease(testbed: &Testbed) -> Result<(), String> {
     let tasks = vec![Task::work(TOO_LONG), Task::new("done")];
     let run = testbed.start_step("lost-lease", tasks).await?;
-    testbed.network.set(Link::Down);
+    testbed.set_link(Link::Down);
     wait_until_lease_is_lost(&run).await?;
-    testbed.network.set(Link::Up);
+    testbed.set_link(Link::Up);
     completes(&run, 2).await
 }
 
@@ -147,12 +145,12 @@ async fn loses_its_lease(testbed: &Testbed) -> Result<(), String> {
 async fn reports_too_late(testbed: &Testbed) -> Result<(), String> {
     let tasks = vec![Task::work(Duration::from_secs(1))];
     let run = testbed.start_step("stale-fence", tasks).await?;
-    testbed.network.set(Link::Down);
+    testbed.set_link(Link::Down);
     wait_until_lease_is_lost(&run).await?;
     let completed = run.complete_step(NAME, &0).await;
     completed.map_err(|error| format!("the step cannot be completed by hand: {error}"))?;
     completes(&run, 0).await?;
-    testbed.network.set(Link::Up);
+    testbed.set_link(Link::Up);
     let next = testbed.start_run("after-stale-fence", vec![Task::new("done")]);
     completes(&next.await?, 1).await
 }
@@ -176,15 +174,15 @@ async fn survives_the_leader(testbed: &Testbed) -> Result<(), String> {
 async fn repeats_calls(testbed: &Testbed) -> Result<(), String> {
     let short = || vec![Task::work(Duration::from_secs(1))];
     let run = testbed.start_step("lost-report", short()).await?;
-    testbed.network.set(Link::Down);
+    testbed.set_link(Link::Down);
     tokio::time::sleep(Duration::from_millis(1_200)).await;
-    testbed.network.set(Link::Up);
+    testbed.set_link(Link::Up);
     completes(&run, 1).await?;
 
     let run = testbed.start_step("lost-answer", short()).await?;
-    testbed.network.set(Link::WithoutAnswers);
+    testbed.set_link(Link::WithoutAnswers);
     completes(&run, 1).await?;
-    testbed.network.set(Link::Up);
+    testbed.set_link(Link::Up);
     let next = testbed.start_run("after-lost-answer", vec![Task::new("done")]);
     completes(&next.await?, 1).await
 }

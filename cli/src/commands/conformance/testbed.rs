@@ -7,9 +7,9 @@ use std::{
 
 use holdfast::{Client, ClientError, Cx, Fail, Retry, Run, RunError, Step, Worker, Workflow, wire};
 use holdfast_local::cluster::{Cluster, ClusterSpec, Process, ProcessSpec};
+use holdfast_local::proxy::{Link, Proxy};
 use serde::{Deserialize, Serialize};
 
-use super::network::{Link, Network};
 use crate::{
     commands::replay::CLUSTER_VARIABLES,
     local_cluster,
@@ -71,7 +71,8 @@ async fn call_step(cx: Cx, tasks: Vec<Task>) -> Result<u32, Fail> {
 
 pub struct Testbed {
     pub nodes: Cluster,
-    pub network: Network,
+    /// The worker reaches each node only through its proxy.
+    proxies: Vec<Proxy>,
     pub client: Client,
     pub worker: Process,
 }
@@ -89,21 +90,30 @@ impl Testbed {
         live.map_err(Failure::error)?;
         let client = Client::connect(&nodes.endpoints()).await?;
         local_cluster::form(&client, NAME, 1, nodes.peers()).await?;
-        let ports = nodes.ids().map(|id| nodes.ports(id).api);
-        let network = Network::start(ports).await?;
+        let mut proxies = Vec::new();
+        for id in nodes.ids() {
+            let api = format!("127.0.0.1:{}", nodes.ports(id).api);
+            proxies.push(Proxy::start(&api, Duration::ZERO).await?);
+        }
+        let endpoints: Vec<String> = proxies.iter().map(Proxy::address).collect();
         let without = CLUSTER_VARIABLES
             .into_iter()
             .flat_map(|variable| ["-u", variable]);
         let worker = ProcessSpec::new("the worker", "env", folder.join("worker.log"))
             .args(without)
             .args(["sh", "-c", command])
-            .env("HOLDFAST_ENDPOINTS", network.endpoints());
+            .env("HOLDFAST_ENDPOINTS", endpoints.join(","));
         Ok(Self {
             worker: Process::start(worker).map_err(Failure::error)?,
             nodes,
-            network,
+            proxies,
             client,
         })
+    }
+
+    /// Changes the links between the worker and all nodes.
+    pub fn set_link(&self, link: Link) {
+        self.proxies.iter().for_each(|proxy| proxy.set(link));
     }
 
     /// Executes the workflow, but not its step.
@@ -160,7 +170,7 @@ impl Testbed {
 
     /// Ends all runs and starts the worker again, so that a broken rule does not affect the next one.
     pub async fn restart_worker(&self, within: Duration) -> Result<(), Failure> {
-        self.network.set(Link::Up);
+        self.set_link(Link::Up);
         drop(self.worker.kill9()); // It may have ended.
         let mut runs = self.client.runs().workflow(NAME);
         while let Some(page) = runs.page().await? {
