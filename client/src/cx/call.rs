@@ -13,11 +13,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use holdfast_proto::v1::{self, intent, outcome};
 
-use super::{
-    operation::Operation,
-    retry::Retry,
-    state::{StepBody, WorkflowState},
-};
+use super::{operation::Operation, retry::Retry, state::WorkflowState, step_body::StepBody};
 use crate::{
     debug::show_fields,
     digest::{self, LARGE_VALUE_BYTES_MAX},

@@ -15,6 +15,7 @@ mod payloads;
 mod race;
 mod retry;
 mod state;
+mod step_body;
 mod timer;
 mod undo;
 mod wait;
@@ -36,7 +37,8 @@ pub use map::{MapCall, SettledMapCall};
 pub use operation::Op;
 pub use race::Either;
 pub use retry::{GiveUp, Retry};
-pub(crate) use state::{Clock, StepBody, Stopwatch, WorkflowState};
+pub(crate) use state::{Clock, Stopwatch, WorkflowState};
+pub(crate) use step_body::StepBody;
 pub use undo::Mark;
 pub use wait::Wait;
 

@@ -8,7 +8,10 @@ use std::{
 
 use holdfast_proto::v1::{intent, outcome};
 
-use super::state::{Dropped, StepBody, WorkflowState};
+use super::{
+    state::{Dropped, WorkflowState},
+    step_body::StepBody,
+};
 use crate::{
     codec,
     debug::show_fields,

@@ -10,7 +10,7 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
-use super::state::{Inner, WorkflowState};
+use super::state::{Inner, Race, WorkflowState};
 use crate::journal::OperationKey;
 
 const NAME: &str = "cx.race";
@@ -25,13 +25,6 @@ pub enum Either<A, B> {
 }
 
 pub(super) type Branch<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
-
-/// A race that the function has begun.
-pub(super) struct Race {
-    is_over: bool,
-    /// The race that has this one in a branch.
-    around: Option<usize>,
-}
 
 /// Returns the number and the output of the branch that completes first.
 pub(super) async fn first_of<T>(

@@ -22,16 +22,13 @@ use super::{
     horizon::Horizon,
     map_items::MapItems,
     payloads::{has_hidden_token, payload_bytes},
-    race::Race,
+    step_body::{FindStepBody, StepBody},
 };
 use crate::{
     codec::Payloads,
     journal::{self, Digests, Divergence, Journal, OperationKey},
     protocol,
 };
-use steps::FindStepBody;
-
-pub(crate) use steps::StepBody;
 
 /// The number of operations that a function may start without waiting for any. A run can have 1,000 steps, timers and
 /// waits open at the same time; the rest is for values that it records and publishes.
@@ -68,6 +65,13 @@ pub(crate) struct WorkflowState {
     /// Decides which causes of errors the cluster gets.
     payloads: Payloads,
     pub(crate) inner: RefCell<Inner>,
+}
+
+/// A race that the function has begun.
+pub(super) struct Race {
+    pub(super) is_over: bool,
+    /// The race that has this one in a branch.
+    pub(super) around: Option<usize>,
 }
 
 #[derive(Default)]

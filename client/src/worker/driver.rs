@@ -34,6 +34,7 @@ use holdfast_proto::{
 pub(crate) use function::WorkflowFuture;
 pub(crate) use outbox::Outbox;
 
+use super::messages::LeftSteps;
 use crate::{
     cx::{StepBody, WorkflowState},
     error::{self, Fail},
@@ -69,17 +70,6 @@ pub(crate) enum DriverState {
     NeedsJournal,
     /// The run is over for this worker.
     Dropped,
-}
-
-/// The granted steps that a driver does not start, because its worker shuts down. Other workers execute them.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum LeftSteps {
-    #[default]
-    None,
-    /// The items of maps, of which there may be a great many.
-    Items,
-    /// Everything, because the worker has stopped its steps.
-    All,
 }
 
 impl Actions {

@@ -23,10 +23,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     assignment::Assignment,
-    driver::{Actions, Driver, DriverState, LeftSteps, Outbox},
+    driver::{Actions, Driver, DriverState, Outbox},
     executor::Executor,
     function_watchdog::{self, FunctionWatchdog, PollTracker, TrackedFunction},
-    messages::{ByRun, NodeSender, RunKey, ToDriver, ToNode},
+    messages::{ByRun, LeftSteps, NodeSender, RunKey, ToDriver, ToNode},
     metrics::RunMetrics,
     registry::Registry,
     stream_message::StreamMessage,

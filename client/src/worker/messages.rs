@@ -12,7 +12,7 @@ use foldhash::fast::RandomState;
 use holdfast_proto::v1;
 use tokio::sync::{mpsc, oneshot};
 
-use super::{driver::LeftSteps, stream_message::StreamMessage};
+use super::stream_message::StreamMessage;
 
 /// A run, with the number of its partition.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -70,6 +70,17 @@ impl NodeSender {
             drop(sender.send(message)); // fails only after the worker has shut down
         }
     }
+}
+
+/// The granted steps that a driver does not start, because its worker shuts down. Other workers execute them.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LeftSteps {
+    #[default]
+    None,
+    /// The items of maps, of which there may be a great many.
+    Items,
+    /// Everything, because the worker has stopped its steps.
+    All,
 }
 
 /// A message to the driver thread, which decodes the payloads. A number is that of the partition.

@@ -19,13 +19,12 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    driver::LeftSteps,
     driver_thread,
     executor::Executor,
     function_watchdog::FunctionWatchdog,
     lease::{LeaseTimes, STOP_GRACE},
     lease_watchdog::{LeaseWatchdog, OnOverrun},
-    messages::{DriverSender, NodeSender, ToDriver, ToNode},
+    messages::{DriverSender, LeftSteps, NodeSender, ToDriver, ToNode},
     registry::Registry,
     replay_requests::IncompleteReplays,
     runtime_watchdog,
