@@ -21,7 +21,7 @@ use metrics::{counter, gauge};
 use parking_lot::Mutex;
 
 use crate::{
-    api::{Api, admin::members::Members},
+    api::{Api, cluster::members::Members},
     backup::schedule::LastBackup,
     labels::{limit_label, name_label},
     machine::{Engine, SnapshotRows},

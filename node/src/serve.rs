@@ -50,7 +50,7 @@ use crate::{
     api::{
         Api,
         access::{Access, keyring::Keyring, last_uses},
-        admin::{
+        cluster::{
             diagnose::Diagnostics,
             membership_check::{self, MembershipCheck},
         },

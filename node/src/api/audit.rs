@@ -1,5 +1,7 @@
 //! Implements the `Audit` service, which lists who has changed what, and records changes that no other command makes.
 
+pub(super) mod routes;
+
 use std::{cmp::Reverse, sync::Arc, time::Duration};
 
 use tokio::time::timeout;

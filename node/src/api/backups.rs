@@ -20,14 +20,14 @@ use holdfast_scheduler::{
     rows::Fault,
 };
 
-use super::{ClusterApi, cluster};
+use super::{
+    Api, Call, Hop,
+    change_once::{Operation, Outcome},
+    cluster::{self, ClusterApi},
+    forward::Method,
+    status,
+};
 use crate::{
-    api::{
-        Api, Call, Hop,
-        change_once::{Operation, Outcome},
-        forward::Method,
-        status,
-    },
     backup::{
         BackupError, Place,
         jobs::{Backups, Job},

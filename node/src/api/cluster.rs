@@ -1,5 +1,14 @@
 //! Implements the `Cluster` service: forming the cluster, its members and leadership.
 
+mod addresses;
+mod cluster_status;
+pub mod diagnose;
+pub mod members;
+pub mod membership_check;
+mod noop;
+pub(super) mod routes;
+mod settings;
+
 use std::{sync::Arc, time::Duration};
 
 use futures::future::join_all;
@@ -14,14 +23,14 @@ use holdfast_raft::{
     MemberError, NewMember, NodeId,
 };
 
+use super::{
+    Api, Call, Hop,
+    access::Caller,
+    audit,
+    change_once::{Operation, Outcome},
+    status,
+};
 use crate::{
-    api::{
-        Api, Call, Hop,
-        access::Caller,
-        audit,
-        change_once::{Operation, Outcome},
-        noop, status,
-    },
     machine::Engine,
     partitions::{FIRST_PARTITION, Partition},
 };
@@ -197,7 +206,7 @@ impl ClusterApi {
     }
 }
 
-type NoopStream = ReceiverStream<Result<v1::NoopReply, Status>>;
+pub(super) type NoopStream = ReceiverStream<Result<v1::NoopReply, Status>>;
 
 grpc_service! {
     cluster_server::Cluster for ClusterApi with NoopStream {

@@ -30,11 +30,7 @@ use tokio_stream::wrappers::WatchStream;
 use utoipa::IntoParams;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
-use holdfast_proto::{
-    codes,
-    resources::runs::Run,
-    v1::{self, runs_server::Runs as _},
-};
+use holdfast_proto::{codes, resources::runs::Run, v1};
 use holdfast_raft::Freshness;
 use holdfast_scheduler::ids::{PartitionId, RunId};
 
@@ -43,9 +39,12 @@ use self::{
     data::EventData,
     filter::{Filter, parse_types, type_of},
 };
-use super::{Http, extract::Params, response::Problem};
+use super::{
+    access::Caller,
+    http::{Http, extract::Params, response::Problem},
+    status,
+};
 use crate::{
-    api::{access::Caller, status},
     events::{Change, Event, EventPosition, Ring},
     partitions::Partition,
     stop::stopped,

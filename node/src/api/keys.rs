@@ -1,5 +1,7 @@
 //! Implements the `Keys` service, which creates, lists and revokes API keys, and knows only their hashes.
 
+pub(super) mod routes;
+
 use std::sync::Arc;
 
 use prost::Message;

@@ -1,5 +1,7 @@
 //! Implements the `Limits` service: the rate and concurrency limits that steps share.
 
+pub(super) mod routes;
+
 use std::sync::Arc;
 
 use tonic::{Request, Response, Status};
@@ -16,10 +18,8 @@ use holdfast_scheduler::{
     views::{self, LimitView},
 };
 
-use crate::{
-    api::{Api, Call, describe, requested_freshness, status},
-    partitions::Partition,
-};
+use super::{Api, Call, describe, requested_freshness, status};
+use crate::partitions::Partition;
 
 pub struct LimitsApi(pub Arc<Api>);
 

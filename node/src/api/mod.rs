@@ -1,6 +1,6 @@
 //! The gRPC services, and the HTTP/JSON API on top of them.
 //!
-//! A service decodes a message, proposes a command or reads rows, and encodes the reply. Every
+//! Each resource has a module with its service, and its routes in `routes`. A service decodes a message, proposes a command or reads rows, and encodes the reply. Every
 //! reply contains the log position that it reflects. Calls that need the leader are forwarded to it
 //! once. What a command does is decided in `scheduler`.
 
@@ -8,30 +8,30 @@
 mod service;
 
 pub mod access;
-pub mod admin;
 pub mod audit;
+pub mod backups;
 mod blocking;
 pub mod call_counters;
 mod change_once;
+pub mod cluster;
 pub mod describe;
+pub mod events;
 pub mod forward;
 pub mod http;
 pub mod keys;
+pub mod limits;
 pub mod memory;
-pub mod noop;
 mod outbound;
 mod pages;
 mod propose;
-mod run_order;
 pub mod runs;
 pub mod schedules;
-mod shapes;
-mod spellings;
 pub mod status;
 pub mod steps;
 pub mod waits;
 pub mod work;
 pub mod workers;
+pub mod workflows;
 
 use std::sync::Arc;
 
@@ -60,7 +60,7 @@ use crate::{
 };
 
 use access::{Access, Caller};
-use admin::{diagnose::Diagnostics, membership_check::MembershipCheck};
+use cluster::{diagnose::Diagnostics, membership_check::MembershipCheck};
 use forward::{Forwarder, Hop};
 use memory::WorkerMemory;
 

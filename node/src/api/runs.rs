@@ -5,6 +5,10 @@ mod filters;
 mod journal;
 mod read;
 mod restart;
+pub(super) mod routes;
+mod run_order;
+mod shapes;
+mod spellings;
 mod start;
 mod watch;
 
@@ -87,7 +91,7 @@ impl RunsApi {
     }
 }
 
-type WatchStream = BoxStream<'static, Result<v1::GetReply, Status>>;
+pub(super) type WatchStream = BoxStream<'static, Result<v1::GetReply, Status>>;
 
 grpc_service! {
     runs_server::Runs for RunsApi with WatchStream {

@@ -1,6 +1,7 @@
 //! Implements the `Schedules` service, which creates, shows and changes schedules and starts runs of them by hand.
 
 mod requested_runs;
+pub(super) mod routes;
 
 use std::sync::Arc;
 

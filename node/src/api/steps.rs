@@ -5,6 +5,7 @@
 
 mod heartbeat;
 mod lease;
+pub(super) mod routes;
 mod sessions;
 
 use std::{

@@ -3,6 +3,8 @@
 //! An answer that the workflow function cannot deserialize is refused before anything is proposed.
 //! Its token stays valid.
 
+pub(super) mod routes;
+
 use std::sync::Arc;
 
 use tonic::{Request, Response, Status};

@@ -3,6 +3,8 @@
 //! Sessions and queues come from rows. Leases and waiting work come from the leader task, which
 //! keeps them in memory.
 
+pub(super) mod routes;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,

@@ -5,6 +5,7 @@ mod candidate;
 mod check;
 mod move_runs;
 mod retire;
+pub(super) mod routes;
 
 use std::{fmt, sync::Arc};
 
@@ -20,7 +21,7 @@ use holdfast_scheduler::{
     views,
 };
 
-use crate::api::{Api, Call, access::Caller, describe, requested_freshness, status};
+use super::{Api, Call, access::Caller, describe, requested_freshness, status};
 
 pub struct WorkflowsApi(pub Arc<Api>);
 

@@ -23,7 +23,7 @@ use super::{
     trial,
 };
 use crate::{
-    api::{Api, admin},
+    api::{Api, backups::record_backups, cluster::members::Members},
     machine::SnapshotRows,
     partitions::Partition,
     settings::backups::{self, BackupSchedule},
@@ -80,7 +80,7 @@ impl LastBackup {
 /// Stores the description of a backup in the cluster.
 pub(super) async fn record(api: &Arc<Api>, last: &LastBackup) {
     let last = serde_json::to_string(last).expect("all keys are texts");
-    if let Err(error) = admin::record_backups(api, backups::LAST, last).await {
+    if let Err(error) = record_backups(api, backups::LAST, last).await {
         tracing::warn!(
             error = error.message(),
             "the cluster does not know of its last backup, so holdfast_backup_age_seconds is too large"
@@ -187,7 +187,7 @@ impl Scheduler {
     /// scratch when the leader changes.
     async fn announce(&self, this: NodeId) {
         let node = this.0.to_string();
-        if let Err(error) = admin::record_backups(&self.api, backups::SUBSTITUTE, node).await {
+        if let Err(error) = record_backups(&self.api, backups::SUBSTITUTE, node).await {
             tracing::debug!(error = error.message(), "the next check tries again");
         }
     }
@@ -307,7 +307,7 @@ pub fn responsible(
     last: Option<&LastBackup>,
     substitute: Option<u64>,
 ) -> Option<NodeId> {
-    let members = admin::members::Members::of(&partition.replica).all;
+    let members = Members::of(&partition.replica).all;
     let up = members.into_iter().filter(|(_, member)| member.is_up);
     let up: BTreeSet<NodeId> = up.map(|(node, _)| node).collect();
     let known = [last.map(|last| last.node), substitute];

@@ -32,11 +32,13 @@ use crate::{
     api::{
         Api,
         access::Access,
-        admin,
         audit::AuditApi,
+        backups::BackupsApi,
         call_counters::{self, CallCounters},
+        cluster::ClusterApi,
         http::{self, Encrypted, Guard, Http},
         keys::KeysApi,
+        limits::LimitsApi,
         memory,
         runs::RunsApi,
         schedules::SchedulesApi,
@@ -44,6 +46,7 @@ use crate::{
         waits::WaitsApi,
         work::WorkApi,
         workers::{QueuesApi, WorkersApi},
+        workflows::WorkflowsApi,
     },
     console,
     settings::TlsSettings,
@@ -160,7 +163,7 @@ pub(crate) async fn serve(
     };
     let page = move |method: Method, uri: Uri, encrypted: MaybeEncrypted, headers: HeaderMap| {
         let scheme = if encrypted.is_some() { "https" } else { "http" };
-        let nodes = admin::ClusterApi(Arc::clone(&api)).nodes().into_iter();
+        let nodes = ClusterApi(Arc::clone(&api)).nodes().into_iter();
         let origins = nodes.map(|node| format!("{scheme}://{}", node.api));
         let origins: Vec<String> = origins.collect();
         let decoder = api.decoder.as_deref();
@@ -219,15 +222,12 @@ async fn grpc_services(api: &Arc<Api>) -> Option<Routes> {
         .add_service(waits)
         .add_service(work)
         .add_service(steps)
-        .add_service(limited!(
-            WorkflowsServer,
-            admin::WorkflowsApi(Arc::clone(api))
-        ))
-        .add_service(limited!(LimitsServer, admin::LimitsApi(Arc::clone(api))))
+        .add_service(limited!(WorkflowsServer, WorkflowsApi(Arc::clone(api))))
+        .add_service(limited!(LimitsServer, LimitsApi(Arc::clone(api))))
         .add_service(limited!(WorkersServer, WorkersApi(Arc::clone(api))))
         .add_service(limited!(QueuesServer, QueuesApi(Arc::clone(api))))
-        .add_service(limited!(ClusterServer, admin::ClusterApi(Arc::clone(api))))
-        .add_service(limited!(BackupsServer, admin::BackupsApi(Arc::clone(api))))
+        .add_service(limited!(ClusterServer, ClusterApi(Arc::clone(api))))
+        .add_service(limited!(BackupsServer, BackupsApi(Arc::clone(api))))
         .add_service(limited!(SchedulesServer, SchedulesApi(Arc::clone(api))))
         .add_service(limited!(KeysServer, KeysApi(Arc::clone(api))))
         .add_service(limited!(AuditServer, AuditApi(Arc::clone(api))));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::{FutureExt, future::BoxFuture};
 
 use crate::{
-    api::{Api, admin::members::Members},
+    api::{Api, cluster::members::Members},
     gauges,
     partitions::Partition,
     telemetry::{Check, Probes},

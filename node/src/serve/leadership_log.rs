@@ -1,6 +1,6 @@
 //! Logs each change of leadership, members and quorum in one line, for operators who investigate a failover.
 //!
-//! Two changes are logged elsewhere: `leader` logs that this node became leader, and `api::admin` logs changes of
+//! Two changes are logged elsewhere: `leader` logs that this node became leader, and `api::cluster` logs changes of
 //! members that this node made as leader, with the caller.
 
 use std::{
@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use holdfast_raft::NodeId;
 
 use crate::{
-    api::{Api, admin::members::Members},
+    api::{Api, cluster::members::Members},
     partitions::Partition,
     stop::continues_after,
 };

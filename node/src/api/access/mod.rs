@@ -12,6 +12,7 @@ pub mod last_uses;
 mod permissions;
 mod refusals;
 pub mod refused_clients;
+pub(super) mod routes;
 pub mod session;
 mod signature;
 

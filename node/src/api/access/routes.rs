@@ -20,12 +20,12 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 use holdfast_proto::resources::access::Role;
 use holdfast_scheduler::values::api_keys::ApiKey;
 
-use super::{
+use super::{role_to_wire, session};
+use crate::api::http::{
     Encrypted, Http,
     extract::Body,
     response::{JsonResponse, Problem},
 };
-use crate::api::access::{role_to_wire, session};
 
 pub fn routes() -> OpenApiRouter<Arc<Http>> {
     OpenApiRouter::new().routes(routes!(current, sign_in, sign_out))

@@ -7,12 +7,9 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::{router::OpenApiRouter, routes};
 
-use holdfast_proto::{
-    resources::access::AuditRecord,
-    v1::{self, audit_server::Audit as _},
-};
+use holdfast_proto::{resources::access::AuditRecord, v1};
 
-use super::{
+use crate::api::http::{
     Http,
     extract::Params,
     format,

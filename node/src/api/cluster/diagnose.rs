@@ -17,8 +17,7 @@ use crate::{
     clock::SystemClock,
     gauges, redact,
     settings::Settings,
-    telemetry,
-    telemetry::recent_log,
+    telemetry::{self, recent_log},
 };
 
 /// A node that does not answer within this time cannot help to find the problem.

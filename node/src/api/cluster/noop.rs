@@ -16,8 +16,11 @@ use tonic::{Status, Streaming};
 use holdfast_proto::v1;
 use holdfast_scheduler::{entry::ClientCommand, ids::PartitionId};
 
-use super::{Api, position, status};
-use crate::{machine::Proposal, partitions::Partition};
+use crate::{
+    api::{Api, position, status},
+    machine::Proposal,
+    partitions::Partition,
+};
 
 /// The reply to one message.
 pub type Reply = Result<v1::NoopReply, Status>;

@@ -1,5 +1,7 @@
 //! The routes for the state, the members and the leaders of the cluster.
 
+mod settings;
+
 use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{extract::State, http::StatusCode};
@@ -10,10 +12,10 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 use holdfast_proto::{
     codes,
     resources::cluster::{DiskMark, Group, Snapshot},
-    v1::{self, cluster_server::Cluster as _},
+    v1,
 };
 
-use super::{
+use crate::api::http::{
     Http,
     extract::{Body, Id, IdempotencyKey},
     format::{self, TextOrLiteral},
@@ -22,6 +24,7 @@ use super::{
 
 pub fn routes() -> OpenApiRouter<Arc<Http>> {
     OpenApiRouter::new()
+        .merge(settings::routes())
         .routes(routes!(cluster))
         .routes(routes!(nodes, add))
         .routes(routes!(remove))
@@ -148,10 +151,11 @@ impl Node {
 /// List the nodes of the cluster with their state.
 #[utoipa::path(get, path = "/cluster/nodes", tag = "cluster", responses((status = 200, body = Nodes)))]
 async fn nodes(State(http): State<Arc<Http>>) -> ApiResult<Nodes> {
-    let own = http.cluster.own_status().await?;
+    let cluster = super::ClusterApi(Arc::clone(&http.api));
+    let own = cluster.own_status().await?;
     let this = own.answering_node;
     let others = own.nodes.iter().filter(|node| node.node != this);
-    let mut statuses = http.cluster.node_statuses(others).await;
+    let mut statuses = cluster.node_statuses(others).await;
     let members = own.nodes.clone();
     let replicas = own.groups.iter().flat_map(|group| &group.replicas);
     let stopped = replicas.filter(|replica| !replica.failure.is_empty());

@@ -19,10 +19,11 @@ use holdfast_scheduler::{
     views,
 };
 
-use super::{ClusterApi, backups::error_code};
+use super::ClusterApi;
 use crate::{
     api::{
         Call, Hop, audit,
+        backups::error_code,
         change_once::{Operation, Outcome},
         forward::Method,
         status,
@@ -231,7 +232,7 @@ impl ClusterApi {
     }
 
     /// Sets a cluster setting in one partition.
-    pub(super) async fn set_in(
+    pub(in crate::api) async fn set_in(
         &self,
         partition: &Partition,
         setting: SetSetting,

@@ -12,7 +12,7 @@ use holdfast_proto::resources::runs::{Run, Status};
 use holdfast_scheduler::time::Timestamp;
 
 use crate::{
-    api::http::{format, workflows::Overview},
+    api::{http::format, workflows::routes::Overview},
     events::{Change, RunRef},
 };
 

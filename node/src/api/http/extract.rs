@@ -243,7 +243,7 @@ impl Http {
 
 /// Parses `GROUP:INDEX.SLOT,…` into groups and indexes.
 fn parse_positions(text: &str) -> Result<Vec<(u32, u64)>, Problem> {
-    let parsed = super::events::cursor::parse_cursor(text);
+    let parsed = crate::api::events::cursor::parse_cursor(text);
     let positions = parsed.ok_or_else(|| {
         let problem = "not a position; use the x-holdfast-position header of a response";
         Problem::field("at_least", problem)

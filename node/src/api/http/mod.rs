@@ -1,38 +1,18 @@
-//! The HTTP/JSON API on the API port, on top of the gRPC services.
+//! What all routes of the HTTP/JSON API share: the router, its limits, and the forms of requests and responses.
 //!
-//! There is one file per resource. A handler extracts its parameters, calls a service and formats
+//! The routes of a resource are in `routes`, next to its gRPC service. A handler extracts its parameters, calls a service and formats
 //! the reply. Routes and the OpenAPI document come from the same declarations, so every route is
 //! documented. Every error is a problem with a code.
 
-mod attempts;
-mod attributes;
-mod audit;
-mod changes;
-mod cluster;
-mod deploys;
 mod docs;
 mod encryption;
-mod events;
-mod extract;
-mod format;
-mod invalid_value;
-mod journal;
-mod keys;
-mod leases;
-mod limits;
+pub(super) mod extract;
+pub(super) mod format;
+pub(super) mod invalid_value;
 mod origin;
-mod payload;
+pub(super) mod payload;
 mod query;
-mod response;
-mod runs;
-mod schedules;
-mod session;
-mod settings;
-mod steps;
-mod views;
-mod waits;
-mod workers;
-mod workflows;
+pub(super) mod response;
 
 use std::{sync::Arc, time::Duration};
 
@@ -51,24 +31,30 @@ use tokio::{
 };
 use utoipa_axum::router::OpenApiRouter;
 
-use holdfast_proto::codes;
+use holdfast_proto::{
+    codes,
+    v1::{
+        audit_server, cluster_server, keys_server, limits_server, queues_server, runs_server,
+        schedules_server, steps_server, waits_server, workers_server, workflows_server,
+    },
+};
 use holdfast_scheduler::bounds::LARGE_PAYLOAD_BYTES_MAX;
 
+use self::{extract::BodyMax, invalid_value::WAIT_HINT, response::Problem};
 use super::{
     Api,
-    admin::{ClusterApi, LimitsApi, WorkflowsApi},
     audit::AuditApi,
+    cluster::{ClusterApi, NoopStream},
     keys::KeysApi,
-    runs::RunsApi,
+    limits::LimitsApi,
+    runs::{RunsApi, WatchStream},
     schedules::SchedulesApi,
     status,
     steps::StepsApi,
     waits::WaitsApi,
     workers::{QueuesApi, WorkersApi},
+    workflows::WorkflowsApi,
 };
-use extract::BodyMax;
-use invalid_value::WAIT_HINT;
-use response::Problem;
 
 pub use docs::openapi;
 pub use encryption::Encrypted;
@@ -76,7 +62,7 @@ pub(crate) use encryption::refuse_connection;
 pub use origin::{Guard, is_grpc};
 
 /// All routes of the API begin with this.
-const PREFIX: &str = "/api/v1";
+pub(super) const PREFIX: &str = "/api/v1";
 /// The number of slashes in a path such as `/api/v1/runs/ID`.
 const SLASHES_BEFORE_ID: usize = 4;
 /// The header with the ID of the node that sent a response.
@@ -99,44 +85,45 @@ const WAITING_CALL_MAX: Duration = Duration::from_secs(60);
 /// usually do not notice them.
 const LEADER_WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// What all handlers share.
+/// What all handlers share. They have only the interfaces of the services, so that each of their calls is checked and
+/// forwarded like one over gRPC.
 pub struct Http {
-    api: Arc<Api>,
-    runs: RunsApi,
-    workflows: WorkflowsApi,
-    limits: LimitsApi,
-    waits: WaitsApi,
-    workers: WorkersApi,
-    queues: QueuesApi,
-    steps: StepsApi,
-    cluster: ClusterApi,
-    schedules: SchedulesApi,
-    keys: KeysApi,
-    audit: AuditApi,
-    node: u64,
-    is_insecure: bool,
+    pub(super) api: Arc<Api>,
+    pub(super) runs: Box<dyn runs_server::Runs<WatchStream = WatchStream>>,
+    pub(super) workflows: Box<dyn workflows_server::Workflows>,
+    pub(super) limits: Box<dyn limits_server::Limits>,
+    pub(super) waits: Box<dyn waits_server::Waits>,
+    pub(super) workers: Box<dyn workers_server::Workers>,
+    pub(super) queues: Box<dyn queues_server::Queues>,
+    pub(super) steps: Box<dyn steps_server::Steps>,
+    pub(super) cluster: Box<dyn cluster_server::Cluster<NoopStream = NoopStream>>,
+    pub(super) schedules: Box<dyn schedules_server::Schedules>,
+    pub(super) keys: Box<dyn keys_server::Keys>,
+    pub(super) audit: Box<dyn audit_server::Audit>,
+    pub(super) node: u64,
+    pub(super) is_insecure: bool,
     hosts: Vec<String>,
-    stop: watch::Receiver<bool>,
+    pub(super) stop: watch::Receiver<bool>,
     calls: Semaphore,
-    lease_calls: Semaphore,
-    event_streams: Arc<Semaphore>,
+    pub(super) lease_calls: Semaphore,
+    pub(super) event_streams: Arc<Semaphore>,
 }
 
 impl Http {
     /// Event streams end when `stop` is set.
     pub fn new(api: Arc<Api>, is_insecure: bool, stop: watch::Receiver<bool>) -> Self {
         Self {
-            runs: RunsApi(Arc::clone(&api)),
-            workflows: WorkflowsApi(Arc::clone(&api)),
-            limits: LimitsApi(Arc::clone(&api)),
-            waits: WaitsApi(Arc::clone(&api)),
-            workers: WorkersApi(Arc::clone(&api)),
-            queues: QueuesApi(Arc::clone(&api)),
-            steps: StepsApi(Arc::clone(&api)),
-            cluster: ClusterApi(Arc::clone(&api)),
-            schedules: SchedulesApi(Arc::clone(&api)),
-            keys: KeysApi(Arc::clone(&api)),
-            audit: AuditApi(Arc::clone(&api)),
+            runs: Box::new(RunsApi(Arc::clone(&api))),
+            workflows: Box::new(WorkflowsApi(Arc::clone(&api))),
+            limits: Box::new(LimitsApi(Arc::clone(&api))),
+            waits: Box::new(WaitsApi(Arc::clone(&api))),
+            workers: Box::new(WorkersApi(Arc::clone(&api))),
+            queues: Box::new(QueuesApi(Arc::clone(&api))),
+            steps: Box::new(StepsApi(Arc::clone(&api))),
+            cluster: Box::new(ClusterApi(Arc::clone(&api))),
+            schedules: Box::new(SchedulesApi(Arc::clone(&api))),
+            keys: Box::new(KeysApi(Arc::clone(&api))),
+            audit: Box::new(AuditApi(Arc::clone(&api))),
             node: api.groups.this().id.0,
             is_insecure,
             hosts: Vec::new(),
@@ -167,7 +154,7 @@ impl Http {
 }
 
 /// Lets requests have this number of large payloads.
-fn with_large_payloads(
+pub(super) fn with_large_payloads(
     routes: OpenApiRouter<Arc<Http>>,
     payloads: usize,
 ) -> OpenApiRouter<Arc<Http>> {
@@ -180,25 +167,18 @@ fn with_large_payloads(
 /// The routes below `/api/v1`, with their documentation.
 fn documented_routes() -> OpenApiRouter<Arc<Http>> {
     OpenApiRouter::new()
-        .merge(runs::routes())
-        .merge(views::routes())
-        .merge(journal::routes())
-        .merge(steps::routes())
-        .merge(changes::routes())
-        .merge(waits::routes())
-        .merge(workflows::routes())
-        .merge(deploys::routes())
-        .merge(limits::routes())
-        .merge(schedules::routes())
-        .merge(workers::routes())
-        .merge(leases::routes())
-        .merge(attempts::routes())
-        .merge(cluster::routes())
-        .merge(settings::routes())
-        .merge(events::routes())
-        .merge(keys::routes())
-        .merge(audit::routes())
-        .merge(session::routes())
+        .merge(super::runs::routes::routes())
+        .merge(super::waits::routes::routes())
+        .merge(super::workflows::routes::routes())
+        .merge(super::limits::routes::routes())
+        .merge(super::schedules::routes::routes())
+        .merge(super::workers::routes::routes())
+        .merge(super::steps::routes::routes())
+        .merge(super::cluster::routes::routes())
+        .merge(super::keys::routes::routes())
+        .merge(super::audit::routes::routes())
+        .merge(super::access::routes::routes())
+        .merge(super::events::routes())
 }
 
 /// The routes below `/api`.

@@ -10,10 +10,10 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 use holdfast_proto::{
     api_key,
     resources::access::{ApiKey, Role},
-    v1::{self, keys_server::Keys as _},
+    v1,
 };
 
-use super::{
+use crate::api::http::{
     Http,
     extract::{Body, Id, IdempotencyKey, Params, ReadParams},
     format::{self, TextOrLiteral},

@@ -9,11 +9,11 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use holdfast_proto::{
     resources::limits::{Limit, LimitSpec},
-    v1::{self, limits_server::Limits as _},
+    v1,
 };
 use holdfast_scheduler::ids::LimitName;
 
-use super::{
+use crate::api::http::{
     Http,
     extract::{Body, Id, IdempotencyKey, Params, ReadParams},
     format,

@@ -1,7 +1,12 @@
 //! The routes that start, list, show and explain runs.
 
+pub(in crate::api) mod attributes;
+pub(in crate::api) mod changes;
+mod journal;
 mod restart;
 mod start_request;
+mod steps;
+mod views;
 
 use std::{fmt::Write as _, sync::Arc};
 
@@ -19,20 +24,20 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 use holdfast_proto::{
     forms::{AttributeFilter, attribute},
     resources::runs::{Run, RunSummary, Status},
-    v1::{self, runs_server::Runs as _},
+    v1,
 };
 use holdfast_raft::Freshness;
 
 use self::start_request::{StartRequest, Started};
-use super::{
-    Http,
-    extract::{Body, Id, IdempotencyKey, Params, ReadParams, parse_wait, preferred_wait},
-    format,
-    response::{ApiResult, JsonResponse, Problem},
-    with_large_payloads,
-};
+use super::{ExactStartTime, traceparent};
 use crate::{
-    api::runs::{ExactStartTime, traceparent},
+    api::http::{
+        Http,
+        extract::{Body, Id, IdempotencyKey, Params, ReadParams, parse_wait, preferred_wait},
+        format,
+        response::{ApiResult, JsonResponse, Problem},
+        with_large_payloads,
+    },
     clock::millis,
 };
 
@@ -43,6 +48,10 @@ pub fn routes() -> OpenApiRouter<Arc<Http>> {
         .routes(routes!(explain))
         .routes(routes!(result))
         .merge(restart::routes())
+        .merge(changes::routes())
+        .merge(journal::routes())
+        .merge(steps::routes())
+        .merge(views::routes())
 }
 
 /// Start a run, or return the run that was started with the same ID and input.

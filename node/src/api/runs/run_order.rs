@@ -3,13 +3,15 @@
 use holdfast_scheduler::{entry::RunOrder, levels};
 use tonic::Status;
 
-use super::{Api, status};
-use crate::partitions::Partition;
+use crate::{
+    api::{Api, status},
+    partitions::Partition,
+};
 
 impl Api {
     /// The runs of a serial key must have a partition in common, because only there they can wait for each other. The
     /// id of a run decides its partition, so with several of them no serial key is accepted.
-    pub(super) async fn verify_order(
+    pub(in crate::api) async fn verify_order(
         &self,
         partition: &Partition,
         order: &RunOrder,

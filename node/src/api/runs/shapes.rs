@@ -9,14 +9,18 @@ use holdfast_raft::Freshness;
 use holdfast_scheduler::entry::{AttemptOutcome, Report, SettleStep, Signal, Start, StatedOutcome};
 use tonic::Status;
 
-use super::{Api, blocking, status};
-use crate::{input_shapes::WorkflowInputs, machine::SnapshotRows, partitions::Partition};
+use crate::{
+    api::{Api, blocking, status},
+    input_shapes::WorkflowInputs,
+    machine::SnapshotRows,
+    partitions::Partition,
+};
 
 impl Api {
     /// Refuses an input that the workflow function cannot deserialize, a signal that an existing run
     /// waits for and cannot deserialize, and a serial key that cannot be kept. The error names the
     /// field.
-    pub(super) async fn verify_start(
+    pub(in crate::api) async fn verify_start(
         &self,
         partition: &Partition,
         start: &Start,
@@ -47,7 +51,7 @@ impl Api {
     }
 
     /// Refuses a signal that the run waits for and cannot deserialize. The error names the field.
-    pub(super) async fn verify_signal(
+    pub(in crate::api) async fn verify_signal(
         &self,
         partition: &Partition,
         signal: &Signal,
@@ -63,7 +67,7 @@ impl Api {
     /// Refuses an output that a person states for a step and that the workflow function cannot
     /// deserialize. The workers describe it, and they are connected to the leader. So any other node
     /// accepts everything, and the leader checks the call that is forwarded to it.
-    pub(super) fn verify_output(
+    pub(in crate::api) fn verify_output(
         &self,
         partition: &Partition,
         settle: &SettleStep,
@@ -83,7 +87,7 @@ impl Api {
     }
 
     /// Why the workflow function cannot deserialize the output that a worker reports. `None` if it can.
-    pub(super) fn unreadable_output(
+    pub(in crate::api) fn unreadable_output(
         &self,
         partition: &Partition,
         report: &Report,
@@ -102,7 +106,7 @@ impl Api {
     }
 
     /// Leaves a step to a person if the workflow function cannot deserialize its output.
-    pub(super) fn mark_unsure_if_unreadable(
+    pub(in crate::api) fn mark_unsure_if_unreadable(
         &self,
         partition: &Partition,
         report: &mut Report,

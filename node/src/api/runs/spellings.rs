@@ -5,13 +5,16 @@ use tonic::Status;
 use holdfast_codec::wire::spellings;
 use holdfast_scheduler::entry::{SettleStep, Signal, Start};
 
-use super::{Api, status};
-use crate::{machine::SnapshotRows, partitions::Partition};
+use crate::{
+    api::{Api, status},
+    machine::SnapshotRows,
+    partitions::Partition,
+};
 
 impl Api {
     /// The core compares bytes, so this comes before the command is proposed. A node that is behind may
     /// not find the first signal. The leader does when the call reaches it.
-    pub(super) fn use_first_spelling(
+    pub(in crate::api) fn use_first_spelling(
         &self,
         partition: &Partition,
         signal: &mut Signal,
@@ -23,7 +26,7 @@ impl Api {
     }
 
     /// As `use_first_spelling`, for the signal that a start sends.
-    pub(super) fn use_first_spelling_in(
+    pub(in crate::api) fn use_first_spelling_in(
         &self,
         partition: &Partition,
         start: &mut Start,
@@ -38,7 +41,7 @@ impl Api {
     }
 
     /// As `use_first_spelling`, for the output that a person states for a step.
-    pub(super) fn use_first_output(
+    pub(in crate::api) fn use_first_output(
         &self,
         partition: &Partition,
         settle: &mut SettleStep,

@@ -13,16 +13,18 @@ use holdfast_proto::{
         attributes::Attributes,
         schedules::{ExistingRun, Overlap, Schedule},
     },
-    v1::{self, schedules_server::Schedules as _},
+    v1,
 };
 
-use super::{
-    Http,
-    attributes::GivenAttributes,
-    extract::{Body, Id, IdempotencyKey, Params, ReadParams},
-    format::{self, TextOrLiteral},
-    payload::Payload,
-    response::{ApiResult, JsonResponse, Problem},
+use crate::api::{
+    http::{
+        Http,
+        extract::{Body, Id, IdempotencyKey, Params, ReadParams},
+        format::{self, TextOrLiteral},
+        payload::Payload,
+        response::{ApiResult, JsonResponse, Problem},
+    },
+    runs::routes::attributes::GivenAttributes,
 };
 
 pub fn routes() -> OpenApiRouter<Arc<Http>> {

@@ -2,6 +2,8 @@
 //!
 //! Times are numbers of milliseconds here, because programs read them.
 
+mod attempts;
+
 use std::sync::Arc;
 
 use axum::extract::State;
@@ -9,9 +11,9 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
-use holdfast_proto::v1::{self, steps_server::Steps as _};
+use holdfast_proto::v1;
 
-use super::{
+use crate::api::http::{
     Http,
     extract::Body,
     format,
@@ -21,6 +23,7 @@ use super::{
 
 pub fn routes() -> OpenApiRouter<Arc<Http>> {
     OpenApiRouter::new()
+        .merge(attempts::routes())
         .routes(routes!(register))
         .routes(routes!(lease))
 }

@@ -11,17 +11,19 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use holdfast_proto::{
     resources::runs::Wait,
-    v1::{self, resolve_request::Answer, waits_server::Waits as _},
+    v1::{self, resolve_request::Answer},
 };
 
-use super::{
-    Http,
-    changes::Changed,
-    extract::{Body, BodyOrNone, Id, Params},
-    format,
-    payload::{self, Payload},
-    response::{ApiResult, JsonResponse, Problem},
-    with_large_payloads,
+use crate::api::{
+    http::{
+        Http,
+        extract::{Body, BodyOrNone, Id, Params},
+        format,
+        payload::{self, Payload},
+        response::{ApiResult, JsonResponse, Problem},
+        with_large_payloads,
+    },
+    runs::routes::changes::Changed,
 };
 
 pub fn routes() -> OpenApiRouter<Arc<Http>> {

@@ -10,10 +10,10 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 use holdfast_proto::{
     codes,
     resources::workers::{Queue, Worker},
-    v1::{self, queues_server::Queues as _, workers_server::Workers as _},
+    v1,
 };
 
-use super::{
+use crate::api::http::{
     Http,
     extract::{Body, Id, IdempotencyKey, Params, ReadParams},
     format::{self, TextOrLiteral},

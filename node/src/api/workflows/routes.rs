@@ -1,5 +1,7 @@
 //! The routes for workflows and their versions, for counters of open runs, and for recent errors.
 
+mod deploys;
+
 use std::{collections::BTreeMap, sync::Arc};
 
 use axum::extract::State;
@@ -10,11 +12,11 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 use holdfast_proto::{
     codes,
     resources::workflows::{Version, Workflow, by_status},
-    v1::{self, runs_server::Runs as _, workflows_server::Workflows as _},
+    v1,
 };
 use holdfast_raft::Freshness;
 
-use super::{
+use crate::api::http::{
     Http,
     extract::{Body, Id, IdempotencyKey, Params, ReadParams},
     format,
@@ -23,6 +25,7 @@ use super::{
 
 pub fn routes() -> OpenApiRouter<Arc<Http>> {
     OpenApiRouter::new()
+        .merge(deploys::routes())
         .routes(routes!(list))
         .routes(routes!(get, set_current))
         .routes(routes!(overview))

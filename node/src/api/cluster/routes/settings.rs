@@ -7,12 +7,9 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
-use holdfast_proto::{
-    resources::cluster::ClusterSetting,
-    v1::{self, cluster_server::Cluster as _},
-};
+use holdfast_proto::{resources::cluster::ClusterSetting, v1};
 
-use super::{
+use crate::api::http::{
     Http,
     extract::{Body, Id, IdempotencyKey},
     format::TextOrLiteral,

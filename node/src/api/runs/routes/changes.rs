@@ -7,12 +7,9 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
-use holdfast_proto::{
-    resources::runs::Status,
-    v1::{self, runs_server::Runs as _},
-};
+use holdfast_proto::{resources::runs::Status, v1};
 
-use super::{
+use crate::api::http::{
     Http,
     extract::{Body, Id, IdAndName, IdempotencyKey},
     payload::Payload,
@@ -36,9 +33,9 @@ pub fn routes() -> OpenApiRouter<Arc<Http>> {
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Changed {
     /// Run ID.
-    pub(super) id: String,
+    pub id: String,
     /// Status after the change.
-    pub(super) status: Status,
+    pub status: Status,
 }
 
 pub(super) fn changed(

@@ -7,12 +7,9 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::{router::OpenApiRouter, routes};
 
-use holdfast_proto::{
-    resources::journal::JournalRow,
-    v1::{self, runs_server::Runs as _},
-};
+use holdfast_proto::{resources::journal::JournalRow, v1};
 
-use super::{
+use crate::api::http::{
     Http,
     extract::{Id, Params},
     response::{ApiResult, JsonResponse},

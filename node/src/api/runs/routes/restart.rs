@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::{router::OpenApiRouter, routes};
 
-use holdfast_proto::v1::{self, runs_server::Runs as _};
+use holdfast_proto::v1;
 
 use super::start_request::Started;
 use crate::api::http::{

@@ -12,8 +12,8 @@ use holdfast_proto::{
     v1,
 };
 
+use super::attributes::GivenAttributes;
 use crate::api::http::{
-    attributes::GivenAttributes,
     extract::{IdempotencyKey, Object},
     format::{self, TextOrLiteral},
     payload::{self, Payload},

@@ -9,12 +9,12 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use holdfast_proto::{
     resources::runs::StepInFlight,
-    v1::{self, runs_server::Runs as _, settle_step_request::Outcome},
+    v1::{self, settle_step_request::Outcome},
 };
 
-use super::{
+use super::changes::{Changed, changed};
+use crate::api::http::{
     Http,
-    changes::{Changed, changed},
     extract::{Body, IdAndName, IdempotencyKey, Params},
     format,
     payload::{self, Payload},

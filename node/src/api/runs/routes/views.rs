@@ -7,12 +7,9 @@ use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
-use holdfast_proto::{
-    codes,
-    v1::{self, runs_server::Runs as _},
-};
+use holdfast_proto::{codes, v1};
 
-use super::{
+use crate::api::http::{
     Http,
     extract::{Id, IdAndName, Params, ReadParams},
     payload::Payload,

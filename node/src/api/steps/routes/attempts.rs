@@ -7,13 +7,13 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
-use holdfast_proto::v1::{self, attempt_outcome::Kind, steps_server::Steps as _};
+use holdfast_proto::v1::{self, attempt_outcome::Kind};
 
-use super::{
+use super::Drain;
+use crate::api::http::{
     Http,
     extract::{Body, Object},
     format,
-    leases::Drain,
     payload::Payload,
     response::{ApiResult, JsonResponse},
     with_large_payloads,

@@ -9,10 +9,10 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use holdfast_proto::{
     resources::workflows::{DivergingRun, MovedRun},
-    v1::{self, workflows_server::Workflows as _},
+    v1,
 };
 
-use super::{
+use crate::api::http::{
     Http,
     extract::{Body, Id, IdAndName, IdempotencyKey},
     format,
