@@ -44,7 +44,7 @@ macro_rules! keys {
 }
 
 keys! {
-    1 => Group,
+    1 => Partition,
     2 => Run(run),
     3 => Finished(run),
     4 => Input(run, generation),
@@ -61,7 +61,7 @@ keys! {
     15 => ByTime(started, run),
     16 => ByEnd(class, ended, run),
     17 => Token(token),
-    18 => OpenQuestion(since, run, intent),
+    18 => OpenQuestion(since, run, operation),
     19 => ByAttribute(name, value, started, run),
     20 => Call(run, request, kind),
     21 => Setting(name),
@@ -70,7 +70,7 @@ keys! {
     32 => AuditOfRun(run, position),
     43 => Schedule(name),
     50 => ByParent(parent, started, run),
-    51 => UndoableChild(parent, generation, intent),
+    51 => UndoableChild(parent, generation, operation),
     60 => LargePayload(run, payload),
     61 => Part(run, payload, number),
     62 => EarlyParts(stored, run),
@@ -144,7 +144,7 @@ mod tests {
         let name = Name::new("order").unwrap();
         let newest = NewestFirst::from_time(Timestamp(1_000));
         vec![
-            Key::Group,
+            Key::Partition,
             Key::Run(run.clone()),
             Key::Finished(run.clone()),
             Key::Input(run.clone(), Generation(1)),

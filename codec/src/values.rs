@@ -7,9 +7,9 @@ use bytes::Bytes;
 use holdfast_scheduler::{
     entry::{KeyHash, NodeSecret},
     ids::{
-        AdvanceNo, DeliveryNo, Digest, Epoch, FeatureLevel, Fence, Generation, IntentNo, LimitName,
-        Name, NodeId, ParentSpan, PayloadId, Priority, ProcessId, Protocol, RequestId, RunId, Seq,
-        SerialKey, SessionId, Token, Version,
+        AdvanceNo, DeliveryNo, Digest, Epoch, FeatureLevel, Fence, Generation, LimitName, Name,
+        NodeId, OperationNo, ParentSpan, PayloadId, Priority, ProcessId, Protocol, RequestId,
+        RunId, Seq, SerialKey, SessionId, Token, Version,
     },
     time::{Millis, Timestamp},
 };
@@ -164,7 +164,7 @@ newtypes!(
     Epoch,
     FeatureLevel,
     Generation,
-    IntentNo,
+    OperationNo,
     KeyHash,
     Millis,
     NodeId,

@@ -95,19 +95,19 @@ fn read_as_requests(bytes: &[u8]) {
 
 /// Removes what messages cannot express: 0 and the empty text mean "not given" in them, and replies
 /// have no retry policy.
-fn sendable(mut intent: Intent) -> Intent {
+fn sendable(mut operation: Operation) -> Operation {
     let nonzero = |span: Option<Millis>| span.filter(|span| span.0 != 0);
-    match &mut intent.kind {
-        IntentKind::Step(spec) | IntentKind::Map(MapSpec { step: spec, .. }) => {
+    match &mut operation.kind {
+        OperationKind::Step(spec) | OperationKind::Map(MapSpec { step: spec, .. }) => {
             spec.retry = RetryPolicy::default();
             spec.timeout = nonzero(spec.timeout);
             spec.heartbeat = nonzero(spec.heartbeat);
             spec.inline &= spec.queue.is_none();
             spec.output_shape = None; // the driver knows it from the workflow's code
         }
-        IntentKind::Child(spec) => (spec.parent, spec.refusal) = (None, None),
-        IntentKind::Timer(TimerSpec::At(at)) => *at = (*at).max(Timestamp(1)),
-        IntentKind::Wait {
+        OperationKind::Child(spec) => (spec.parent, spec.refusal) = (None, None),
+        OperationKind::Timer(TimerSpec::At(at)) => *at = (*at).max(Timestamp(1)),
+        OperationKind::Wait {
             timeout,
             ask,
             shape,
@@ -117,17 +117,17 @@ fn sendable(mut intent: Intent) -> Intent {
             *timeout = nonzero(*timeout);
             *ask = ask.take().filter(|ask| !ask.is_empty());
         }
-        IntentKind::Timer(TimerSpec::After(_))
-        | IntentKind::Record(_)
-        | IntentKind::Publish { .. }
-        | IntentKind::SetAttribute { .. }
-        | IntentKind::Withdraw(_)
-        | IntentKind::UndoTo(_)
-        | IntentKind::Fold(_)
-        | IntentKind::Complete(_)
-        | IntentKind::Fail { .. } => {}
+        OperationKind::Timer(TimerSpec::After(_))
+        | OperationKind::Record(_)
+        | OperationKind::Publish { .. }
+        | OperationKind::SetAttribute { .. }
+        | OperationKind::Withdraw(_)
+        | OperationKind::UndoTo(_)
+        | OperationKind::Fold(_)
+        | OperationKind::Complete(_)
+        | OperationKind::Fail { .. } => {}
     }
-    intent
+    operation
 }
 
 proptest! {
@@ -161,7 +161,7 @@ proptest! {
             };
         }
         as_prost! {
-            Key::Group => GroupRow, Key::Run(_) => RunRow, Key::Finished(_) => FinishedRow,
+            Key::Partition => PartitionRow, Key::Run(_) => RunRow, Key::Finished(_) => FinishedRow,
             Key::Journal(..) => JournalRow, Key::Signal(..) => SignalRow, Key::Session(_) => SessionRow,
             Key::Limit(_) => LimitRow, Key::Workflow(_) => WorkflowRow, Key::Version(..) => VersionRow,
             Key::Token(_) => QuestionRow, Key::Call(..) => CallRow,
@@ -214,16 +214,16 @@ proptest! {
     }
 
     #[test]
-    fn intents_survive_the_way_to_a_driver_and_back(mut choices in choices()) {
-        let intents = vec![sendable(choices.intent()), sendable(choices.intent())];
-        let row = JournalRow { intents: intents.clone(), ..choices.journal() };
+    fn operations_survive_the_way_to_a_driver_and_back(mut choices in choices()) {
+        let operations = vec![sendable(choices.operation()), sendable(choices.operation())];
+        let row = JournalRow { operations: operations.clone(), ..choices.journal() };
         let sent = wire::journal_row_to_wire(1, &row, true).encode_to_vec();
         let read = v1::JournalRow::decode(&sent[..]).unwrap();
         let run = "order-1".to_owned();
-        let intents_read = read.intents;
+        let operations_read = read.intents;
         let protocol = 3; // for child runs
-        let again = v1::Advance { run, intents: intents_read, protocol, ..v1::Advance::default() };
-        prop_assert_eq!(wire::advance(again).unwrap().intents, intents);
+        let again = v1::Advance { run, intents: operations_read, protocol, ..v1::Advance::default() };
+        prop_assert_eq!(wire::advance(again).unwrap().operations, operations);
     }
 
     #[test]
@@ -248,8 +248,8 @@ proptest! {
     #[test]
     fn damaged_requests_never_panic(mut choices in choices(), damage in damage()) {
         let row = wire::journal_row_to_wire(1, &choices.journal(), true);
-        let (run, intents) = ("order-1".to_owned(), row.intents);
-        let sent = v1::Advance { run, intents, ..v1::Advance::default() }.encode_to_vec();
+        let (run, operations) = ("order-1".to_owned(), row.intents);
+        let sent = v1::Advance { run, intents: operations, ..v1::Advance::default() }.encode_to_vec();
         read_as_requests(&damaged(&sent.into(), &damage));
     }
 

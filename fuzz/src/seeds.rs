@@ -363,7 +363,7 @@ fn client_messages() -> Vec<Vec<u8>> {
         input: b"1".to_vec().into(),
         ..Default::default()
     };
-    let intent = |kind| v1::Intent {
+    let operation = |kind| v1::Intent {
         entry: 1,
         key: Some(key.clone()),
         digest: 7,
@@ -380,9 +380,9 @@ fn client_messages() -> Vec<Vec<u8>> {
         fence: 9,
         number: 1,
         results: vec![result],
-        intents: vec![
-            intent(v1::intent::Kind::Step(step)),
-            intent(v1::intent::Kind::Complete(b"1".to_vec().into())),
+        operations: vec![
+            operation(v1::intent::Kind::Step(step)),
+            operation(v1::intent::Kind::Complete(b"1".to_vec().into())),
         ],
         ..Default::default()
     };

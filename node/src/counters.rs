@@ -32,7 +32,7 @@ pub(crate) async fn follow(
     let mut readers: BTreeMap<u32, LeaderEvents> = BTreeMap::new();
     while continues_after(COUNT_INTERVAL, &mut stop).await {
         for partition in partitions.all() {
-            let reader = readers.entry(partition.group).or_default();
+            let reader = readers.entry(partition.number).or_default();
             reader.read(&partition, &events, |event| counters.count(event));
         }
     }
@@ -59,7 +59,7 @@ impl LeaderEvents {
         if let Some(epoch) = partition.clock.epoch() {
             self.start_epoch(epoch);
         }
-        self.read_ring(&events.ring(partition.group), handle);
+        self.read_ring(&events.ring(partition.number), handle);
     }
 
     fn read_ring(&mut self, ring: &Ring, mut handle: impl FnMut(&Event)) {
@@ -213,7 +213,7 @@ fn seconds_between(from: Timestamp, to: Timestamp) -> f64 {
 
 #[cfg(test)]
 mod tests {
-    use holdfast_scheduler::ids::{IntentNo, NodeId, RunId};
+    use holdfast_scheduler::ids::{NodeId, OperationNo, RunId};
     use metrics_exporter_prometheus::PrometheusBuilder;
 
     use super::*;
@@ -236,7 +236,7 @@ mod tests {
                 id: RunId::from_stored("order-1"),
                 workflow: Name::from_stored("order"),
             },
-            intent: IntentNo(0),
+            operation: OperationNo(0),
             step: Name::from_stored("pay"),
             queue: Name::from_stored("orders"),
             purpose: Purpose::Step,

@@ -251,7 +251,7 @@ impl Watcher {
                 };
                 // There is none if every other node is short of space, or was tried a short time ago.
                 if let Some(successor) = self.find_successor(&partition, needed) {
-                    self.transfer(partition.group, successor).await;
+                    self.transfer(partition.number, successor).await;
                 }
             }
         }
@@ -274,7 +274,7 @@ impl Watcher {
         let tried = self.tried.lock();
         let others = status.voters.iter().flatten().copied();
         let untried =
-            others.filter(|id| *id != this && !tried.contains_key(&(partition.group, *id)));
+            others.filter(|id| *id != this && !tried.contains_key(&(partition.number, *id)));
         let candidates = untried.map(|id| {
             let matched = status.replication.get(&id).copied().flatten();
             Candidate {

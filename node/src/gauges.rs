@@ -152,7 +152,7 @@ fn expires_soon(key: &ApiKey, now: Timestamp) -> bool {
 fn update_consensus(partition: &Partition, labels: &KnownLabels) {
     let replica = &partition.replica;
     let status = replica.status();
-    let group = partition.group.to_string();
+    let group = partition.number.to_string();
     let last_log = status.last_log.unwrap_or(0);
     let age = status.quorum_ack_age.unwrap_or_default();
     let members = Members::of(replica);
@@ -197,7 +197,7 @@ fn update_consensus(partition: &Partition, labels: &KnownLabels) {
                 .set(ahead_ms as f64 / 1000.0);
         }
     }
-    update_lags(partition.group, last_log, &status.replication, labels);
+    update_lags(partition.number, last_log, &status.replication, labels);
 }
 
 /// `replication` has the last entry of each follower. It is empty on a node that does not lead.
@@ -248,7 +248,7 @@ async fn update_runs(partition: &Partition, labels: &KnownLabels) {
         };
         counts = found;
     }
-    let group = || partition.group.to_string();
+    let group = || partition.number.to_string();
     for status in OPEN_STATUSES {
         let versions = counts.versions.iter().map(|(version, _)| &version.open);
         let missing = counts.missing.iter().map(|workflow| &workflow.open);
@@ -266,8 +266,8 @@ async fn update_runs(partition: &Partition, labels: &KnownLabels) {
     ] {
         gauge!("holdfast_runs_paused", "group" => group(), "reason" => reason).set(count as f64);
     }
-    update_stranded(partition.group, &counts.versions, labels);
-    update_missing(partition.group, &counts.missing, labels);
+    update_stranded(partition.number, &counts.versions, labels);
+    update_missing(partition.number, &counts.missing, labels);
 }
 
 /// Updates the numbers of child runs that wait for a workflow which no worker has registered.
@@ -325,7 +325,7 @@ async fn update_limits(api: &Api, partition: &Partition, labels: &KnownLabels) {
             return; // The leader task needs the same rows, and logs the error.
         }
     }
-    let group = partition.group;
+    let group = partition.number;
     labels.set(("holdfast_limit_waiting", "limit"), group, waiting);
     labels.set(("holdfast_limit_closed", "limit"), group, closed);
 }
@@ -355,7 +355,7 @@ async fn update_work(api: &Api, partition: &Partition, labels: &KnownLabels) {
             let combined = values.entry(name_label("queue", &queue.name)).or_default();
             *combined = combine(*combined, value(queue));
         }
-        labels.set((metric, "queue"), partition.group, values);
+        labels.set((metric, "queue"), partition.number, values);
     };
     let sum = |left, right| left + right;
     by_queue("holdfast_queue_depth", &|queue| queue.depth as f64, sum);
@@ -365,7 +365,7 @@ async fn update_work(api: &Api, partition: &Partition, labels: &KnownLabels) {
         sum,
     );
     by_queue("holdfast_oldest_ready_age_seconds", &oldest_age, f64::max);
-    let group = || partition.group.to_string();
+    let group = || partition.number.to_string();
     for (kind, count) in [("drive", leases.drives), ("step", leases.steps)] {
         gauge!("holdfast_leases_live", "group" => group(), "kind" => kind).set(count as f64);
     }

@@ -142,7 +142,7 @@ fn open_partition(
         input_shapes,
     } = handles.of(group);
     let partition = Partition {
-        group: group.0,
+        number: group.0,
         namespace: Arc::clone(namespace),
         replica,
         indexes,

@@ -145,7 +145,7 @@ impl LeaderTask {
         let (fired_sender, fired) = mpsc::unbounded_channel();
         let lease_times = node.lease_times;
         let started_unix_ms = node.clock.wall_ms();
-        let group = partition.group.to_string();
+        let group = partition.number.to_string();
         let expired_leases = metrics::counter!("holdfast_leases_expired_total", "group" => group);
         Self {
             partition,
@@ -304,14 +304,14 @@ impl LeaderTask {
     fn log_read_error(&self, error: &ReadError) {
         static LOG: ProblemLog = ProblemLog::new();
         if !matches!(error, ReadError::Stopped) && LOG.is_due() {
-            tracing::warn!(group = self.partition.group, %error, "cannot read rows");
+            tracing::warn!(group = self.partition.number, %error, "cannot read rows");
         }
     }
 
     fn log_fault(&self, fault: &Fault) {
         static LOG: ProblemLog = ProblemLog::new();
         if LOG.is_due() {
-            tracing::error!(group = self.partition.group, %fault, "cannot decode the rows of this replica");
+            tracing::error!(group = self.partition.number, %fault, "cannot decode the rows of this replica");
         }
     }
 

@@ -177,7 +177,7 @@ impl Machine for Engine {
                     .push(Change::LeaderChanged { node: claim.node });
             }
             events.changes = changes;
-            let group = rows.group().map_err(|fault| Fault(fault.0))?;
+            let group = rows.partition().map_err(|fault| Fault(fault.0))?;
             events.clock = group.unwrap_or_default().clock;
         }
         if let Some(tap) = &mut self.tap {
@@ -207,7 +207,7 @@ impl Machine for Engine {
 
     /// A newer release may have raised the feature level of the data, which is the first byte of the group's row.
     fn verify(rows: &RowSnapshot<'_>) -> Result<(), Fault> {
-        let group = rows.get(&keys::encode(&Key::Group));
+        let group = rows.get(&keys::encode(&Key::Partition));
         let group = group.map_err(|fault| Fault(fault.to_string()))?;
         let level = group.and_then(|row| row.first().copied());
         let level = level.map_or(levels::FIRST, |level| FeatureLevel(level.into()));

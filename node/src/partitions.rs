@@ -53,8 +53,8 @@ const CLAIM_MAX: Duration = Duration::from_secs(4);
 const CLAIM_PAUSE: Duration = Duration::from_millis(2);
 
 pub struct Partition {
-    /// The number of the partition and of its consensus group.
-    pub group: u32,
+    /// `raft` knows the partition as the group with this number.
+    pub number: u32,
     /// A part of every idempotency key. It was fixed when the cluster was formed.
     pub namespace: Arc<str>,
     pub replica: Replica<Engine>,
@@ -139,7 +139,7 @@ impl Partition {
     pub fn offers<'a, R: ReadRows + ?Sized>(&'a self, rows: &'a R) -> Offers<'a, R> {
         Offers {
             rows,
-            group: self.group,
+            group: self.number,
             namespace: &self.namespace,
             now: self.approximate_now(),
         }
@@ -218,7 +218,7 @@ impl Partition {
     pub fn moved_message(&self) -> Message {
         let address = self.other_leader_address().unwrap_or_default();
         Message::Moved(v1::Moved {
-            partition: self.group,
+            partition: self.number,
             address,
         })
     }
@@ -258,7 +258,7 @@ impl Partitions {
         let partitions = self.0.read();
         partitions
             .iter()
-            .find(|partition| partition.group == id.0)
+            .find(|partition| partition.number == id.0)
             .cloned()
     }
 
@@ -272,7 +272,7 @@ impl Partitions {
         let owner = run.partition(count);
         partitions
             .iter()
-            .find(|partition| partition.group == owner.0)
+            .find(|partition| partition.number == owner.0)
             .cloned()
     }
 }

@@ -18,7 +18,7 @@ use holdfast_proto::{
 };
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
-    entry::IntentKind,
+    entry::OperationKind,
     ids::{Generation, RunId, Seq},
     reply::{End, Status},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, TypedRows},
@@ -53,7 +53,7 @@ pub(crate) async fn follow(
         is_stopped = !continues_after(CHECK_INTERVAL, &mut stop).await;
         for partition in partitions.all() {
             let mut ended = Vec::new();
-            let reader = readers.entry(partition.group).or_default();
+            let reader = readers.entry(partition.number).or_default();
             reader.read(&partition, &events, |event| {
                 if let Change::Status {
                     run,
@@ -138,8 +138,9 @@ fn was_failed_by_function<R: ReadRows + ?Sized>(
         &KeyRange::starting_at(journal, PrefixDepth::Two),
         &mut |_, row| {
             if let Row::Journal(row) = row {
-                let mut intents = row.intents.iter();
-                is_found |= intents.any(|intent| matches!(intent.kind, IntentKind::Fail { .. }));
+                let mut operations = row.operations.iter();
+                is_found |= operations
+                    .any(|operation| matches!(operation.kind, OperationKind::Fail { .. }));
             }
             !is_found
         },

@@ -19,7 +19,7 @@ use rustix::time::{ClockId, clock_gettime};
 use holdfast_scheduler::{
     apply::Applied,
     entry::Entry,
-    ids::{IntentNo, LogIndex, RunId},
+    ids::{LogIndex, OperationNo, RunId},
     rows::{self, ReadRows, TypedRows},
 };
 
@@ -64,7 +64,7 @@ pub struct GroupTap {
 impl GroupTap {
     /// Starts with the rows of this process's start, or of an installed snapshot.
     pub fn rebuilt(&mut self, rows: &dyn ReadRows) {
-        let group = rows.group().ok().flatten().unwrap_or_default();
+        let group = rows.partition().ok().flatten().unwrap_or_default();
         (self.epoch, self.clock) = (group.epoch, group.clock.0);
     }
 
@@ -76,9 +76,9 @@ impl GroupTap {
         at: LogIndex,
         entry: &Entry,
         applied: &Applied,
-        admitted: &[(RunId, IntentNo)],
+        admitted: &[(RunId, OperationNo)],
     ) -> Result<(), rows::Fault> {
-        let group = rows.group()?.unwrap_or_default();
+        let group = rows.partition()?.unwrap_or_default();
         (self.epoch, self.clock) = (group.epoch, group.clock.0);
         self.pending = Some(line::describe(rows, at, entry, applied, admitted)?);
         Ok(())

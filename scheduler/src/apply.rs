@@ -4,12 +4,13 @@ use crate::{
     apply_context::ApplyContext,
     audit_log,
     commands::{
-        admit_waiters, advance, attach, become_leader, change_keys, change_run, change_schedule,
-        collect_expired_runs, deploy, expire_leases, fire_due, grant_lease,
+        admit_waiters, advance, answer_wait, attach, become_leader, change_keys, change_run,
+        change_schedule, collect_expired_runs, complete_step, deploy, expire_leases, fire_due,
+        grant_lease,
         idempotency::{self, CallIdentity},
-        jump_clock, move_run, progress, ramp_version, repair, report, resolve, restart_run,
-        retire_version, retry_now, return_leases, run_schedule, save_value, set_limit, set_setting,
-        settle_step, signal, start, store_part,
+        jump_clock, move_run, progress, ramp_version, repair, report, restart_run, retire_version,
+        retry_now, return_leases, run_schedule, save_value, set_limit, set_setting, signal, start,
+        store_part,
     },
     effect::Effect,
     entry::{Body, ClientCommand, Command, Entry, LeaderCommand},
@@ -44,22 +45,24 @@ pub fn apply<R: Rows>(
             "entry {log_index} needs feature level {level}, this release knows {known}; start the newer release again"
         )));
     }
-    let stored = rows.group()?.unwrap_or_default();
-    let mut group = stored.clone();
-    group.level = group.level.max(entry.level);
+    let stored = rows.partition()?.unwrap_or_default();
+    let mut partition = stored.clone();
+    partition.level = partition.level.max(entry.level);
     match &entry.body {
-        Body::BecomeLeader(command) => Ok(become_leader::apply(rows, group, log_index, command)),
+        Body::BecomeLeader(command) => {
+            Ok(become_leader::apply(rows, partition, log_index, command))
+        }
         Body::Batch {
             epoch,
             proposed_at,
             commands,
         } => {
-            let is_current_epoch = epoch.0 == group.epoch;
-            group.clock = group.clock.max(*proposed_at);
-            if group != stored {
-                rows.put(Key::Group, Row::Group(group.clone()));
+            let is_current_epoch = epoch.0 == partition.epoch;
+            partition.clock = partition.clock.max(*proposed_at);
+            if partition != stored {
+                rows.put(Key::Partition, Row::Partition(partition.clone()));
             }
-            let mut context = ApplyContext::begin_entry(rows, indexes, log_index, &group);
+            let mut context = ApplyContext::begin_entry(rows, indexes, log_index, &partition);
             context.expect_commands(commands.len());
             let mut replies = Vec::with_capacity(commands.len());
             for (slot, command) in (0..).zip(commands) {
@@ -107,7 +110,9 @@ fn apply_client_command<R: Rows>(
     match command {
         ClientCommand::Start(start) => on_run(context, &start.run, start, start::apply),
         ClientCommand::Signal(signal) => on_run(context, &signal.run, signal, signal::apply),
-        ClientCommand::Resolve(answer) => on_run(context, &answer.run, answer, resolve::apply),
+        ClientCommand::AnswerWait(answer) => {
+            on_run(context, &answer.run, answer, answer_wait::apply)
+        }
         ClientCommand::ChangeRun(action, change) => on_run_once(
             context,
             command,
@@ -130,9 +135,13 @@ fn apply_client_command<R: Rows>(
         ClientCommand::Deploy(deploy) => on_cluster(context, command, deploy, deploy::apply),
         ClientCommand::SetLimit(limit) => on_cluster(context, command, limit, set_limit::apply),
         ClientCommand::Noop(_) | ClientCommand::RecordChange(_) => Ok(Reply::Done),
-        ClientCommand::SettleStep(settle) => {
-            on_run_once(context, command, &settle.run, settle, settle_step::apply)
-        }
+        ClientCommand::CompleteStep(completion) => on_run_once(
+            context,
+            command,
+            &completion.run,
+            completion,
+            complete_step::apply,
+        ),
         ClientCommand::SetSetting(setting) => {
             on_cluster(context, command, setting, set_setting::apply)
         }

@@ -24,7 +24,7 @@ use crate::{
     time::Timestamp,
     values::{
         limit::Limit,
-        run::{FinishedRun, Group, RestartData, Run},
+        run::{FinishedRun, PartitionRow, RestartData, Run},
     },
 };
 
@@ -38,7 +38,7 @@ pub struct ApplyContext<'a, R: Rows> {
     pub now: Timestamp,
     /// The group clock without its jumps, for the age of what is deleted or forgotten.
     pub steady_now: Timestamp,
-    /// The feature level of the group.
+    /// The feature level of the partition.
     pub level: FeatureLevel,
     /// Who sent the current command, if the client has an API key or a certificate.
     pub requester: Option<Requester>,
@@ -59,19 +59,19 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
         rows: &'a mut R,
         indexes: &'a mut MemoryIndexes,
         log_index: LogIndex,
-        group: &Group,
+        partition: &PartitionRow,
     ) -> Self {
         Self {
             rows,
             indexes,
             log_index,
             slot: Slot(0),
-            now: group.clock,
-            steady_now: group.steady_clock(),
-            level: group.level,
+            now: partition.clock,
+            steady_now: partition.steady_clock(),
+            level: partition.level,
             requester: None,
             has_written: false,
-            incarnation: group.incarnation,
+            incarnation: partition.incarnation,
             fences_minted: 0,
             tickets_issued: 0,
             pending: PendingRows::default(),
@@ -354,7 +354,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
         let Some(link) = &child.parent_run else {
             return;
         };
-        let key = Key::UndoableChild(link.run.clone(), link.generation, Reverse(link.intent));
+        let key = Key::UndoableChild(link.run.clone(), link.generation, Reverse(link.operation));
         let child = Run {
             buffered: (0, 0), // the signals are deleted
             ..child.clone()

@@ -21,10 +21,10 @@ pub const SAVED_BYTES_MAX: usize = 16 * 1024;
 pub const COMMANDS_PER_ENTRY_MAX: usize = 512;
 /// Further steps stay scheduled until the leader grants them.
 pub const GRANTS_PER_COMMAND_MAX: usize = 128;
-/// A driver splits a longer list of intents into several Advances.
-pub const INTENTS_PER_ADVANCE_MAX: usize = 128;
+/// A driver splits a longer list of operations into several Advances.
+pub const OPERATIONS_PER_ADVANCE_MAX: usize = 128;
 /// The open steps, timers and waits of one run. They are stored in its row.
-pub const OPEN_INTENTS_MAX: usize = 1_000;
+pub const OPEN_OPERATIONS_MAX: usize = 1_000;
 /// The attached children of one run that have not ended. The run has to end all of them before it
 /// ends itself.
 pub const CHILDREN_OPEN_MAX: u32 = 10_000;

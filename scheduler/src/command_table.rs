@@ -8,8 +8,8 @@ use std::borrow::Cow;
 use crate::{
     commands::{idempotency::digest, start},
     entry::{
-        CallKind, ChangeRun, ChangeSchedule, ClientCommand, KeyChange, LimitSpec, RampVersion,
-        RestartRun, RetryNow, ScheduleChange, SetLimit, SettleStep, StatedOutcome, Timing,
+        CallKind, ChangeRun, ChangeSchedule, ClientCommand, CompleteStep, KeyChange, LimitSpec,
+        RampVersion, RestartRun, RetryNow, ScheduleChange, SetLimit, StatedOutcome, Timing,
     },
     ids::{Digest, FeatureLevel, Name, RequestId, RunId, Version},
     levels,
@@ -26,10 +26,10 @@ impl ClientCommand {
             // Clients start and change runs. The key of a start depends on the feature level: see `commands/start.rs`.
             Self::Start(start) => of_run("start", &start.run).recorded(start.workflow.as_str()).starts_runs(),
             Self::Signal(signal) => of_run("signal", &signal.run).recorded(signal.name.as_str()),
-            Self::Resolve(answer) => of_run("answer", &answer.run).recorded(answer.by.as_str()),
+            Self::AnswerWait(answer) => of_run("answer", &answer.run).recorded(answer.by.as_str()),
             Self::ChangeRun(action, change) => of_change(*action, change),
             Self::RetryNow(retry) => of_retry(retry),
-            Self::SettleStep(settle) => of_settled_step(settle),
+            Self::CompleteStep(completion) => of_completed_step(completion),
             Self::RestartRun(restart) => of_restart(restart).starts_runs(),
             // The number of journal rows is no argument, because the run may have continued before a repeat.
             Self::MoveRun(moved) => of_run("move", &moved.run)
@@ -50,8 +50,8 @@ impl ClientCommand {
 
             // Nodes have made these changes already.
             Self::RecordChange(text) => of_other("change-cluster").recorded(text.as_str()).frees_space(),
-            Self::RememberCall(call) => of_part("remember-call", ClusterPart::Operation(call.operation.clone()))
-                .with_key(CallKind::Operation, &call.request, call.digest).frees_space(),
+            Self::RememberCall(call) => of_part("remember-call", ClusterPart::NodeChange(call.name.clone()))
+                .with_key(CallKind::NodeChange, &call.request, call.digest).frees_space(),
 
             // Workers do their work. Fences say what counts, and the journal has the results.
             Self::Attach(_) => of_other("attach"),
@@ -168,19 +168,19 @@ fn of_restart(restart: &RestartRun) -> CommandInfo<'_> {
         .recorded(from)
 }
 
-fn of_settled_step(settle: &SettleStep) -> CommandInfo<'_> {
-    let step = settle.step.to_string();
-    let (name, kind, code, text): (_, &[u8], &[u8], &[u8]) = match &settle.outcome {
+fn of_completed_step(completion: &CompleteStep) -> CommandInfo<'_> {
+    let step = completion.step.to_string();
+    let (name, kind, code, text): (_, &[u8], &[u8], &[u8]) = match &completion.outcome {
         StatedOutcome::Done(output) => ("complete-step", b"done", b"", output),
         StatedOutcome::Failed { code, message } => {
             let (code, message) = (code.as_bytes(), message.as_bytes());
             ("fail-step", b"failed", code, message)
         }
     };
-    let (by, reason) = (settle.by.as_bytes(), settle.reason.as_bytes());
+    let (by, reason) = (completion.by.as_bytes(), completion.reason.as_bytes());
     let arguments = [step.as_bytes(), kind, code, text, by, reason];
-    of_run(name, &settle.run)
-        .once(CallKind::Settle, &settle.request, &arguments)
+    of_run(name, &completion.run)
+        .once(CallKind::CompleteStep, &completion.request, &arguments)
         .recorded(step)
 }
 
@@ -429,7 +429,7 @@ mod tests {
     use super::*;
     use crate::{
         entry::{ScheduledTime, StepSelector},
-        ids::{IntentNo, LimitName},
+        ids::{LimitName, OperationNo},
         time::Timestamp,
     };
 
@@ -519,9 +519,9 @@ mod tests {
         });
         let expected = "pause|order-1|lunch".to_owned();
         assert_eq!(stored(&pause), (expected, 17_817_354_696_257_337_403));
-        let settle = ClientCommand::SettleStep(SettleStep {
+        let completion = ClientCommand::CompleteStep(CompleteStep {
             run,
-            step: StepSelector::Entry(IntentNo(3)),
+            step: StepSelector::Entry(OperationNo(3)),
             outcome: StatedOutcome::Failed {
                 code: "DECLINED".to_owned(),
                 message: "no money".to_owned(),
@@ -531,6 +531,6 @@ mod tests {
             request: key(),
         });
         let expected = "fail-step|order-1|#3".to_owned();
-        assert_eq!(stored(&settle), (expected, 10_166_865_828_206_407_685));
+        assert_eq!(stored(&completion), (expected, 10_166_865_828_206_407_685));
     }
 }

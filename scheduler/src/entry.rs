@@ -5,8 +5,8 @@
 //! nothing under another epoch than the one in which it was proposed.
 
 mod deploys;
-mod intents;
 mod leader_commands;
+mod operations;
 mod schedules;
 mod worker_commands;
 
@@ -14,10 +14,10 @@ use bytes::Bytes;
 
 pub use self::{
     deploys::{Deploy, MoveRun, RampVersion, RestartPoint, RestartRun, RetireVersion},
-    intents::{ChildSpec, Intent, IntentKind, MapSpec, StepSpec, TimerSpec, Withdrawal},
     leader_commands::{
         AdmitWaiters, CollectExpiredRuns, ExpireLeases, GrantLease, Work, WorkflowCutoff,
     },
+    operations::{ChildSpec, MapSpec, Operation, OperationKind, StepSpec, TimerSpec, Withdrawal},
     schedules::{ChangeSchedule, NewSchedule, PassedTime, RunSchedule, ScheduleChange},
     worker_commands::{
         Advance, Attach, AttemptOutcome, Progress, Report, ReturnLeases, SaveValue, StepResult,
@@ -40,7 +40,7 @@ pub use crate::values::{
 
 use crate::{
     ids::{
-        Digest, Epoch, FeatureLevel, IntentNo, LimitName, Name, NodeId, ParentSpan, RequestId,
+        Digest, Epoch, FeatureLevel, LimitName, Name, NodeId, OperationNo, ParentSpan, RequestId,
         RunId, SessionId, Token,
     },
     time::{Millis, Timestamp},
@@ -124,7 +124,7 @@ pub enum ClientCommand {
     Start(Start),
     Signal(Signal),
     /// Answers a wait by its token.
-    Resolve(Resolve),
+    AnswerWait(AnswerWait),
     ChangeRun(RunAction, ChangeRun),
     RetryNow(RetryNow),
     Attach(Attach),
@@ -140,7 +140,7 @@ pub enum ClientCommand {
     SetLimit(SetLimit),
     /// Changes nothing. For measuring the log.
     Noop(Bytes),
-    SettleStep(SettleStep),
+    CompleteStep(CompleteStep),
     SetSetting(SetSetting),
     RampVersion(RampVersion),
     RetireVersion(RetireVersion),
@@ -194,7 +194,7 @@ pub enum CallKind {
     Pause = 4,
     Resume = 5,
     Retry = 6,
-    Settle = 7,
+    CompleteStep = 7,
     Move = 8,
     Restart = 9,
     SetLimit = 20,
@@ -210,12 +210,12 @@ pub enum CallKind {
     DeleteSchedule = 30,
     RevokeKey = 31,
     /// Nodes have made the change, and not a command.
-    Operation = 32,
+    NodeChange = 32,
 }
 
 /// An operator states the outcome of a step or an undo.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SettleStep {
+pub struct CompleteStep {
     pub run: RunId,
     pub step: StepSelector,
     pub outcome: StatedOutcome,
@@ -230,7 +230,7 @@ pub struct SettleStep {
 pub enum StepSelector {
     /// Must match exactly one of them.
     Name(Name),
-    Entry(IntentNo),
+    Entry(OperationNo),
 }
 
 impl std::fmt::Display for StepSelector {
@@ -265,7 +265,7 @@ pub struct SetSetting {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RememberCall {
     /// What was changed, such as `the removal of node 3`.
-    pub operation: Name,
+    pub name: Name,
     pub request: RequestId,
     /// The digest of the arguments.
     pub digest: Digest,
@@ -347,7 +347,7 @@ pub struct Signal {
 
 /// Answers the wait that has this token.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Resolve {
+pub struct AnswerWait {
     pub run: RunId,
     pub token: Token,
     /// The name that the caller gave. May be empty.

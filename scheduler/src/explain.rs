@@ -13,14 +13,14 @@ use std::{
 use crate::{
     commands::lost_lease::LOST_WORKERS,
     effect::Needs,
-    ids::{IntentNo, LimitName, Name, Protocol, RunId, SerialKey, SessionId, Ticket, Version},
+    ids::{LimitName, Name, OperationNo, Protocol, RunId, SerialKey, SessionId, Ticket, Version},
     memory_indexes::MemoryIndexes,
     reply::End,
     rows::{Fault, ReadRows, TypedRows},
     time::{Millis, Timestamp, format_span},
     values::{
         limit::Limit,
-        run::{FinishedRun, Mode, OpenIntent, OpenKind, Run, Session},
+        run::{FinishedRun, Mode, OpenKind, OpenOperation, Run, Session},
         run_order::QueuePlace,
         step::{AttemptState, Attempts, Phase, Step},
     },
@@ -192,9 +192,9 @@ fn explain_turn<R: ReadRows + ?Sized>(
 
 /// The steps that workers execute. A map has one name for all of its items.
 fn steps_in_progress(run: &Run) -> Vec<String> {
-    let is_leased = |(_, step): &(IntentNo, &Step)| step.attempts.lease().is_some();
+    let is_leased = |(_, step): &(OperationNo, &Step)| step.attempts.lease().is_some();
     let steps = run.steps().filter(is_leased);
-    let steps = steps.filter(|(intent, _)| !run.is_item(*intent));
+    let steps = steps.filter(|(operation, _)| !run.is_item(*operation));
     let mut names: Vec<String> = steps
         .map(|(_, step)| step.handler_name().to_string())
         .collect();
@@ -303,7 +303,7 @@ fn explain_waiting<R: ReadRows + ?Sized>(
     run: &Run,
     now: Timestamp,
 ) -> Result<String, Fault> {
-    let is_undo_to = |open: &OpenIntent| matches!(open.kind, OpenKind::UndoTo(_));
+    let is_undo_to = |open: &OpenOperation| matches!(open.kind, OpenKind::UndoTo(_));
     if run.open.values().any(is_undo_to) {
         return undoing::explain_requested(rows, run, now);
     }
@@ -453,7 +453,7 @@ fn explain_limit(limit: &Limit, position: Option<usize>, now: Timestamp) -> Stri
 
 fn evidence(run: &Run, now: Timestamp) -> Vec<String> {
     let mut lines = Vec::new();
-    let operations = views::open_intents(run);
+    let operations = views::open_operations(run);
     let names = repeated(operations.iter().map(|open| open.name.as_str()));
     for open in &operations {
         let mut state = describe_state(open, now);
@@ -461,13 +461,13 @@ fn evidence(run: &Run, now: Timestamp) -> Vec<String> {
             state.push_str(", with a saved value");
         }
         let state = with_reason(state, &open.last_error);
-        let number = number_if(names.contains(open.name.as_str()), open.intent);
+        let number = number_if(names.contains(open.name.as_str()), open.operation);
         lines.push(format!("{}{number}: {state}", open.name));
     }
     let steps = repeated(run.undos.iter().map(|undo| undo.step.as_str()));
     for undo in &run.undos {
         let state = name_of_state(views::undo_state(run, undo));
-        let number = number_if(steps.contains(undo.step.as_str()), undo.intent);
+        let number = number_if(steps.contains(undo.step.as_str()), undo.operation);
         lines.push(format!(
             "undo {} of {}{number}: {state}",
             undo.undo, undo.step
@@ -487,9 +487,9 @@ fn repeated<'n>(names: impl Iterator<Item = &'n str>) -> BTreeSet<&'n str> {
     names.filter(|name| !seen.insert(*name)).collect()
 }
 
-fn number_if(needed: bool, intent: IntentNo) -> String {
+fn number_if(needed: bool, operation: OperationNo) -> String {
     if needed {
-        format!(" (#{intent})")
+        format!(" (#{operation})")
     } else {
         String::new()
     }
@@ -517,7 +517,7 @@ fn describe_state(open: &OpenView, now: Timestamp) -> String {
 
 /// Says what follows a failed attempt at a step, a probe or an undo. `run` has recorded the failure.
 /// `None` if it has ended.
-pub fn next_try(run: Option<&Run>, intent: IntentNo) -> String {
+pub fn next_try(run: Option<&Run>, operation: OperationNo) -> String {
     let Some(run) = run else {
         return "no more tries: the run has ended".to_owned();
     };
@@ -527,8 +527,8 @@ pub fn next_try(run: Option<&Run>, intent: IntentNo) -> String {
     }
     // An undo has the number of its step, and may begin as soon as the step has failed.
     let has_failed = |undo: &&Attempts| undo.failures > 0;
-    let undo = || run.undo(intent)?.attempts.as_ref().filter(has_failed);
-    let attempts = run.step(intent).map(|step| &step.attempts).or_else(undo);
+    let undo = || run.undo(operation)?.attempts.as_ref().filter(has_failed);
+    let attempts = run.step(operation).map(|step| &step.attempts).or_else(undo);
     match attempts.map(|attempts| &attempts.state) {
         Some(AttemptState::Backoff { until, since }) => {
             format!("next try in {}", format_span(until.since(*since)))

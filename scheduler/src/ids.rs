@@ -35,9 +35,9 @@ numbers! {
     SessionId(u64);
     /// How often a run id has been started, from 1.
     Generation(u32);
-    /// Numbers the intents of a run and generation from 0, without gaps. Never used again. Messages
-    /// and users call an intent an entry.
-    IntentNo(u32);
+    /// Numbers the operations of a run and generation from 0, without gaps. Never used again. Messages
+    /// and users call an operation an entry.
+    OperationNo(u32);
     /// Numbers the journal rows of a run and generation from 0.
     Seq(u32);
     /// Numbers the Advances under one driver's fence from 1.

@@ -279,14 +279,15 @@ fn workflow_key(run: &Run) -> Key {
 fn index_questions<R: Rows>(context: &mut ApplyContext<'_, R>, change: &RunChange) {
     let (before, after) = (change.before.as_deref(), change.after.as_deref());
     let questions = |run| Option::into_iter(run).flat_map(Run::questions);
-    // A generation never uses the number of an intent again.
-    let has = |run: Option<&Run>, intent| run.is_some_and(|run| run.open.contains_key(&intent));
-    let key = |since, intent| Key::OpenQuestion(since, change.id.clone(), intent);
-    for (intent, since) in questions(before).filter(|(intent, _)| !has(after, *intent)) {
-        context.delete(key(since, intent));
+    // A generation never uses the number of an operation again.
+    let has =
+        |run: Option<&Run>, operation| run.is_some_and(|run| run.open.contains_key(&operation));
+    let key = |since, operation| Key::OpenQuestion(since, change.id.clone(), operation);
+    for (operation, since) in questions(before).filter(|(operation, _)| !has(after, *operation)) {
+        context.delete(key(since, operation));
     }
-    for (intent, since) in questions(after).filter(|(intent, _)| !has(before, *intent)) {
-        context.put(key(since, intent), Row::Mark);
+    for (operation, since) in questions(after).filter(|(operation, _)| !has(before, *operation)) {
+        context.put(key(since, operation), Row::Mark);
     }
 }
 
@@ -341,11 +342,11 @@ pub fn delete_end_key<R: Rows>(context: &mut ApplyContext<'_, R>, run: &Finished
 pub fn remove_finished_run<R: Rows>(context: &mut ApplyContext<'_, R>, run: &FinishedRun) {
     delete_end_key(context, run);
     if let Some(parent) = run.parent_run.as_ref().filter(|_| run.kept_for_parent) {
-        let intent = Reverse(parent.intent);
+        let operation = Reverse(parent.operation);
         context.delete(Key::UndoableChild(
             parent.run.clone(),
             parent.generation,
-            intent,
+            operation,
         ));
     }
     if run.forgotten {

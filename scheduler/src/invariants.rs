@@ -8,7 +8,7 @@ use std::{
 use crate::{
     bounds,
     entry::CallKind,
-    ids::{Generation, IntentNo, LimitName, Name, RequestId, RunId, SerialKey, Ticket, Version},
+    ids::{Generation, LimitName, Name, OperationNo, RequestId, RunId, SerialKey, Ticket, Version},
     index_rows,
     memory_indexes::{IndexedRun, MemoryIndexes},
     reply::Status,
@@ -116,7 +116,10 @@ fn check_run(run: &Run, violations: &mut Vec<String>) {
             "run {id} keeps a withdrawn step that no worker executes"
         ));
     }
-    if !run.undos.is_sorted_by(|one, next| one.intent < next.intent) {
+    if !run
+        .undos
+        .is_sorted_by(|one, next| one.operation < next.operation)
+    {
         violations.push(format!("the undos of run {id} are out of order"));
     }
     check_maps(run, violations);
@@ -129,10 +132,10 @@ fn check_maps(run: &Run, violations: &mut Vec<String>) {
         violations.push(format!("run {id} has too many items in progress"));
     }
     for map in &run.maps {
-        let (intent, in_flight) = (map.intent, run.items_of(map).count());
+        let (operation, in_flight) = (map.operation, run.items_of(map).count());
         if in_flight > map.spec.in_flight_max as usize {
             violations.push(format!(
-                "map {intent} of run {id} has {in_flight} items in progress"
+                "map {operation} of run {id} has {in_flight} items in progress"
             ));
         }
         let (ended, again) = (map.done + map.failed, map.again.len());
@@ -140,7 +143,7 @@ fn check_maps(run: &Run, violations: &mut Vec<String>) {
         if map.begun as usize != ended as usize + in_flight + again && !may_lack_items {
             let begun = map.begun;
             violations.push(format!(
-                "map {intent} of run {id} has begun {begun} items, {ended} ended and {in_flight} are in progress"
+                "map {operation} of run {id} has begun {begun} items, {ended} ended and {in_flight} are in progress"
             ));
         }
     }
@@ -243,7 +246,7 @@ fn check_undos<R: ReadRows + ?Sized>(
                 .flatten()
             {
                 if rows.journal_row(&run.id, run.generation, seq)?.is_none() {
-                    let (id, step) = (&run.id, undo.intent);
+                    let (id, step) = (&run.id, undo.operation);
                     violations.push(format!(
                         "run {id} lacks row {seq}, with which step {step} is undone"
                     ));
@@ -384,10 +387,10 @@ fn check_questions<R: ReadRows + ?Sized>(
 ) -> Result<(), Fault> {
     let mut expected = BTreeSet::new();
     for run in runs {
-        for (intent, since) in run.questions() {
-            expected.insert(Key::OpenQuestion(since, run.id.clone(), intent));
+        for (operation, since) in run.questions() {
+            expected.insert(Key::OpenQuestion(since, run.id.clone(), operation));
         }
-        for (intent, open) in &run.open {
+        for (operation, open) in &run.open {
             let OpenKind::Wait {
                 token: Some(token), ..
             } = &open.kind
@@ -395,17 +398,17 @@ fn check_questions<R: ReadRows + ?Sized>(
                 continue;
             };
             let leads_here = |question: &Arc<Question>| {
-                let wait = (&question.run, question.generation, question.intent);
-                wait == (&run.id, run.generation, *intent) && question.answer.is_none()
+                let wait = (&question.run, question.generation, question.operation);
+                wait == (&run.id, run.generation, *operation) && question.answer.is_none()
             };
             if !rows.question(*token)?.as_ref().is_some_and(leads_here) {
                 let id = &run.id;
-                violations.push(format!("the token of wait {intent} of {id} is lost"));
+                violations.push(format!("the token of wait {operation} of {id} is lost"));
             }
         }
     }
     let mut found = BTreeSet::new();
-    let first = Key::OpenQuestion(Timestamp(0), RunId::from_stored(""), IntentNo(0));
+    let first = Key::OpenQuestion(Timestamp(0), RunId::from_stored(""), OperationNo(0));
     let questions = KeyRange::starting_at(first, PrefixDepth::Kind);
     rows.scan(&questions, &mut |key, _| found.insert(key))?;
     compare("the open questions", &found, &expected, violations);
@@ -561,7 +564,7 @@ fn check_cluster_calls<R: ReadRows + ?Sized>(
         counts.insert((day, part), count);
         true
     })?;
-    let oldest = Day::of(rows.group()?.unwrap_or_default().clock).previous();
+    let oldest = Day::of(rows.partition()?.unwrap_or_default().clock).previous();
     calls.retain(|(day, _), _| *day >= oldest);
     counts.retain(|(day, _), _| *day >= oldest);
     if counts != calls {

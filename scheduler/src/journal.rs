@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::{
     apply_context::ApplyContext,
     effect::Effect,
-    ids::{DeliveryNo, IntentNo},
+    ids::{DeliveryNo, OperationNo},
     large_payload, levels,
     reply::{ItemOutcomes, JournalRow, Outcome},
     rows::{Key, Row, Rows},
@@ -27,7 +27,7 @@ impl<R: Rows> ApplyContext<'_, R> {
             seen: None,
             outcomes: Vec::new(),
             items: None,
-            intents: Vec::new(),
+            operations: Vec::new(),
             cancel: None,
             note: None,
         };
@@ -76,14 +76,14 @@ impl<R: Rows> ApplyContext<'_, R> {
 /// The contents of a journal row that no driver wrote. The fields are those of `JournalRow`.
 #[derive(Debug, Default)]
 pub struct Delivery {
-    pub outcomes: Vec<(IntentNo, Outcome)>,
+    pub outcomes: Vec<(OperationNo, Outcome)>,
     pub items: Option<ItemOutcomes>,
     pub cancel: Option<String>,
     pub note: Option<String>,
 }
 
 impl Delivery {
-    pub fn outcomes(outcomes: Vec<(IntentNo, Outcome)>) -> Self {
+    pub fn outcomes(outcomes: Vec<(OperationNo, Outcome)>) -> Self {
         Self {
             outcomes,
             ..Self::default()

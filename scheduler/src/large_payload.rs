@@ -15,10 +15,10 @@ use twox_hash::XxHash3_128;
 use crate::{
     bounds::{INLINE_PAYLOAD_BYTES_MAX, LARGE_PAYLOAD_BYTES_MAX, PART_BYTES},
     entry::{
-        Advance, AttemptOutcome, ChildSpec, ClientCommand, Intent, IntentKind, Start,
+        Advance, AttemptOutcome, ChildSpec, ClientCommand, Operation, OperationKind, Start,
         StatedOutcome, StepSpec, StorePart,
     },
-    ids::{IntentNo, PayloadId, Protocol, RunId},
+    ids::{OperationNo, PayloadId, Protocol, RunId},
     reply::{JournalRow, Outcome, Rejected},
     rows::{Fault, ReadRows, TypedRows},
 };
@@ -71,10 +71,10 @@ pub fn take_parts(command: &mut ClientCommand) -> Vec<StorePart> {
             }
         }
         ClientCommand::Signal(signal) => take(&signal.run, &mut signal.payload, &mut parts),
-        ClientCommand::Resolve(answer) => take(&answer.run, &mut answer.payload, &mut parts),
-        ClientCommand::SettleStep(settle) => {
-            if let StatedOutcome::Done(output) = &mut settle.outcome {
-                take(&settle.run, output, &mut parts);
+        ClientCommand::AnswerWait(answer) => take(&answer.run, &mut answer.payload, &mut parts),
+        ClientCommand::CompleteStep(completion) => {
+            if let StatedOutcome::Done(output) = &mut completion.outcome {
+                take(&completion.run, output, &mut parts);
             }
         }
         ClientCommand::Report(report) => {
@@ -84,11 +84,11 @@ pub fn take_parts(command: &mut ClientCommand) -> Vec<StorePart> {
             for result in &mut advance.results {
                 take_output(&advance.run, &mut result.outcome, &mut parts);
             }
-            for intent in &mut advance.intents {
-                if let IntentKind::Step(StepSpec { input: payload, .. })
-                | IntentKind::Child(ChildSpec { input: payload, .. })
-                | IntentKind::Fold(payload)
-                | IntentKind::Complete(payload) = &mut intent.kind
+            for operation in &mut advance.operations {
+                if let OperationKind::Step(StepSpec { input: payload, .. })
+                | OperationKind::Child(ChildSpec { input: payload, .. })
+                | OperationKind::Fold(payload)
+                | OperationKind::Complete(payload) = &mut operation.kind
                 {
                     take(&advance.run, payload, &mut parts);
                 }
@@ -208,7 +208,7 @@ pub fn started_with(start: &Start) -> impl Iterator<Item = PayloadId> + '_ {
 pub fn sent_with(advance: &Advance) -> impl Iterator<Item = PayloadId> + '_ {
     let results = advance.results.iter();
     let outputs = results.filter_map(|result| output_of(&result.outcome));
-    outputs.chain(advance.intents.iter().filter_map(payload_of))
+    outputs.chain(advance.operations.iter().filter_map(payload_of))
 }
 
 /// The large payloads to which a row of the journal refers.
@@ -216,7 +216,7 @@ pub fn referred_to_by(row: &JournalRow) -> impl Iterator<Item = PayloadId> + '_ 
     let items = row.items.iter().flat_map(|items| &items.outcomes);
     let outcomes = row.outcomes.iter().chain(items);
     let outputs = outcomes.filter_map(|(_, outcome)| received_with(outcome));
-    outputs.chain(row.intents.iter().filter_map(payload_of))
+    outputs.chain(row.operations.iter().filter_map(payload_of))
 }
 
 fn received_with(outcome: &Outcome) -> Option<PayloadId> {
@@ -227,16 +227,16 @@ fn received_with(outcome: &Outcome) -> Option<PayloadId> {
 }
 
 /// Distributes outcomes over several rows of the journal if their large payloads do not fit into one message.
-pub fn split_outcomes(outcomes: Vec<(IntentNo, Outcome)>) -> Vec<Vec<(IntentNo, Outcome)>> {
+pub fn split_outcomes(outcomes: Vec<(OperationNo, Outcome)>) -> Vec<Vec<(OperationNo, Outcome)>> {
     let (mut rows, mut row, mut row_bytes) = (Vec::new(), Vec::new(), 0);
-    for (intent, outcome) in outcomes {
+    for (operation, outcome) in outcomes {
         let bytes = received_with(&outcome).map_or(0, |large| large.bytes as usize);
         if row_bytes + bytes > LARGE_PAYLOAD_BYTES_MAX {
             rows.push(mem::take(&mut row));
             row_bytes = 0;
         }
         row_bytes += bytes;
-        row.push((intent, outcome));
+        row.push((operation, outcome));
     }
     rows.push(row);
     rows
@@ -252,8 +252,8 @@ pub fn replayed_bytes(row: &JournalRow) -> u64 {
         Outcome::Failed { code, message, .. } => (code.len() + message.len()) as u64,
         Outcome::Fired | Outcome::TimedOut | Outcome::Cancelled(_) => 0,
     });
-    let intents = row.intents.iter().filter_map(Intent::payload);
-    outcomes.chain(intents.map(whole)).sum()
+    let operations = row.operations.iter().filter_map(Operation::payload);
+    outcomes.chain(operations.map(whole)).sum()
 }
 
 /// The large output of an attempt.
@@ -265,8 +265,8 @@ pub fn output_of(outcome: &AttemptOutcome) -> Option<PayloadId> {
 }
 
 /// The large input of a step or a child run, the large state of a fold, or the large output of the run.
-fn payload_of(intent: &Intent) -> Option<PayloadId> {
-    let payload = intent.payload()?;
+fn payload_of(operation: &Operation) -> Option<PayloadId> {
+    let payload = operation.payload()?;
     PayloadId::parse(payload)
 }
 
@@ -283,7 +283,7 @@ mod tests {
         ClientCommand::Report(Report {
             run: RunId::from_stored("order-1"),
             result: StepResult {
-                intent: IntentNo(0),
+                operation: OperationNo(0),
                 fence: Fence::from_wire(1),
                 outcome: AttemptOutcome::Done(output),
             },
@@ -351,7 +351,7 @@ mod tests {
         let half = u32::try_from(LARGE_PAYLOAD_BYTES_MAX / 2).unwrap();
         let outcomes = [half, half, 1, 1].map(|bytes| {
             let large = PayloadId { digest: 7, bytes };
-            (IntentNo(0), Outcome::Done(large.reference()))
+            (OperationNo(0), Outcome::Done(large.reference()))
         });
         let rows = split_outcomes(outcomes.into());
         let lengths: Vec<usize> = rows.iter().map(Vec::len).collect();

@@ -1,9 +1,9 @@
-//! Feature levels: the replicated behaviour that all members of a group support.
+//! Feature levels: the replicated behaviour that all members of a partition support.
 //!
 //! Replicas of two releases apply the same log and must write the same rows. So every change to a
-//! row, a reply or a stored text gets a level here, and happens only once the group has reached it:
-//! `context.level >= levels::SECOND`. The leader raises the group's level when every member
-//! supports the next one. From then on an older release refuses the group's data; until then
+//! row, a reply or a stored text gets a level here, and happens only once the partition has reached it:
+//! `context.level >= levels::SECOND`. The leader raises the partition's level when every member
+//! supports the next one. From then on an older release refuses the partition's data; until then
 //! members can return to the older release. The meaning of a released level never changes.
 //!
 //! Each release has one level, to which everything belongs that it changes. Numbers 2 and 3 were
@@ -43,7 +43,7 @@ pub const FIRST: FeatureLevel = FeatureLevel(1);
 /// - runs fold their journals;
 /// - large payloads are stored in parts (`StorePart`);
 /// - limits with a key follow the declaration of their family (`TidyLimits`);
-/// - a drive goes on as long as its worker has more intents to send;
+/// - a drive goes on as long as its worker has more operations to send;
 /// - the row of a run says where the journal has the deliveries of its last reply, and does not repeat
 ///   them;
 /// - journals describe the outputs that workflows expect from other workers;

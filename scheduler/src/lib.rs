@@ -1,7 +1,7 @@
 //! The replicated core of Holdfast: what each command does to a run, and what the leader does next.
 //!
 //! Everywhere in Holdfast, "the core" is this crate. The type `Core` in `raft` is something else: it
-//! runs the consensus of a group.
+//! runs the consensus of a partition.
 //!
 //! The core does no IO and reads no clock: rows and times are arguments. Start reading at `apply`,
 //! which runs one function of `commands` for each command of a log entry. A command loads rows,

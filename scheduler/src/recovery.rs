@@ -16,7 +16,7 @@ use crate::{
     memory_indexes::MemoryIndexes,
     rows::{Fault, Key, Row, Rows, TypedRows},
     steps::{self, StepFilter, StepView},
-    values::run::Group,
+    values::run::PartitionRow,
     views,
 };
 
@@ -52,16 +52,16 @@ pub fn begin_incarnation<R: Rows>(
     log_index: LogIndex,
     loss: Loss,
 ) -> Result<Vec<StepView>, Fault> {
-    let group = rows.group()?.unwrap_or_default();
-    if group.incarnation >= INCARNATION_MAX {
+    let partition = rows.partition()?.unwrap_or_default();
+    if partition.incarnation >= INCARNATION_MAX {
         return Err(Fault(format!(
             "the cluster was recovered or restored {INCARNATION_MAX} times; start a new one"
         )));
     }
-    let group = Group {
-        incarnation: group.incarnation + 1,
+    let partition = PartitionRow {
+        incarnation: partition.incarnation + 1,
         boot: None,
-        ..group
+        ..partition
     };
     let interrupted = running_steps(rows)?;
     let sessions = views::sessions(rows)?;
@@ -69,8 +69,8 @@ pub fn begin_incarnation<R: Rows>(
     sessions.extend(indexes.leases.keys());
     sessions.sort_unstable();
     sessions.dedup();
-    rows.put(Key::Group, Row::Group(group.clone()));
-    let mut context = ApplyContext::begin_entry(rows, indexes, log_index, &group);
+    rows.put(Key::Partition, Row::Partition(partition.clone()));
+    let mut context = ApplyContext::begin_entry(rows, indexes, log_index, &partition);
     for session in sessions {
         end_session_at_once(&mut context, session, loss.reason())?;
     }
@@ -87,7 +87,7 @@ pub fn remove_settings<R: Rows>(rows: &mut R, names: &[&str]) {
 
 /// The steps and undos that workers execute, of all runs.
 fn running_steps<R: Rows>(rows: &R) -> Result<Vec<StepView>, Fault> {
-    let now = rows.group()?.unwrap_or_default().clock;
+    let now = rows.partition()?.unwrap_or_default().clock;
     let (mut running, mut after) = (Vec::new(), None);
     loop {
         let (page, next) = steps::list(rows, StepFilter::Running, now, &after, STEPS_PER_PAGE)?;

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::{
     commands::idempotency::{self, CallIdentity},
-    entry::{CallKind, ClientCommand, SettleStep, Signal, StatedOutcome},
+    entry::{CallKind, ClientCommand, CompleteStep, Signal, StatedOutcome},
     ids::{Digest, Generation, Name, PayloadId, RunId, Seq},
     large_payload, levels,
     reply::Outcome,
@@ -50,29 +50,29 @@ fn find_first<R: ReadRows + ?Sized>(rows: &R, signal: &Signal) -> Result<Option<
 
 /// The output with which a person has settled a step first. `None` if the call is new, if it has the
 /// same arguments, or if the output is deleted.
-pub fn of_settled_step<R: ReadRows + ?Sized>(
+pub fn of_completed_step<R: ReadRows + ?Sized>(
     rows: &R,
-    settle: &SettleStep,
+    completion: &CompleteStep,
 ) -> Result<Option<Bytes>, Fault> {
-    let run = &settle.run;
-    let Some(earlier) = rows.call(run, &settle.request, CallKind::Settle)? else {
+    let run = &completion.run;
+    let Some(earlier) = rows.call(run, &completion.request, CallKind::CompleteStep)? else {
         return Ok(None);
     };
-    let mut stored = settle.clone();
+    let mut stored = completion.clone();
     if let StatedOutcome::Done(output) = &mut stored.outcome {
         *output = large_payload::stored_form(output);
     }
-    let is_repeat = |settle: SettleStep| {
-        let call = CallIdentity::of(&ClientCommand::SettleStep(settle), run);
+    let is_repeat = |completion: CompleteStep| {
+        let call = CallIdentity::of(&ClientCommand::CompleteStep(completion), run);
         call.is_repeat_of(&earlier)
     };
     if is_repeat(stored) {
         return Ok(None);
     }
     let is_first = |output: &Bytes| {
-        is_repeat(SettleStep {
+        is_repeat(CompleteStep {
             outcome: StatedOutcome::Done(output.clone()),
-            ..settle.clone()
+            ..completion.clone()
         })
     };
     find_whole(rows, (run, earlier.generation), is_first)

@@ -6,10 +6,10 @@ use bytes::Bytes;
 
 use crate::{
     bounds,
-    entry::{AttemptOutcome, Intent},
+    entry::{AttemptOutcome, Operation},
     ids::{
-        AdvanceNo, DeliveryNo, Fence, Generation, IntentNo, Name, PayloadId, RequestId, RunId, Seq,
-        SessionId, Version,
+        AdvanceNo, DeliveryNo, Fence, Generation, Name, OperationNo, PayloadId, RequestId, RunId,
+        Seq, SessionId, Version,
     },
     time::{Millis, Timestamp, format_span},
     values::{cluster_call::CallTarget, limit::LimitSpec, run::KeySource},
@@ -86,7 +86,7 @@ pub enum AdvanceOutcome {
     /// The run cannot end yet, because the driver has not seen all deliveries. Everything else
     /// counts.
     DeliveriesWait,
-    /// The run was cancelled, terminated or paused before. Results count, intents do not.
+    /// The run was cancelled, terminated or paused before. Results count, operations do not.
     Interrupted,
     /// The lease is over, and the next driver replays the journal.
     Superseded,
@@ -95,7 +95,7 @@ pub enum AdvanceOutcome {
 /// The right to make one attempt at a step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StepGrant {
-    pub intent: IntentNo,
+    pub operation: OperationNo,
     pub fence: Fence,
     /// Counted from 1.
     pub attempt: u32,
@@ -171,10 +171,10 @@ pub struct JournalRow {
     /// Set for an Advance: the last delivery that the driver had seen. Replay reads later
     /// deliveries after this row.
     pub seen: Option<DeliveryNo>,
-    /// The outcomes of earlier intents.
-    pub outcomes: Vec<(IntentNo, Outcome)>,
+    /// The outcomes of earlier operations.
+    pub outcomes: Vec<(OperationNo, Outcome)>,
     pub items: Option<ItemOutcomes>,
-    pub intents: Vec<Intent>,
+    pub operations: Vec<Operation>,
     /// The reason of a cancel request. The workflow sees it at every operation from here on.
     pub cancel: Option<String>,
     /// A message for people, for example that the run was paused.
@@ -184,8 +184,8 @@ pub struct JournalRow {
 /// How some items of a map ended, in the order in which they did.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ItemOutcomes {
-    pub map: IntentNo,
-    pub outcomes: Vec<(IntentNo, Outcome)>,
+    pub map: OperationNo,
+    pub outcomes: Vec<(OperationNo, Outcome)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -200,7 +200,7 @@ pub enum Outcome {
     },
     Fired,
     TimedOut,
-    /// The run was cancelled before the intent ended.
+    /// The run was cancelled before the operation ended.
     Cancelled(String),
 }
 

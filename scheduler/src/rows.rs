@@ -10,8 +10,8 @@ use bytes::Bytes;
 use crate::{
     entry::CallKind,
     ids::{
-        Digest, Generation, IntentNo, LimitName, Name, PayloadId, RequestId, RunId, Seq, SessionId,
-        Ticket, Token, Version,
+        Digest, Generation, LimitName, Name, OperationNo, PayloadId, RequestId, RunId, Seq,
+        SessionId, Ticket, Token, Version,
     },
     reply::{JournalRow, Status},
     time::Timestamp,
@@ -22,8 +22,8 @@ use crate::{
         cluster_call::{ClusterCall, ClusterPart, Day},
         limit::Limit,
         run::{
-            BufferedSignal, Call, CallNumbers, FinishedRun, Group, NumberedCall, Question, Run,
-            Session, VersionRow, Workflow,
+            BufferedSignal, Call, CallNumbers, FinishedRun, NumberedCall, PartitionRow, Question,
+            Run, Session, VersionRow, Workflow,
         },
         schedule::Schedule,
     },
@@ -32,7 +32,7 @@ use crate::{
 /// The key of a row. The order of the variants is the order of their stored numbers.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Key {
-    Group,
+    Partition,
     /// A run that has not ended.
     Run(RunId),
     /// A run that has ended.
@@ -61,7 +61,7 @@ pub enum Key {
     /// Leads from a token to its wait.
     Token(Token),
     /// Index of the open waits that people are expected to answer, the oldest first.
-    OpenQuestion(Timestamp, RunId, IntentNo),
+    OpenQuestion(Timestamp, RunId, OperationNo),
     /// Index of runs, the newest first.
     ByAttribute(Name, Attribute, NewestFirst, RunId),
     /// A call that started or changed a run.
@@ -79,7 +79,7 @@ pub enum Key {
     ByParent(RunId, NewestFirst, RunId),
     /// A child that has completed, as it was before, in case that its parent fails and it has to undo its steps. The key
     /// has the operation of the parent, the newest first.
-    UndoableChild(RunId, Generation, Reverse<IntentNo>),
+    UndoableChild(RunId, Generation, Reverse<OperationNo>),
     /// A payload whose parts are stored, at least some of them.
     LargePayload(RunId, PayloadId),
     /// A part of a large payload.
@@ -181,7 +181,7 @@ impl From<Status> for StatusClass {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Row {
-    Group(Group),
+    Partition(PartitionRow),
     Run(Arc<Run>),
     UndoableChild(Arc<Run>),
     Finished(Arc<FinishedRun>),
@@ -270,7 +270,7 @@ impl KeyRange {
     /// Whether the range has not ended at this key, which must not lie before its start.
     pub fn reaches(&self, key: &Key) -> bool {
         let (same_first, same_second) = match (&self.start, key) {
-            (Key::Group, Key::Group) => (true, true),
+            (Key::Partition, Key::Partition) => (true, true),
             (Key::Run(a), Key::Run(b))
             | (Key::Finished(a), Key::Finished(b))
             | (Key::Deleted(a), Key::Deleted(b)) => (a == b, true),
@@ -393,7 +393,7 @@ macro_rules! typed {
     };
 }
 typed! {
-    group() -> Group(Group) = Key::Group;
+    partition() -> Partition(PartitionRow) = Key::Partition;
     run(id: &RunId) -> Run(Arc<Run>) = Key::Run(id.clone());
     finished(id: &RunId) -> Finished(Arc<FinishedRun>) = Key::Finished(id.clone());
     deleted(digest: &RunId) -> Deleted(Status) = Key::Deleted(digest.clone());
@@ -412,8 +412,8 @@ typed! {
     call_numbers(run: &RunId) -> CallNumbers(CallNumbers) = Key::CallNumbers(run.clone());
     numbered_call(run: &RunId, number: u32) -> NumberedCall(NumberedCall)
         = Key::NumberedCall(run.clone(), number);
-    undoable_child(parent: &RunId, generation: Generation, intent: IntentNo) -> UndoableChild(Arc<Run>)
-        = Key::UndoableChild(parent.clone(), generation, Reverse(intent));
+    undoable_child(parent: &RunId, generation: Generation, operation: OperationNo) -> UndoableChild(Arc<Run>)
+        = Key::UndoableChild(parent.clone(), generation, Reverse(operation));
     setting(name: &Name) -> Bytes(Bytes) = Key::Setting(name.clone());
     api_keys() -> ApiKeys(Arc<ApiKeys>) = Key::ApiKeys;
     schedule(name: &Name) -> Schedule(Arc<Schedule>) = Key::Schedule(name.clone());

@@ -3,7 +3,7 @@
 //! This is for people. `values::step` decides what happens to a step.
 
 use crate::{
-    ids::{IntentNo, Name, RunId, Version},
+    ids::{Name, OperationNo, RunId, Version},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, TypedRows},
     time::{Millis, Timestamp},
     values::{
@@ -81,7 +81,7 @@ pub struct StepView {
 }
 
 /// A page begins after this step.
-pub type PageStart = Option<(RunId, IntentNo)>;
+pub type PageStart = Option<(RunId, OperationNo)>;
 
 /// A page of steps, sorted by run id, and the start of the next page.
 pub fn list<R: ReadRows + ?Sized>(
@@ -100,10 +100,10 @@ pub fn list<R: ReadRows + ?Sized>(
         checked += 1;
         let listed_before = after.as_ref().filter(|(id, _)| *id == run.id);
         for step in steps_of(&run, |attempts| filter.matches(attempts, now)) {
-            if listed_before.is_some_and(|(_, last)| step.open.intent <= *last) {
+            if listed_before.is_some_and(|(_, last)| step.open.operation <= *last) {
                 continue;
             }
-            let position = (step.run.clone(), step.open.intent);
+            let position = (step.run.clone(), step.open.operation);
             page.push(step);
             if page.len() >= limit {
                 next = Some(position);
@@ -111,7 +111,7 @@ pub fn list<R: ReadRows + ?Sized>(
             }
         }
         if checked >= RUNS_MAX {
-            next = Some((run.id.clone(), IntentNo(u32::MAX)));
+            next = Some((run.id.clone(), OperationNo(u32::MAX)));
         }
         next.is_none()
     })?;
@@ -124,7 +124,7 @@ pub fn list<R: ReadRows + ?Sized>(
     Ok((page, next))
 }
 
-/// The matching steps and undos of a run, sorted by intent.
+/// The matching steps and undos of a run, sorted by operation.
 fn steps_of(run: &Run, matches: impl Fn(&Attempts) -> bool) -> Vec<StepView> {
     let view = |attempts: &Attempts, open: OpenView, undoes| StepView {
         run: run.id.clone(),
@@ -132,14 +132,14 @@ fn steps_of(run: &Run, matches: impl Fn(&Attempts) -> bool) -> Vec<StepView> {
         version: run.version,
         since: attempts.state.since(),
         worker: None,
-        item: run.item_position(open.intent),
+        item: run.item_position(open.operation),
         open,
         undoes,
     };
     let steps = run
         .steps()
         .filter(|(_, step)| matches(&step.attempts))
-        .map(|(intent, step)| view(&step.attempts, views::open_step(intent, step), None));
+        .map(|(operation, step)| view(&step.attempts, views::open_step(operation, step), None));
     let undos = run.undos.iter().filter_map(|undo| {
         let attempts = undo
             .attempts
@@ -149,6 +149,6 @@ fn steps_of(run: &Run, matches: impl Fn(&Attempts) -> bool) -> Vec<StepView> {
         Some(view(attempts, open, Some(undo.step.clone())))
     });
     let mut all: Vec<StepView> = steps.chain(undos).collect();
-    all.sort_by_key(|step| step.open.intent);
+    all.sort_by_key(|step| step.open.operation);
     all
 }

@@ -31,7 +31,7 @@ use crate::{
 pub use self::{
     children::newest_open_child,
     limits::{LimitView, leave_out_keys, limit, limits, limits_after},
-    open_operations::{ItemCounts, OpenView, attempt_state, open_intents, undo_state},
+    open_operations::{ItemCounts, OpenView, attempt_state, open_operations, undo_state},
     open_runs::{open_runs, open_runs_after},
     questions::{QuestionStart, QuestionView, question, questions, questions_of},
     run_lists::{Filter, PageStart, count_paused, list},

@@ -233,7 +233,7 @@ fn every_state_of_a_step_meets_every_event_as_reviewed() {
 /// Returns what the attempt of a scene is for, and its state.
 fn attempt_state(scene: &Scene) -> (&'static str, &'static str) {
     let run = scene.live_run().unwrap();
-    let Some(step) = run.step(IntentNo(0)) else {
+    let Some(step) = run.step(OperationNo(0)) else {
         let attempts = run.undos[0].attempts.as_ref().unwrap();
         return ("undo", attempt_state_name(&attempts.state));
     };

@@ -210,7 +210,7 @@ fn print_recovered(format: Format, recovered: &Recovered) {
         let partitions = partitions.map(|partition| partition_json(survivor, partition));
         let steps = interrupted.iter().map(|step| {
             json!({
-                "run_id": step.run.to_string(), "entry": step.open.intent.0, "name": step.open.name,
+                "run_id": step.run.to_string(), "entry": step.open.operation.0, "name": step.open.name,
                 "attempt": step.open.attempt,
             })
         });

@@ -133,10 +133,10 @@ impl State {
             }
             "Runs/PreviewRestart" => encode(&self.preview_restart(&decode(request)?)?),
             "Runs/SettleStep" => {
-                let mut settle = wire::settle(decode(request)?).map_err(bad_request)?;
-                self.check_output(&settle)?;
-                spellings::use_first_output(&self.rows, &mut settle).expect(READABLE);
-                encode(&self.change(ClientCommand::SettleStep(settle))?)
+                let mut completion = wire::complete_step(decode(request)?).map_err(bad_request)?;
+                self.check_output(&completion)?;
+                spellings::use_first_output(&self.rows, &mut completion).expect(READABLE);
+                encode(&self.change(ClientCommand::CompleteStep(completion))?)
             }
             "Waits/List" => encode(&self.questions(&decode(request)?)?),
             "Waits/Resolve" => encode(&self.resolve(&decode(request)?)?),
@@ -250,8 +250,8 @@ impl State {
         let payload = payload.map_err(|error| unreadable(&error))?;
         let run = found.question.run.clone();
         let run_id = run.to_string();
-        let answer = wire::resolve(run, token, request.by.clone(), payload);
-        let command = ClientCommand::Resolve(answer.map_err(bad_request)?);
+        let answer = wire::answer_wait(run, token, request.by.clone(), payload);
+        let command = ClientCommand::AnswerWait(answer.map_err(bad_request)?);
         let v1::ChangeReply { position, status } = self.change(command)?;
         Ok(v1::ResolveReply {
             position,

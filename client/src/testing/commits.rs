@@ -1,8 +1,8 @@
 //! `Commits`: counts what workers record, and chooses the moment at which one of them is killed.
 
 use holdfast_scheduler::{
-    entry::{ClientCommand, Intent, IntentKind, StepResult},
-    ids::{IntentNo, RunId},
+    entry::{ClientCommand, Operation, OperationKind, StepResult},
+    ids::{OperationNo, RunId},
     rows::{MemRows, TypedRows},
     values::step::Step,
 };
@@ -41,43 +41,43 @@ impl Commits {
 
 /// Says what a worker records with a command.
 pub(super) fn describe_commit(rows: &MemRows, command: &ClientCommand) -> String {
-    let (run, results, intents): (&RunId, &[StepResult], &[Intent]) = match command {
+    let (run, results, operations): (&RunId, &[StepResult], &[Operation]) = match command {
         ClientCommand::Advance(advance) => (
             &advance.run,
             advance.results.as_slice(),
-            advance.intents.as_slice(),
+            advance.operations.as_slice(),
         ),
         ClientCommand::Report(report) => (&report.run, std::slice::from_ref(&report.result), &[]),
         ClientCommand::SaveValue(save) => {
-            let step = name_of(rows, &save.run, save.intent);
+            let step = name_of(rows, &save.run, save.operation);
             return format!("run {}: {step} saves a value", save.run);
         }
         _ => return "another command".to_owned(),
     };
     let ends = results
         .iter()
-        .map(|result| format!("{} ends", name_of(rows, run, result.intent)));
-    let begins = intents.iter().map(|intent| match &intent.kind {
-        IntentKind::Fold(_) => "the journal is folded".to_owned(),
-        IntentKind::Child(child) => format!("child run {} begins", child.run),
-        IntentKind::Withdraw(lost) => {
+        .map(|result| format!("{} ends", name_of(rows, run, result.operation)));
+    let begins = operations.iter().map(|operation| match &operation.kind {
+        OperationKind::Fold(_) => "the journal is folded".to_owned(),
+        OperationKind::Child(child) => format!("child run {} begins", child.run),
+        OperationKind::Withdraw(lost) => {
             let count = lost.all().count();
             format!("{count} operations are withdrawn")
         }
-        IntentKind::UndoTo(_) => "steps are undone".to_owned(),
-        _ if intent.is_ending() => "the run ends".to_owned(),
-        _ => format!("{} begins", intent.key.name),
+        OperationKind::UndoTo(_) => "steps are undone".to_owned(),
+        _ if operation.is_ending() => "the run ends".to_owned(),
+        _ => format!("{} begins", operation.key.name),
     });
     let changes: Vec<String> = ends.chain(begins).collect();
     format!("run {run}: {}", changes.join(", "))
 }
 
 /// The name of an open step, or of the undo of a step.
-fn name_of(rows: &MemRows, run: &RunId, intent: IntentNo) -> String {
+fn name_of(rows: &MemRows, run: &RunId, operation: OperationNo) -> String {
     let run = rows.run(run).ok().flatten();
-    let step = run.as_ref().and_then(|run| run.step(intent));
-    let undo = run.as_ref().and_then(|run| run.undo(intent));
+    let step = run.as_ref().and_then(|run| run.step(operation));
+    let undo = run.as_ref().and_then(|run| run.undo(operation));
     let name = step.map(Step::handler_name);
     let name = name.or(undo.map(|undo| &undo.undo));
-    name.map_or_else(|| format!("entry {intent}"), ToString::to_string)
+    name.map_or_else(|| format!("entry {operation}"), ToString::to_string)
 }

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_codec::wire;
 use holdfast_scheduler::{
-    entry::{Intent, IntentKind, TimerSpec},
-    ids::{IntentNo, PayloadId, RunId},
+    entry::{Operation, OperationKind, TimerSpec},
+    ids::{OperationNo, PayloadId, RunId},
     reply::{JournalRow, Outcome},
     time::{Timestamp, format_span},
     views::{self, AnyRun},
@@ -38,15 +38,15 @@ fn text(state: &State, id: &RunId, run: &AnyRun) -> String {
     )];
     let outcomes = last_outcomes(&rows);
     let withdrawn = withdrawn_operations(&rows, &outcomes);
-    for intent in rows.iter().flat_map(|row| &row.intents) {
-        let operation = describe_operation(intent, summary.started);
-        let outcome = match outcomes.get(&intent.number) {
-            _ if withdrawn.contains(&intent.number) => " -> withdrawn".to_owned(),
+    for operation in rows.iter().flat_map(|row| &row.operations) {
+        let named = describe_operation(operation, summary.started);
+        let outcome = match outcomes.get(&operation.number) {
+            _ if withdrawn.contains(&operation.number) => " -> withdrawn".to_owned(),
             Some(outcome) => format!(" -> {}", describe_outcome(outcome)),
-            None if intent.opens() => " -> open".to_owned(),
+            None if operation.opens() => " -> open".to_owned(),
             None => String::new(),
         };
-        lines.push(format!("{} {operation}{outcome}", intent.number));
+        lines.push(format!("{} {named}{outcome}", operation.number));
     }
     for row in &rows {
         let cancelled = row
@@ -68,64 +68,68 @@ fn describe_note(note: &str) -> String {
 }
 
 /// A wait has several outcomes if the function could not read the earlier ones.
-fn last_outcomes(rows: &[JournalRow]) -> BTreeMap<IntentNo, &Outcome> {
+fn last_outcomes(rows: &[JournalRow]) -> BTreeMap<OperationNo, &Outcome> {
     let outcomes = rows.iter().flat_map(|row| &row.outcomes);
     outcomes
-        .map(|(intent, outcome)| (*intent, outcome))
+        .map(|(operation, outcome)| (*operation, outcome))
         .collect()
 }
 
 /// The operations that the function did not need any more. How far they had got by then differs between executions.
 fn withdrawn_operations(
     rows: &[JournalRow],
-    outcomes: &BTreeMap<IntentNo, &Outcome>,
-) -> BTreeSet<IntentNo> {
-    let intents = || rows.iter().flat_map(|row| &row.intents);
-    let is_step =
-        |intent: &&Intent| matches!(intent.kind, IntentKind::Step(_) | IntentKind::Map(_));
-    let has_ended = |step: &IntentNo| {
+    outcomes: &BTreeMap<OperationNo, &Outcome>,
+) -> BTreeSet<OperationNo> {
+    let operations = || rows.iter().flat_map(|row| &row.operations);
+    let is_step = |operation: &&Operation| {
+        matches!(
+            operation.kind,
+            OperationKind::Step(_) | OperationKind::Map(_)
+        )
+    };
+    let has_ended = |step: &OperationNo| {
         let outcome = outcomes.get(step);
         matches!(outcome, Some(Outcome::Done(_) | Outcome::Failed { .. }))
     };
     let mut withdrawn = BTreeSet::new();
-    for intent in intents() {
-        if let IntentKind::Withdraw(withdrawal) = &intent.kind {
+    for operation in operations() {
+        if let OperationKind::Withdraw(withdrawal) = &operation.kind {
             withdrawn.extend(withdrawal.all());
         }
-        if let IntentKind::UndoTo(mark) = &intent.kind {
-            let undone = *mark..intent.number;
-            let steps = intents().filter(is_step).map(|step| step.number);
+        if let OperationKind::UndoTo(mark) = &operation.kind {
+            let undone = *mark..operation.number;
+            let steps = operations().filter(is_step).map(|step| step.number);
             withdrawn.extend(steps.filter(|step| undone.contains(step) && !has_ended(step)));
         }
     }
     withdrawn
 }
 
-fn describe_operation(intent: &Intent, started: Timestamp) -> String {
-    match &intent.kind {
-        IntentKind::Step(step) => format!("step {} {}", step.step, json(&step.input)),
-        IntentKind::Child(child) => {
+fn describe_operation(operation: &Operation, started: Timestamp) -> String {
+    match &operation.kind {
+        OperationKind::Step(step) => format!("step {} {}", step.step, json(&step.input)),
+        OperationKind::Child(child) => {
             let detached = if child.detached { "detached " } else { "" };
             format!("{detached}child {} {}", child.run, json(&child.input))
         }
-        IntentKind::Map(map) => format!("map {} over {} items", map.step.step, map.items),
-        IntentKind::Timer(TimerSpec::After(span)) => format!("sleep {}", format_span(*span)),
-        IntentKind::Timer(TimerSpec::At(at)) => {
+        OperationKind::Map(map) => format!("map {} over {} items", map.step.step, map.items),
+        OperationKind::Timer(TimerSpec::After(span)) => format!("sleep {}", format_span(*span)),
+        OperationKind::Timer(TimerSpec::At(at)) => {
             let span = format_span(at.since(started));
             format!("sleep until {span} after the start")
         }
-        IntentKind::Wait {
+        OperationKind::Wait {
             signal, timeout, ..
         } => match timeout {
             Some(timeout) => format!("wait {signal} for at most {}", format_span(*timeout)),
             None => format!("wait {signal}"),
         },
-        IntentKind::Record(_) => format!("record {}", intent.key.name),
-        IntentKind::Publish { view, value } => format!("publish {view} {}", json(value)),
-        IntentKind::SetAttribute { name, value } => format!("attribute {name} {value}"),
-        IntentKind::Withdraw(withdrawal) => {
+        OperationKind::Record(_) => format!("record {}", operation.key.name),
+        OperationKind::Publish { view, value } => format!("publish {view} {}", json(value)),
+        OperationKind::SetAttribute { name, value } => format!("attribute {name} {value}"),
+        OperationKind::Withdraw(withdrawal) => {
             let lost: Vec<String> = withdrawal.all().map(|entry| entry.to_string()).collect();
-            let reason = match &*intent.key.name {
+            let reason = match &*operation.key.name {
                 "cx.withdraw" => "cancelled by an undo",
                 "cx.fold" => "closed by the fold",
                 "cx.drop" => "not awaited any more",
@@ -133,10 +137,10 @@ fn describe_operation(intent: &Intent, started: Timestamp) -> String {
             };
             format!("{reason}: {}", lost.join(", "))
         }
-        IntentKind::UndoTo(mark) => format!("undo to {mark}"),
-        IntentKind::Fold(state) => format!("fold {}", json(state)),
-        IntentKind::Complete(output) => format!("complete {}", json(output)),
-        IntentKind::Fail { code, message } => format!("fail [{code}] {message}"),
+        OperationKind::UndoTo(mark) => format!("undo to {mark}"),
+        OperationKind::Fold(state) => format!("fold {}", json(state)),
+        OperationKind::Complete(output) => format!("complete {}", json(output)),
+        OperationKind::Fail { code, message } => format!("fail [{code}] {message}"),
     }
 }
 

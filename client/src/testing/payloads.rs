@@ -2,7 +2,7 @@
 
 use holdfast_codec::wire::payloads::{PayloadReader, UnreadablePayload, settled_step};
 use holdfast_scheduler::{
-    entry::{SettleStep, Signal, Start, StatedOutcome},
+    entry::{CompleteStep, Signal, Start, StatedOutcome},
     ids::{Name, RunId},
 };
 use tonic::Status;
@@ -41,11 +41,11 @@ impl State {
     }
 
     /// Checks the output that the test states for a step.
-    pub(super) fn check_output(&self, settle: &SettleStep) -> Result<(), Status> {
-        let StatedOutcome::Done(output) = &settle.outcome else {
+    pub(super) fn check_output(&self, completion: &CompleteStep) -> Result<(), Status> {
+        let StatedOutcome::Done(output) = &completion.outcome else {
             return Ok(());
         };
-        let step = settled_step(&self.rows, settle).expect(READABLE);
+        let step = settled_step(&self.rows, completion).expect(READABLE);
         let Some(step) = step else {
             return Ok(());
         };

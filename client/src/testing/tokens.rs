@@ -23,8 +23,8 @@ pub(super) fn replace_tokens(drive: &mut v1::Drive) {
                 tokens.exclude(output);
             }
         }
-        for intent in &mut row.intents {
-            tokens.replace_in(intent);
+        for operation in &mut row.intents {
+            tokens.replace_in(operation);
         }
     }
 }
@@ -46,9 +46,9 @@ impl Tokens {
             .extend(words_like_tokens(&text.replace('-', "")));
     }
 
-    fn replace_in(&mut self, intent: &mut v1::Intent) {
+    fn replace_in(&mut self, operation: &mut v1::Intent) {
         use intent::Kind;
-        let digest = match &mut intent.kind {
+        let digest = match &mut operation.kind {
             Some(Kind::Wait(wait)) => {
                 self.has_wait = true;
                 ANY_TOKEN.clone_into(&mut wait.token);
@@ -69,7 +69,7 @@ impl Tokens {
             }
             _ => None,
         };
-        intent.digest = digest.unwrap_or(intent.digest);
+        operation.digest = digest.unwrap_or(operation.digest);
     }
 
     /// The digest of a payload as the replayed function requests it. None: the payload contains no token.

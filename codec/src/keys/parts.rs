@@ -5,8 +5,8 @@ use std::cmp::Reverse;
 use holdfast_scheduler::{
     entry::CallKind,
     ids::{
-        Generation, IntentNo, LimitName, Name, PayloadId, RequestId, RunId, Seq, SessionId, Token,
-        Version,
+        Generation, LimitName, Name, OperationNo, PayloadId, RequestId, RunId, Seq, SessionId,
+        Token, Version,
     },
     rows::{NewestFirst, RetentionClass, StatusClass},
     time::Timestamp,
@@ -82,7 +82,7 @@ parts! {
     u8, u32, u64, u128 =>
         |number, out| out.extend_from_slice(&number.to_be_bytes()),
         |rest| rest.take().map(Self::from_be_bytes);
-    Day, Generation, Seq, SessionId, Timestamp, Version, IntentNo =>
+    Day, Generation, Seq, SessionId, Timestamp, Version, OperationNo =>
         |number, out| number.0.write(out),
         |rest| KeyPart::read(rest).map(Self);
     LimitName, Name, RequestId, RunId =>
@@ -94,9 +94,9 @@ parts! {
     NewestFirst =>
         |time, out| time.number().write(out),
         |rest| u64::read(rest).map(Self::from_number);
-    Reverse<IntentNo> =>
-        |intent, out| (!intent.0.0).write(out),
-        |rest| u32::read(rest).map(|inverted| Self(IntentNo(!inverted)));
+    Reverse<OperationNo> =>
+        |operation, out| (!operation.0.0).write(out),
+        |rest| u32::read(rest).map(|inverted| Self(OperationNo(!inverted)));
     Token =>
         |token, out| token.bits().write(out),
         |rest| u128::read(rest).map(Self::new);
@@ -153,7 +153,7 @@ impl KeyPart for ClusterPart {
             Self::Workflow(_) => 3,
             Self::Schedule(_) => 4,
             Self::ApiKey(_) => 5,
-            Self::Operation(_) => 6,
+            Self::NodeChange(_) => 6,
         });
         write_text(out, self.name());
     }
@@ -165,7 +165,7 @@ impl KeyPart for ClusterPart {
             3 => Name::read(rest).map(Self::Workflow),
             4 => Name::read(rest).map(Self::Schedule),
             5 => Name::read(rest).map(Self::ApiKey),
-            6 => Name::read(rest).map(Self::Operation),
+            6 => Name::read(rest).map(Self::NodeChange),
             other => Err(error(&format!("unknown part of the cluster {other}"))),
         }
     }
@@ -179,7 +179,7 @@ numbered! {
         4 => Pause,
         5 => Resume,
         6 => Retry,
-        7 => Settle,
+        7 => CompleteStep,
         8 => Move,
         9 => Restart,
         20 => SetLimit,
@@ -194,7 +194,7 @@ numbered! {
         29 => BackfillSchedule,
         30 => DeleteSchedule,
         31 => RevokeKey,
-        32 => Operation,
+        32 => NodeChange,
     }
     RetentionClass { 1 => Completed, 2 => Failed, 3 => Id, 4 => WithParent }
     StatusClass {

@@ -2,15 +2,15 @@
 
 use holdfast_scheduler::{
     entry::{
-        AdmitWaiters, Advance, Attach, AttemptOutcome, BecomeLeader, Certainty, ChangeRun,
-        ChildSpec, ClientCommand, CollectExpiredRuns, Deploy, ExpireLeases, GiveUp, GrantLease,
-        IfEnded, Intent, IntentKind, LeaderCommand, LimitSpec, MapSpec, MoveRun, Progress,
-        RampVersion, RememberCall, Report, Resolve, RestartPoint, RestartRun, RetireVersion,
-        RetryNow, RetryPolicy, ReturnLeases, RunAction, RunOrder, SaveValue, SetLimit, SetSetting,
-        SettleStep, Signal, Start, StatedOutcome, StepResult, StepSelector, StepSpec, StorePart,
-        TimerSpec, Warning, Withdrawal, Work, WorkflowCutoff, WorkflowFailure,
+        AdmitWaiters, Advance, AnswerWait, Attach, AttemptOutcome, BecomeLeader, Certainty,
+        ChangeRun, ChildSpec, ClientCommand, CollectExpiredRuns, CompleteStep, Deploy,
+        ExpireLeases, GiveUp, GrantLease, IfEnded, LeaderCommand, LimitSpec, MapSpec, MoveRun,
+        Operation, OperationKind, Progress, RampVersion, RememberCall, Report, RestartPoint,
+        RestartRun, RetireVersion, RetryNow, RetryPolicy, ReturnLeases, RunAction, RunOrder,
+        SaveValue, SetLimit, SetSetting, Signal, Start, StatedOutcome, StepResult, StepSelector,
+        StepSpec, StorePart, TimerSpec, Warning, Withdrawal, Work, WorkflowCutoff, WorkflowFailure,
     },
-    ids::{Fence, IntentNo, LimitName, Name, RequestId, RunId, StepKey, Version},
+    ids::{Fence, LimitName, Name, OperationNo, RequestId, RunId, StepKey, Version},
     values::{attribute::Attribute, child::ChildRefusal},
 };
 
@@ -44,8 +44,8 @@ one_of! {
         14 => Deploy(deploy),
         15 => SetLimit(limit),
         16 => Noop(bytes),
-        17 => Resolve(resolve),
-        18 => SettleStep(settle),
+        17 => AnswerWait(resolve),
+        18 => CompleteStep(completion),
         19 => SetSetting(setting),
         21 => SaveValue(save),
         26 => ChangeKeys(change),
@@ -98,10 +98,10 @@ message! {
     }
     Warning { 1 => left_out, 2 => reason }
     Signal { 1 => run, 2 => name, 3 => id, 4 => payload }
-    Resolve { 1 => run, 2 => token, 3 => by, 4 => payload }
+    AnswerWait { 1 => run, 2 => token, 3 => by, 4 => payload }
     ChangeRun { 1 => run, 2 => reason, 3 => request }
     RetryNow { 1 => run, 2 => step, 3 => request }
-    SettleStep {
+    CompleteStep {
         1 => run,
         _ => step,
         _ => outcome,
@@ -110,7 +110,7 @@ message! {
         8 => request,
     }
     SetSetting { 1 => name, 2 => value, 3 => request }
-    RememberCall { 1 => operation, 2 => request, 3 => digest, 4 => reply }
+    RememberCall { 1 => name, 2 => request, 3 => digest, 4 => reply }
     MoveRun { 1 => run, 2 => version, 3 => generation, 4 => journal_rows, 5 => request }
     RestartRun { 1 => run, _ => from, 4 => request }
     RampVersion { 1 => workflow, 2 => version, 3 => percent, 4 => request }
@@ -136,7 +136,7 @@ message! {
         3 => number,
         4 => seen,
         5 => results,
-        6 => intents,
+        6 => operations,
         7 => free_slots,
         _ => failure,
         10 => protocol,
@@ -145,10 +145,10 @@ message! {
         90 => warnings,
     }
     StepKey { 1 => scope, 2 => name, 3 => occurrence }
-    StepResult { 1 => intent, 2 => fence, 3 => outcome }
+    StepResult { 1 => operation, 2 => fence, 3 => outcome }
     Report { 1 => run, 2 => result }
-    Progress { 1 => run, 2 => intent, 3 => fence, 4 => progress }
-    SaveValue { 1 => run, 2 => intent, 3 => fence, 4 => number, 5 => value }
+    Progress { 1 => run, 2 => operation, 3 => fence, 4 => progress }
+    SaveValue { 1 => run, 2 => operation, 3 => fence, 4 => number, 5 => value }
     StorePart { 1 => run, 2 => payload, 3 => number, 4 => bytes, 5 => of_client }
     ReturnLeases { 1 => runs, 2 => steps, 3 => unbegun, 4 => rest_of }
 }
@@ -172,7 +172,7 @@ one_of! {
 }
 
 message! {
-    Intent { 1 => number, 2 => key, 3 => digest, _ => kind }
+    Operation { 1 => number, 2 => key, 3 => digest, _ => kind }
     Withdrawal { 1 => operations, 2 => waits, 3 => children }
     ChildSpec { 1 => run, 2 => workflow, 3 => input, 4 => detached, 5 => parent, 6 => refusal }
     ChildRefusal { 1 => code, 2 => message }
@@ -201,7 +201,7 @@ message! {
 }
 
 one_of! {
-    IntentKind {
+    OperationKind {
         4 => Step(spec),
         _ => Timer(timer),
         7 => Wait {
@@ -249,9 +249,9 @@ message! {
     (Name, Attribute) as (name, value) { 1 => name, _ => value }
     (Name, Version) as (name, version) { 1 => name, 2 => version }
     (LimitName, LimitSpec) as (name, spec) { 1 => name, 2 => spec }
-    (IntentNo, String) as (intent, why) { 1 => intent, 2 => why }
+    (OperationNo, String) as (operation, why) { 1 => operation, 2 => why }
     (RunId, Fence) as (run, fence) { 1 => run, 2 => fence }
-    (RunId, IntentNo, Fence) as (run, intent, fence) { 1 => run, 2 => intent, 3 => fence }
+    (RunId, OperationNo, Fence) as (run, operation, fence) { 1 => run, 2 => operation, 3 => fence }
 }
 
 impl Part for Attribute {
@@ -418,23 +418,23 @@ impl Message for Certainty {
 
 impl Message for Work {
     fn read_fields(reader: Reader<'_>) -> Result<Self, DecodeError> {
-        read_fields!(reader, "work", { 1 => run, 2 => kind, 3 => intent });
+        read_fields!(reader, "work", { 1 => run, 2 => kind, 3 => operation });
         match kind {
             1_u32 => Ok(Self::Run(run)),
-            2 => Ok(Self::Step(run, intent)),
-            3 => Ok(Self::Undo(run, intent)),
+            2 => Ok(Self::Step(run, operation)),
+            3 => Ok(Self::Undo(run, operation)),
             other => Err(DecodeError::new("work", format!("unknown kind {other}"))),
         }
     }
 
     fn write_fields(&self, out: &mut Writer) {
-        let (kind, intent) = match self {
-            Self::Run(_) => (1_u32, IntentNo(0)),
-            Self::Step(_, intent) => (2, *intent),
-            Self::Undo(_, intent) => (3, *intent),
+        let (kind, operation) = match self {
+            Self::Run(_) => (1_u32, OperationNo(0)),
+            Self::Step(_, operation) => (2, *operation),
+            Self::Undo(_, operation) => (3, *operation),
         };
         out.field(1, self.run());
         out.field(2, &kind);
-        out.field(3, &intent);
+        out.field(3, &operation);
     }
 }

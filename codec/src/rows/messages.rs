@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_scheduler::{
-    ids::{Digest, FeatureLevel, IntentNo, RunId, Seq},
+    ids::{Digest, FeatureLevel, OperationNo, RunId, Seq},
     reply::{AdvanceOutcome, Advanced, End, ItemOutcomes, JournalRow, Outcome, Status, StepGrant},
     time::Timestamp,
     values::{
@@ -14,9 +14,9 @@ use holdfast_scheduler::{
         map::Map,
         run::{
             Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, DriverLease, FinishedRun,
-            FoldedJournal, Group, KeptIntents, KeySource, LastAdvance, Mode, NumberedCall,
-            OpenIntent, OpenIntents, OpenKind, Question, Ramp, RestartData, ResumeState, Run,
-            Session, UnansweredStep, VersionRow, Workflow,
+            FoldedJournal, KeptOperations, KeySource, LastAdvance, Mode, NumberedCall, OpenKind,
+            OpenOperation, OpenOperations, PartitionRow, Question, Ramp, RestartData, ResumeState,
+            Run, Session, UnansweredStep, VersionRow, Workflow,
         },
         run_order::SerialPlace,
         step::{
@@ -45,7 +45,7 @@ message! {
         10 => ready_since,
         11 => drive,
         12 => newest_fence,
-        13 => next_intent,
+        13 => next_operation,
         14 => next_seq,
         15 => open,
         16 => undos,
@@ -105,12 +105,12 @@ message! {
         110 => jumped,
     }
     RestartData { 1 => undos, 2 => kept, 3 => protocol, 4 => unanswered }
-    KeptIntents { 1 => below, 2 => generation }
-    KeySource { 1 => generation, 2 => intent }
+    KeptOperations { 1 => below, 2 => generation }
+    KeySource { 1 => generation, 2 => operation }
     ParentRun {
         1 => run,
         2 => generation,
-        3 => intent,
+        3 => operation,
         4 => detached,
         5 => depth,
         6 => withdrawn,
@@ -129,7 +129,7 @@ message! {
     }
     CachedWorkflow { 1 => session, 2 => shown_from }
     StepGrant {
-        1 => intent,
+        1 => operation,
         2 => fence,
         3 => attempt,
         4 => timeout,
@@ -195,7 +195,7 @@ message! {
         60 => withdrawn,
     }
     PendingUndo {
-        1 => intent,
+        1 => operation,
         2 => step,
         3 => undo,
         4 => queue,
@@ -244,7 +244,7 @@ message! {
         5 => delivery,
         6 => seen,
         7 => outcomes,
-        8 => intents,
+        8 => operations,
         9 => cancel,
         10 => note,
         71 => items,
@@ -265,7 +265,7 @@ one_of! {
 // The other rows.
 message! {
     BufferedSignal { 1 => id, 2 => payload }
-    Question { 1 => run, 2 => generation, 3 => intent, 4 => answer }
+    Question { 1 => run, 2 => generation, 3 => operation, 4 => answer }
     Session {
         1 => id,
         2 => process,
@@ -303,17 +303,20 @@ numbered! {
 map! {
     Attributes as (name, value) { 1 => name, _ => value }
     BTreeMap<Status, u64> as (status, runs) { 1 => status, 2 => runs }
-    OpenIntents as (intent, OpenIntent { key, kind }) { 1 => intent, 2 => key, _ => kind }
+    OpenOperations as (operation, OpenOperation { key, kind }) { 1 => operation, 2 => key, _ => kind }
 }
 
 message! {
-    (IntentNo, Outcome) as (intent, outcome) { 1 => intent, _ => outcome }
+    (OperationNo, Outcome) as (operation, outcome) { 1 => operation, _ => outcome }
     (Seq, Seq) as (first, last) { 1 => first, 2 => last }
     (Timestamp, RunId) as (started, run) { 1 => started, 2 => run }
 }
 
 /// The feature level is not in the message, but in the byte before it.
-pub(super) fn read_group(level: FeatureLevel, reader: Reader<'_>) -> Result<Group, DecodeError> {
+pub(super) fn read_partition(
+    level: FeatureLevel,
+    reader: Reader<'_>,
+) -> Result<PartitionRow, DecodeError> {
     read_fields!(reader, "group", {
         1 => clock,
         2 => epoch,
@@ -321,7 +324,7 @@ pub(super) fn read_group(level: FeatureLevel, reader: Reader<'_>) -> Result<Grou
         4 => incarnation,
         5 => jumped
     });
-    Ok(Group {
+    Ok(PartitionRow {
         level,
         clock,
         jumped,
@@ -331,12 +334,12 @@ pub(super) fn read_group(level: FeatureLevel, reader: Reader<'_>) -> Result<Grou
     })
 }
 
-pub(super) fn write_group(out: &mut Writer, group: &Group) {
-    out.field(1, &group.clock);
-    out.field(2, &group.epoch);
-    out.field(3, &group.boot);
-    out.field(4, &group.incarnation);
-    out.field(5, &group.jumped);
+pub(super) fn write_partition(out: &mut Writer, partition: &PartitionRow) {
+    out.field(1, &partition.clock);
+    out.field(2, &partition.epoch);
+    out.field(3, &partition.boot);
+    out.field(4, &partition.incarnation);
+    out.field(5, &partition.jumped);
 }
 
 impl Message for Mode {
@@ -502,7 +505,7 @@ message! {
 impl Message for Map {
     fn read_fields(reader: Reader<'_>) -> Result<Self, DecodeError> {
         read_fields!(reader, "map", {
-            1 => intent,
+            1 => operation,
             2 => key,
             3 => spec,
             4 => begun,
@@ -512,7 +515,7 @@ impl Message for Map {
             8 => failure,
             9 => again
         });
-        let failure: Option<(IntentNo, Outcome)> = failure;
+        let failure: Option<(OperationNo, Outcome)> = failure;
         Ok(Self {
             begun,
             again,
@@ -520,19 +523,22 @@ impl Message for Map {
             failed,
             outcomes,
             failure: failure.map(|(_, outcome)| outcome),
-            ..Self::new(intent, key, spec)
+            ..Self::new(operation, key, spec)
         })
     }
 
     fn write_fields(&self, out: &mut Writer) {
-        out.field(1, &self.intent);
+        out.field(1, &self.operation);
         out.field(2, &self.key);
         out.field(3, &self.spec);
         out.field(4, &self.begun);
         out.field(5, &self.done);
         out.field(6, &self.failed);
         out.field(7, &self.outcomes);
-        let failure = self.failure.clone().map(|outcome| (self.intent, outcome));
+        let failure = self
+            .failure
+            .clone()
+            .map(|outcome| (self.operation, outcome));
         out.field(8, &failure);
         out.field(9, &self.again);
     }

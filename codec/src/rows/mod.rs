@@ -20,7 +20,7 @@ use super::{
     fields::{Message, Numbered, Reader, Value, Writer},
     writer::encoded,
 };
-use messages::{read_group, write_group};
+use messages::{read_partition, write_partition};
 
 /// The first byte of every row but that of the group, which has its feature level there.
 const FORMAT: u8 = 1;
@@ -31,7 +31,7 @@ pub fn encode(row: &Row) -> Bytes {
     }
     let format = match row {
         // No release knows levels that do not fit.
-        Row::Group(group) => u8::try_from(group.level.0).unwrap_or(u8::MAX),
+        Row::Partition(partition) => u8::try_from(partition.level.0).unwrap_or(u8::MAX),
         _ => FORMAT,
     };
     encoded(|out| {
@@ -42,7 +42,7 @@ pub fn encode(row: &Row) -> Bytes {
 
 fn write_row(out: &mut Writer, row: &Row) {
     match row {
-        Row::Group(group) => write_group(out, group),
+        Row::Partition(partition) => write_partition(out, partition),
         Row::Run(run) | Row::UndoableChild(run) => run.write_fields(out),
         Row::Finished(run) => run.write_fields(out),
         Row::Bytes(bytes) => out.raw(bytes),
@@ -73,7 +73,7 @@ pub fn decode(key: &Key, bytes: &Bytes) -> Result<Row, DecodeError> {
     let format = bytes.first().copied().unwrap_or_default();
     let level = FeatureLevel(u32::from(format));
     let is_known = match key {
-        Key::Group => (levels::FIRST..=levels::NEWEST).contains(&level),
+        Key::Partition => (levels::FIRST..=levels::NEWEST).contains(&level),
         _ => format == FORMAT,
     };
     if !is_known {
@@ -82,7 +82,7 @@ pub fn decode(key: &Key, bytes: &Bytes) -> Result<Row, DecodeError> {
     }
     let reader = Reader::new(bytes, 1);
     Ok(match key {
-        Key::Group => Row::Group(read_group(level, reader)?),
+        Key::Partition => Row::Partition(read_partition(level, reader)?),
         Key::Run(_) => Row::Run(Message::read_fields(reader)?),
         Key::UndoableChild(..) => Row::UndoableChild(Message::read_fields(reader)?),
         Key::Finished(_) => Row::Finished(Message::read_fields(reader)?),

@@ -4,7 +4,7 @@ use holdfast_proto::v1::{self, to_worker::Message as ToWorker};
 use holdfast_scheduler::{
     entry::{AttemptOutcome, StepResult},
     explain,
-    ids::{IntentNo, RunId},
+    ids::{OperationNo, RunId},
     reply::{Rejected, Reply, Reported, StepGrant},
     rows::{ReadRows, TypedRows},
 };
@@ -120,7 +120,7 @@ pub fn failed_attempts(results: &[StepResult]) -> Vec<v1::NextTry> {
         )
     });
     let failed = failed.map(|result| v1::NextTry {
-        entry: result.intent.0,
+        entry: result.operation.0,
         fence: result.fence.number(),
         text: String::new(),
     });
@@ -137,7 +137,7 @@ pub fn next_tries<R: ReadRows + ?Sized>(
         return Vec::new(); // the worker then says less
     };
     for next in &mut failed {
-        next.text = explain::next_try(run.as_deref(), IntentNo(next.entry));
+        next.text = explain::next_try(run.as_deref(), OperationNo(next.entry));
     }
     failed
 }

@@ -38,7 +38,7 @@ pub fn summary(run: &Summary) -> v1::RunSummary {
         ended_unix_ms: run.ended.map_or(0, |ended| ended.0),
         attributes: run.attributes.iter().map(wire::attribute_to_wire).collect(),
         parent_run_id: optional_text(run.parent.as_ref(), |parent| parent.run.to_string()),
-        parent_entry: run.parent.as_ref().map_or(0, |parent| parent.intent.0),
+        parent_entry: run.parent.as_ref().map_or(0, |parent| parent.operation.0),
         serial_key: serial_key(&run.order),
         priority: run.order.priority.0,
         starts_unix_ms: run.starts.map_or(0, |starts| starts.0),
@@ -118,7 +118,7 @@ fn live_run<R: ReadRows + ?Sized>(rows: &R, run: &Run) -> Result<v1::RunDescript
     let mut description = v1::RunDescription {
         reason,
         failure,
-        open: views::open_intents(run).iter().map(open_step).collect(),
+        open: views::open_operations(run).iter().map(open_step).collect(),
         undos: undos(run),
         worker: worker.unwrap_or_default(),
         driver_fence: run.drive.map_or(0, |drive| drive.fence.number()),
@@ -221,7 +221,7 @@ fn open_step(open: &OpenView) -> v1::OpenStep {
         .map_or((0, 0), |(session, fence)| (session.0, fence.number()));
     let limits: Vec<&str> = open.limits.iter().map(LimitName::as_str).collect();
     v1::OpenStep {
-        entry: open.intent.0,
+        entry: open.operation.0,
         name: open.name.clone(),
         state: open.state.to_owned(),
         attempt: open.attempt,
@@ -278,7 +278,7 @@ fn undos(run: &Run) -> Vec<v1::OwedUndo> {
         let saved = attempts.and_then(Attempts::saved_value);
         let saved = saved.or(undo.saved_by_step.as_ref());
         v1::OwedUndo {
-            entry: undo.intent.0,
+            entry: undo.operation.0,
             step: undo.step.to_string(),
             undo: undo.undo.to_string(),
             state: views::undo_state(run, undo).to_owned(),

@@ -7,7 +7,7 @@ use prost::Message;
 
 use holdfast_proto::v1::{self, intent, outcome, to_worker::Message as ToWorker};
 use holdfast_scheduler::{
-    entry::{Advance, ClientCommand, IntentKind, SettleStep, StatedOutcome},
+    entry::{Advance, ClientCommand, CompleteStep, OperationKind, StatedOutcome},
     ids::{PayloadId, RunId},
     large_payload,
     rows::{Fault, ReadRows},
@@ -27,10 +27,10 @@ pub fn verify_inline(command: &ClientCommand) -> Result<(), BadRequest> {
         ClientCommand::Signal(signal) => {
             payload("payload", signal.payload.clone())?;
         }
-        ClientCommand::Resolve(answer) => {
+        ClientCommand::AnswerWait(answer) => {
             payload("the answer", answer.payload.clone())?;
         }
-        ClientCommand::SettleStep(SettleStep {
+        ClientCommand::CompleteStep(CompleteStep {
             outcome: StatedOutcome::Done(output),
             ..
         }) => {
@@ -43,11 +43,11 @@ pub fn verify_inline(command: &ClientCommand) -> Result<(), BadRequest> {
 
 /// Refuses inputs of steps and the output of a run that a worker of an older protocol cannot send. Such a worker starts
 /// no child runs and folds nothing.
-pub fn verify_inline_intents(advance: &Advance) -> Result<(), BadRequest> {
-    for intent in &advance.intents {
-        let (field, bytes) = match &intent.kind {
-            IntentKind::Step(step) => ("a step's input", &step.input),
-            IntentKind::Complete(output) => ("the run's output", output),
+pub fn verify_inline_operations(advance: &Advance) -> Result<(), BadRequest> {
+    for operation in &advance.operations {
+        let (field, bytes) = match &operation.kind {
+            OperationKind::Step(step) => ("a step's input", &step.input),
+            OperationKind::Complete(output) => ("the run's output", output),
             _ => continue,
         };
         payload(field, bytes.clone())?;
@@ -132,8 +132,8 @@ pub fn restore_row<R: ReadRows + ?Sized>(
             large_payload::restore(rows, run, output)?;
         }
     }
-    for intent in &mut row.intents {
-        let payload = match &mut intent.kind {
+    for operation in &mut row.intents {
+        let payload = match &mut operation.kind {
             Some(intent::Kind::Step(step)) => &mut step.input,
             Some(intent::Kind::Child(child)) => &mut child.input,
             Some(intent::Kind::Fold(payload) | intent::Kind::Complete(payload)) => payload,
@@ -171,13 +171,13 @@ pub fn missing_in_row(row: &v1::JournalRow) -> usize {
         Some(outcome::Kind::Done(output)) => missing(output),
         _ => 0,
     });
-    let intents = row.intents.iter().map(|intent| match &intent.kind {
+    let operations = row.intents.iter().map(|operation| match &operation.kind {
         Some(intent::Kind::Step(step)) => missing(&step.input),
         Some(intent::Kind::Child(child)) => missing(&child.input),
         Some(intent::Kind::Fold(payload) | intent::Kind::Complete(payload)) => missing(payload),
         _ => 0,
     });
-    outputs.chain(intents).sum()
+    outputs.chain(operations).sum()
 }
 
 fn missing(payload: &Bytes) -> usize {

@@ -30,9 +30,9 @@ pub use replies::{
     limit_spec_to_wire, restart_preview_to_wire, status_to_wire, traceparent,
 };
 pub use requests::{
-    advance, attach, attributes, change, deploy, limit_name, name, optional_request_id, progress,
-    ramp, report, resolve, restart, restart_point, retire, retry, return_leases, run_id, save,
-    set_limit, settle, signal, start, token, version,
+    advance, answer_wait, attach, attributes, change, complete_step, deploy, limit_name, name,
+    optional_request_id, progress, ramp, report, restart, restart_point, retire, retry,
+    return_leases, run_id, save, set_limit, signal, start, token, version,
 };
 pub use schedules::schedule;
 
@@ -101,7 +101,10 @@ pub enum KeyPurpose {
 pub fn idempotency_key(
     namespace: &str,
     run: &RunId,
-    KeySource { generation, intent }: KeySource,
+    KeySource {
+        generation,
+        operation,
+    }: KeySource,
     purpose: KeyPurpose,
 ) -> String {
     let suffix = match purpose {
@@ -111,22 +114,30 @@ pub fn idempotency_key(
     };
     // With enough room at once, the text is not copied while it grows.
     let mut key = String::with_capacity(namespace.len() + run.as_str().len() + 24);
-    write!(key, "{namespace}:{run}:{generation}:{intent}{suffix}").expect("a text can grow");
+    write!(key, "{namespace}:{run}:{generation}:{operation}{suffix}").expect("a text can grow");
     key
 }
 
 #[cfg(test)]
 mod tests {
-    use holdfast_scheduler::ids::{Generation, IntentNo};
+    use holdfast_scheduler::ids::{Generation, OperationNo};
 
     use super::*;
 
     #[test]
     fn two_steps_never_share_an_idempotency_key() {
         let run = RunId::new("order-1").unwrap();
-        let key = |intent, purpose| {
-            let (generation, intent) = (Generation(1), IntentNo(intent));
-            idempotency_key("ns", &run, KeySource { generation, intent }, purpose)
+        let key = |operation, purpose| {
+            let (generation, operation) = (Generation(1), OperationNo(operation));
+            idempotency_key(
+                "ns",
+                &run,
+                KeySource {
+                    generation,
+                    operation,
+                },
+                purpose,
+            )
         };
         assert_eq!(key(3, KeyPurpose::Step), "ns:order-1:1:3");
         assert_ne!(key(3, KeyPurpose::Step), key(3, KeyPurpose::Undo));

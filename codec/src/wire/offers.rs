@@ -14,7 +14,7 @@ use holdfast_proto::v1::{self, to_worker::Message as ToWorker};
 use holdfast_scheduler::{
     commands::advance::step_input,
     entry::Work,
-    ids::{DeliveryNo, Fence, Generation, IntentNo, RunId, Seq, SessionId, Version},
+    ids::{DeliveryNo, Fence, Generation, OperationNo, RunId, Seq, SessionId, Version},
     leader::Output,
     reply::{AdvanceOutcome, JournalRow, Outcome, StepGrant},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, TypedRows},
@@ -78,7 +78,7 @@ pub fn is_recent_drive(run: &Run, held: Option<&HeldLeases>) -> bool {
 fn entry_of(work: &Work) -> u32 {
     match work {
         Work::Run(_) => 0,
-        Work::Step(_, intent) | Work::Undo(_, intent) => intent.0,
+        Work::Step(_, operation) | Work::Undo(_, operation) => operation.0,
     }
 }
 
@@ -291,9 +291,9 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
     /// Grants for the run's local steps that this session holds leases for.
     fn local_grants(&self, run: &Run, session: SessionId) -> Vec<v1::Grant> {
         let local = run.steps().filter(|(_, step)| step.is_local());
-        let leased = local.filter_map(|(intent, step)| {
+        let leased = local.filter_map(|(operation, step)| {
             let lease = step.attempts.lease()?;
-            (lease.session == session).then(|| grant_of(run, intent, lease.fence, step))
+            (lease.session == session).then(|| grant_of(run, operation, lease.fence, step))
         });
         leased
             .map(|grant| wire::grant_to_wire(self.namespace, &run.id, run.generation, &grant))
@@ -352,8 +352,8 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
                 }
                 Some(_) | None => self.drive(id, fence, Some(held)),
             },
-            Work::Step(id, intent) | Work::Undo(id, intent) => {
-                let is_held = held.steps.get(&(id.clone(), intent.0)) == Some(&fence);
+            Work::Step(id, operation) | Work::Undo(id, operation) => {
+                let is_held = held.steps.get(&(id.clone(), operation.0)) == Some(&fence);
                 let execute = if is_held {
                     None
                 } else {
@@ -368,15 +368,15 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
     /// Builds the `Stop` message of a step whose result is not needed any more. The first one may have
     /// been lost, and the run would wait until the step ends by itself.
     fn stop_withdrawn(&self, work: &Work, fence: Fence) -> Result<Option<Offer>, Fault> {
-        let Work::Step(id, intent) = work else {
+        let Work::Step(id, operation) = work else {
             return Ok(None); // an undo is always needed
         };
         let Some(run) = self.rows.run(id)? else {
             return Ok(None);
         };
-        let step = run.step(*intent);
+        let step = run.step(*operation);
         let is_leased = step.is_some_and(|step| step.attempts.is_leased_under(fence));
-        let must_stop = is_leased && run.is_withdrawn(*intent);
+        let must_stop = is_leased && run.is_withdrawn(*operation);
         Ok(must_stop.then(|| stop(work, fence, "its result is not needed any more")))
     }
 
@@ -428,14 +428,14 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
         };
         let execute = match work {
             Work::Run(_) => None,
-            Work::Step(_, intent) => match run.step(*intent) {
+            Work::Step(_, operation) => match run.step(*operation) {
                 Some(step) if !step.is_local() && step.attempts.is_leased_under(fence) => {
-                    Some(self.execute_step(&run, *intent, step, fence)?)
+                    Some(self.execute_step(&run, *operation, step, fence)?)
                 }
                 Some(_) | None => None,
             },
-            Work::Undo(_, intent) => {
-                let undo = run.undos.iter().find(|undo| undo.intent == *intent);
+            Work::Undo(_, operation) => {
+                let undo = run.undos.iter().find(|undo| undo.operation == *operation);
                 let begun = undo.and_then(|undo| Some((undo, undo.attempts.as_ref()?)));
                 match begun.filter(|(_, attempts)| attempts.is_leased_under(fence)) {
                     Some((undo, attempts)) => Some(self.execute_undo(&run, undo, attempts, fence)?),
@@ -449,11 +449,11 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
     fn execute_step(
         &self,
         run: &Run,
-        intent: IntentNo,
+        operation: OperationNo,
         step: &Step,
         fence: Fence,
     ) -> Result<v1::Execute, Fault> {
-        let source = run.key_source(intent);
+        let source = run.key_source(operation);
         let key = |of| wire::idempotency_key(self.namespace, &run.id, source, of);
         let (purpose, key_of, key_asked) = match step.phase {
             Phase::Body => (v1::Purpose::Step, KeyPurpose::Step, String::new()),
@@ -461,13 +461,13 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
         };
         Ok(v1::Execute {
             run: run.id.to_string(),
-            entry: intent.0,
+            entry: operation.0,
             step: step.handler_name().to_string(),
             fence: fence.number(),
             attempt: step.attempts.count,
             idempotency_key: key(key_of),
             purpose: purpose.into(),
-            input: self.step_input(run, step.input_seq, intent)?,
+            input: self.step_input(run, step.input_seq, operation)?,
             key_asked,
             timeout_ms: step.timeout.map_or(0, |timeout| timeout.0),
             progress: step.attempts.progress.clone().unwrap_or_default(),
@@ -485,21 +485,21 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
         attempts: &Attempts,
         fence: Fence,
     ) -> Result<v1::Execute, Fault> {
-        let source = run.key_source(undo.intent);
+        let source = run.key_source(undo.operation);
         let key = |of| wire::idempotency_key(self.namespace, &run.id, source, of);
         let output = match undo.output_seq {
-            Some(seq) => self.step_output(run, seq, undo.intent)?,
+            Some(seq) => self.step_output(run, seq, undo.operation)?,
             None => None,
         };
         Ok(v1::Execute {
             run: run.id.to_string(),
-            entry: undo.intent.0,
+            entry: undo.operation.0,
             step: undo.undo.to_string(),
             fence: fence.number(),
             attempt: attempts.count,
             idempotency_key: key(KeyPurpose::Undo),
             purpose: v1::Purpose::Undo.into(),
-            input: self.step_input(run, undo.input_seq, undo.intent)?,
+            input: self.step_input(run, undo.input_seq, undo.operation)?,
             has_output: output.is_some(),
             output: output.unwrap_or_default(),
             key_asked: key(KeyPurpose::Step),
@@ -512,23 +512,28 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
         })
     }
 
-    fn step_input(&self, run: &Run, seq: Seq, intent: IntentNo) -> Result<Bytes, Fault> {
+    fn step_input(&self, run: &Run, seq: Seq, operation: OperationNo) -> Result<Bytes, Fault> {
         let row = self.rows.journal_row(&run.id, run.generation, seq)?;
-        let input = row.as_ref().and_then(|row| step_input(row, intent));
+        let input = row.as_ref().and_then(|row| step_input(row, operation));
         let id = &run.id;
         input.ok_or_else(|| {
             Fault(format!(
-                "journal row {seq} of run {id} has no intent {intent}"
+                "journal row {seq} of run {id} has no intent {operation}"
             ))
         })
     }
 
-    fn step_output(&self, run: &Run, seq: Seq, intent: IntentNo) -> Result<Option<Bytes>, Fault> {
+    fn step_output(
+        &self,
+        run: &Run,
+        seq: Seq,
+        operation: OperationNo,
+    ) -> Result<Option<Bytes>, Fault> {
         let Some(row) = self.rows.journal_row(&run.id, run.generation, seq)? else {
             return Ok(None);
         };
         let outcomes = Arc::unwrap_or_clone(row).outcomes.into_iter();
-        let mut outcomes = outcomes.filter(|(of, _)| *of == intent);
+        let mut outcomes = outcomes.filter(|(of, _)| *of == operation);
         Ok(outcomes.find_map(|(_, outcome)| match outcome {
             Outcome::Done(output) => Some(output),
             Outcome::Failed { .. } | Outcome::Fired | Outcome::TimedOut | Outcome::Cancelled(_) => {
@@ -538,15 +543,15 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
     }
 }
 
-fn grant_of(run: &Run, intent: IntentNo, fence: Fence, step: &Step) -> StepGrant {
+fn grant_of(run: &Run, operation: OperationNo, fence: Fence, step: &Step) -> StepGrant {
     StepGrant {
-        intent,
+        operation,
         fence,
         attempt: step.attempts.count,
         timeout: step.timeout,
         progress: step.attempts.progress.clone(),
         saved: step.attempts.saved_value().cloned(),
-        key_source: Some(run.key_source(intent)),
+        key_source: Some(run.key_source(operation)),
     }
 }
 

@@ -16,8 +16,8 @@ use holdfast_scheduler::{
         start::{begins_generation, digest_of},
     },
     effect::Needs,
-    entry::{AttemptOutcome, IntentKind, Report, SettleStep, Start, StepSelector},
-    ids::{IntentNo, Name, Protocol, RunId, Version},
+    entry::{AttemptOutcome, CompleteStep, OperationKind, Report, Start, StepSelector},
+    ids::{Name, OperationNo, Protocol, RunId, Version},
     levels,
     rows::{Fault, ReadRows, TypedRows},
     values::run::{OpenKind, Run},
@@ -130,7 +130,7 @@ fn begins_run<R: ReadRows + ?Sized>(rows: &R, start: &Start) -> Result<bool, Fau
             return Ok(false); // a repeat gets the first reply, although that generation has ended since
         }
     }
-    let level = rows.group()?.map_or(levels::FIRST, |group| group.level);
+    let level = rows.partition()?.map_or(levels::FIRST, |group| group.level);
     Ok(begins_generation(start, &earlier, level))
 }
 
@@ -189,22 +189,22 @@ impl SettledStep {
 /// Finds the step. `None` if it is an undo, whose output is not used, or if there is no such step.
 pub fn settled_step<R: ReadRows + ?Sized>(
     rows: &R,
-    settle: &SettleStep,
+    completion: &CompleteStep,
 ) -> Result<Option<SettledStep>, Fault> {
-    let Some(run) = rows.run(&settle.run)? else {
+    let Some(run) = rows.run(&completion.run)? else {
         return Ok(None);
     };
     let mut steps = run.steps();
-    let selected = steps.find(|(intent, step)| match &settle.step {
-        StepSelector::Entry(entry) => entry == intent,
+    let selected = steps.find(|(operation, step)| match &completion.step {
+        StepSelector::Entry(entry) => entry == operation,
         StepSelector::Name(name) => *name == step.step,
     });
-    let Some((intent, step)) = selected else {
+    let Some((operation, step)) = selected else {
         return Ok(None);
     };
     Ok(Some(SettledStep {
         name: step.step.clone(),
-        expected: expected_output(rows, &run, intent)?,
+        expected: expected_output(rows, &run, operation)?,
     }))
 }
 
@@ -212,15 +212,15 @@ pub fn settled_step<R: ReadRows + ?Sized>(
 fn expected_output<R: ReadRows + ?Sized>(
     rows: &R,
     run: &Run,
-    intent: IntentNo,
+    operation: OperationNo,
 ) -> Result<Option<Shape>, Fault> {
-    let Some(step) = run.step(intent) else {
+    let Some(step) = run.step(operation) else {
         return Ok(None);
     };
     let row = rows.journal_row(&run.id, run.generation, step.input_seq)?;
-    let mut intents = row.iter().flat_map(|row| &row.intents);
-    let intent = intents.find(|found| found.number == intent);
-    let Some(IntentKind::Step(spec)) = intent.map(|intent| &intent.kind) else {
+    let mut operations = row.iter().flat_map(|row| &row.operations);
+    let operation = operations.find(|found| found.number == operation);
+    let Some(OperationKind::Step(spec)) = operation.map(|operation| &operation.kind) else {
         return Ok(None); // an item of a map, which has no other worker
     };
     Ok(spec.output_shape.as_deref().map(Shape::parse))
@@ -237,13 +237,13 @@ impl ExpectedOutput {
     /// Returns `None` if the output is not used.
     pub fn read<R: ReadRows + ?Sized>(rows: &R, report: &Report) -> Result<Option<Self>, Fault> {
         let run = rows.run(&report.run)?;
-        let Some(run) = run.filter(|run| run.step(report.result.intent).is_some()) else {
+        let Some(run) = run.filter(|run| run.step(report.result.operation).is_some()) else {
             return Ok(None); // an undo
         };
         // Below this level, a step cannot be left to a person.
-        let level = rows.group()?.map_or(levels::FIRST, |group| group.level);
+        let level = rows.partition()?.map_or(levels::FIRST, |group| group.level);
         Ok(Some(Self {
-            shape: expected_output(rows, &run, report.result.intent)?,
+            shape: expected_output(rows, &run, report.result.operation)?,
             has_depth_limit: level >= levels::SECOND,
         }))
     }
@@ -307,7 +307,7 @@ mod tests {
         rows::{Key, MemRows, Row, Rows},
         time::Timestamp,
         values::{
-            run::{Group, VersionRow},
+            run::{PartitionRow, VersionRow},
             step::Step,
         },
     };
@@ -344,14 +344,14 @@ mod tests {
         };
         let mut order = Run::new(run.clone(), Generation(1), &version, Timestamp(0));
         let step = Step::new(&step, Seq(0), Timestamp(0));
-        order.add_open_intent(IntentNo(0), key, OpenKind::Step(Arc::new(step)));
-        let group = Group {
+        order.add_open_operation(OperationNo(0), key, OpenKind::Step(Arc::new(step)));
+        let group = PartitionRow {
             level,
-            ..Group::default()
+            ..PartitionRow::default()
         };
         let mut rows = MemRows::default();
         rows.put(Key::Run(run.clone()), Row::Run(Arc::new(order)));
-        rows.put(Key::Group, Row::Group(group));
+        rows.put(Key::Partition, Row::Partition(group));
         rows
     }
 
@@ -363,7 +363,7 @@ mod tests {
             let mut report = Report {
                 run: run.clone(),
                 result: StepResult {
-                    intent: IntentNo(0),
+                    operation: OperationNo(0),
                     fence: Fence::from_wire(1),
                     outcome: AttemptOutcome::Done(output.into()),
                 },

@@ -4,8 +4,8 @@ use bytes::Bytes;
 
 use holdfast_scheduler::{
     commands::restart_run::plan::RestartPreview,
-    entry::{Certainty, Intent, IntentKind, LimitSpec, MapSpec, StepSpec, TimerSpec},
-    ids::{Generation, IntentNo, LimitName, Name, ParentSpan, RunId, Token},
+    entry::{Certainty, LimitSpec, MapSpec, Operation, OperationKind, StepSpec, TimerSpec},
+    ids::{Generation, LimitName, Name, OperationNo, ParentSpan, RunId, Token},
     reply::{AdvanceOutcome, ItemOutcomes, JournalRow, Outcome, Status, StepGrant},
     values::{attribute::Attribute, ended_operations::EffectState, run::KeySource},
 };
@@ -50,11 +50,14 @@ pub fn grant_to_wire(
     generation: Generation,
     grant: &StepGrant,
 ) -> v1::Grant {
-    let intent = grant.intent;
+    let operation = grant.operation;
     let source = grant.key_source;
-    let source = source.unwrap_or(KeySource { generation, intent });
+    let source = source.unwrap_or(KeySource {
+        generation,
+        operation,
+    });
     v1::Grant {
-        entry: intent.0,
+        entry: operation.0,
         fence: grant.fence.number(),
         attempt: grant.attempt,
         idempotency_key: idempotency_key(namespace, run, source, KeyPurpose::Step),
@@ -111,11 +114,11 @@ pub fn journal_row_for_users(group: u32, row: &JournalRow, payloads: bool) -> v1
         items.outcomes.retain(|outcome| !is_done(outcome));
         items.done = u32::try_from(all - items.outcomes.len()).unwrap_or(u32::MAX);
     }
-    for intent in &mut row.intents {
+    for operation in &mut row.intents {
         if !payloads {
-            intent.digest = 0; // a short input could be guessed from it
+            operation.digest = 0; // a short input could be guessed from it
         }
-        if let Some(v1::intent::Kind::Wait(wait)) = &mut intent.kind {
+        if let Some(v1::intent::Kind::Wait(wait)) = &mut operation.kind {
             wait.token.clear();
         }
     }
@@ -140,9 +143,9 @@ pub fn journal_row_to_wire(group: u32, row: &JournalRow, payloads: bool) -> v1::
             .map(|outcome| outcome_to_wire(outcome, payloads))
             .collect(),
         intents: row
-            .intents
+            .operations
             .iter()
-            .map(|intent| intent_to_wire(intent, payloads))
+            .map(|operation| operation_to_wire(operation, payloads))
             .collect(),
         note: row.note.clone().unwrap_or_default(),
         cancel: row.cancel.as_ref().map(|reason| v1::Failure {
@@ -175,7 +178,7 @@ fn payload_if(is_included: bool, bytes: &Bytes) -> Bytes {
     }
 }
 
-fn outcome_to_wire((intent, outcome): &(IntentNo, Outcome), payloads: bool) -> v1::Outcome {
+fn outcome_to_wire((operation, outcome): &(OperationNo, Outcome), payloads: bool) -> v1::Outcome {
     use v1::outcome::Kind;
     let kind = match outcome {
         Outcome::Done(output) => Kind::Done(payload_if(payloads, output)),
@@ -196,32 +199,32 @@ fn outcome_to_wire((intent, outcome): &(IntentNo, Outcome), payloads: bool) -> v
         }),
     };
     v1::Outcome {
-        entry: intent.0,
+        entry: operation.0,
         kind: Some(kind),
     }
 }
 
-fn intent_to_wire(intent: &Intent, payloads: bool) -> v1::Intent {
+fn operation_to_wire(operation: &Operation, payloads: bool) -> v1::Intent {
     use v1::intent::Kind;
-    let kind = match &intent.kind {
-        IntentKind::Step(spec) => Kind::Step(step_spec_to_wire(spec, payloads)),
-        IntentKind::Child(spec) => Kind::Child(v1::ChildIntent {
+    let kind = match &operation.kind {
+        OperationKind::Step(spec) => Kind::Step(step_spec_to_wire(spec, payloads)),
+        OperationKind::Child(spec) => Kind::Child(v1::ChildIntent {
             run_id: spec.run.to_string(),
             workflow: spec.workflow.to_string(),
             input: payload_if(payloads, &spec.input),
             detached: spec.detached,
             traceparent: String::new(), // only the child needs it
         }),
-        IntentKind::Map(spec) => Kind::Map(map_spec_to_wire(spec, payloads)),
-        IntentKind::Timer(TimerSpec::After(span)) => Kind::Timer(v1::TimerIntent {
+        OperationKind::Map(spec) => Kind::Map(map_spec_to_wire(spec, payloads)),
+        OperationKind::Timer(TimerSpec::After(span)) => Kind::Timer(v1::TimerIntent {
             delay_ms: span.0,
             at_unix_ms: 0,
         }),
-        IntentKind::Timer(TimerSpec::At(at)) => Kind::Timer(v1::TimerIntent {
+        OperationKind::Timer(TimerSpec::At(at)) => Kind::Timer(v1::TimerIntent {
             delay_ms: 0,
             at_unix_ms: at.0,
         }),
-        IntentKind::Wait {
+        OperationKind::Wait {
             signal,
             timeout,
             ask,
@@ -236,36 +239,36 @@ fn intent_to_wire(intent: &Intent, payloads: bool) -> v1::Intent {
             yes_or_no: *yes_or_no,
             shape: String::new(),
         }),
-        IntentKind::Record(value) => Kind::Record(payload_if(payloads, value)),
-        IntentKind::Publish { view, value } => Kind::Publish(v1::PublishIntent {
+        OperationKind::Record(value) => Kind::Record(payload_if(payloads, value)),
+        OperationKind::Publish { view, value } => Kind::Publish(v1::PublishIntent {
             view: view.to_string(),
             value: payload_if(payloads, value),
         }),
-        IntentKind::SetAttribute { name, value } => {
+        OperationKind::SetAttribute { name, value } => {
             Kind::SetAttribute(attribute_to_wire((name, value)))
         }
-        IntentKind::Withdraw(withdrawal) => Kind::Withdraw(v1::WithdrawIntent {
+        OperationKind::Withdraw(withdrawal) => Kind::Withdraw(v1::WithdrawIntent {
             operations: withdrawal.operations.iter().map(|n| n.0).collect(),
             waits: withdrawal.waits.iter().map(|n| n.0).collect(),
             child_runs: withdrawal.children.iter().map(RunId::to_string).collect(),
         }),
-        IntentKind::UndoTo(mark) => Kind::UndoTo(mark.0),
-        IntentKind::Fold(state) => Kind::Fold(payload_if(payloads, state)),
-        IntentKind::Complete(output) => Kind::Complete(payload_if(payloads, output)),
-        IntentKind::Fail { code, message } => Kind::Fail(v1::Failure {
+        OperationKind::UndoTo(mark) => Kind::UndoTo(mark.0),
+        OperationKind::Fold(state) => Kind::Fold(payload_if(payloads, state)),
+        OperationKind::Complete(output) => Kind::Complete(payload_if(payloads, output)),
+        OperationKind::Fail { code, message } => Kind::Fail(v1::Failure {
             code: code.clone(),
             message: message.clone(),
         }),
     };
     let key = v1::StepKey {
-        scope: intent.key.scope.to_string(),
-        name: intent.key.name.to_string(),
-        occurrence: intent.key.occurrence,
+        scope: operation.key.scope.to_string(),
+        name: operation.key.name.to_string(),
+        occurrence: operation.key.occurrence,
     };
     v1::Intent {
-        entry: intent.number.0,
+        entry: operation.number.0,
         key: Some(key),
-        digest: intent.digest.0,
+        digest: operation.digest.0,
         kind: Some(kind),
     }
 }
@@ -319,7 +322,7 @@ mod tests {
             message: "too dark".to_owned(),
             attempts: 1,
         };
-        let done = |item| (IntentNo(item), Outcome::Done(Bytes::from_static(b"1")));
+        let done = |item| (OperationNo(item), Outcome::Done(Bytes::from_static(b"1")));
         let row = JournalRow {
             seq: Seq(1),
             at: Timestamp(1),
@@ -328,10 +331,10 @@ mod tests {
             seen: None,
             outcomes: Vec::new(),
             items: Some(ItemOutcomes {
-                map: IntentNo(0),
-                outcomes: vec![done(2), (IntentNo(1), failed), done(3)],
+                map: OperationNo(0),
+                outcomes: vec![done(2), (OperationNo(1), failed), done(3)],
             }),
-            intents: Vec::new(),
+            operations: Vec::new(),
             cancel: None,
             note: None,
         };

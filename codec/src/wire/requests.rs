@@ -2,7 +2,7 @@
 
 mod attributes;
 mod children;
-mod intents;
+mod operations;
 mod outcomes;
 mod run_order;
 mod sizes;
@@ -13,12 +13,13 @@ use twox_hash::XxHash3_64;
 use holdfast_scheduler::{
     bounds,
     entry::{
-        Advance, Attach, ChangeRun, Deploy, IfEnded, Intent, LimitSpec, Progress, RampVersion,
-        Resolve, RestartPoint, RestartRun, RetireVersion, RetryNow, ReturnLeases, SaveValue,
-        SetLimit, SettleStep, Signal, Start, StatedOutcome, StepSelector, Warning, WorkflowFailure,
+        Advance, AnswerWait, Attach, ChangeRun, CompleteStep, Deploy, IfEnded, LimitSpec,
+        Operation, Progress, RampVersion, RestartPoint, RestartRun, RetireVersion, RetryNow,
+        ReturnLeases, SaveValue, SetLimit, Signal, Start, StatedOutcome, StepSelector, Warning,
+        WorkflowFailure,
     },
     ids::{
-        AdvanceNo, BadName, DeliveryNo, Digest, Fence, IntentNo, LimitName, Name, ParentSpan,
+        AdvanceNo, BadName, DeliveryNo, Digest, Fence, LimitName, Name, OperationNo, ParentSpan,
         ProcessId, Protocol, RequestId, RunId, SessionId, Token, Version,
     },
     time::{Millis, Timestamp},
@@ -30,7 +31,7 @@ use holdfast_proto::{json, trace::SpanContext, v1};
 use super::BadRequest;
 pub use attributes::attributes;
 use attributes::labels;
-use intents::{intent, step_key};
+use operations::{operation, step_key};
 pub use outcomes::report;
 use outcomes::step_result;
 use run_order::run_order;
@@ -166,9 +167,9 @@ pub fn token(field: &'static str, text: &str) -> Checked<Token> {
     Token::parse(text).ok_or_else(|| invalid(field, why))
 }
 
-pub fn resolve(run: RunId, token: Token, by: String, answer: Bytes) -> Checked<Resolve> {
+pub fn answer_wait(run: RunId, token: Token, by: String, answer: Bytes) -> Checked<AnswerWait> {
     check_size("by", by.len(), bounds::ANSWERED_BY_BYTES_MAX)?;
-    Ok(Resolve {
+    Ok(AnswerWait {
         run,
         token,
         by,
@@ -218,7 +219,7 @@ pub fn restart_point(request: &v1::RestartRequest) -> Checked<RestartPoint> {
 
 fn step_selector(field: &'static str, text: &str) -> Checked<StepSelector> {
     Ok(match text.strip_prefix('#').map(str::parse) {
-        Some(Ok(entry)) => StepSelector::Entry(IntentNo(entry)),
+        Some(Ok(entry)) => StepSelector::Entry(OperationNo(entry)),
         Some(Err(_)) => {
             let why = "a number must follow #, as in #3 for entry 3 of the run";
             return Err(invalid(field, why));
@@ -232,7 +233,7 @@ fn step_selector(field: &'static str, text: &str) -> Checked<StepSelector> {
     })
 }
 
-pub fn settle(request: v1::SettleStepRequest) -> Checked<SettleStep> {
+pub fn complete_step(request: v1::SettleStepRequest) -> Checked<CompleteStep> {
     use v1::settle_step_request::Outcome;
     for (field, text) in [("by", &request.by), ("reason", &request.reason)] {
         check_size(field, text.len(), bounds::ERROR_TEXT_BYTES_MAX)?;
@@ -250,7 +251,7 @@ pub fn settle(request: v1::SettleStepRequest) -> Checked<SettleStep> {
             message: failure.message,
         },
     };
-    Ok(SettleStep {
+    Ok(CompleteStep {
         run: run_id(&request.run_id)?,
         step,
         outcome,
@@ -367,9 +368,9 @@ pub fn advance(advance: v1::Advance) -> Checked<Advance> {
         (None, Some(panicked)) => Some(WorkflowFailure::Panicked(panicked.message)),
         (None, None) => None,
     };
-    let intents = advance.intents.into_iter().map(intent);
-    let intents = intents.collect::<Checked<Vec<Intent>>>()?;
-    let needed = intents.iter().map(Intent::protocol).max();
+    let operations = advance.intents.into_iter().map(operation);
+    let operations = operations.collect::<Checked<Vec<Operation>>>()?;
+    let needed = operations.iter().map(Operation::protocol).max();
     Ok(Advance {
         run: run_id(&advance.run)?,
         fence: Fence::from_wire(advance.fence),
@@ -380,7 +381,7 @@ pub fn advance(advance: v1::Advance) -> Checked<Advance> {
             .into_iter()
             .map(step_result)
             .collect::<Checked<_>>()?,
-        intents,
+        operations,
         free_slots: advance.free_slots,
         failure,
         // A node refuses what is newer than the protocol of the stream, whatever the message says.
@@ -388,7 +389,7 @@ pub fn advance(advance: v1::Advance) -> Checked<Advance> {
         unreadable: advance
             .unreadable
             .into_iter()
-            .map(|answer| (IntentNo(answer.entry), answer.why))
+            .map(|answer| (OperationNo(answer.entry), answer.why))
             .collect(),
         warnings: advance.warnings.iter().map(warning).collect(),
         more: advance.more,
@@ -403,7 +404,7 @@ pub fn progress(progress: v1::Progress) -> Checked<Progress> {
     )?;
     Ok(Progress {
         run: run_id(&progress.run)?,
-        intent: IntentNo(progress.entry),
+        operation: OperationNo(progress.entry),
         fence: Fence::from_wire(progress.fence),
         progress: progress.progress,
     })
@@ -417,7 +418,7 @@ pub fn save(save: v1::Save) -> Checked<SaveValue> {
     json::check_depth(&save.value).map_err(|why| invalid("value", why))?;
     Ok(SaveValue {
         run: run_id(&save.run)?,
-        intent: IntentNo(save.entry),
+        operation: OperationNo(save.entry),
         fence: Fence::from_wire(save.fence),
         number: save.number,
         value: save.value,
@@ -430,7 +431,7 @@ pub fn return_leases(returned: v1::Return, session: SessionId) -> Checked<Return
     let step = |step: &v1::HeldStep| {
         Ok((
             run_id(&step.run)?,
-            IntentNo(step.entry),
+            OperationNo(step.entry),
             Fence::from_wire(step.fence),
         ))
     };

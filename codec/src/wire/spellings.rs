@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use holdfast_proto::json;
 use holdfast_scheduler::{
-    entry::{SettleStep, Signal, Start, StatedOutcome},
+    entry::{CompleteStep, Signal, Start, StatedOutcome},
     repeated_payload,
     rows::{Fault, ReadRows},
 };
@@ -43,17 +43,17 @@ pub fn use_first_spelling_in<R: ReadRows + ?Sized>(
     Ok(())
 }
 
-/// Gives the output of a repeated `SettleStep` the bytes that it had first, if it has the same meaning.
+/// Gives the output of a repeated `CompleteStep` the bytes that it had first, if it has the same meaning.
 pub fn use_first_output<R: ReadRows + ?Sized>(
     rows: &R,
-    settle: &mut SettleStep,
+    completion: &mut CompleteStep,
 ) -> Result<(), Fault> {
-    let StatedOutcome::Done(output) = &settle.outcome else {
+    let StatedOutcome::Done(output) = &completion.outcome else {
         return Ok(());
     };
-    let first = repeated_payload::of_settled_step(rows, settle)?;
+    let first = repeated_payload::of_completed_step(rows, completion)?;
     if let Some(first) = first.filter(|first| means_the_same(first, output)) {
-        settle.outcome = StatedOutcome::Done(first);
+        completion.outcome = StatedOutcome::Done(first);
     }
     Ok(())
 }

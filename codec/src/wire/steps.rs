@@ -10,7 +10,7 @@ use holdfast_proto::{
 };
 use holdfast_scheduler::{
     entry::{Attach, ClientCommand, Report},
-    ids::{Fence, IntentNo, PartitionId, ProcessId, Protocol, RunId, SessionId},
+    ids::{Fence, OperationNo, PartitionId, ProcessId, Protocol, RunId, SessionId},
     large_payload,
 };
 
@@ -54,7 +54,7 @@ impl fmt::Display for SessionName {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaseName {
     pub run: RunId,
-    pub intent: IntentNo,
+    pub operation: OperationNo,
     pub fence: Fence,
 }
 
@@ -64,7 +64,7 @@ impl LeaseName {
             let mut parts = text.rsplitn(3, '/');
             Some(Self {
                 fence: Fence::from_wire(parts.next()?.parse().ok()?),
-                intent: IntentNo(parts.next()?.parse().ok()?),
+                operation: OperationNo(parts.next()?.parse().ok()?),
                 run: RunId::new(parts.next()?).ok()?,
             })
         };
@@ -74,7 +74,7 @@ impl LeaseName {
 
 impl fmt::Display for LeaseName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}/{}", self.run, self.intent, self.fence.number())
+        write!(f, "{}/{}/{}", self.run, self.operation, self.fence.number())
     }
 }
 
@@ -106,7 +106,7 @@ pub fn register(request: &v1::RegisterRequest, process: &str) -> Checked<Attach>
 pub fn assignment(execute: v1::Execute) -> v1::Assignment {
     let lease = LeaseName {
         run: RunId::from_stored(&execute.run),
-        intent: IntentNo(execute.entry),
+        operation: OperationNo(execute.entry),
         fence: Fence::from_wire(execute.fence),
     };
     let origin = TraceOrigin::new(execute.generation, &execute.traceparent);
@@ -134,7 +134,11 @@ pub fn assignment(execute: v1::Execute) -> v1::Assignment {
 
 /// The commands that record the progress and the saved value of an attempt, which came with a heartbeat.
 pub fn records_of(lease: &LeaseName, attempt: v1::HeldAttempt) -> Checked<Vec<ClientCommand>> {
-    let (run, entry, fence) = (lease.run.to_string(), lease.intent.0, lease.fence.number());
+    let (run, entry, fence) = (
+        lease.run.to_string(),
+        lease.operation.0,
+        lease.fence.number(),
+    );
     let mut commands = Vec::new();
     if let Some(saved) = attempt.saved {
         if saved.number == 0 {
@@ -172,7 +176,7 @@ pub fn report(request: v1::ReportRequest) -> Checked<Report> {
     }
     requests::report(v1::Report {
         run: lease.run.to_string(),
-        entry: lease.intent.0,
+        entry: lease.operation.0,
         fence: lease.fence.number(),
         outcome,
     })
@@ -194,7 +198,7 @@ mod tests {
         assert_eq!(SessionName::parse(&session.to_string()), Ok(session));
         let lease = LeaseName {
             run: RunId::new("orders/17~ship").unwrap(),
-            intent: IntentNo(3),
+            operation: OperationNo(3),
             fence: Fence::from_wire(u64::MAX >> 1),
         };
         assert_eq!(LeaseName::parse(&lease.to_string()), Ok(lease));

@@ -55,7 +55,7 @@ pub fn find_question<R: ReadRows + ?Sized>(
         return Ok(None);
     };
     let run = rows.run(&question.run)?;
-    let wait = run.and_then(|run| views::question(&run, question.intent));
+    let wait = run.and_then(|run| views::question(&run, question.operation));
     let open_wait = wait.filter(|wait| wait.token == Some(token));
     let first_payload = repeated_payload::of_answer(rows, &question)?;
     Ok(Some(FoundQuestion {
@@ -165,7 +165,7 @@ fn parse_verdict(scalar: &str) -> Option<v1::Verdict> {
 mod tests {
     use holdfast_proto::shape::Kind;
     use holdfast_scheduler::{
-        ids::{Generation, IntentNo, Name, RunId},
+        ids::{Generation, Name, OperationNo, RunId},
         time::Timestamp,
         values::run::Answer,
     };
@@ -254,7 +254,7 @@ mod tests {
         Question {
             run: RunId::new("order-1").unwrap(),
             generation: Generation(1),
-            intent: IntentNo(1),
+            operation: OperationNo(1),
             answer: Some(Answer {
                 signal: Name::new("approval").unwrap(),
                 by: "ada".to_owned(),

@@ -3,8 +3,8 @@
 use std::{cmp::Reverse, sync::Arc};
 
 use holdfast_scheduler::{
-    entry::{ChildRefusal, ChildSpec, Command, Intent, IntentKind},
-    ids::{Digest, Generation, IntentNo, RunId, Seq},
+    entry::{ChildRefusal, ChildSpec, Command, Operation, OperationKind},
+    ids::{Digest, Generation, OperationNo, RunId, Seq},
     reply::JournalRow,
     rows::{Key, NewestFirst, RetentionClass, Row},
     values::{
@@ -25,7 +25,7 @@ fn child() -> RunId {
     RunId::new("order-1~charge").unwrap()
 }
 
-fn intents() -> Vec<Intent> {
+fn operations() -> Vec<Operation> {
     let spec = ChildSpec {
         run: child(),
         workflow: name("charge"),
@@ -43,24 +43,27 @@ fn intents() -> Vec<Intent> {
         refusal: Some(ChildRefusal::new("CHILD_NOT_ALLOWED", "ask for a key")),
         ..spec.clone()
     };
-    let intent = |(number, spec)| Intent {
-        number: IntentNo(number),
+    let operation = |(number, spec)| Operation {
+        number: OperationNo(number),
         key: step_key(),
         digest: Digest(9),
-        kind: IntentKind::Child(spec),
+        kind: OperationKind::Child(spec),
     };
-    (3..).zip([spec, detached, refused]).map(intent).collect()
+    (3..)
+        .zip([spec, detached, refused])
+        .map(operation)
+        .collect()
 }
 
 pub fn command() -> Command {
-    Command::Client(advance(vec![], intents(), None))
+    Command::Client(advance(vec![], operations(), None))
 }
 
 pub fn rows() -> Vec<(Key, Row)> {
     let link = |detached| ParentRun {
         run: run(),
         generation: Generation(2),
-        intent: IntentNo(3),
+        operation: OperationNo(3),
         detached,
         depth: u32::from(!detached),
         withdrawn: (!detached).then_some(AT),
@@ -80,7 +83,7 @@ pub fn rows() -> Vec<(Key, Row)> {
         ..finished().remove(0)
     };
     let requested = JournalRow {
-        intents: intents(),
+        operations: operations(),
         ..journal(None)
     };
     vec![
@@ -103,7 +106,7 @@ pub fn undoable_rows() -> Vec<(Key, Row)> {
     let link = ParentRun {
         run: run(),
         generation: Generation(2),
-        intent: IntentNo(3),
+        operation: OperationNo(3),
         detached: false,
         depth: 1,
         withdrawn: None,
@@ -120,7 +123,7 @@ pub fn undoable_rows() -> Vec<(Key, Row)> {
         kept_for_parent: true,
         ..finished().remove(0)
     };
-    let key = Key::UndoableChild(run(), Generation(2), Reverse(IntentNo(3)));
+    let key = Key::UndoableChild(run(), Generation(2), Reverse(OperationNo(3)));
     vec![
         (key, Row::UndoableChild(Arc::new(child_run))),
         (Key::Finished(child()), Row::Finished(Arc::new(ended))),

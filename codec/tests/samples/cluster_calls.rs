@@ -18,7 +18,7 @@ named!(PARTS, part(ClusterPart),
     ClusterPart::Workflow(_) => "call about a workflow",
     ClusterPart::Schedule(_) => "call about a schedule",
     ClusterPart::ApiKey(_) => "call about an API key",
-    ClusterPart::Operation(_) => "call about an operation",
+    ClusterPart::NodeChange(_) => "call about an operation",
 );
 named!(FIRST_REPLIES, first_reply(FirstReply),
     FirstReply::Done => "first reply done",
@@ -83,18 +83,18 @@ pub fn rows() -> Vec<(Key, Row)> {
 }
 
 /// A change that no command has made.
-pub fn operation() -> (Command, (Key, Row)) {
+pub fn node_change() -> (Command, (Key, Row)) {
     let operation = Name::from_stored("the removal of node 3");
     let remember = RememberCall {
-        operation: operation.clone(),
+        name: operation.clone(),
         request: request(),
         digest: Digest(9),
         reply: bytes("ok"),
     };
-    let part = ClusterPart::Operation(operation);
+    let part = ClusterPart::NodeChange(operation);
     let reply = FirstReply::OfNode(bytes("ok"));
     let command = Command::Client(ClientCommand::RememberCall(remember));
-    (command, call(part, CallKind::Operation, reply))
+    (command, call(part, CallKind::NodeChange, reply))
 }
 
 /// What is remembered of requests for runs of schedules.

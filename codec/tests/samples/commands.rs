@@ -12,8 +12,8 @@ use super::{
     step_key, token,
 };
 
-fn step(certainty: Certainty, give_up: GiveUp) -> IntentKind {
-    IntentKind::Step(StepSpec {
+fn step(certainty: Certainty, give_up: GiveUp) -> OperationKind {
+    OperationKind::Step(StepSpec {
         step: name("charge"),
         queue: Some(name("payments")),
         input: bytes("{\"amount\":5}"),
@@ -28,9 +28,9 @@ fn step(certainty: Certainty, give_up: GiveUp) -> IntentKind {
     })
 }
 
-/// Returns intents of all kinds, with steps of each certainty and each way to give up.
-pub fn intents() -> Vec<Intent> {
-    let plain = IntentKind::Step(StepSpec {
+/// Returns operations of all kinds, with steps of each certainty and each way to give up.
+pub fn operations() -> Vec<Operation> {
+    let plain = OperationKind::Step(StepSpec {
         step: name("ship"),
         queue: None,
         input: bytes(""),
@@ -51,9 +51,9 @@ pub fn intents() -> Vec<Intent> {
         step(Certainty::AtMostOnce, GiveUp::Fail),
         step(Certainty::Reconcile(name("find")), GiveUp::Compensate),
         plain,
-        IntentKind::Timer(TimerSpec::After(Millis(1_500))),
-        IntentKind::Timer(TimerSpec::At(Timestamp(1_700_000_000_000))),
-        IntentKind::Wait {
+        OperationKind::Timer(TimerSpec::After(Millis(1_500))),
+        OperationKind::Timer(TimerSpec::At(Timestamp(1_700_000_000_000))),
+        OperationKind::Wait {
             signal: name("approval"),
             timeout: Some(Millis(3_000)),
             ask: Some("ship it?".into()),
@@ -61,7 +61,7 @@ pub fn intents() -> Vec<Intent> {
             yes_or_no: false,
             shape: None,
         },
-        IntentKind::Wait {
+        OperationKind::Wait {
             signal: name("go"),
             timeout: None,
             ask: None,
@@ -69,21 +69,21 @@ pub fn intents() -> Vec<Intent> {
             yes_or_no: false,
             shape: None,
         },
-        IntentKind::Record(bytes("42")),
-        IntentKind::Publish {
+        OperationKind::Record(bytes("42")),
+        OperationKind::Publish {
             view: name("progress"),
             value: bytes("50"),
         },
-        IntentKind::Complete(bytes("\"done\"")),
-        IntentKind::Fail {
+        OperationKind::Complete(bytes("\"done\"")),
+        OperationKind::Fail {
             code: "REJECTED".into(),
             message: "no stock".into(),
         },
     ];
     (3..)
         .zip(kinds)
-        .map(|(number, kind)| Intent {
-            number: IntentNo(number),
+        .map(|(number, kind)| Operation {
+            number: OperationNo(number),
             key: step_key(),
             digest: Digest(0x0123_4567_89ab_cdef),
             kind,
@@ -120,7 +120,7 @@ fn results() -> Vec<StepResult> {
     (1..)
         .zip(outcomes)
         .map(|(number, outcome)| StepResult {
-            intent: IntentNo(number),
+            operation: OperationNo(number),
             fence: fence(77 << 16 | u64::from(number)),
             outcome,
         })
@@ -129,7 +129,7 @@ fn results() -> Vec<StepResult> {
 
 pub fn advance(
     results: Vec<StepResult>,
-    intents: Vec<Intent>,
+    operations: Vec<Operation>,
     failure: Option<WorkflowFailure>,
 ) -> ClientCommand {
     ClientCommand::Advance(Advance {
@@ -138,7 +138,7 @@ pub fn advance(
         number: AdvanceNo(4),
         seen: DeliveryNo(2),
         results,
-        intents,
+        operations,
         free_slots: 8,
         failure,
         protocol: Protocol::FIRST,
@@ -225,7 +225,7 @@ fn client_commands() -> Vec<ClientCommand> {
         }),
         attach(None),
         attach(Some(SessionId(5 << 16))),
-        advance(results(), intents(), None),
+        advance(results(), operations(), None),
         advance(vec![], vec![], Some(WorkflowFailure::Panicked("oh".into()))),
         advance(
             vec![],
@@ -238,13 +238,13 @@ fn client_commands() -> Vec<ClientCommand> {
         }),
         ClientCommand::Progress(Progress {
             run: run(),
-            intent: IntentNo(3),
+            operation: OperationNo(3),
             fence: fence(9),
             progress: bytes("half"),
         }),
         ClientCommand::ReturnLeases(ReturnLeases {
             runs: vec![(run(), fence(8))],
-            steps: vec![(run(), IntentNo(3), fence(9))],
+            steps: vec![(run(), OperationNo(3), fence(9))],
             ..ReturnLeases::default()
         }),
         ClientCommand::Detach(SessionId(5 << 16)),
@@ -272,7 +272,7 @@ fn client_commands() -> Vec<ClientCommand> {
 }
 
 fn leader_commands() -> Vec<LeaderCommand> {
-    let (session, step) = (SessionId(5 << 16), Work::Step(run(), IntentNo(3)));
+    let (session, step) = (SessionId(5 << 16), Work::Step(run(), OperationNo(3)));
     let grant = |work| {
         LeaderCommand::GrantLease(GrantLease {
             work,
@@ -283,7 +283,7 @@ fn leader_commands() -> Vec<LeaderCommand> {
     vec![
         grant(Work::Run(run())),
         grant(step.clone()),
-        grant(Work::Undo(run(), IntentNo(3))),
+        grant(Work::Undo(run(), OperationNo(3))),
         LeaderCommand::AdmitWaiters(AdmitWaiters {
             limit: limit("erp"),
             waiters: vec![step.clone()],
@@ -315,13 +315,13 @@ fn leader_commands() -> Vec<LeaderCommand> {
     ]
 }
 
-/// Returns the intents with which a workflow sets these attributes.
-pub fn set_attributes() -> Vec<Intent> {
-    let set = |(number, (name, value)): (u32, (Name, Attribute))| Intent {
-        number: IntentNo(number),
+/// Returns the operations with which a workflow sets these attributes.
+pub fn set_attributes() -> Vec<Operation> {
+    let set = |(number, (name, value)): (u32, (Name, Attribute))| Operation {
+        number: OperationNo(number),
         key: step_key(),
         digest: Digest(0),
-        kind: IntentKind::SetAttribute { name, value },
+        kind: OperationKind::SetAttribute { name, value },
     };
     (0..).zip(attributes()).map(set).collect()
 }
@@ -329,11 +329,11 @@ pub fn set_attributes() -> Vec<Intent> {
 /// Returns samples of what was added later. The golden file has a line for each sample, so new ones
 /// go to its end.
 fn later_commands() -> Vec<Command> {
-    let approval = Intent {
-        number: IntentNo(3),
+    let approval = Operation {
+        number: OperationNo(3),
         key: step_key(),
         digest: Digest(0),
-        kind: IntentKind::Wait {
+        kind: OperationKind::Wait {
             signal: name("approval"),
             timeout: Some(Millis(3_000)),
             ask: Some("ship it?".into()),
@@ -342,7 +342,7 @@ fn later_commands() -> Vec<Command> {
             shape: None,
         },
     };
-    let resolve = Resolve {
+    let resolve = AnswerWait {
         run: run(),
         token: token(),
         by: "ada".into(),
@@ -350,7 +350,7 @@ fn later_commands() -> Vec<Command> {
     };
     let commands = [
         advance(vec![], vec![approval], None),
-        ClientCommand::Resolve(resolve),
+        ClientCommand::AnswerWait(resolve),
         ClientCommand::Start(Start {
             attributes: attributes(),
             ..start(IfEnded::Reject)
@@ -384,7 +384,7 @@ fn later_commands() -> Vec<Command> {
         .chain([super::deploys::restart_from_the_beginning()])
         .chain(super::cluster_calls::commands())
         .chain([super::payloads::early_command()])
-        .chain([super::cluster_calls::operation().0])
+        .chain([super::cluster_calls::node_change().0])
         .chain([Command::Client(unbegun)])
         .chain([Command::Leader(LeaderCommand::JumpClock(Timestamp(
             1_700_000_000_456,
@@ -412,11 +412,11 @@ pub fn shape() -> &'static str {
 
 /// Returns samples of what feature level 2 added.
 fn second_level_commands() -> [ClientCommand; 7] {
-    let wait = Intent {
-        number: IntentNo(3),
+    let wait = Operation {
+        number: OperationNo(3),
         key: step_key(),
         digest: Digest(0),
-        kind: IntentKind::Wait {
+        kind: OperationKind::Wait {
             signal: name("approval"),
             timeout: None,
             ask: None,
@@ -426,7 +426,7 @@ fn second_level_commands() -> [ClientCommand; 7] {
         },
     };
     let settle = |step, outcome| {
-        ClientCommand::SettleStep(SettleStep {
+        ClientCommand::CompleteStep(CompleteStep {
             run: run(),
             step,
             outcome,
@@ -452,7 +452,7 @@ fn second_level_commands() -> [ClientCommand; 7] {
             ..attach
         }),
         ClientCommand::Advance(Advance {
-            unreadable: vec![(IntentNo(2), "a flag is expected".into())],
+            unreadable: vec![(OperationNo(2), "a flag is expected".into())],
             ..advance
         }),
         settle(
@@ -460,7 +460,7 @@ fn second_level_commands() -> [ClientCommand; 7] {
             StatedOutcome::Done(bytes("1")),
         ),
         settle(
-            StepSelector::Entry(IntentNo(3)),
+            StepSelector::Entry(OperationNo(3)),
             StatedOutcome::Failed {
                 code: "CARD".into(),
                 message: "declined".into(),

@@ -7,12 +7,12 @@ use holdfast_scheduler::{
         ClientCommand, Command, MoveRun, RampVersion, RestartPoint, RestartRun, RetireVersion,
         StepSelector,
     },
-    ids::{Digest, Generation, IntentNo, Protocol, RequestId, Seq, Version},
+    ids::{Digest, Generation, OperationNo, Protocol, RequestId, Seq, Version},
     rows::{Key, Row},
     values::{
         map::Map,
         run::{
-            FinishedRun, KeptIntents, KeySource, Mode, Ramp, RestartData, Run, UnansweredStep,
+            FinishedRun, KeptOperations, KeySource, Mode, Ramp, RestartData, Run, UnansweredStep,
             Workflow,
         },
     },
@@ -70,7 +70,7 @@ pub fn commands() -> Vec<Command> {
     let commands = [
         moved,
         restart(RestartPoint::Step(StepSelector::Name(name("charge")))),
-        restart(RestartPoint::Step(StepSelector::Entry(IntentNo(3)))),
+        restart(RestartPoint::Step(StepSelector::Entry(OperationNo(3)))),
         ramp,
         retired,
     ];
@@ -79,8 +79,8 @@ pub fn commands() -> Vec<Command> {
 
 pub fn rows() -> Vec<(Key, Row)> {
     let kept = || {
-        let below = |below, generation| KeptIntents {
-            below: IntentNo(below),
+        let below = |below, generation| KeptOperations {
+            below: OperationNo(below),
             generation: Generation(generation),
         };
         vec![below(2, 1), below(5, 3)]
@@ -117,7 +117,7 @@ pub fn rows() -> Vec<(Key, Row)> {
 pub fn rows_restarted_from_a_failure() -> [(Key, Row); 2] {
     let source = KeySource {
         generation: Generation(1),
-        intent: IntentNo(3),
+        operation: OperationNo(3),
     };
     let unanswered = |again| UnansweredStep {
         key: step_key(),
@@ -126,14 +126,14 @@ pub fn rows_restarted_from_a_failure() -> [(Key, Row); 2] {
         again,
     };
     let mut open = full_run();
-    open.unanswered = vec![unanswered(Some(IntentNo(7))), unanswered(None)];
+    open.unanswered = vec![unanswered(Some(OperationNo(7))), unanswered(None)];
     if let Some(last) = &mut open.last_advance {
         last.reply.grants[0].key_source = Some(source);
     }
     let map = Map {
         begun: 9,
         again: vec![0, 4],
-        ..Map::new(IntentNo(8), step_key(), map_spec())
+        ..Map::new(OperationNo(8), step_key(), map_spec())
     };
     open.maps = vec![map];
     let ended = FinishedRun {

@@ -24,8 +24,8 @@ named!(COMMANDS, command(Command),
     Command::Client(ClientCommand::RetireVersion(_)) => "retire-version",
     Command::Client(ClientCommand::SetLimit(_)) => "set-limit",
     Command::Client(ClientCommand::Noop(_)) => "noop",
-    Command::Client(ClientCommand::Resolve(_)) => "resolve",
-    Command::Client(ClientCommand::SettleStep(_)) => "settle",
+    Command::Client(ClientCommand::AnswerWait(_)) => "resolve",
+    Command::Client(ClientCommand::CompleteStep(_)) => "settle",
     Command::Client(ClientCommand::SetSetting(_)) => "set-setting",
     Command::Client(ClientCommand::ChangeKeys(_)) => "change-keys",
     Command::Client(ClientCommand::RecordChange(_)) => "record-change",
@@ -58,21 +58,21 @@ named!(ATTEMPT_OUTCOMES, attempt_outcome(AttemptOutcome),
     AttemptOutcome::Absent => "attempt absent",
     AttemptOutcome::Unsure(_) => "attempt unsure",
 );
-named!(INTENTS, intent_kind(IntentKind),
-    IntentKind::Step(_) => "intent step",
-    IntentKind::Child(_) => "intent child",
-    IntentKind::Map(_) => "intent map",
-    IntentKind::Fold(_) => "intent fold",
-    IntentKind::Timer(TimerSpec::After(_)) => "intent timer after",
-    IntentKind::Timer(TimerSpec::At(_)) => "intent timer at",
-    IntentKind::Wait { .. } => "intent wait",
-    IntentKind::Record(_) => "intent record",
-    IntentKind::Publish { .. } => "intent publish",
-    IntentKind::SetAttribute { .. } => "intent set attribute",
-    IntentKind::Withdraw(_) => "intent withdraw",
-    IntentKind::UndoTo(_) => "intent undo to",
-    IntentKind::Complete(_) => "intent complete",
-    IntentKind::Fail { .. } => "intent fail",
+named!(OPERATIONS, operation_kind(OperationKind),
+    OperationKind::Step(_) => "intent step",
+    OperationKind::Child(_) => "intent child",
+    OperationKind::Map(_) => "intent map",
+    OperationKind::Fold(_) => "intent fold",
+    OperationKind::Timer(TimerSpec::After(_)) => "intent timer after",
+    OperationKind::Timer(TimerSpec::At(_)) => "intent timer at",
+    OperationKind::Wait { .. } => "intent wait",
+    OperationKind::Record(_) => "intent record",
+    OperationKind::Publish { .. } => "intent publish",
+    OperationKind::SetAttribute { .. } => "intent set attribute",
+    OperationKind::Withdraw(_) => "intent withdraw",
+    OperationKind::UndoTo(_) => "intent undo to",
+    OperationKind::Complete(_) => "intent complete",
+    OperationKind::Fail { .. } => "intent fail",
 );
 named!(CERTAINTIES, certainty(Certainty),
     Certainty::AtLeastOnce => "at least once",
@@ -105,7 +105,7 @@ pub const LOG_NAMES: &[&[&str]] = &[
     COMMANDS,
     BODIES,
     ATTEMPT_OUTCOMES,
-    INTENTS,
+    OPERATIONS,
     CERTAINTIES,
     GIVE_UPS,
     WORKFLOW_FAILURES,
@@ -138,8 +138,8 @@ pub fn log_names(entry: &Entry) -> Vec<&'static str> {
                 let outcomes = advance.results.iter().map(|result| &result.outcome);
                 names.extend(outcomes.map(attempt_outcome));
                 names.extend(advance.failure.iter().map(workflow_failure));
-                for intent in &advance.intents {
-                    names.extend(intent_names(intent));
+                for operation in &advance.operations {
+                    names.extend(operation_names(operation));
                 }
             }
             Command::Client(ClientCommand::ChangeKeys(change)) => {
@@ -162,9 +162,9 @@ pub fn log_names(entry: &Entry) -> Vec<&'static str> {
     names
 }
 
-pub fn intent_names(intent: &Intent) -> Vec<&'static str> {
-    let mut names = vec![intent_kind(&intent.kind)];
-    if let IntentKind::Step(spec) = &intent.kind {
+pub fn operation_names(operation: &Operation) -> Vec<&'static str> {
+    let mut names = vec![operation_kind(&operation.kind)];
+    if let OperationKind::Step(spec) = &operation.kind {
         names.extend([certainty(&spec.certainty), give_up(&spec.retry.give_up)]);
     }
     names

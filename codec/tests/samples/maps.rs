@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use holdfast_scheduler::{
     entry::{
-        Advance, Certainty, ClientCommand, Command, GiveUp, Intent, IntentKind, MapSpec, StepSpec,
+        Advance, Certainty, ClientCommand, Command, GiveUp, MapSpec, Operation, OperationKind,
+        StepSpec,
     },
-    ids::{AdvanceNo, DeliveryNo, Digest, Generation, IntentNo, Protocol, Seq},
+    ids::{AdvanceNo, DeliveryNo, Digest, Generation, OperationNo, Protocol, Seq},
     reply::{ItemOutcomes, JournalRow, Outcome},
     rows::{Key, Row},
     time::Millis,
@@ -44,19 +45,19 @@ pub fn map_spec() -> MapSpec {
     }
 }
 
-fn intent(kind: IntentKind) -> Intent {
-    Intent {
-        number: IntentNo(3),
+fn operation(kind: OperationKind) -> Operation {
+    Operation {
+        number: OperationNo(3),
         key: step_key(),
         digest: Digest(9),
         kind,
     }
 }
 
-fn kinds() -> [IntentKind; 2] {
+fn kinds() -> [OperationKind; 2] {
     [
-        IntentKind::Map(map_spec()),
-        IntentKind::Fold(bytes("{\"round\":1000}")),
+        OperationKind::Map(map_spec()),
+        OperationKind::Fold(bytes("{\"round\":1000}")),
     ]
 }
 
@@ -64,14 +65,14 @@ pub fn commands() -> Vec<Command> {
     kinds().into_iter().map(command).collect()
 }
 
-fn command(kind: IntentKind) -> Command {
+fn command(kind: OperationKind) -> Command {
     Command::Client(ClientCommand::Advance(Advance {
         run: run(),
         fence: fence(77 << 16),
         number: AdvanceNo(4),
         seen: DeliveryNo(2),
         results: Vec::new(),
-        intents: vec![intent(kind)],
+        operations: vec![operation(kind)],
         free_slots: 8,
         failure: None,
         protocol: Protocol(3),
@@ -90,21 +91,21 @@ pub fn rows() -> Vec<(Key, Row)> {
         attempts: 3,
     };
     let outcomes = vec![
-        (IntentNo(5), Outcome::Done(bytes("\"ok\""))),
-        (IntentNo(4), failed.clone()),
+        (OperationNo(5), Outcome::Done(bytes("\"ok\""))),
+        (OperationNo(4), failed.clone()),
     ];
     let settling = Map {
         begun: 4,
         done: 1,
         failed: 1,
         outcomes: outcomes.clone(),
-        ..Map::new(IntentNo(3), step_key(), map_spec())
+        ..Map::new(OperationNo(3), step_key(), map_spec())
     };
     let stopping = Map {
         begun: 2,
         failed: 1,
         failure: Some(failed),
-        ..Map::new(IntentNo(600), step_key(), map_spec())
+        ..Map::new(OperationNo(600), step_key(), map_spec())
     };
     let mapping = Run {
         maps: vec![settling, stopping],
@@ -120,10 +121,10 @@ pub fn rows() -> Vec<(Key, Row)> {
     };
     let opened = JournalRow {
         outcomes: Vec::new(),
-        intents: kinds().into_iter().map(intent).collect(),
+        operations: kinds().into_iter().map(operation).collect(),
         ..journal(None)
     };
-    let map = IntentNo(3);
+    let map = OperationNo(3);
     let ended = JournalRow {
         seq: Seq(7),
         items: Some(ItemOutcomes { map, outcomes }),

@@ -7,7 +7,7 @@ use holdfast_scheduler::{
     ids::*,
     reply::JournalRow,
     rows::{Key, Row},
-    values::run::{OpenIntent, OpenKind},
+    values::run::{OpenKind, OpenOperation},
 };
 
 use super::{
@@ -17,43 +17,43 @@ use super::{
     step_key,
 };
 
-fn intents() -> Vec<Intent> {
+fn operations() -> Vec<Operation> {
     let withdrawal = Withdrawal {
-        operations: vec![IntentNo(0), IntentNo(300)],
-        waits: vec![IntentNo(1)],
+        operations: vec![OperationNo(0), OperationNo(300)],
+        waits: vec![OperationNo(1)],
         children: vec![RunId::new("order-1~charge").unwrap()],
     };
     let kinds = [
-        IntentKind::Withdraw(withdrawal),
-        IntentKind::UndoTo(IntentNo(0)),
+        OperationKind::Withdraw(withdrawal),
+        OperationKind::UndoTo(OperationNo(0)),
     ];
-    let intent = |(number, kind)| Intent {
-        number: IntentNo(number),
+    let operation = |(number, kind)| Operation {
+        number: OperationNo(number),
         key: step_key(),
         digest: Digest(0),
         kind,
     };
-    (301..).zip(kinds).map(intent).collect()
+    (301..).zip(kinds).map(operation).collect()
 }
 
 pub fn command() -> Command {
-    Command::Client(advance(vec![], intents(), None))
+    Command::Client(advance(vec![], operations(), None))
 }
 
 /// Returns a run with a withdrawn step and a requested undo, and the journal row of their requests.
 pub fn rows() -> [(Key, Row); 2] {
     let mut undoing = full_run();
-    if let Some(step) = undoing.step_mut(IntentNo(0)) {
+    if let Some(step) = undoing.step_mut(OperationNo(0)) {
         step.withdrawn = true;
     }
     undoing.undos[0].requested = true;
-    let open = OpenIntent {
+    let open = OpenOperation {
         key: step_key(),
-        kind: OpenKind::UndoTo(IntentNo(0)),
+        kind: OpenKind::UndoTo(OperationNo(0)),
     };
-    undoing.open.insert(IntentNo(302), open);
+    undoing.open.insert(OperationNo(302), open);
     let row = JournalRow {
-        intents: intents(),
+        operations: operations(),
         ..journal(None)
     };
     let key = Key::Journal(run(), Generation(1), row.seq);

@@ -131,7 +131,7 @@ impl Choices {
         }
     }
 
-    fn intent_no(&mut self) -> IntentNo {
-        IntentNo(self.n32())
+    fn operation_no(&mut self) -> OperationNo {
+        OperationNo(self.n32())
     }
 }

@@ -11,12 +11,12 @@ use holdfast_scheduler::{
 
 use super::{
     access, cluster_calls, limit_families,
-    log_names::{CERTAINTIES, GIVE_UPS, INTENTS, certainty, give_up, intent_names},
+    log_names::{CERTAINTIES, GIVE_UPS, OPERATIONS, certainty, give_up, operation_names},
     named, schedules,
 };
 
 named!(KINDS, kind(Key),
-    Key::Group => "group",
+    Key::Partition => "group",
     Key::Run(_) => "run",
     Key::Finished(_) => "finished",
     Key::Input(..) => "input",
@@ -143,7 +143,7 @@ pub const ROW_NAMES: &[&[&str]] = &[
     PHASES,
     STATUSES,
     CLASSES,
-    INTENTS,
+    OPERATIONS,
     CERTAINTIES,
     GIVE_UPS,
     access::ROLES,
@@ -185,7 +185,7 @@ pub fn row_names(key: &Key, row: &Row) -> Vec<&'static str> {
         }
         Row::Journal(row) => {
             names.extend(row.outcomes.iter().map(|(_, done)| outcome(done)));
-            names.extend(row.intents.iter().flat_map(intent_names));
+            names.extend(row.operations.iter().flat_map(operation_names));
         }
         Row::Deleted(ended) => names.push(status(ended)),
         Row::Version(row) => names.extend(row.open.keys().map(status)),
@@ -199,7 +199,7 @@ pub fn row_names(key: &Key, row: &Row) -> Vec<&'static str> {
         }
         Row::Limit(limit) => names.push(limit_families::scope(&limit.scope)),
         Row::ClusterCall(call) => names.push(cluster_calls::first_reply(&call.reply)),
-        Row::Group(_)
+        Row::Partition(_)
         | Row::Bytes(_)
         | Row::Signal(_)
         | Row::UndoableChild(_)

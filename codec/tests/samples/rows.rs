@@ -13,9 +13,9 @@ use holdfast_scheduler::{
         attribute::Attributes,
         limit::{Limit, Scope},
         run::{
-            Answer, BufferedSignal, Call, CallNumbers, FinishedRun, FoldedJournal, Group,
-            LastAdvance, Mode, NumberedCall, OpenIntent, OpenIntents, OpenKind, Question, Run,
-            Session, VersionRow, Workflow,
+            Answer, BufferedSignal, Call, CallNumbers, FinishedRun, FoldedJournal, LastAdvance,
+            Mode, NumberedCall, OpenKind, OpenOperation, OpenOperations, PartitionRow, Question,
+            Run, Session, VersionRow, Workflow,
         },
         step::{LostLease, Phase},
     },
@@ -81,15 +81,15 @@ pub fn rows() -> Vec<(Key, Row)> {
     let id = run();
     let newest = NewestFirst::from_time(AT);
     let mut rows = vec![
-        (Key::Group, Row::Group(Group::default())),
+        (Key::Partition, Row::Partition(PartitionRow::default())),
         (
-            Key::Group,
-            Row::Group(Group {
+            Key::Partition,
+            Row::Partition(PartitionRow {
                 clock: AT,
                 epoch: 41,
                 boot: Some(name("7c1d")),
                 incarnation: 3,
-                ..Group::default()
+                ..PartitionRow::default()
             }),
         ),
         (Key::Run(id.clone()), Row::Run(Arc::new(full_run()))),
@@ -167,11 +167,11 @@ pub fn rows() -> Vec<(Key, Row)> {
     rows.extend(rows_with_a_parent_span());
     rows.extend(rows_with_a_newer_protocol());
     let level = FeatureLevel(2);
-    let group = Group {
+    let group = PartitionRow {
         level,
-        ..Group::default()
+        ..PartitionRow::default()
     };
-    rows.push((Key::Group, Row::Group(group)));
+    rows.push((Key::Partition, Row::Partition(group)));
     rows.extend(second_level_rows());
     rows.extend(super::access::rows());
     rows.push(super::saved_values::row());
@@ -192,7 +192,7 @@ pub fn rows() -> Vec<(Key, Row)> {
     rows.extend(super::cluster_calls::rows());
     rows.push(super::payloads::early_row());
     rows.extend(super::cluster_calls::rows_with_timings());
-    rows.push(super::cluster_calls::operation().1);
+    rows.push(super::cluster_calls::node_change().1);
     rows.extend(numbered_calls());
     rows.push(row_after_a_delivery());
     rows.extend(super::children::undoable_rows());
@@ -209,7 +209,7 @@ pub fn rows() -> Vec<(Key, Row)> {
 
 fn row_with_a_lost_lease() -> (Key, Row) {
     let mut run = full_run();
-    if let Some(step) = run.step_mut(IntentNo(1)) {
+    if let Some(step) = run.step_mut(OperationNo(1)) {
         step.attempts.lost = Some(LostLease {
             fence: fence(9),
             phase: Phase::Probe,
@@ -237,17 +237,17 @@ fn row_that_withdraws_what_is_dropped() -> (Key, Row) {
 
 fn rows_after_a_jump_of_the_clock() -> [(Key, Row); 2] {
     let jumped = Millis(9 * 3_600_000);
-    let group = Group {
+    let group = PartitionRow {
         clock: AT,
         jumped,
-        ..Group::default()
+        ..PartitionRow::default()
     };
     let done = FinishedRun {
         jumped,
         ..finished().remove(0)
     };
     [
-        (Key::Group, Row::Group(group)),
+        (Key::Partition, Row::Partition(group)),
         (Key::Finished(run()), Row::Finished(Arc::new(done))),
     ]
 }
@@ -284,13 +284,13 @@ fn second_level_rows() -> [(Key, Row); 8] {
         shape: Some(super::commands::shape().into()),
         since: AT,
     };
-    let open = OpenIntent {
+    let open = OpenOperation {
         key: step_key(),
         kind: wait,
     };
     let live = Run {
         value_digest: Some(Digest(10)),
-        open: OpenIntents::from_iter([(IntentNo(3), open)]),
+        open: OpenOperations::from_iter([(OperationNo(3), open)]),
         ..bare_run(Mode::Live)
     };
     let activity = "after 8 s in step charge, attempt 7: connection refused";
@@ -329,7 +329,7 @@ fn second_level_rows() -> [(Key, Row); 8] {
             Row::Call(call),
         ),
         (
-            Key::Call(run(), request(), CallKind::Settle),
+            Key::Call(run(), request(), CallKind::CompleteStep),
             Row::Call(call),
         ),
         (
@@ -365,7 +365,7 @@ fn rows_with_attributes() -> Vec<(Key, Row)> {
         seen: Some(DeliveryNo(0)),
         outcomes: Vec::new(),
         items: None,
-        intents: set_attributes(),
+        operations: set_attributes(),
         cancel: None,
         note: None,
     };
@@ -505,12 +505,12 @@ fn questions() -> Vec<(Key, Row)> {
         shape: None,
         since: AT,
     };
-    let open = OpenIntent {
+    let open = OpenOperation {
         key: step_key(),
         kind: wait,
     };
     let asking = Run {
-        open: OpenIntents::from_iter([(IntentNo(3), open)]),
+        open: OpenOperations::from_iter([(OperationNo(3), open)]),
         answers: vec![answer.clone()],
         ..bare_run(Mode::Live)
     };
@@ -522,7 +522,7 @@ fn questions() -> Vec<(Key, Row)> {
         Row::Question(Arc::new(Question {
             run: run(),
             generation: Generation(2),
-            intent: IntentNo(3),
+            operation: OperationNo(3),
             answer,
         }))
     };
@@ -531,6 +531,6 @@ fn questions() -> Vec<(Key, Row)> {
         (Key::Finished(run()), Row::Finished(Arc::new(answered))),
         (Key::Token(token()), question(None)),
         (Key::Token(token()), question(Some(answer))),
-        (Key::OpenQuestion(AT, run(), IntentNo(3)), Row::Mark),
+        (Key::OpenQuestion(AT, run(), OperationNo(3)), Row::Mark),
     ]
 }

@@ -10,14 +10,14 @@ use holdfast_scheduler::{
     values::{
         attribute::Attributes,
         run::{
-            CachedWorkflow, DriverLease, FinishedRun, FoldedJournal, LastAdvance, Mode, OpenIntent,
-            OpenIntents, OpenKind, ResumeState, Run,
+            CachedWorkflow, DriverLease, FinishedRun, FoldedJournal, LastAdvance, Mode, OpenKind,
+            OpenOperation, OpenOperations, ResumeState, Run,
         },
         step::{AttemptState, Attempts, PendingUndo, Phase, Step, StepLease},
     },
 };
 
-use super::{bytes, commands::intents, fence, limit, name, retry_policy, run, step_key};
+use super::{bytes, commands::operations, fence, limit, name, retry_policy, run, step_key};
 
 pub(super) const AT: Timestamp = Timestamp(1_700_000_000_000);
 
@@ -81,7 +81,7 @@ fn open_steps() -> Vec<OpenKind> {
     (0..).zip(attempt_states()).map(step).collect()
 }
 
-fn opens() -> OpenIntents {
+fn opens() -> OpenOperations {
     let mut kinds = open_steps();
     kinds.push(OpenKind::Timer { due: AT });
     kinds.push(OpenKind::Wait {
@@ -102,12 +102,12 @@ fn opens() -> OpenIntents {
         shape: None,
         since: AT,
     });
-    let open = |kind| OpenIntent {
+    let open = |kind| OpenOperation {
         key: step_key(),
         kind,
     };
     (0..)
-        .map(IntentNo)
+        .map(OperationNo)
         .zip(kinds.into_iter().map(open))
         .collect()
 }
@@ -131,7 +131,7 @@ fn ends() -> Vec<End> {
 fn last(outcome: AdvanceOutcome) -> LastAdvance {
     let number = AdvanceNo(4);
     let grant = |progress| StepGrant {
-        intent: IntentNo(3),
+        operation: OperationNo(3),
         fence: fence(9),
         attempt: 2,
         timeout: Some(Millis(30_000)),
@@ -170,10 +170,10 @@ pub(super) fn journal(delivery: Option<DeliveryNo>) -> JournalRow {
         position: (901, 2),
         delivery,
         seen: delivery.is_none().then_some(DeliveryNo(2)),
-        outcomes: (1..).map(IntentNo).zip(outcomes).collect(),
+        outcomes: (1..).map(OperationNo).zip(outcomes).collect(),
         items: None,
-        intents: if delivery.is_none() {
-            intents()
+        operations: if delivery.is_none() {
+            operations()
         } else {
             Vec::new()
         },
@@ -198,11 +198,11 @@ pub(super) fn bare_run(mode: Mode) -> Run {
         ready_since: None,
         drive: None,
         newest_fence: None,
-        next_intent: IntentNo(0),
+        next_operation: OperationNo(0),
         next_seq: Seq(0),
         journal_bytes: 0,
         last_delivery: DeliveryNo(0),
-        open: OpenIntents::new(),
+        open: OpenOperations::new(),
         maps: Vec::new(),
         folded: FoldedJournal::default(),
         undos: Vec::new(),
@@ -234,7 +234,7 @@ pub(super) fn bare_run(mode: Mode) -> Run {
 
 pub(super) fn full_run() -> Run {
     let pending_undo = |attempts| PendingUndo {
-        intent: IntentNo(3),
+        operation: OperationNo(3),
         step: name("charge"),
         undo: name("refund"),
         queue: name("payments"),
@@ -258,7 +258,7 @@ pub(super) fn full_run() -> Run {
             shown_from: Seq(4),
         }),
         newest_fence: Some(fence(8)),
-        next_intent: IntentNo(12),
+        next_operation: OperationNo(12),
         next_seq: Seq(7),
         open: opens(),
         undos: vec![

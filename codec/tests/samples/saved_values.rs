@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use holdfast_scheduler::{
     entry::{ClientCommand, Command, SaveValue},
-    ids::IntentNo,
+    ids::OperationNo,
     rows::{Key, Row},
     values::step::SavedValue,
 };
@@ -14,7 +14,7 @@ use super::{bytes, fence, run, runs::full_run};
 pub fn command() -> Command {
     Command::Client(ClientCommand::SaveValue(SaveValue {
         run: run(),
-        intent: IntentNo(3),
+        operation: OperationNo(3),
         fence: fence(9),
         number: 2,
         value: bytes("\"job-1\""),
@@ -25,7 +25,7 @@ pub fn command() -> Command {
 pub fn row() -> (Key, Row) {
     let mut saving = full_run();
     let value = || bytes("\"job-1\"");
-    if let Some(step) = saving.step_mut(IntentNo(0)) {
+    if let Some(step) = saving.step_mut(OperationNo(0)) {
         step.attempts.saved = Some(SavedValue {
             value: value(),
             fence: fence(9),

@@ -29,7 +29,7 @@ pub fn log_change(partition: &Partition, change: &str) {
     let by = caller.address().map(|address| address.to_string());
     let key = caller.key_name().map(Name::as_str);
     let certificate = caller.certificate();
-    tracing::info!(group = partition.group, by, key, certificate, "{change}");
+    tracing::info!(group = partition.number, by, key, certificate, "{change}");
 }
 
 /// Logs a change that is not made with a command, and records who has made it. This node has to lead the partition.
@@ -73,7 +73,7 @@ impl AuditApi {
         let mut reply = v1::ListAuditReply::default();
         let mut found = Vec::new();
         for partition in self.0.partitions_for(Hop::First)? {
-            let (group, after) = (partition.group, last.get(&partition.group).copied());
+            let (group, after) = (partition.number, last.get(&partition.number).copied());
             let read = self.0.read(&partition, freshness, move |rows| {
                 audit_log::list(rows, after, limit)
             });

@@ -22,7 +22,7 @@ use holdfast_scheduler::{
 
 use super::{
     Api, Call, Hop,
-    change_once::{Operation, Outcome},
+    change_once::{NodeChange, Outcome},
     cluster::{self, ClusterApi},
     forward::Method,
     status,
@@ -184,7 +184,7 @@ impl BackupsApi {
         // A client names the node only when it repeats the request.
         let mut first = call.clone();
         first.message.node = 0;
-        let operation = Operation::new(&first, &first.message.request_id, "a backup")?;
+        let node_change = NodeChange::new(&first, &first.message.request_id, "a backup")?;
         let creating = Box::pin(async {
             let reply = self.create_on_node(call).await?.into_inner();
             Ok::<_, Status>(Outcome {
@@ -192,7 +192,7 @@ impl BackupsApi {
                 reply,
             })
         });
-        self.0.change_once(operation, creating).await
+        self.0.change_once(node_change, creating).await
     }
 
     /// Starts a backup on the node that has to make it, or returns how far it is.
@@ -242,7 +242,7 @@ impl BackupsApi {
             );
             return Err(status::precondition(codes::NO_LEADER, problem));
         }
-        let forwarded = self.0.forwarder.call(&node.api, first.group, call);
+        let forwarded = self.0.forwarder.call(&node.api, first.number, call);
         forwarded.await
     }
 

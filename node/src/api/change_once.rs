@@ -35,16 +35,16 @@ const REMEMBER_MAX: Duration = Duration::from_secs(2);
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 
 /// A request for such a change. `None` if its repeat counts as a new request, or if another node looks after it.
-pub struct Operation(Option<RememberCall>);
+pub struct NodeChange(Option<RememberCall>);
 
-impl Operation {
+impl NodeChange {
     /// `what` names the change for people, such as `the removal of node 3`. It is also a part of the identity of the
     /// request, so it must not be reworded. `key` is the idempotency key, and may be empty.
     pub fn new<M: Message>(call: &Call<M>, key: &str, what: &str) -> Result<Self, Status> {
         let key = wire::optional_request_id(key).map_err(status::bad_request)?;
         let key = key.filter(|_| call.hop == Hop::First);
         Ok(Self(key.map(|request| RememberCall {
-            operation: Name::from_stored(what),
+            name: Name::from_stored(what),
             request,
             digest: digest(&[&call.message.encode_to_vec()]),
             reply: Bytes::new(),
@@ -63,11 +63,11 @@ impl Api {
     /// Makes a change, unless the same request has made it within the last day. A repeat gets the first reply.
     pub async fn change_once<T: Message + Default>(
         &self,
-        operation: Operation,
+        node_change: NodeChange,
         change: Pin<Box<impl Future<Output = Result<Outcome<T>, Status>>>>,
     ) -> Result<Response<T>, Status> {
         let partition = self.partitions.get(FIRST_PARTITION);
-        let (Some(call), Some(partition)) = (operation.0, partition) else {
+        let (Some(call), Some(partition)) = (node_change.0, partition) else {
             return Ok(Response::new(change.await?.reply));
         };
         let first = match self.find_first(&partition, &call).await {
@@ -95,7 +95,7 @@ impl Api {
     ) -> Result<(FeatureLevel, Option<ClusterCall>), Status> {
         let command = ClientCommand::RememberCall(call.clone());
         let find = move |rows: &SnapshotRows<'_, '_>| -> Result<_, Fault> {
-            let level = rows.group()?.unwrap_or_default().level;
+            let level = rows.partition()?.unwrap_or_default().level;
             Ok((level, find_cluster_call(rows, &command)?))
         };
         let newest = self.read(partition, Freshness::Linear, find.clone()).await;
@@ -110,7 +110,7 @@ impl Api {
     /// Lets the cluster remember a request. Its change is already made, so a failure is only logged.
     async fn remember(&self, call: RememberCall) {
         let message = v1::RememberCallRequest {
-            operation: call.operation.to_string(),
+            operation: call.name.to_string(),
             request_id: call.request.to_string(),
             digest: call.digest.0,
             reply: call.reply,
@@ -157,7 +157,7 @@ impl Api {
 fn first_reply<T: Message + Default>(first: ClusterCall, call: RememberCall) -> Result<T, Status> {
     if first.digest != call.digest {
         return Err(status::rejected(&Rejected::KeyReused {
-            target: CallTarget::Part(ClusterPart::Operation(call.operation)),
+            target: CallTarget::Part(ClusterPart::NodeChange(call.name)),
             request: call.request,
         }));
     }
@@ -170,15 +170,15 @@ fn first_reply<T: Message + Default>(first: ClusterCall, call: RememberCall) -> 
 }
 
 fn to_command(message: &v1::RememberCallRequest) -> Result<RememberCall, Status> {
-    let operation = &message.operation;
+    let node_change = &message.operation;
     // The text becomes a part of the key of a row, in which a zero byte ends it.
-    if operation.is_empty() || operation.contains('\0') {
+    if node_change.is_empty() || node_change.contains('\0') {
         let problem = "must name the change, without control characters";
         return Err(status::invalid("operation", problem));
     }
     let request = RequestId::new(&message.request_id);
     Ok(RememberCall {
-        operation: Name::from_stored(operation),
+        name: Name::from_stored(node_change),
         request: request.map_err(|problem| status::invalid("request_id", problem))?,
         digest: Digest(message.digest),
         reply: message.reply.clone(),

@@ -27,7 +27,7 @@ use super::{
     Api, Call, Hop,
     access::Caller,
     audit,
-    change_once::{Operation, Outcome},
+    change_once::{NodeChange, Outcome},
     status,
 };
 use crate::{
@@ -93,7 +93,7 @@ async fn finish<T: Send + 'static>(
 /// Logs a change of members, records who has made it, and describes it to the client.
 async fn changed(partition: &Partition, node: u64, done: String) -> v1::ClusterChangeReply {
     // The members of all partitions change together.
-    if partition.group == FIRST_PARTITION.0 {
+    if partition.number == FIRST_PARTITION.0 {
         audit::record_change(partition, done.clone()).await;
     } else {
         audit::log_change(partition, &done);
@@ -112,7 +112,7 @@ async fn record_transfer(partition: &Partition, this: NodeId, to: Option<NodeId>
     let to = to.map_or_else(|| "another node".to_owned(), |to| format!("node {}", to.0));
     let change = format!(
         "the leader of partition {} is to hand over to {to}",
-        partition.group
+        partition.number
     );
     audit::record_change(partition, change).await;
 }
@@ -156,7 +156,7 @@ impl ClusterApi {
     {
         let call = Call::new(request);
         let (key, what) = identify(&call.message);
-        let operation = Operation::new(&call, key, &what)?;
+        let node_change = NodeChange::new(&call, key, &what)?;
         let changing = Box::pin(async move {
             let mut reply = v1::ClusterChangeReply::default();
             for partition in self.0.partitions_for(call.hop)? {
@@ -169,9 +169,9 @@ impl ClusterApi {
                     {
                         let leader = partition.other_leader_address();
                         let Some(leader) = leader.filter(|address| !address.is_empty()) else {
-                            return Err(status::not_leader(partition.group, None));
+                            return Err(status::not_leader(partition.number, None));
                         };
-                        let (group, call) = (partition.group, call.clone());
+                        let (group, call) = (partition.number, call.clone());
                         let forwarded = self.0.forwarder.call_long(&leader, group, call);
                         forwarded.await?.into_inner()
                     }
@@ -187,7 +187,7 @@ impl ClusterApi {
                 is_complete: true,
             })
         });
-        self.0.change_once(operation, changing).await
+        self.0.change_once(node_change, changing).await
     }
 
     /// Has all replicas of this node write their state to disk.
@@ -198,7 +198,7 @@ impl ClusterApi {
             let index = partition.replica.snapshot(SNAPSHOT_MAX).await;
             v1::SnapshotInfo {
                 node,
-                partition: partition.group,
+                partition: partition.number,
                 index: index.unwrap_or_default(),
             }
         });
@@ -301,7 +301,7 @@ impl ClusterApi {
                     replaces: None,
                 };
                 let timeout = timeout_or(message.within_ms, CATCH_UP_MAX);
-                let group = GroupId(partition.group);
+                let group = GroupId(partition.number);
                 let added = groups.add_within(group, new, timeout).await?;
                 let node = added.node.0;
                 if added.was_voter {
@@ -335,7 +335,7 @@ impl ClusterApi {
                     replaces: Some(NodeId(old)),
                 };
                 let timeout = timeout_or(message.within_ms, CATCH_UP_MAX);
-                let group = GroupId(partition.group);
+                let group = GroupId(partition.number);
                 let node = groups.add_within(group, new, timeout).await?.node.0;
                 let done = format!("node {node} has replaced node {old}");
                 Ok(changed(&partition, node, done).await)
@@ -357,7 +357,7 @@ impl ClusterApi {
             |groups, partition, message: v1::RemoveNodeRequest| async move {
                 let node = message.node;
                 let timeout = timeout_or(message.within_ms, CHANGE_MAX);
-                let group = GroupId(partition.group);
+                let group = GroupId(partition.number);
                 groups.remove_within(group, NodeId(node), timeout).await?;
                 let done = format!("node {node} is no longer a member; stop it");
                 Ok(changed(&partition, node, done).await)
@@ -382,7 +382,7 @@ impl ClusterApi {
                 let v1::SetAddressRequest {
                     node, peer, api, ..
                 } = message;
-                let group = GroupId(partition.group);
+                let group = GroupId(partition.number);
                 groups
                     .set_address(group, NodeId(node), &peer, optional(&api))
                     .await?;
@@ -405,7 +405,7 @@ impl ClusterApi {
                 (message.request_id.as_str(), what)
             },
             |groups, partition, _| async move {
-                if !groups.abort_change(GroupId(partition.group)).await? {
+                if !groups.abort_change(GroupId(partition.number)).await? {
                     return Ok(v1::ClusterChangeReply::default());
                 }
                 let done = "the change was aborted; the members are the same as before".to_owned();
@@ -434,13 +434,13 @@ impl ClusterApi {
             },
             |groups, partition, message: v1::TransferLeaderRequest| async move {
                 let node = message.to;
-                if message.partition != 0 && message.partition != partition.group {
+                if message.partition != 0 && message.partition != partition.number {
                     let done = String::new();
                     return Ok(v1::ClusterChangeReply { node, done });
                 }
                 let to = (node != 0).then_some(NodeId(node));
                 record_transfer(&partition, groups.this().id, to).await;
-                groups.transfer(GroupId(partition.group), to).await?;
+                groups.transfer(GroupId(partition.number), to).await?;
                 let done = match node {
                     0 => "another node is now leader".to_owned(),
                     node => format!("node {node} is now leader"),
@@ -473,7 +473,7 @@ impl ClusterApi {
                 // An index of 0 says that the node did not answer.
                 None => snapshots.extend(partitions.iter().map(|partition| v1::SnapshotInfo {
                     node,
-                    partition: partition.group,
+                    partition: partition.number,
                     index: 0,
                 })),
             }
@@ -502,7 +502,7 @@ impl ClusterApi {
         let partitions = self.0.partitions_for(Hop::First)?;
         let first = partitions.first().ok_or_else(status::not_formed)?;
         if let Some(leader) = self.0.forward_address(first, call.hop, Freshness::Linear)? {
-            return self.0.forwarder.call(&leader, first.group, call).await;
+            return self.0.forwarder.call(&leader, first.number, call).await;
         }
         std::thread::spawn(|| {
             std::thread::sleep(CRASH_DELAY);

@@ -166,7 +166,7 @@ impl Reader {
         }
         let rings = partitions
             .iter()
-            .map(|partition| (partition.group, http.api.events.ring(partition.group)));
+            .map(|partition| (partition.number, http.api.events.ring(partition.number)));
         let rings: BTreeMap<u32, Arc<Ring>> = rings.collect();
         let start_position = |(group, ring): (&u32, &Arc<Ring>)| {
             let position = match start {
@@ -328,7 +328,7 @@ impl Reader {
 
 /// The leader of a partition as far as this node knows: first the current one, then each new one.
 fn known_leaders(partition: &Arc<Partition>) -> BoxStream<'static, EventData> {
-    let group = partition.group;
+    let group = partition.number;
     let hints = WatchStream::new(partition.replica.watch_leader());
     let leaders = hints.map(move |hint| EventData::KnownLeader {
         partition: group,

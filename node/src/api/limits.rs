@@ -86,7 +86,7 @@ impl LimitsApi {
             let read = self.0.read_limits(&partition, freshness, take);
             let (position, now) = read.await?;
             reply.left_out += left_out as u64;
-            add(&mut reply, partition.group, &limits, now, position);
+            add(&mut reply, partition.number, &limits, now, position);
         }
         Ok(Response::new(reply))
     }
@@ -102,12 +102,18 @@ impl LimitsApi {
         for partition in self.0.partitions_for(call.hop)? {
             let (name, group_clock) = (name.clone(), partition.clock.now());
             let read = self.0.read(&partition, freshness, move |rows| {
-                let newest_entry = rows.group()?.unwrap_or_default().clock;
+                let newest_entry = rows.partition()?.unwrap_or_default().clock;
                 let now = group_clock.unwrap_or(newest_entry);
                 Ok((views::limit(rows, &name, now)?, now))
             });
             let ((limit, now), position) = read.await?;
-            add(&mut reply, partition.group, limit.as_slice(), now, position);
+            add(
+                &mut reply,
+                partition.number,
+                limit.as_slice(),
+                now,
+                position,
+            );
         }
         if reply.limits.is_empty() {
             let name = call.message.name;
@@ -149,7 +155,7 @@ impl Api {
                 Freshness::Stale
             };
             let read = self.read(partition, freshness, move |rows| {
-                let newest_entry = rows.group()?.unwrap_or_default().clock;
+                let newest_entry = rows.partition()?.unwrap_or_default().clock;
                 Ok((views::limits_after(rows, after.as_ref())?, newest_entry))
             });
             let (((limits, next), newest_entry), position) = read.await?;

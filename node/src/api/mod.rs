@@ -116,7 +116,7 @@ impl Api {
         if partitions.is_empty() {
             return Err(status::not_formed());
         }
-        partitions.retain(|partition| hop.includes(partition.group));
+        partitions.retain(|partition| hop.includes(partition.number));
         Ok(partitions)
     }
 
@@ -124,7 +124,7 @@ impl Api {
     /// after its election. Workers that attach in between must not get an older protocol.
     async fn level(&self, partition: &Partition) -> Result<FeatureLevel, Status> {
         let read = self.read(partition, Freshness::Stale, |rows| {
-            Ok(rows.group()?.unwrap_or_default().level)
+            Ok(rows.partition()?.unwrap_or_default().level)
         });
         let (stored, _) = read.await?;
         Ok(stored.max(FeatureLevel(partition.clock.stamp().level)))
@@ -170,7 +170,7 @@ impl Api {
         }
         match self.other_leader(partition, hop) {
             Some(leader) => Ok(Some(leader)),
-            None => Err(status::not_leader(partition.group, None)),
+            None => Err(status::not_leader(partition.number, None)),
         }
     }
 

@@ -28,7 +28,7 @@ use holdfast_proto::{
 use holdfast_raft::{Freshness, ProposeError};
 use holdfast_scheduler::{
     entry::{AttemptOutcome, ClientCommand, Report, ReturnLeases, StepResult},
-    ids::{Fence, Generation, IntentNo, Protocol, RunId},
+    ids::{Fence, Generation, OperationNo, Protocol, RunId},
     large_payload,
     reply::{Rejected, Reply},
     rows::TypedRows,
@@ -202,7 +202,7 @@ async fn end_lease(partition: &Partition, message: &ToWorker, why: &str) {
         ToWorker::Execute(execute) => ClientCommand::Report(Report {
             run: RunId::from_stored(&execute.run),
             result: StepResult {
-                intent: IntentNo(execute.entry),
+                operation: OperationNo(execute.entry),
                 fence: Fence::from_wire(execute.fence),
                 outcome: AttemptOutcome::Retryable {
                     message: why.to_owned(),
@@ -320,7 +320,9 @@ impl Encoder {
             Generation::default() // not used
         };
         let Partition {
-            group, namespace, ..
+            number: group,
+            namespace,
+            ..
         } = &*self.partition;
         wire::answer_to_advance(*group, reply, |grant| {
             wire::grant_to_wire(namespace, run, generation, grant)

@@ -8,7 +8,7 @@ use tonic::Status;
 
 use holdfast_scheduler::{
     audit_log::Place,
-    ids::{IntentNo, RunId},
+    ids::{OperationNo, RunId},
     steps,
     time::Timestamp,
     views::{self, QuestionStart},
@@ -67,9 +67,9 @@ pub fn replays_start(token: &str) -> Result<(u32, Option<RunId>), Status> {
     Ok((parse(partition)?, last))
 }
 
-/// The token of the next page of steps: `partition:intent:run`.
-pub fn steps_token(partition: u32, run: &RunId, intent: IntentNo) -> String {
-    format!("{partition}:{intent}:{run}")
+/// The token of the next page of steps: `partition:operation:run`.
+pub fn steps_token(partition: u32, run: &RunId, operation: OperationNo) -> String {
+    format!("{partition}:{operation}:{run}")
 }
 
 /// The partition that a page of steps begins in, and the step before its first one.
@@ -77,14 +77,19 @@ pub fn steps_start(token: &str) -> Result<(u32, steps::PageStart), Status> {
     if token.is_empty() {
         return Ok((0, None));
     }
-    let [partition, intent, run] = split::<3>(token)?;
-    let after = (run_id(run)?, IntentNo(parse(intent)?));
+    let [partition, operation, run] = split::<3>(token)?;
+    let after = (run_id(run)?, OperationNo(parse(operation)?));
     Ok((parse(partition)?, Some(after)))
 }
 
-/// The token of the next page of waits: `partition:since:intent:run`.
-pub fn waits_token(partition: u32, since: Timestamp, run: &RunId, intent: IntentNo) -> String {
-    format!("{partition}:{}:{intent}:{run}", since.0)
+/// The token of the next page of waits: `partition:since:operation:run`.
+pub fn waits_token(
+    partition: u32,
+    since: Timestamp,
+    run: &RunId,
+    operation: OperationNo,
+) -> String {
+    format!("{partition}:{}:{operation}:{run}", since.0)
 }
 
 /// The partition that a page of waits begins in, and the wait before its first one.
@@ -92,9 +97,9 @@ pub fn waits_start(token: &str) -> Result<(u32, QuestionStart), Status> {
     if token.is_empty() {
         return Ok((0, None));
     }
-    let [partition, since, intent, run] = split::<4>(token)?;
-    let intent = IntentNo(parse(intent)?);
-    let after = (Timestamp(parse(since)?), run_id(run)?, intent);
+    let [partition, since, operation, run] = split::<4>(token)?;
+    let operation = OperationNo(parse(operation)?);
+    let after = (Timestamp(parse(since)?), run_id(run)?, operation);
     Ok((parse(partition)?, Some(after)))
 }
 
@@ -170,9 +175,9 @@ mod tests {
 
     #[test]
     fn a_token_of_steps_leads_to_the_next_page_and_other_texts_are_refused() {
-        let token = steps_token(2, &order(), IntentNo(3));
+        let token = steps_token(2, &order(), OperationNo(3));
         assert_eq!(token, "2:3:order:1");
-        let after = Some((order(), IntentNo(3)));
+        let after = Some((order(), OperationNo(3)));
         assert_eq!(steps_start(&token).unwrap(), (2, after));
         assert_eq!(steps_start("").unwrap(), (0, None));
         assert!(steps_start("2:x:order").is_err() && steps_start("2:3:").is_err());
@@ -180,9 +185,9 @@ mod tests {
 
     #[test]
     fn a_token_of_waits_leads_to_the_next_page_and_other_texts_are_refused() {
-        let token = waits_token(2, Timestamp(17), &order(), IntentNo(3));
+        let token = waits_token(2, Timestamp(17), &order(), OperationNo(3));
         assert_eq!(token, "2:17:3:order:1");
-        let after = Some((Timestamp(17), order(), IntentNo(3)));
+        let after = Some((Timestamp(17), order(), OperationNo(3)));
         assert_eq!(waits_start(&token).unwrap(), (2, after));
         assert_eq!(waits_start("").unwrap(), (0, None));
         assert!(waits_start("2:x:3:order").is_err() && waits_start("2:17:3:").is_err());

@@ -98,7 +98,7 @@ impl Api {
             self.disk.verify_command(command)?;
         }
         if partition.replica.is_cut_off() {
-            return Err(status::not_leader(partition.group, None));
+            return Err(status::not_leader(partition.number, None));
         }
         if let Err(too_large) = large::verify_inline(command)
             && self.level(partition).await? < levels::SECOND
@@ -120,7 +120,7 @@ impl Api {
         M: Message + 'static,
         T: Message + Default + 'static,
     {
-        let (forwarder, group) = (&self.forwarder, partition.group);
+        let (forwarder, group) = (&self.forwarder, partition.number);
         let new_term = new_term(partition);
         let forwarded = async {
             if is_long {
@@ -202,7 +202,7 @@ pub(super) fn audited(partition: &Partition, command: ClientCommand) -> Command 
     };
     // A change of the whole cluster is made in every partition. The first one records it.
     let is_made_once =
-        partition.group == FIRST_PARTITION.0 || matches!(command, ClientCommand::RecordChange(_));
+        partition.number == FIRST_PARTITION.0 || matches!(command, ClientCommand::RecordChange(_));
     let is_recorded = command.info().detail.is_some();
     if is_recorded && (command.run().is_some() || is_made_once) && knows_audit_records(partition) {
         Command::Audited(Audited { requester, command })
@@ -216,7 +216,7 @@ fn knows_audit_records(partition: &Partition) -> bool {
     // The clock knows the level only while this node acts as leader, which begins shortly after its election.
     FeatureLevel(partition.clock.stamp().level) >= levels::SECOND
         || partition.replica.look(|rows| {
-            let group = SnapshotRows(rows).group();
+            let group = SnapshotRows(rows).partition();
             group.is_ok_and(|group| group.unwrap_or_default().level >= levels::SECOND)
         })
 }

@@ -138,11 +138,11 @@ impl RunsApi {
         let (first, mut after) = pages::runs_start(&request.page_token)?;
         let mut reply = v1::ListReply::default();
         let partitions = self.0.partitions_for(Hop::First)?;
-        let last = partitions.last().map_or(0, |partition| partition.group);
-        for partition in partitions.iter().filter(|p| p.group >= first) {
+        let last = partitions.last().map_or(0, |partition| partition.number);
+        for partition in partitions.iter().filter(|p| p.number >= first) {
             let room = limit - reply.runs.len();
             let (filter, from) = (filter.clone(), after.take());
-            let freshness = freshness(partition.group, request.stale, None);
+            let freshness = freshness(partition.number, request.stale, None);
             let read = self.0.read(partition, freshness, move |rows| {
                 views::list(rows, &filter, &from, room)
             });
@@ -153,11 +153,11 @@ impl RunsApi {
                 .filter(|run| caller.permits_workflow(run.workflow.as_str()));
             reply.runs.extend(page.map(describe::summary));
             if let Some((started, run)) = next {
-                reply.next_page_token = pages::runs_token(partition.group, started, &run);
+                reply.next_page_token = pages::runs_token(partition.number, started, &run);
                 break;
             }
-            if reply.runs.len() >= limit && partition.group != last {
-                reply.next_page_token = pages::partition_token(partition.group + 1);
+            if reply.runs.len() >= limit && partition.number != last {
+                reply.next_page_token = pages::partition_token(partition.number + 1);
                 break;
             }
         }
@@ -177,7 +177,7 @@ impl RunsApi {
         let id = run_id(&request.run_id)?;
         let partition = self.0.partition_of(&id)?;
         let page = Page {
-            group: partition.group,
+            group: partition.number,
             from: Seq(request.from_seq),
             has_payloads: request.payloads && Caller::current().sees_payloads(),
             memory: Memory::current(),
@@ -229,7 +229,7 @@ impl RunsApi {
         let request = request.into_inner();
         let id = run_id(&request.run_id)?;
         let partition = self.0.partition_of(&id)?;
-        let freshness = freshness(partition.group, false, request.at_least);
+        let freshness = freshness(partition.number, false, request.at_least);
         let watch = partition.end_watchers.watch(&id);
         let next_change = subscribe(&watch);
         let run = self.describe(&partition, &id, freshness).await?;
@@ -361,12 +361,13 @@ impl RunsApi {
         request: Request<v1::SettleStepRequest>,
     ) -> Result<Response<v1::ChangeReply>, Status> {
         let call = Call::new(request);
-        let mut settle = wire::settle(call.message.clone()).map_err(status::bad_request)?;
-        let partition = self.0.partition_of(&settle.run)?;
-        self.0.verify_run(&partition, &settle.run).await?;
-        self.0.verify_output(&partition, &settle)?;
-        self.0.use_first_output(&partition, &mut settle)?;
-        let command = ClientCommand::SettleStep(settle);
+        let mut completion =
+            wire::complete_step(call.message.clone()).map_err(status::bad_request)?;
+        let partition = self.0.partition_of(&completion.run)?;
+        self.0.verify_run(&partition, &completion.run).await?;
+        self.0.verify_output(&partition, &completion)?;
+        self.0.use_first_output(&partition, &mut completion)?;
+        let command = ClientCommand::CompleteStep(completion);
         self.0
             .propose(&partition, command, &call, change_reply)
             .await
@@ -414,7 +415,7 @@ impl RunsApi {
         let (first, mut after) = pages::steps_start(&request.page_token)?;
         let mut reply = v1::ListStepsReply::default();
         let partitions = self.0.partitions_for(Hop::First)?;
-        for partition in partitions.iter().filter(|p| p.group >= first) {
+        for partition in partitions.iter().filter(|p| p.number >= first) {
             let (from, room) = (after.take(), limit - reply.steps.len());
             let now = partition.approximate_now();
             let read = self.0.read(partition, freshness, move |rows| {
@@ -426,8 +427,8 @@ impl RunsApi {
                 .into_iter()
                 .filter(|step| caller.permits_workflow(step.workflow.as_str()));
             reply.steps.extend(page.map(describe::step));
-            if let Some((run, intent)) = next {
-                reply.next_page_token = pages::steps_token(partition.group, &run, intent);
+            if let Some((run, operation)) = next {
+                reply.next_page_token = pages::steps_token(partition.number, &run, operation);
                 break;
             }
         }

@@ -314,7 +314,7 @@ impl SchedulesApi {
             return Ok(response); // the leader has answered the whole call
         }
         let position = response.get_ref().position;
-        let freshness = freshness(partition.group, false, position);
+        let freshness = freshness(partition.number, false, position);
         match self.describe(partition, name, freshness).await {
             Ok(reply) => Ok(Response::new(reply)),
             Err(error) if error.code() == Code::NotFound => Ok(Response::new(v1::ScheduleReply {

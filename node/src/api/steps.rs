@@ -87,7 +87,7 @@ impl StepsApi {
         at: v1::Position,
     ) -> v1::RegisterReply {
         let session = SessionName {
-            partition: PartitionId(partition.group),
+            partition: PartitionId(partition.number),
             id: session,
             process,
         };

@@ -45,9 +45,9 @@ impl WaitsApi {
             Some(run) => vec![self.0.partition_of(run)?],
             None => self.0.partitions_for(Hop::First)?,
         };
-        for partition in partitions.iter().filter(|p| p.group >= first) {
+        for partition in partitions.iter().filter(|p| p.number >= first) {
             let (from, room) = (after.take(), limit - reply.waits.len());
-            let freshness = freshness(partition.group, request.stale, None);
+            let freshness = freshness(partition.number, request.stale, None);
             let run = run.clone();
             let read = self.0.read(partition, freshness, move |rows| match &run {
                 Some(run) => views::questions_of(rows, run, &from, room),
@@ -59,8 +59,9 @@ impl WaitsApi {
                 .into_iter()
                 .filter(|wait| caller.permits_workflow(wait.workflow.as_str()));
             reply.waits.extend(page.map(describe::question));
-            if let Some((since, run, intent)) = next {
-                reply.next_page_token = pages::waits_token(partition.group, since, &run, intent);
+            if let Some((since, run, operation)) = next {
+                reply.next_page_token =
+                    pages::waits_token(partition.number, since, &run, operation);
                 break;
             }
         }
@@ -94,8 +95,8 @@ impl WaitsApi {
             call.message.answer = Some(GivenAnswer::Payload(payload.clone()));
             let run = found.question.run.clone();
             let run_id = run.to_string();
-            let answer = wire::resolve(run, token, call.message.by.clone(), payload);
-            let command = ClientCommand::Resolve(answer.map_err(status::bad_request)?);
+            let answer = wire::answer_wait(run, token, call.message.by.clone(), payload);
+            let command = ClientCommand::AnswerWait(answer.map_err(status::bad_request)?);
             let convert = move |reply, position| match reply {
                 Reply::Changed(status) => Ok(v1::ResolveReply {
                     position: Some(position),

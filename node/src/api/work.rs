@@ -447,7 +447,7 @@ impl StreamReader {
         if self.api.disk.verify_command(&command).is_err() {
             // The worker keeps the command and sends it again.
             return done(Err(ProposeError::Overloaded {
-                group: GroupId(self.partition.group),
+                group: GroupId(self.partition.number),
                 queued_bytes: 0,
                 retry_after: DISK_RETRY,
             }));
@@ -537,7 +537,7 @@ impl StreamReader {
             });
         }
         if self.protocol < Some(large_payload::PROTOCOL) {
-            large::verify_inline_intents(&advance)?;
+            large::verify_inline_operations(&advance)?;
         }
         self.refuse_children(&mut advance);
         Ok(advance)

@@ -32,7 +32,7 @@ use super::{
     Api, Call, Hop,
     access::Caller,
     audit,
-    change_once::{Operation, Outcome},
+    change_once::{NodeChange, Outcome},
     requested_freshness, status,
 };
 use crate::{
@@ -63,7 +63,7 @@ impl WorkersApi {
         for partition in self.0.partitions_for(call.hop)? {
             let part = match self.0.forward_address(&partition, call.hop, freshness)? {
                 Some(leader) => {
-                    let (group, call) = (partition.group, call.clone());
+                    let (group, call) = (partition.number, call.clone());
                     let forwarded = self.0.forwarder.call(&leader, group, call);
                     forwarded.await?.into_inner()
                 }
@@ -90,9 +90,9 @@ impl WorkersApi {
     ) -> Result<Response<v1::DrainWorkerReply>, Status> {
         let call = Call::new(request);
         let what = format!("the shutdown of worker {}", call.message.worker);
-        let operation = Operation::new(&call, &call.message.request_id, &what)?;
+        let node_change = NodeChange::new(&call, &call.message.request_id, &what)?;
         let draining = Box::pin(self.drain_process(call));
-        self.0.change_once(operation, draining).await
+        self.0.change_once(node_change, draining).await
     }
 }
 
@@ -111,7 +111,7 @@ impl WorkersApi {
             let forward_address = self.0.forward_address(&partition, hop, Freshness::Linear)?;
             let drained = match forward_address {
                 Some(leader) => {
-                    let (group, call) = (partition.group, call.clone());
+                    let (group, call) = (partition.number, call.clone());
                     let forwarded = self.0.forwarder.call(&leader, group, call);
                     let reply: v1::DrainWorkerReply = forwarded.await?.into_inner();
                     reply.processes
@@ -180,7 +180,7 @@ impl QueuesApi {
         for partition in self.0.partitions_for(call.hop)? {
             let part = match self.0.forward_address(&partition, call.hop, freshness)? {
                 Some(leader) => {
-                    let (group, call) = (partition.group, call.clone());
+                    let (group, call) = (partition.number, call.clone());
                     let forwarded = self.0.forwarder.call(&leader, group, call);
                     forwarded.await?.into_inner()
                 }
@@ -211,7 +211,7 @@ impl Api {
             let holder = leader_view.sessions.get(&session.id);
             let stream = partition.streams.of(session.id);
             let sdk = stream.map(|stream| stream.worker().sdk.clone());
-            worker_info(partition.group, session, holder, sdk, now)
+            worker_info(partition.number, session, holder, sdk, now)
         });
         Ok(v1::ListWorkersReply {
             positions: vec![position],
@@ -251,7 +251,7 @@ impl Api {
         // A worker has a session in each partition.
         if let Some(session) = sessions
             .first()
-            .filter(|_| partition.group == FIRST_PARTITION.0)
+            .filter(|_| partition.number == FIRST_PARTITION.0)
         {
             let (worker, process) = (&session.worker, &session.process);
             let change = format!("worker {worker} is to drain (process {process})");
@@ -293,7 +293,7 @@ impl Api {
                 queue_of_version.insert((row.name, row.version), row.queue);
             }
         }
-        let mut queues = QueueInfos::new(partition.group);
+        let mut queues = QueueInfos::new(partition.number);
         for queue in queue_of_version.values() {
             queues.entry(queue);
         }
@@ -356,7 +356,7 @@ async fn leader_view(partition: &Partition) -> Result<Overview, Status> {
     let (reply, replied) = oneshot::channel();
     let sent = partition.leader.send(ToLeader::Inspect(reply)).await;
     // The task ends only when the node shuts down.
-    let has_ended = || status::not_leader(partition.group, None);
+    let has_ended = || status::not_leader(partition.number, None);
     sent.map_err(|_| has_ended())?;
     replied.await.map_err(|_| has_ended())
 }

@@ -71,7 +71,7 @@ impl WorkflowsApi {
                 .0
                 .read(&partition, freshness, |rows| views::workflows(rows));
             let (workflows, position) = read.await?;
-            let group = partition.group;
+            let group = partition.number;
             let workflows = workflows
                 .iter()
                 .filter(|workflow| caller.permits_workflow(workflow.name.as_str()));

@@ -107,7 +107,7 @@ fn add_group<R: ReadRows + ?Sized>(
     mut summary: v1::RestoredReply,
     rows: &R,
 ) -> Result<v1::RestoredReply, Fault> {
-    let clock = rows.group()?.unwrap_or_default().clock;
+    let clock = rows.partition()?.unwrap_or_default().clock;
     summary.until_unix_ms = summary.until_unix_ms.max(clock.0);
     let workflows = views::workflows(rows)?.into_iter();
     let versions = workflows.flat_map(|workflow| workflow.versions);

@@ -23,7 +23,7 @@ use holdfast_scheduler::{
     apply::{self, Applied},
     effect::Effect,
     entry::{
-        Advance, Attach, Body, ClientCommand, Command, Entry, GrantLease, Intent, LeaderCommand,
+        Advance, Attach, Body, ClientCommand, Command, Entry, GrantLease, LeaderCommand, Operation,
         Start, Work,
     },
     ids::{
@@ -199,7 +199,7 @@ struct Original {
     workflow: Name,
     version: Version,
     /// The operations of its only Advance.
-    intents: Vec<Intent>,
+    operations: Vec<Operation>,
 }
 
 impl Original {
@@ -219,7 +219,7 @@ impl Original {
             [row] if row.seen.is_some() => Ok(Self {
                 workflow: run.workflow,
                 version: run.version,
-                intents: row.intents.clone(),
+                operations: row.operations.clone(),
             }),
             _ => Err(refused("its worker has sent none or several Advances")),
         }
@@ -227,14 +227,14 @@ impl Original {
 
     /// What the worker sends for a copy.
     fn advance(&self, run: &RunId, fence: Fence) -> Advance {
-        let protocols = self.intents.iter().map(Intent::protocol);
+        let protocols = self.operations.iter().map(Operation::protocol);
         Advance {
             run: run.clone(),
             fence,
             number: AdvanceNo(1),
             seen: DeliveryNo(0),
             results: Vec::new(),
-            intents: self.intents.clone(),
+            operations: self.operations.clone(),
             free_slots: 0,
             failure: None,
             protocol: protocols.max().unwrap_or(Protocol::FIRST),
@@ -267,7 +267,7 @@ impl Partition {
         let (name, number) = (&original.workflow, original.version);
         let found = read(state, group, |rows| {
             let (workflow, version) = (rows.workflow(name)?, rows.version(name, number)?);
-            Ok((rows.group()?.unwrap_or_default(), workflow.zip(version)))
+            Ok((rows.partition()?.unwrap_or_default(), workflow.zip(version)))
         });
         let (settings, registered) = found?;
         let (workflow, version) = registered.ok_or_else(|| {
@@ -297,7 +297,7 @@ impl Partition {
             rows: MemRows::default(),
         };
         let shared = [
-            (Key::Group, Row::Group(settings)),
+            (Key::Partition, Row::Partition(settings)),
             (Key::Workflow(name.clone()), Row::Workflow(workflow)),
             (Key::Version(name.clone(), number), Row::Version(version)),
         ];

@@ -19,7 +19,7 @@ use holdfast_raft::{
 };
 use holdfast_scheduler::{
     rows::{Key, Row},
-    values::run::Group,
+    values::run::PartitionRow,
 };
 
 use super::{
@@ -191,13 +191,13 @@ fn group_state(
     group: GroupId,
 ) -> Result<(GroupPosition, u32), BackupError> {
     let (index, digest) = checkpoint.position(group)?;
-    let row = checkpoint.row(group, &keys::encode(&Key::Group))?;
-    let row = row.map(|bytes| stored::decode(&Key::Group, &bytes));
+    let row = checkpoint.row(group, &keys::encode(&Key::Partition))?;
+    let row = row.map(|bytes| stored::decode(&Key::Partition, &bytes));
     let row = row.transpose();
     let row = row.map_err(|cause| BackupError::damaged(format!("partition {}", group.0), cause))?;
     let found = match row {
-        Some(Row::Group(found)) => found,
-        _ => Group::default(),
+        Some(Row::Partition(found)) => found,
+        _ => PartitionRow::default(),
     };
     let state = GroupPosition {
         group: group.0,

@@ -154,7 +154,7 @@ impl Scheduler {
         let read = first.replica.read(Freshness::Stale, |rows| {
             let rows = SnapshotRows(rows);
             let substitute = backups::substitute(&rows)?;
-            let group = rows.group()?.unwrap_or_default();
+            let group = rows.partition()?.unwrap_or_default();
             Ok::<_, Fault>((
                 backups::schedule(&rows)?,
                 LastBackup::read(&rows)?,

@@ -3,13 +3,13 @@
 //! The state machine (`machine`) passes in each row before and after it is written.
 
 use holdfast_scheduler::{
-    entry::{Intent, IntentKind},
-    ids::{Generation, IntentNo, LimitName, Name, NodeId, RunId, SessionId, Version},
+    entry::{Operation, OperationKind},
+    ids::{Generation, LimitName, Name, NodeId, OperationNo, RunId, SessionId, Version},
     reply::{JournalRow, Outcome, Status},
     time::Timestamp,
     values::{
         limit::Limit,
-        run::{FinishedRun, OpenIntent, OpenIntents, OpenKind, Run, Session},
+        run::{FinishedRun, OpenKind, OpenOperation, OpenOperations, Run, Session},
         step::{AttemptState, Attempts, PendingUndo, Step},
     },
     views::attempt_state,
@@ -64,8 +64,8 @@ pub enum Change {
     /// The attempts at a step, a probe or an undo have a new state.
     Attempt {
         run: RunRef,
-        /// The intent of the step. An undo has the intent of the step that it undoes.
-        intent: IntentNo,
+        /// The number of the step. An undo has that of the step that it undoes.
+        operation: OperationNo,
         /// The name of the function that a worker executes.
         step: Name,
         queue: Name,
@@ -83,14 +83,14 @@ pub enum Change {
     /// A run began to wait for a signal, or the wait ended.
     Wait {
         run: RunRef,
-        intent: IntentNo,
+        operation: OperationNo,
         signal: Name,
         due: Option<Timestamp>,
         is_open: bool,
     },
     TimerFired {
         run: RunRef,
-        intent: IntentNo,
+        operation: OperationNo,
         /// `None` if the timer was already due when it was set.
         due: Option<Timestamp>,
     },
@@ -143,7 +143,7 @@ pub struct ChangeRecorder {
     ending: Option<RunId>,
     /// Timers that the last write of a run row removed.
     /// The journal row that follows says which of them fired.
-    removed_timers: Vec<(IntentNo, Timestamp)>,
+    removed_timers: Vec<(OperationNo, Timestamp)>,
 }
 
 impl ChangeRecorder {
@@ -194,36 +194,39 @@ impl ChangeRecorder {
         let items = row.items.iter().flat_map(|items| &items.outcomes);
         let mut outcomes = row.outcomes.iter().chain(items);
         outcomes.any(|(_, outcome)| !matches!(outcome, Outcome::Done(_)))
-            || row.intents.iter().any(withdraws)
+            || row.operations.iter().any(withdraws)
     }
 
     /// Records a journal row. The row of its run has to be recorded first.
     pub fn record_journal(&mut self, row: &JournalRow, run: &RunRef) {
         let items = row.items.iter().flat_map(|items| &items.outcomes);
-        for (intent, outcome) in row.outcomes.iter().chain(items) {
+        for (operation, outcome) in row.outcomes.iter().chain(items) {
             match outcome {
                 Outcome::Fired => {
                     let mut timers = self.removed_timers.iter();
-                    let timer = timers.find(|(timer, _)| timer == intent);
+                    let timer = timers.find(|(timer, _)| timer == operation);
                     self.changes.push(Change::TimerFired {
                         run: run.clone(),
-                        intent: *intent,
+                        operation: *operation,
                         due: timer.map(|(_, due)| *due),
                     });
                 }
-                Outcome::Failed { .. } => self.correct_ending(&run.id, *intent, Ending::Failed),
-                Outcome::Cancelled(_) => self.correct_ending(&run.id, *intent, Ending::Withdrawn),
+                Outcome::Failed { .. } => self.correct_ending(&run.id, *operation, Ending::Failed),
+                Outcome::Cancelled(_) => {
+                    self.correct_ending(&run.id, *operation, Ending::Withdrawn);
+                }
                 Outcome::Done(_) | Outcome::TimedOut => {}
             }
         }
-        for intent in &row.intents {
-            let is_withdrawn = |step: IntentNo| match &intent.kind {
-                IntentKind::Withdraw(withdrawal) => withdrawal.operations.contains(&step),
-                IntentKind::UndoTo(mark) => (*mark..intent.number).contains(&step),
+        for operation in &row.operations {
+            let is_withdrawn = |step: OperationNo| match &operation.kind {
+                OperationKind::Withdraw(withdrawal) => withdrawal.operations.contains(&step),
+                OperationKind::UndoTo(mark) => (*mark..operation.number).contains(&step),
                 _ => false,
             };
-            let has_output = |step: IntentNo| row.outcomes.iter().any(|(other, _)| *other == step);
-            if withdraws(intent) {
+            let has_output =
+                |step: OperationNo| row.outcomes.iter().any(|(other, _)| *other == step);
+            if withdraws(operation) {
                 let is_withdrawn = |step| is_withdrawn(step) && !has_output(step);
                 self.correct_endings(&run.id, is_withdrawn, Ending::Withdrawn);
             }
@@ -231,17 +234,22 @@ impl ChangeRecorder {
     }
 
     /// Works like `correct_ending` for several steps.
-    fn correct_endings(&mut self, id: &RunId, steps: impl Fn(IntentNo) -> bool, correct: Ending) {
+    fn correct_endings(
+        &mut self,
+        id: &RunId,
+        steps: impl Fn(OperationNo) -> bool,
+        correct: Ending,
+    ) {
         for change in &mut self.changes {
             if let Change::Attempt {
                 run,
-                intent,
+                operation,
                 purpose: Purpose::Step,
                 ending: Some(ending),
                 ..
             } = change
                 && run.id == *id
-                && steps(*intent)
+                && steps(*operation)
             {
                 *ending = correct;
             }
@@ -252,7 +260,7 @@ impl ChangeRecorder {
     fn record_failed_items(&mut self, before: Option<&Run>, after: Option<&Run>) {
         let Some(run) = after else { return };
         for map in &run.maps {
-            let earlier = before.and_then(|before| before.map(map.intent));
+            let earlier = before.and_then(|before| before.map(map.operation));
             if map.failed <= earlier.map_or(0, |earlier| earlier.failed) {
                 continue;
             }
@@ -265,7 +273,7 @@ impl ChangeRecorder {
     }
 
     /// Replaces the ending of a step, which was recorded as [`Ending::Done`] from the run row.
-    fn correct_ending(&mut self, id: &RunId, step: IntentNo, correct: Ending) {
+    fn correct_ending(&mut self, id: &RunId, step: OperationNo, correct: Ending) {
         let recorded = self
             .changes
             .iter_mut()
@@ -273,11 +281,11 @@ impl ChangeRecorder {
             .find_map(|change| match change {
                 Change::Attempt {
                     run,
-                    intent,
+                    operation,
                     purpose: Purpose::Step,
                     ending: Some(ending),
                     ..
-                } if *intent == step && run.id == *id => Some(ending),
+                } if *operation == step && run.id == *id => Some(ending),
                 _ => None,
             });
         if let Some(ending) = recorded {
@@ -310,7 +318,7 @@ impl ChangeRecorder {
         });
     }
 
-    /// Compares the open steps, timers and waits of a run. Both lists are sorted by intent.
+    /// Compares the open steps, timers and waits of a run. Both lists are sorted by operation.
     fn record_open_items(
         &mut self,
         before: Option<&Run>,
@@ -320,17 +328,17 @@ impl ChangeRecorder {
         let Some(queue) = after.or(before).map(|run| &run.queue) else {
             return;
         };
-        let nothing = OpenIntents::new();
+        let nothing = OpenOperations::new();
         let before = before.map_or(&nothing, |run| &run.open);
         let after = after.map_or(&nothing, |run| &run.open);
         let mut old = before.iter().peekable();
-        for (intent, open) in after {
-            while let Some((closed, old_item)) = old.next_if(|(other, _)| *other < intent) {
+        for (operation, open) in after {
+            while let Some((closed, old_item)) = old.next_if(|(other, _)| *other < operation) {
                 self.record_closed(*closed, old_item, queue, run_ref);
             }
-            let old_item = old.next_if(|(other, _)| *other == intent);
+            let old_item = old.next_if(|(other, _)| *other == operation);
             let old_item = old_item.map(|(_, old_item)| old_item);
-            self.record_open(*intent, old_item, open, queue, run_ref);
+            self.record_open(*operation, old_item, open, queue, run_ref);
         }
         for (closed, old_item) in old {
             self.record_closed(*closed, old_item, queue, run_ref);
@@ -339,9 +347,9 @@ impl ChangeRecorder {
 
     fn record_open(
         &mut self,
-        intent: IntentNo,
-        before: Option<&OpenIntent>,
-        after: &OpenIntent,
+        operation: OperationNo,
+        before: Option<&OpenOperation>,
+        after: &OpenOperation,
         queue: &Name,
         run_ref: &dyn Fn() -> RunRef,
     ) {
@@ -351,13 +359,13 @@ impl ChangeRecorder {
                     OpenKind::Step(step) => Some(&step.attempts),
                     OpenKind::Timer { .. } | OpenKind::Wait { .. } | OpenKind::UndoTo(_) => None,
                 });
-                let target = Target::step(intent, step, queue);
+                let target = Target::step(operation, step, queue);
                 self.record_attempts(&target, before, &step.attempts, run_ref);
             }
             OpenKind::Wait { signal, due, .. } if before.is_none() => {
                 self.changes.push(Change::Wait {
                     run: run_ref(),
-                    intent,
+                    operation,
                     signal: signal.clone(),
                     due: *due,
                     is_open: true,
@@ -369,14 +377,14 @@ impl ChangeRecorder {
 
     fn record_closed(
         &mut self,
-        intent: IntentNo,
-        before: &OpenIntent,
+        operation: OperationNo,
+        before: &OpenOperation,
         queue: &Name,
         run_ref: &dyn Fn() -> RunRef,
     ) {
         match &before.kind {
             OpenKind::Step(step) => {
-                let target = Target::step(intent, step, queue);
+                let target = Target::step(operation, step, queue);
                 let ending = if step.withdrawn {
                     Ending::Withdrawn
                 } else {
@@ -387,12 +395,12 @@ impl ChangeRecorder {
             }
             OpenKind::Wait { signal, due, .. } => self.changes.push(Change::Wait {
                 run: run_ref(),
-                intent,
+                operation,
                 signal: signal.clone(),
                 due: *due,
                 is_open: false,
             }),
-            OpenKind::Timer { due } => self.removed_timers.push((intent, *due)),
+            OpenKind::Timer { due } => self.removed_timers.push((operation, *due)),
             OpenKind::UndoTo(_) => {}
         }
     }
@@ -410,7 +418,7 @@ impl ChangeRecorder {
         }
         self.changes.push(Change::Attempt {
             run: run_ref(),
-            intent: target.intent,
+            operation: target.operation,
             step: target.step.clone(),
             queue: target.queue.clone(),
             purpose: target.purpose,
@@ -434,14 +442,17 @@ impl ChangeRecorder {
         let before = before.map(undos_in_progress).unwrap_or_default();
         let after = after.map(undos_in_progress).unwrap_or_default();
         for (undo, attempts) in &before {
-            if !after.iter().any(|(other, _)| other.intent == undo.intent) {
+            if !after
+                .iter()
+                .any(|(other, _)| other.operation == undo.operation)
+            {
                 let ended = Target::undo(undo).ended(attempts, run_ref(), Ending::Done);
                 self.changes.push(ended);
             }
         }
         for (undo, attempts) in after {
             let mut before = before.iter();
-            let before = before.find(|(other, _)| other.intent == undo.intent);
+            let before = before.find(|(other, _)| other.operation == undo.operation);
             let before = before.map(|(_, attempts)| *attempts);
             self.record_attempts(&Target::undo(undo), before, attempts, run_ref);
         }
@@ -450,16 +461,16 @@ impl ChangeRecorder {
 
 /// The step or undo that attempts are made at.
 struct Target<'a> {
-    intent: IntentNo,
+    operation: OperationNo,
     step: &'a Name,
     queue: &'a Name,
     purpose: Purpose,
 }
 
 impl<'a> Target<'a> {
-    fn step(intent: IntentNo, step: &'a Step, queue_of_run: &'a Name) -> Self {
+    fn step(operation: OperationNo, step: &'a Step, queue_of_run: &'a Name) -> Self {
         Self {
-            intent,
+            operation,
             step: step.handler_name(),
             queue: step.queue.as_ref().unwrap_or(queue_of_run),
             purpose: Purpose::Step,
@@ -468,7 +479,7 @@ impl<'a> Target<'a> {
 
     fn undo(undo: &'a PendingUndo) -> Self {
         Self {
-            intent: undo.intent,
+            operation: undo.operation,
             step: &undo.undo,
             queue: &undo.queue,
             purpose: Purpose::Undo,
@@ -478,7 +489,7 @@ impl<'a> Target<'a> {
     fn ended(&self, last: &Attempts, run: RunRef, ending: Ending) -> Change {
         Change::Attempt {
             run,
-            intent: self.intent,
+            operation: self.operation,
             step: self.step.clone(),
             queue: self.queue.clone(),
             purpose: self.purpose,
@@ -510,6 +521,9 @@ fn undos_in_progress(run: &Run) -> Vec<(&PendingUndo, &Attempts)> {
 }
 
 /// Whether steps may end with this operation because the workflow does not need them any more.
-fn withdraws(intent: &Intent) -> bool {
-    matches!(intent.kind, IntentKind::Withdraw(_) | IntentKind::UndoTo(_))
+fn withdraws(operation: &Operation) -> bool {
+    matches!(
+        operation.kind,
+        OperationKind::Withdraw(_) | OperationKind::UndoTo(_)
+    )
 }

@@ -150,7 +150,7 @@ impl LeaderTask {
             }
         };
         for (run, fault) in &made.faults {
-            let (group, run) = (self.partition.group, run.as_ref().map(display));
+            let (group, run) = (self.partition.number, run.as_ref().map(display));
             tracing::error!(group, run, %fault, "cannot decode the rows of a run, so its worker does not get a message");
         }
         made.messages
@@ -203,7 +203,7 @@ fn make(
 ) -> MessagesAndFaults {
     let offers = Offers {
         rows,
-        group: partition.group,
+        group: partition.number,
         namespace: &partition.namespace,
         now,
     };

@@ -11,7 +11,7 @@ use holdfast_scheduler::{
     reply::Status,
     rows::{Fault, TypedRows},
     schedules,
-    values::run::{Group, Mode},
+    values::run::{Mode, PartitionRow},
     views,
 };
 
@@ -154,7 +154,7 @@ impl LeaderTask {
             return; // nothing was sent
         }
         tracing::warn!(
-            group = self.partition.group,
+            group = self.partition.number,
             "the leader has missed changes, so its workers attach again"
         );
         let moved = self.partition.moved_message();
@@ -190,7 +190,7 @@ impl LeaderTask {
         }
     }
 
-    pub(super) async fn reload(&mut self) -> Option<Group> {
+    pub(super) async fn reload(&mut self) -> Option<PartitionRow> {
         self.must_reload = true; // unless the read succeeds
         let partition = Arc::clone(&self.partition);
         let read = self.partition.replica.read(Freshness::Stale, move |rows| {
@@ -202,7 +202,7 @@ impl LeaderTask {
             // time.
             let schedules = schedules::all_due(&rows)?;
             let view = LeaderView::rebuild(&partition.indexes.read(), &sessions, schedules);
-            Ok::<_, Fault>((view, sessions, rows.group()?.unwrap_or_default()))
+            Ok::<_, Fault>((view, sessions, rows.partition()?.unwrap_or_default()))
         });
         let (view, sessions, group) = match read.await {
             Ok((Ok(state), position)) => {

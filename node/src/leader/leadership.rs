@@ -97,7 +97,7 @@ impl LeaderTask {
             }
             None => {
                 tracing::warn!(
-                    group = self.partition.group,
+                    group = self.partition.number,
                     "the group clock starts at the clock of this node, because too few other nodes have sent theirs"
                 );
                 self.node.clock.wall_ms()
@@ -125,7 +125,7 @@ impl LeaderTask {
             // If it was applied, the epoch starts with its effect.
             Ok(_) | Err(ProposeError::Stopped) => {}
             Err(error) => {
-                tracing::debug!(group = self.partition.group, term, %error, "BecomeLeader was refused");
+                tracing::debug!(group = self.partition.number, term, %error, "BecomeLeader was refused");
                 self.claim_again_at = Some(Instant::now() + CLAIM_RETRY);
             }
         }
@@ -160,7 +160,7 @@ impl LeaderTask {
         let members = cluster::notices(&self.partition.replica);
         let found = self.read_rows(move |rows| {
             let longest_term = at_start::longest_term(&at_start::stored(rows)?, &members);
-            Ok((rows.group()?.unwrap_or_default(), longest_term))
+            Ok((rows.partition()?.unwrap_or_default(), longest_term))
         });
         let Some((state, longest_term)) = found.await else {
             self.must_reload = true; // Then it claims the group again.
@@ -175,7 +175,7 @@ impl LeaderTask {
             .clock
             .start_leading(epoch, state.clock, median_ms, state.level);
         self.correct_clock().await;
-        let group = self.partition.group;
+        let group = self.partition.number;
         tracing::info!(group, epoch, "acts as leader");
         metrics::counter!("holdfast_raft_leader_changes_total", "group" => group.to_string())
             .increment(1);

@@ -75,7 +75,7 @@ impl LeaderTask {
         };
         let clock = &self.partition.clock;
         let ahead_ms = clock.slew_toward(median_ms);
-        let group = self.partition.group.to_string();
+        let group = self.partition.number.to_string();
         metrics::gauge!("holdfast_group_clock_ahead_seconds", "group" => group)
             .set(ahead_ms as f64 / 1000.0);
         if clock.gap_ms().is_none() {
@@ -90,7 +90,7 @@ impl LeaderTask {
             return;
         };
         tracing::warn!(
-            group = self.partition.group,
+            group = self.partition.number,
             behind_ms = -ahead_ms,
             "the group clock jumps forward to the clocks of most nodes, as after a suspend; overdue timers fire now"
         );
@@ -162,7 +162,7 @@ impl LeaderTask {
         if term_ms <= self.lease_times.term_ms {
             return self.offer_lease_term(cluster_term);
         }
-        let (group, before_ms) = (self.partition.group, self.lease_times.term_ms);
+        let (group, before_ms) = (self.partition.number, self.lease_times.term_ms);
         tracing::info!(
             group,
             term_ms,
@@ -211,7 +211,7 @@ impl LeaderTask {
             return;
         };
         tracing::info!(
-            group = partition.group,
+            group = partition.number,
             "feature level raised from {current} to {level}, which every member supports; older releases cannot read the data any more"
         );
         partition.clock.raise_level(FeatureLevel(level));
@@ -238,7 +238,7 @@ impl LeaderTask {
             }
             Ok(explained)
         };
-        let (node, group, term) = (self.node.node.0, self.partition.group, self.claimed_term);
+        let (node, group, term) = (self.node.node.0, self.partition.number, self.claimed_term);
         for (stalled, why) in self.read_rows(explain).await.unwrap_or_default() {
             let attempt = stalled.attempt.as_ref();
             tracing::warn!(
@@ -270,7 +270,7 @@ impl LeaderTask {
         let members = cluster::notices(&self.partition.replica);
         let find_expired = move |rows: &SnapshotRows<'_, '_>| {
             let retention = EffectiveRetention::new(&cluster::stored(rows)?, &members);
-            let jumped = rows.group()?.unwrap_or_default().jumped;
+            let jumped = rows.partition()?.unwrap_or_default().jumped;
             let steady_now = Timestamp(now.0.saturating_sub(jumped.0));
             // An unknown retention deletes nothing, because no run ended before the time 0.
             let ended_before = |period: Option<Duration>| {
@@ -322,7 +322,7 @@ impl LeaderTask {
 
     #[expect(clippy::cast_precision_loss, reason = "gauges")]
     pub(super) fn publish_gauges(&self) {
-        let group = || self.partition.group.to_string();
+        let group = || self.partition.number.to_string();
         metrics::gauge!("holdfast_runs_without_wake_source", "group" => group())
             .set(self.open_run_check.without_wake_source() as f64);
         let is_leader = self.core.epoch().is_some();

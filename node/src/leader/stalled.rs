@@ -165,7 +165,7 @@ impl Reports {
 #[cfg(test)]
 mod tests {
     use holdfast_scheduler::{
-        ids::{Generation, IntentNo, Seq, Version},
+        ids::{Generation, OperationNo, Seq, Version},
         values::{
             run::VersionRow,
             step::{AttemptState, PendingUndo},
@@ -232,7 +232,7 @@ mod tests {
         let mut attempts = Attempts::new(AttemptState::Held);
         attempts.count = 3;
         run.undos.push(PendingUndo {
-            intent: IntentNo(0),
+            operation: OperationNo(0),
             step: name("charge"),
             undo: name("refund"),
             queue: name("orders"),

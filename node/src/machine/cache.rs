@@ -30,7 +30,7 @@ impl Cache {
     pub(super) fn accepts(key: &Key) -> bool {
         matches!(
             key,
-            Key::Group
+            Key::Partition
                 | Key::Run(_)
                 | Key::Session(_)
                 | Key::Limit(_)

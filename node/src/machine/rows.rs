@@ -8,7 +8,7 @@ use foldhash::fast::RandomState;
 use holdfast_codec::{keys, rows as stored};
 use holdfast_raft::{Overlay, RowSnapshot, StorageFault};
 use holdfast_scheduler::{
-    ids::{IntentNo, RunId},
+    ids::{OperationNo, RunId},
     memory_indexes::IndexedRun,
     rows::{Fault, Key, KeyRange, ReadRows, Row, Rows, TypedRows},
     values::run::{Run, Session},
@@ -26,7 +26,7 @@ pub(super) struct OverlayRows<'a, 'o> {
     pub(super) overlay: &'a mut Overlay<'o>,
     pub(super) cache: &'a RefCell<Cache>,
     /// The steps that passed their limits, if there is a tap.
-    pub(super) admitted: Option<Vec<(RunId, IntentNo)>>,
+    pub(super) admitted: Option<Vec<(RunId, OperationNo)>>,
     pub(super) changes: Option<ChangeRecorder>,
     /// The runs of the entry whose index rows change.
     pub(super) indexed: Vec<RunChange>,
@@ -164,14 +164,14 @@ impl OverlayRows<'_, '_> {
             return;
         };
         let before = before.and_then(run_in);
-        let was_admitted = |intent| {
-            let step = before.and_then(|run| run.step(intent));
+        let was_admitted = |operation| {
+            let step = before.and_then(|run| run.step(operation));
             step.is_some_and(|step| step.admitted)
         };
         let new = run
             .steps()
-            .filter(|(intent, step)| step.admitted && !was_admitted(*intent));
-        admitted.extend(new.map(|(intent, _)| (run.id.clone(), intent)));
+            .filter(|(operation, step)| step.admitted && !was_admitted(*operation));
+        admitted.extend(new.map(|(operation, _)| (run.id.clone(), operation)));
     }
 }
 

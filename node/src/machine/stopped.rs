@@ -77,7 +77,9 @@ pub fn remove_settings(overlay: &mut Overlay<'_>, names: &[&str]) -> Result<(), 
 
 /// The clock of a group, as of the rows that are on disk.
 pub fn stored_clock(overlay: &mut Overlay<'_>) -> Result<Timestamp, Fault> {
-    read(overlay, |rows| Ok(rows.group()?.unwrap_or_default().clock))
+    read(overlay, |rows| {
+        Ok(rows.partition()?.unwrap_or_default().clock)
+    })
 }
 
 /// The group clock when an entry was written, or 0 if the entry has no time. Fails if this release cannot apply the

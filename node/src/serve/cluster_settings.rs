@@ -61,7 +61,7 @@ pub(crate) async fn follow(
         };
         let read = first.replica.read(Freshness::Stale, |rows| {
             let rows = SnapshotRows(rows);
-            let level = rows.group()?.unwrap_or_default().level;
+            let level = rows.partition()?.unwrap_or_default().level;
             Ok::<_, Fault>((at_start::stored(&rows)?, level))
         });
         let Ok((Ok((values, level)), _)) = read.await else {

@@ -57,7 +57,7 @@ impl Probes for Health {
             check("API keys", self.api.access.keyring.problem()),
         ];
         for partition in partitions {
-            let name = format!("partition {}", partition.group);
+            let name = format!("partition {}", partition.number);
             checks.push(check(&name, Self::partition_problem(&partition)));
         }
         checks

@@ -107,7 +107,7 @@ pub(crate) async fn follow(api: Arc<Api>, mut stop: watch::Receiver<bool>) {
             if partition.replica.status().running.is_err() {
                 continue; // a replica that has stopped still takes the last leader for the current one
             }
-            let (group, now) = (partition.group, Snapshot::of(&partition));
+            let (group, now) = (partition.number, Snapshot::of(&partition));
             let (before, without_quorum) = previous.entry(group).or_default();
             for change in now.changes_since(before) {
                 tracing::info!(group, "{change}");

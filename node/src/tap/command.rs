@@ -15,7 +15,7 @@ use holdfast_scheduler::{
         LeaderCommand, LimitSpec, MoveRun, Progress, RampVersion, RetireVersion, SaveValue,
         StepResult, Work,
     },
-    ids::{Fence, Generation, IntentNo, LimitName, RunId},
+    ids::{Fence, Generation, LimitName, OperationNo, RunId},
     reply::{Reply, Reported},
     rows::{self, ReadRows, TypedRows},
 };
@@ -106,16 +106,16 @@ pub(super) fn describe(
     rows: &dyn ReadRows,
     commands: &[Command],
     applied: &Applied,
-    admitted: &[(RunId, IntentNo)],
+    admitted: &[(RunId, OperationNo)],
 ) -> Result<Vec<AppliedCommand>, rows::Fault> {
     let mut described = describe_each(commands, applied);
     set_generations(rows, commands, applied, &mut described)?;
-    for (run, intent) in admitted {
+    for (run, operation) in admitted {
         let admitted_by = commands
             .iter()
-            .position(|command| may_admit(command, run, *intent));
+            .position(|command| may_admit(command, run, *operation));
         if let Some(command) = admitted_by.and_then(|nth| described.get_mut(nth)) {
-            command.admitted.push((run.to_string(), intent.0));
+            command.admitted.push((run.to_string(), operation.0));
         }
     }
     Ok(described)
@@ -198,8 +198,8 @@ fn describe_client_command(
             name: retry.step.as_ref().and_then(|step| text(step)),
             ..described
         },
-        ClientCommand::SettleStep(settle) => AppliedCommand {
-            name: text(&settle.step),
+        ClientCommand::CompleteStep(completion) => AppliedCommand {
+            name: text(&completion.step),
             ..described
         },
         ClientCommand::RestartRun(restart) => AppliedCommand {
@@ -402,11 +402,11 @@ fn run_of(command: &Command) -> Option<&RunId> {
 }
 
 /// Whether a command can admit this step at its limits: as one of the waiting steps, or as a step of its own run.
-fn may_admit(command: &Command, run: &RunId, intent: IntentNo) -> bool {
+fn may_admit(command: &Command, run: &RunId, operation: OperationNo) -> bool {
     match command {
         Command::Leader(LeaderCommand::AdmitWaiters(admit)) => {
             let is_named = |work: &Work| match work {
-                Work::Step(other, number) => other == run && *number == intent,
+                Work::Step(other, number) => other == run && *number == operation,
                 Work::Run(_) | Work::Undo(..) => false,
             };
             admit.waiters.is_empty() || admit.waiters.iter().any(is_named)

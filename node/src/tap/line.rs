@@ -11,7 +11,7 @@ use holdfast_scheduler::{
     apply::Applied,
     effect::{Effect, Needs},
     entry::{Body, ClientCommand, Entry, Work},
-    ids::{Fence, IntentNo, LogIndex, RunId},
+    ids::{Fence, LogIndex, OperationNo, RunId},
     reply::Reply,
     rows::{self, ReadRows},
 };
@@ -44,13 +44,13 @@ impl From<&Work> for TapWork {
         let run = work.run().to_string();
         match work {
             Work::Run(_) => Self::Drive { run },
-            Work::Step(_, intent) => Self::Step {
+            Work::Step(_, operation) => Self::Step {
                 run,
-                entry: intent.0,
+                entry: operation.0,
             },
-            Work::Undo(_, intent) => Self::Undo {
+            Work::Undo(_, operation) => Self::Undo {
                 run,
-                entry: intent.0,
+                entry: operation.0,
             },
         }
     }
@@ -102,7 +102,7 @@ pub(super) fn describe(
     at: LogIndex,
     entry: &Entry,
     applied: &Applied,
-    admitted: &[(RunId, IntentNo)],
+    admitted: &[(RunId, OperationNo)],
 ) -> Result<Line, rows::Fault> {
     let (epoch, commands) = match &entry.body {
         Body::BecomeLeader(claim) => (at.0, vec![AppliedCommand::become_leader(claim)]),

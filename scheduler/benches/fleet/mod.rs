@@ -22,7 +22,7 @@ struct Driver {
     run: RunId,
     fence: Fence,
     /// The step that the worker executes now.
-    step: Option<(IntentNo, Fence)>,
+    step: Option<(OperationNo, Fence)>,
     /// The number of the last Advance.
     number: u32,
 }
@@ -130,7 +130,7 @@ impl Fleet {
                 panic!("{reply:?}");
             };
             let grant = advanced.grants.first();
-            driver.step = grant.map(|grant| (grant.intent, grant.fence));
+            driver.step = grant.map(|grant| (grant.operation, grant.fence));
             let is_finished = advanced.outcome == AdvanceOutcome::Finished;
             assert_eq!(is_finished, driver.number > STEPS, "{advanced:?}");
         }
@@ -141,19 +141,19 @@ impl Fleet {
 }
 
 fn advance(driver: &Driver) -> Advance {
-    let result = driver.step.map(|(intent, fence)| StepResult {
-        intent,
+    let result = driver.step.map(|(operation, fence)| StepResult {
+        operation,
         fence,
         outcome: AttemptOutcome::Done(Bytes::from_static(b"null")),
     });
     let entry = driver.number - 1;
     let (name, kind) = if entry < STEPS {
-        ("charge", IntentKind::Step(step()))
+        ("charge", OperationKind::Step(step()))
     } else {
-        ("end", IntentKind::Complete(Bytes::from_static(b"null")))
+        ("end", OperationKind::Complete(Bytes::from_static(b"null")))
     };
-    let intent = Intent {
-        number: IntentNo(entry),
+    let operation = Operation {
+        number: OperationNo(entry),
         key: StepKey {
             scope: "0".into(),
             name: name.into(),
@@ -168,7 +168,7 @@ fn advance(driver: &Driver) -> Advance {
         number: AdvanceNo(driver.number),
         seen: DeliveryNo(0),
         results: result.into_iter().collect(),
-        intents: vec![intent],
+        operations: vec![operation],
         free_slots: 1,
         failure: None,
         protocol: Protocol::FIRST,

@@ -17,7 +17,7 @@ use crate::{
     },
     effect::{Effect, Needs},
     entry::{AdmitWaiters, Work},
-    ids::{IntentNo, LimitName, RunId},
+    ids::{LimitName, OperationNo, RunId},
     levels,
     reply::Reply,
     rows::{Fault, ReadRows, Rows, TypedRows},
@@ -44,11 +44,11 @@ pub fn apply<R: Rows>(
             has_more = false; // no other waiter can be admitted either
             break;
         }
-        let Work::Step(run, intent) = work else {
+        let Work::Step(run, operation) = work else {
             continue;
         };
-        let reply =
-            context.with_run_savepoint(run, |context| admit(context, run, *intent, &sessions))?;
+        let reply = context
+            .with_run_savepoint(run, |context| admit(context, run, *operation, &sessions))?;
         count += u32::from(reply == Reply::Done);
     }
     schedule_next_check(context, &command.limit)?;
@@ -79,20 +79,20 @@ fn waiters_to_check<R: Rows>(
 fn admit<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     id: &RunId,
-    intent: IntentNo,
+    operation: OperationNo,
     sessions: &[Arc<Session>],
 ) -> Result<Reply, Fault> {
     let Some(run) = context.run(id)?.filter(|run| run.is_live()) else {
         return Ok(Reply::NothingToDo);
     };
-    let Some(step) = run.step(intent) else {
+    let Some(step) = run.step(operation) else {
         return Ok(Reply::NothingToDo);
     };
     if !has_worker(&run.worker_needs(step), sessions) {
         return Ok(Reply::NothingToDo);
     }
     let mut run = Arc::unwrap_or_clone(run);
-    if !admit_step(context, &mut run, intent, QueueOrder::ChosenByLeader)? {
+    if !admit_step(context, &mut run, operation, QueueOrder::ChosenByLeader)? {
         return Ok(Reply::NothingToDo);
     }
     store_or_finish(context, run)?;

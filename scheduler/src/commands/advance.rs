@@ -1,13 +1,13 @@
 //! `Advance`: a driver moves its run, with step results and the next operations in one atomic command.
 //!
 //! The driver's fence is checked first, then whether the Advance is a repeat. After that, each
-//! result counts if its own lease is live, intents count unless the run was interrupted, and the
+//! result counts if its own lease is live, operations count unless the run was interrupted, and the
 //! run ends only if the driver has seen all deliveries: the journal decides, not what the driver
 //! assumed.
 
 pub(super) mod check;
 mod deliveries;
-mod intents;
+mod operations;
 mod repeat;
 mod withdraw;
 
@@ -33,8 +33,8 @@ use crate::{
         undos::continue_requested_undos,
     },
     effect::Effect,
-    entry::{Advance, AttemptOutcome, Intent, IntentKind, WorkflowFailure},
-    ids::{DeliveryNo, FeatureLevel, IntentNo, SessionId},
+    entry::{Advance, AttemptOutcome, Operation, OperationKind, WorkflowFailure},
+    ids::{DeliveryNo, FeatureLevel, OperationNo, SessionId},
     journal::Delivery,
     large_payload, levels,
     reply::{AdvanceOutcome, Advanced, End, JournalRow, Outcome, Rejected, Reply},
@@ -123,15 +123,15 @@ fn reply_of_ended_run<R: Rows>(
     Ok(repeated.unwrap_or_else(|| Rejected::StaleFence(advance.fence).into()))
 }
 
-/// What the results and the intents of one Advance change.
+/// What the results and the operations of one Advance change.
 #[derive(Default)]
 struct Changes {
     /// Outputs that the driver sent and has continued with. The journal row of the Advance records
     /// them.
-    outputs: Vec<(IntentNo, Outcome)>,
+    outputs: Vec<(OperationNo, Outcome)>,
     /// Outcomes that the driver does not know yet. They are delivered to it.
-    undelivered_outcomes: Vec<(IntentNo, Outcome)>,
-    accepted_intents: Vec<Intent>,
+    undelivered_outcomes: Vec<(OperationNo, Outcome)>,
+    accepted_operations: Vec<Operation>,
     end: Option<End>,
     /// The driver has continued with an output that does not count.
     is_superseded: bool,
@@ -169,7 +169,7 @@ fn advance_run<R: Rows>(
     })
 }
 
-/// Records the results and the intents, and moves what follows from them: maps, waits and undos. These may
+/// Records the results and the operations, and moves what follows from them: maps, waits and undos. These may
 /// deliver outcomes, which belong to the reply as well.
 fn record_changes<R: Rows>(
     context: &mut ApplyContext<'_, R>,
@@ -179,9 +179,10 @@ fn record_changes<R: Rows>(
 ) -> Result<Changes, Fault> {
     let was_interrupted = is_interrupted(run, advance);
     let mut changes = record_results(context, run, advance)?;
-    let accepts_intents = !was_interrupted && !changes.is_superseded && advance.failure.is_none();
-    if accepts_intents {
-        intents::accept(context, run, advance, has_unseen_deliveries, &mut changes)?;
+    let accepts_operations =
+        !was_interrupted && !changes.is_superseded && advance.failure.is_none();
+    if accepts_operations {
+        operations::accept(context, run, advance, has_unseen_deliveries, &mut changes)?;
     } else if run.is_ending() && context.level >= levels::THIRD {
         run.add_warnings(&advance.warnings);
     }
@@ -193,7 +194,7 @@ fn record_changes<R: Rows>(
     if changes.end.is_none() {
         advance_maps(context, run)?;
     }
-    if accepts_intents && !changes.is_folded {
+    if accepts_operations && !changes.is_folded {
         reopen_waits(context, run, advance)?;
     }
     if let Some(failure) = &advance.failure {
@@ -228,14 +229,14 @@ fn decide_outcome<R: Rows>(
     if must_replay || is_interrupted(run, advance) {
         return interrupt(context, run);
     }
-    if has_unseen_deliveries && advance.intents.last().is_some_and(Intent::is_ending) {
+    if has_unseen_deliveries && advance.operations.last().is_some_and(Operation::is_ending) {
         return Ok(AdvanceOutcome::DeliveriesWait);
     }
     Ok(AdvanceOutcome::GoesOn)
 }
 
-/// Whether the run accepts no intents of this driver. An interrupted drive stays interrupted, even if the
-/// run was resumed since. Some of its intents were refused, so the next driver has to replay the journal.
+/// Whether the run accepts no operations of this driver. An interrupted drive stays interrupted, even if the
+/// run was resumed since. Some of its operations were refused, so the next driver has to replay the journal.
 fn is_interrupted(run: &Run, advance: &Advance) -> bool {
     let last = run.last_advance.as_ref();
     let was_interrupted = last.is_some_and(|last| {
@@ -252,19 +253,19 @@ fn record_results<R: Rows>(
     let mut changes = Changes::default();
     for result in &advance.results {
         let is_done = matches!(result.outcome, AttemptOutcome::Done(_));
-        let step = run.step(result.intent);
+        let step = run.step(result.operation);
         if !step.is_some_and(|step| step.attempts.is_leased_under(result.fence)) {
             // The workflow does not continue with the output of an item before its map is over.
-            changes.is_superseded |= is_done && !run.is_item(result.intent);
+            changes.is_superseded |= is_done && !run.is_item(result.operation);
             continue;
         }
-        let outcome = finish_attempt(context, run, result.intent, &result.outcome)?;
+        let outcome = finish_attempt(context, run, result.operation, &result.outcome)?;
         let list = if is_done {
             &mut changes.outputs
         } else {
             &mut changes.undelivered_outcomes
         };
-        list.extend(outcome.map(|outcome| (result.intent, outcome)));
+        list.extend(outcome.map(|outcome| (result.operation, outcome)));
     }
     Ok(changes)
 }
@@ -276,7 +277,7 @@ fn write_journal<R: Rows>(
     advance: &Advance,
     changes: &mut Changes,
 ) {
-    if !changes.outputs.is_empty() || !changes.accepted_intents.is_empty() {
+    if !changes.outputs.is_empty() || !changes.accepted_operations.is_empty() {
         if context.level >= levels::SECOND {
             run.protocol = run.protocol.max(advance.protocol);
         }
@@ -284,7 +285,7 @@ fn write_journal<R: Rows>(
         context.append_journal(run, |row| {
             row.seen = Some(seen);
             row.outcomes = std::mem::take(&mut changes.outputs);
-            row.intents = std::mem::take(&mut changes.accepted_intents);
+            row.operations = std::mem::take(&mut changes.accepted_operations);
         });
     }
     if !changes.undelivered_outcomes.is_empty() {
@@ -423,22 +424,25 @@ fn suspend(run: &mut Run) {
     }
 }
 
-/// The input of a step, from the journal row that contains its intent.
-pub fn step_input(row: &JournalRow, intent: IntentNo) -> Option<Bytes> {
-    let intent = row.intents.iter().find(|found| found.number == intent)?;
-    match &intent.kind {
-        IntentKind::Step(spec) => Some(spec.input.clone()),
-        IntentKind::Child(_)
-        | IntentKind::Map(_)
-        | IntentKind::Timer(_)
-        | IntentKind::Wait { .. }
-        | IntentKind::Record(_)
-        | IntentKind::Publish { .. }
-        | IntentKind::SetAttribute { .. }
-        | IntentKind::Withdraw(_)
-        | IntentKind::UndoTo(_)
-        | IntentKind::Fold(_)
-        | IntentKind::Complete(_)
-        | IntentKind::Fail { .. } => None,
+/// The input of a step, from the journal row that contains its operation.
+pub fn step_input(row: &JournalRow, operation: OperationNo) -> Option<Bytes> {
+    let operation = row
+        .operations
+        .iter()
+        .find(|found| found.number == operation)?;
+    match &operation.kind {
+        OperationKind::Step(spec) => Some(spec.input.clone()),
+        OperationKind::Child(_)
+        | OperationKind::Map(_)
+        | OperationKind::Timer(_)
+        | OperationKind::Wait { .. }
+        | OperationKind::Record(_)
+        | OperationKind::Publish { .. }
+        | OperationKind::SetAttribute { .. }
+        | OperationKind::Withdraw(_)
+        | OperationKind::UndoTo(_)
+        | OperationKind::Fold(_)
+        | OperationKind::Complete(_)
+        | OperationKind::Fail { .. } => None,
     }
 }

@@ -13,7 +13,7 @@ use crate::{
     },
     effect::Effect,
     entry::{AttemptOutcome, Work},
-    ids::{Fence, IntentNo, LimitName},
+    ids::{Fence, LimitName, OperationNo},
     levels, limit_families,
     reply::{End, Outcome},
     rows::{Fault, Key, Row, Rows},
@@ -31,62 +31,66 @@ use crate::{
 pub fn finish_attempt<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
     outcome: &AttemptOutcome,
 ) -> Result<Option<Outcome>, Fault> {
-    let Some(phase) = run.step(intent).map(|step| step.phase) else {
+    let Some(phase) = run.step(operation).map(|step| step.phase) else {
         return Ok(None);
     };
-    let seen = if run.is_withdrawn(intent) {
-        let seen = finish_withdrawn_attempt(context, run, intent, phase, outcome)?;
+    let seen = if run.is_withdrawn(operation) {
+        let seen = finish_withdrawn_attempt(context, run, operation, phase, outcome)?;
         // While the run goes on, only the undo of the step needs the outcome.
         let is_needed = run.is_ending() || matches!(seen, Outcome::Done(_));
         Some(seen).filter(|_| is_needed)
     } else {
         match phase {
-            Phase::Body => finish_body_attempt(context, run, intent, outcome)?,
-            Phase::Probe => finish_probe_attempt(context, run, intent, outcome)?,
+            Phase::Body => finish_body_attempt(context, run, operation, outcome)?,
+            Phase::Probe => finish_probe_attempt(context, run, operation, outcome)?,
         }
     };
-    Ok(seen.and_then(|outcome| run.take_item_outcome(intent, outcome)))
+    Ok(seen.and_then(|outcome| run.take_item_outcome(operation, outcome)))
 }
 
 fn finish_body_attempt<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
     outcome: &AttemptOutcome,
 ) -> Result<Option<Outcome>, Fault> {
     match outcome {
-        AttemptOutcome::Done(output) => complete_step(context, run, intent, output).map(Some),
+        AttemptOutcome::Done(output) => complete_step(context, run, operation, output).map(Some),
         AttemptOutcome::Stopped => {
-            decide_lost_step(context, run, intent, "its attempt was stopped")
+            decide_lost_step(context, run, operation, "its attempt was stopped")
         }
         AttemptOutcome::Terminal { .. } => {
-            let failed = failed_outcome(run, intent, outcome);
-            close_step(context, run, intent)?;
+            let failed = failed_outcome(run, operation, outcome);
+            close_step(context, run, operation)?;
             Ok(Some(failed))
         }
         AttemptOutcome::Retryable { message, after } => {
-            retry_or_give_up(context, run, intent, message, *after)
+            retry_or_give_up(context, run, operation, message, *after)
         }
-        AttemptOutcome::Panicked(message) => {
-            retry_or_give_up(context, run, intent, &format!("panicked: {message}"), None)
-        }
+        AttemptOutcome::Panicked(message) => retry_or_give_up(
+            context,
+            run,
+            operation,
+            &format!("panicked: {message}"),
+            None,
+        ),
         AttemptOutcome::Throttled {
             limit,
             after,
             message,
-        } => throttle(context, run, intent, limit, *after, message),
+        } => throttle(context, run, operation, limit, *after, message),
         // The step may have happened, and retrying it may repeat its effect.
         AttemptOutcome::Unsure(message) if context.level >= levels::SECOND => {
-            release_limits(context, run, intent)?;
-            hold_step(context, run, intent, message);
+            release_limits(context, run, operation)?;
+            hold_step(context, run, operation, message);
             Ok(None)
         }
         AttemptOutcome::Absent | AttemptOutcome::Unsure(_) => {
             let error = "the step answered as a probe does";
-            retry_or_give_up(context, run, intent, error, None)
+            retry_or_give_up(context, run, operation, error, None)
         }
     }
 }
@@ -94,35 +98,39 @@ fn finish_body_attempt<R: Rows>(
 fn finish_probe_attempt<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
     outcome: &AttemptOutcome,
 ) -> Result<Option<Outcome>, Fault> {
     match outcome {
-        AttemptOutcome::Done(output) => complete_step(context, run, intent, output).map(Some),
+        AttemptOutcome::Done(output) => complete_step(context, run, operation, output).map(Some),
         AttemptOutcome::Absent => {
-            repeat_absent_step(context, run, intent)?;
+            repeat_absent_step(context, run, operation)?;
             Ok(None)
         }
         AttemptOutcome::Stopped => {
-            decide_lost_step(context, run, intent, "its attempt was stopped")
+            decide_lost_step(context, run, operation, "its attempt was stopped")
         }
         AttemptOutcome::Retryable { message, after } => {
-            retry_or_give_up(context, run, intent, message, *after)
+            retry_or_give_up(context, run, operation, message, *after)
         }
         AttemptOutcome::Throttled { message, after, .. } => {
-            retry_or_give_up(context, run, intent, message, Some(*after))
+            retry_or_give_up(context, run, operation, message, Some(*after))
         }
-        AttemptOutcome::Panicked(message) => {
-            retry_or_give_up(context, run, intent, &format!("panicked: {message}"), None)
-        }
+        AttemptOutcome::Panicked(message) => retry_or_give_up(
+            context,
+            run,
+            operation,
+            &format!("panicked: {message}"),
+            None,
+        ),
         AttemptOutcome::Unsure(message) => {
             let why = format!("its probe is unsure: {message}");
-            hold_step(context, run, intent, &why);
+            hold_step(context, run, operation, &why);
             Ok(None)
         }
         AttemptOutcome::Terminal { message, .. } => {
             let why = format!("its probe failed: {message}");
-            hold_step(context, run, intent, &why);
+            hold_step(context, run, operation, &why);
             Ok(None)
         }
     }
@@ -132,30 +140,30 @@ fn finish_probe_attempt<R: Rows>(
 fn finish_withdrawn_attempt<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
     phase: Phase,
     outcome: &AttemptOutcome,
 ) -> Result<Outcome, Fault> {
     let seen = match (phase, outcome) {
         (_, AttemptOutcome::Done(output)) => {
-            record_output_seq(run, intent);
+            record_output_seq(run, operation);
             Outcome::Done(output.clone())
         }
         (Phase::Probe, AttemptOutcome::Absent) => {
-            run.remove_undo(intent);
+            run.remove_undo(operation);
             Outcome::Cancelled("it never happened".to_owned())
         }
         (_, AttemptOutcome::Stopped) => Outcome::Cancelled("stopped".to_owned()),
-        (_, other) => failed_outcome(run, intent, other),
+        (_, other) => failed_outcome(run, operation, other),
     };
-    close_withdrawn_step(context, run, intent)?;
+    close_withdrawn_step(context, run, operation)?;
     Ok(seen)
 }
 
-fn failed_outcome(run: &Run, intent: IntentNo, outcome: &AttemptOutcome) -> Outcome {
+fn failed_outcome(run: &Run, operation: OperationNo, outcome: &AttemptOutcome) -> Outcome {
     let (code, message) = failure_of(outcome);
     let attempts = run
-        .step(intent)
+        .step(operation)
         .map_or(1, |step| step.attempts.failures.saturating_add(1));
     Outcome::Failed {
         code,
@@ -167,21 +175,21 @@ fn failed_outcome(run: &Run, intent: IntentNo, outcome: &AttemptOutcome) -> Outc
 fn complete_step<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
     output: &Bytes,
 ) -> Result<Outcome, Fault> {
-    record_output_seq(run, intent);
+    record_output_seq(run, operation);
     run.suspects.clear();
     run.refused_by.clear();
     run.panics = 0;
-    close_step(context, run, intent)?;
+    close_step(context, run, operation)?;
     Ok(Outcome::Done(output.clone()))
 }
 
 /// The next journal row will contain the output, which the undo of the step receives.
-fn record_output_seq(run: &mut Run, intent: IntentNo) {
+fn record_output_seq(run: &mut Run, operation: OperationNo) {
     let seq = run.next_seq;
-    if let Some(undo) = run.undo_mut(intent) {
+    if let Some(undo) = run.undo_mut(operation) {
         undo.output_seq = Some(seq);
     }
 }
@@ -191,19 +199,19 @@ fn record_output_seq(run: &mut Run, intent: IntentNo) {
 fn retry_or_give_up<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
     error: &str,
     requested_delay: Option<Millis>,
 ) -> Result<Option<Outcome>, Fault> {
-    release_limits(context, run, intent)?;
+    release_limits(context, run, operation)?;
     let id = run.id.clone();
     let delay = DelayInputs {
         run: &id,
-        intent,
+        operation,
         requested: requested_delay,
         jitter: Jitter::at(context.level),
     };
-    let Some(step) = run.step_mut(intent) else {
+    let Some(step) = run.step_mut(operation) else {
         return Ok(None);
     };
     let decision = step
@@ -223,7 +231,7 @@ fn retry_or_give_up<R: Rows>(
         ));
         return Ok(None);
     }
-    fail_step(context, run, intent, "GAVE_UP", message).map(Some)
+    fail_step(context, run, operation, "GAVE_UP", message).map(Some)
 }
 
 /// Ends a step that its retry policy lets fail, and the run as well if the policy says so. Returns the outcome that the
@@ -231,15 +239,15 @@ fn retry_or_give_up<R: Rows>(
 pub fn fail_step<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
     code: &str,
     message: String,
 ) -> Result<Outcome, Fault> {
     let code = code.to_owned();
-    let step = run.step(intent);
+    let step = run.step(operation);
     let attempts = step.map_or(1, |step| step.attempts.failures);
     let ends_run = step.is_some_and(|step| step.retry.give_up == GiveUp::Compensate);
-    close_step(context, run, intent)?;
+    close_step(context, run, operation)?;
     if ends_run {
         let end = End::Failed {
             code: code.clone(),
@@ -279,15 +287,15 @@ fn fail_run<R: Rows>(
 fn throttle<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
     name: &LimitName,
     after: Millis,
     message: &str,
 ) -> Result<Option<Outcome>, Fault> {
-    let step = run.step_mut(intent);
+    let step = run.step_mut(operation);
     let Some(step) = step.filter(|step| step.limits.contains(name)) else {
         let error = format!("throttled by {name}, a limit that the step does not name: {message}");
-        return retry_or_give_up(context, run, intent, &error, Some(after));
+        return retry_or_give_up(context, run, operation, &error, Some(after));
     };
     step.attempts
         .set_error(&format!("throttled by {name}: {message}"));
@@ -304,7 +312,7 @@ fn throttle<R: Rows>(
         limit: name.clone(),
         at,
     });
-    schedule_step(context, run, intent)?;
+    schedule_step(context, run, operation)?;
     Ok(None)
 }
 
@@ -312,23 +320,23 @@ fn throttle<R: Rows>(
 fn repeat_absent_step<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
 ) -> Result<(), Fault> {
-    run.remove_undo(intent);
-    if let Some(step) = run.step_mut(intent) {
+    run.remove_undo(operation);
+    if let Some(step) = run.step_mut(operation) {
         step.phase = Phase::Body;
     }
-    schedule_step(context, run, intent)
+    schedule_step(context, run, operation)
 }
 
 /// Pauses the run until a person decides about a step.
 pub fn hold_step<R: Rows>(
     context: &ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
     why: &str,
 ) {
-    if let Some(step) = run.step_mut(intent) {
+    if let Some(step) = run.step_mut(operation) {
         step.attempts.hold(why, context.now);
         let name = step.step.clone();
         run.pause_by_system(format!("{name}: {why}"));
@@ -336,13 +344,13 @@ pub fn hold_step<R: Rows>(
 }
 
 /// The step or undo that is leased under this fence.
-pub fn work_under_fence(run: &Run, intent: IntentNo, fence: Fence) -> Option<Work> {
-    let step = run.step(intent);
+pub fn work_under_fence(run: &Run, operation: OperationNo, fence: Fence) -> Option<Work> {
+    let step = run.step(operation);
     if step.is_some_and(|step| step.attempts.is_leased_under(fence)) {
-        return Some(Work::Step(run.id.clone(), intent));
+        return Some(Work::Step(run.id.clone(), operation));
     }
-    let attempts = run.undo(intent)?.attempts.as_ref()?;
+    let attempts = run.undo(operation)?.attempts.as_ref()?;
     attempts
         .is_leased_under(fence)
-        .then(|| Work::Undo(run.id.clone(), intent))
+        .then(|| Work::Undo(run.id.clone(), operation))
 }

@@ -11,33 +11,33 @@ use crate::{
     reply::Reply,
     rows::{Key, Row, Rows},
     time::Timestamp,
-    values::run::Group,
+    values::run::PartitionRow,
 };
 
 pub fn apply<R: Rows>(
     rows: &mut R,
-    group: Group,
+    partition: PartitionRow,
     log_index: LogIndex,
     command: &BecomeLeader,
 ) -> Applied {
     // The machines may be wrong. So later leaders go on with the time that they have measured, and jump by a command.
-    let is_first = group.boot.is_none();
-    let group = if group.level < levels::THIRD || group.clock == Timestamp::default() {
-        Group {
-            clock: group.clock.max(command.anchor),
-            ..group
+    let is_first = partition.boot.is_none();
+    let partition = if partition.level < levels::THIRD || partition.clock == Timestamp::default() {
+        PartitionRow {
+            clock: partition.clock.max(command.anchor),
+            ..partition
         }
     } else if is_first {
-        group.after_jump(command.anchor) // a restored or recovered cluster, whose rows are old
+        partition.after_jump(command.anchor) // a restored or recovered cluster, whose rows are old
     } else {
-        group
+        partition
     };
-    let group = Group {
+    let partition = PartitionRow {
         epoch: log_index.0,
         boot: Some(command.boot.clone()),
-        ..group
+        ..partition
     };
-    rows.put(Key::Group, Row::Group(group));
+    rows.put(Key::Partition, Row::Partition(partition));
     Applied {
         replies: vec![Reply::Done],
         effects: vec![Effect::EpochStarted {

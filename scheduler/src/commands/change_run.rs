@@ -16,7 +16,7 @@ use crate::{
     },
     effect::Effect,
     entry::{ChangeRun, RunAction, Work},
-    ids::IntentNo,
+    ids::OperationNo,
     journal::Delivery,
     levels,
     reply::{End, Rejected, Reply},
@@ -174,12 +174,12 @@ pub fn terminate_run<R: Rows>(
     }
     let steps = run.undos.iter();
     let steps =
-        steps.map(|undo| format!("{} (entry {}, by {})", undo.step, undo.intent, undo.undo));
+        steps.map(|undo| format!("{} (entry {}, by {})", undo.step, undo.operation, undo.undo));
     let mut not_undone: Vec<String> = steps.collect();
     not_undone.extend(completed_children::describe(context, &run)?);
-    let open: Vec<IntentNo> = run.open.keys().copied().collect();
-    for intent in open {
-        close_step(context, &mut run, intent)?;
+    let open: Vec<OperationNo> = run.open.keys().copied().collect();
+    for operation in open {
+        close_step(context, &mut run, operation)?;
     }
     run.drive = None;
     let end = match run.planned_end() {
@@ -255,18 +255,18 @@ pub fn resume_run<R: Rows>(
     run.resume(context.now);
     // Collected first: the lost leases below may hold further steps, and no person has decided
     // about those yet.
-    let held: Vec<IntentNo> = run
+    let held: Vec<OperationNo> = run
         .steps()
         .filter(|(_, step)| step.attempts.is_held())
-        .map(|(intent, _)| intent)
+        .map(|(operation, _)| operation)
         .collect();
     lose_local_step_leases(context, run, "its drive ended")?;
     check_limits_again(context, run); // the leader does not admit steps of a paused run
-    for intent in held {
-        if let Some(step) = run.step_mut(intent) {
+    for operation in held {
+        if let Some(step) = run.step_mut(operation) {
             step.attempts.reset_retries();
         }
-        schedule_step(context, run, intent)?;
+        schedule_step(context, run, operation)?;
     }
     let undos = run.undos.iter_mut();
     for attempts in undos.filter_map(|undo| undo.attempts.as_mut()) {

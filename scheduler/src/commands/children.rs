@@ -20,8 +20,8 @@ use crate::{
         start::{delete_earlier_generation, version_for},
         store_part,
     },
-    entry::{ChildSpec, Intent, IntentKind},
-    ids::{Generation, IntentNo, RunId},
+    entry::{ChildSpec, Operation, OperationKind},
+    ids::{Generation, OperationNo, RunId},
     journal::Delivery,
     levels,
     reply::{End, Outcome, Reply},
@@ -44,13 +44,13 @@ use crate::{
 pub fn start_child<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     parent: &mut Run,
-    intent: &Intent,
+    operation: &Operation,
     spec: &ChildSpec,
 ) -> Result<Option<Outcome>, Fault> {
-    let generation = match plan_start(context, parent, intent, spec)? {
+    let generation = match plan_start(context, parent, operation, spec)? {
         ChildStart::Begins(generation) => generation,
         ChildStart::AlreadyStarted => return Ok(Some(started())),
-        ChildStart::Repaired => return adopt(context, parent, intent, &spec.run),
+        ChildStart::Repaired => return adopt(context, parent, operation, &spec.run),
         ChildStart::Refused(refusal) => return Ok(Some(refusal.into_outcome())),
     };
     let version = match version_for(context, &spec.workflow, &spec.run)? {
@@ -71,9 +71,9 @@ pub fn start_child<R: Rows>(
         delete_earlier_generation(context, &earlier)?;
     }
     let mut child = Run {
-        digest: intent.digest,
+        digest: operation.digest,
         parent: spec.parent,
-        parent_run: Some(ParentRun::new(parent, intent.number, spec.detached)),
+        parent_run: Some(ParentRun::new(parent, operation.number, spec.detached)),
         order: RunOrder {
             serial_key: None, // with that of its parent, both would wait for each other
             priority: parent.order.priority,
@@ -96,7 +96,7 @@ pub fn start_child<R: Rows>(
 fn adopt<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     parent: &mut Run,
-    intent: &Intent,
+    operation: &Operation,
     id: &RunId,
 ) -> Result<Option<Outcome>, Fault> {
     let Some(child) = context.finished(id)? else {
@@ -107,7 +107,7 @@ fn adopt<R: Rows>(
         store_part::copy(context, (id, &parent.id), output)?;
         store_part::require_protocol(parent, output, context.level);
     }
-    let link = ParentRun::new(parent, intent.number, false);
+    let link = ParentRun::new(parent, operation.number, false);
     parent.has_undoable_children |= keep_repaired(context, Arc::unwrap_or_clone(child), link)?;
     Ok(Some(outcome))
 }
@@ -120,7 +120,7 @@ fn started() -> Outcome {
 fn plan_start<R: Rows>(
     context: &ApplyContext<'_, R>,
     parent: &Run,
-    intent: &Intent,
+    operation: &Operation,
     spec: &ChildSpec,
 ) -> Result<ChildStart, Fault> {
     let open = context.run(&spec.run)?;
@@ -129,7 +129,7 @@ fn plan_start<R: Rows>(
         (Some(_), _) if is_self_or_ancestor(context, &spec.run, parent)? => IdUse::Ancestor,
         (Some(open), _) => IdUse::Open(open),
         (None, Some(finished))
-            if context.level >= levels::THIRD && is_repaired(parent, intent, spec, finished) =>
+            if context.level >= levels::THIRD && is_repaired(parent, operation, spec, finished) =>
         {
             return Ok(ChildStart::Repaired);
         }
@@ -137,7 +137,7 @@ fn plan_start<R: Rows>(
         (None, None) if status_of_deleted(context, &spec.run)?.is_some() => IdUse::Deleted,
         (None, None) => IdUse::Unused,
     };
-    Ok(decide_start(parent, intent, spec, id_use))
+    Ok(decide_start(parent, operation, spec, id_use))
 }
 
 /// Whether this id belongs to the run itself, or to a run that waits for it.
@@ -191,7 +191,10 @@ pub fn deliver_result_to_parent<R: Rows>(
     }
     // As for steps, the journal of an ending run records only outputs.
     if !parent.is_ending() || matches!(result, Outcome::Done(_)) {
-        context.deliver(&mut parent, Delivery::outcomes(vec![(link.intent, result)]));
+        context.deliver(
+            &mut parent,
+            Delivery::outcomes(vec![(link.operation, result)]),
+        );
     }
     store_or_finish(context, parent)
 }
@@ -223,13 +226,14 @@ pub fn withdraw_child<R: Rows>(
 pub fn withdraw_children_before_fold<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     parent: &mut Run,
-    mark: IntentNo,
+    mark: OperationNo,
 ) -> Result<(), Fault> {
     let first_row = parent.folded.first_row;
     let first_row = context.journal_row(&parent.id, parent.generation, first_row)?;
-    let is_later_fold =
-        |intent: &Intent| matches!(intent.kind, IntentKind::Fold(_)) && intent.number > mark;
-    if !first_row.is_some_and(|row| row.intents.iter().any(is_later_fold)) {
+    let is_later_fold = |operation: &Operation| {
+        matches!(operation.kind, OperationKind::Fold(_)) && operation.number > mark
+    };
+    if !first_row.is_some_and(|row| row.operations.iter().any(is_later_fold)) {
         return Ok(());
     }
     parent.children_to_end = Some(ChildrenToEnd {
@@ -253,7 +257,7 @@ pub fn withdraw_next_children<R: Rows>(
     for (_, id) in &children {
         let child = context.run(id)?;
         let link = child.as_ref().and_then(|child| child.parent_run.as_ref());
-        if link.is_some_and(|link| is_undone(parent, link.intent)) {
+        if link.is_some_and(|link| is_undone(parent, link.operation)) {
             withdraw_child(context, parent, id)?;
         }
     }
@@ -268,9 +272,9 @@ pub fn withdraw_next_children<R: Rows>(
 }
 
 /// Whether the workflow has requested to undo what it did in this operation, and waits for that.
-fn is_undone(run: &Run, intent: IntentNo) -> bool {
+fn is_undone(run: &Run, operation: OperationNo) -> bool {
     run.open.iter().any(|(request, open)| match open.kind {
-        OpenKind::UndoTo(mark) => (mark..*request).contains(&intent),
+        OpenKind::UndoTo(mark) => (mark..*request).contains(&operation),
         OpenKind::Step(_) | OpenKind::Timer { .. } | OpenKind::Wait { .. } => false,
     })
 }

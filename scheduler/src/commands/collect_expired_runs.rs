@@ -15,11 +15,11 @@ use crate::{
     apply_context::ApplyContext,
     audit_log, bounds,
     commands::{
-        completed_children, fold_journal::delete_payloads, idempotency,
-        resolve::delete_folded_tokens, store_part,
+        answer_wait::delete_folded_tokens, completed_children, fold_journal::delete_payloads,
+        idempotency, store_part,
     },
-    entry::{CollectExpiredRuns, Intent},
-    ids::{Generation, IntentNo, Name, RequestId, RunId, Seq},
+    entry::{CollectExpiredRuns, Operation},
+    ids::{Generation, Name, OperationNo, RequestId, RunId, Seq},
     index_rows, levels,
     reply::{End, Reply},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, RetentionClass, Row, Rows, TypedRows},
@@ -299,7 +299,7 @@ fn delete_generation<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     id: &RunId,
     generation: Generation,
-    is_kept: impl Fn(IntentNo) -> bool,
+    is_kept: impl Fn(OperationNo) -> bool,
 ) -> Result<u64, Fault> {
     context.delete(Key::Input(id.clone(), generation));
     let first = Key::Journal(id.clone(), generation, Seq(0));
@@ -311,14 +311,14 @@ fn delete_generation<R: Rows>(
 fn delete_journal<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     journal: &KeyRange,
-    is_kept: impl Fn(IntentNo) -> bool,
+    is_kept: impl Fn(OperationNo) -> bool,
 ) -> Result<u64, Fault> {
     let mut keys = Vec::new();
     context.scan(journal, &mut |key, row| {
         if let Row::Journal(row) = &row {
-            let intents = row.intents.iter();
-            let intents = intents.filter(|intent| !is_kept(intent.number));
-            keys.extend(intents.filter_map(Intent::token).map(Key::Token));
+            let operations = row.operations.iter();
+            let operations = operations.filter(|operation| !is_kept(operation.number));
+            keys.extend(operations.filter_map(Operation::token).map(Key::Token));
         }
         keys.push(key);
         true

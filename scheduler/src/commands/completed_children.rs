@@ -10,7 +10,7 @@ use crate::{
     apply_context::ApplyContext,
     bounds,
     commands::start::version_for,
-    ids::{Generation, IntentNo, RunId},
+    ids::{Generation, OperationNo, RunId},
     index_rows,
     journal::Delivery,
     reply::{End, Rejected},
@@ -39,7 +39,7 @@ pub fn reopen_next<R: Rows>(
         .iter()
         .rev()
         .find(|undo| parent.must_undo(undo));
-    match next.filter(|child| own.is_none_or(|own| own.intent < *child)) {
+    match next.filter(|child| own.is_none_or(|own| own.operation < *child)) {
         Some(child) => reopen(context, parent, child),
         None => Ok(None),
     }
@@ -49,9 +49,9 @@ pub fn reopen_next<R: Rows>(
 pub fn reopen<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     parent: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
 ) -> Result<Option<Run>, Fault> {
-    let Some(child) = find(context, parent, intent)? else {
+    let Some(child) = find(context, parent, operation)? else {
         return Ok(None);
     };
     let mut child = Arc::unwrap_or_clone(child);
@@ -62,11 +62,11 @@ pub fn reopen<R: Rows>(
         }
         context.delete(Key::Finished(child.id.clone()));
     }
-    let generation = parent.generation_of(intent);
+    let generation = parent.generation_of(operation);
     context.delete(Key::UndoableChild(
         parent.id.clone(),
         generation,
-        Reverse(intent),
+        Reverse(operation),
     ));
     let is_version_known = context.version(&child.workflow, child.version)?.is_some();
     if !is_version_known && let Some(current) = version_for(context, &child.workflow, &child.id)? {
@@ -97,10 +97,10 @@ pub fn reopen<R: Rows>(
 }
 
 /// The operations of a run that are being undone.
-fn undone_operations(run: &Run) -> Vec<Range<IntentNo>> {
+fn undone_operations(run: &Run) -> Vec<Range<OperationNo>> {
     match run.planned_end() {
         Some(End::Failed { .. } | End::Cancelled(_) | End::TimedOut(_)) => {
-            vec![IntentNo(0)..IntentNo(u32::MAX)]
+            vec![OperationNo(0)..OperationNo(u32::MAX)]
         }
         Some(End::Completed(_) | End::Terminated { .. }) => Vec::new(),
         None => {
@@ -118,30 +118,30 @@ fn undone_operations(run: &Run) -> Vec<Range<IntentNo>> {
 pub fn newest_child<R: Rows>(
     context: &ApplyContext<'_, R>,
     parent: &Run,
-    undone: &Range<IntentNo>,
-) -> Result<Option<IntentNo>, Fault> {
+    undone: &Range<OperationNo>,
+) -> Result<Option<OperationNo>, Fault> {
     if !parent.has_undoable_children {
         return Ok(None);
     }
     let mut below = undone.end;
     while below > undone.start {
         // What a restart has kept is stored under the generation that executed it.
-        let newest = IntentNo(below.0 - 1);
+        let newest = OperationNo(below.0 - 1);
         let generation = parent.generation_of(newest);
         let first = Key::UndoableChild(parent.id.clone(), generation, Reverse(newest));
         let mut found = None;
         context.scan(
             &KeyRange::starting_at(first, PrefixDepth::Two),
             &mut |key, _| {
-                if let Key::UndoableChild(_, _, Reverse(intent)) = key {
-                    found = Some(intent);
+                if let Key::UndoableChild(_, _, Reverse(operation)) = key {
+                    found = Some(operation);
                 }
                 false
             },
         )?;
         let kept = parent.kept.iter().rev().find(|kept| kept.below < below);
         let since = kept
-            .map_or(IntentNo(0), |kept| kept.below)
+            .map_or(OperationNo(0), |kept| kept.below)
             .max(undone.start);
         if found.is_some_and(|found| found >= since) {
             return Ok(found);
@@ -154,9 +154,9 @@ pub fn newest_child<R: Rows>(
 fn find<R: Rows>(
     context: &ApplyContext<'_, R>,
     parent: &Run,
-    intent: IntentNo,
+    operation: OperationNo,
 ) -> Result<Option<Arc<Run>>, Fault> {
-    context.undoable_child(&parent.id, parent.generation_of(intent), intent)
+    context.undoable_child(&parent.id, parent.generation_of(operation), operation)
 }
 
 /// Names the children that a terminated run does not undo.
@@ -165,14 +165,14 @@ pub fn describe<R: Rows>(
     parent: &Run,
 ) -> Result<Vec<String>, Fault> {
     let mut children = Vec::new();
-    let mut below = IntentNo(u32::MAX);
+    let mut below = OperationNo(u32::MAX);
     while children.len() < bounds::RUNS_PER_COMMAND_MAX
-        && let Some(intent) = newest_child(context, parent, &(IntentNo(0)..below))?
+        && let Some(operation) = newest_child(context, parent, &(OperationNo(0)..below))?
     {
-        if let Some(child) = find(context, parent, intent)? {
-            children.push(format!("child run {} (entry {intent})", child.id));
+        if let Some(child) = find(context, parent, operation)? {
+            children.push(format!("child run {} (entry {operation})", child.id));
         }
-        below = intent;
+        below = operation;
     }
     Ok(children)
 }
@@ -247,7 +247,11 @@ pub fn refuse_if_undoable<R: ReadRows>(
 /// Lets the retention period of completed children begin, because the data of their parent is deleted. Returns whether
 /// there may be more.
 pub fn release<R: Rows>(context: &mut ApplyContext<'_, R>, parent: &RunId) -> Result<bool, Fault> {
-    let first = Key::UndoableChild(parent.clone(), Generation(0), Reverse(IntentNo(u32::MAX)));
+    let first = Key::UndoableChild(
+        parent.clone(),
+        Generation(0),
+        Reverse(OperationNo(u32::MAX)),
+    );
     let mut children = Vec::new();
     context.scan(
         &KeyRange::starting_at(first, PrefixDepth::One),

@@ -14,7 +14,7 @@ use crate::{
     },
     effect::Effect,
     entry::Work,
-    ids::{Generation, IntentNo},
+    ids::{Generation, OperationNo},
     levels,
     reply::End,
     rows::{Fault, Rows},
@@ -63,7 +63,7 @@ fn undo_needless_completion<R: Rows>(
     if !completes || context.level < levels::THIRD {
         return Ok(());
     }
-    let all = IntentNo(0)..IntentNo(u32::MAX);
+    let all = OperationNo(0)..OperationNo(u32::MAX);
     run.has_undoable_children = newest_child(context, run, &all)?.is_some();
     let link = run.parent_run.as_ref();
     let link = link.filter(|link| !link.detached && link.withdrawn.is_some());
@@ -99,9 +99,9 @@ pub fn begin_ending<R: Rows>(
     run.mode = Mode::Undoing { end };
     run.ready_since = None;
     end_children_next(context, run);
-    let open_steps: BTreeSet<IntentNo> = run.steps().map(|(intent, _)| intent).collect();
+    let open_steps: BTreeSet<OperationNo> = run.steps().map(|(operation, _)| operation).collect();
     for undo in &mut run.undos {
-        undo.withdrawn |= completes && open_steps.contains(&undo.intent);
+        undo.withdrawn |= completes && open_steps.contains(&undo.operation);
         // The workflow had requested this undo, and it got stuck.
         let attempts = undo.attempts.as_mut();
         if let Some(attempts) = attempts.filter(|attempts| attempts.is_held()) {
@@ -109,8 +109,8 @@ pub fn begin_ending<R: Rows>(
             attempts.schedule(context.now);
         }
     }
-    for intent in open_steps {
-        stop_step(context, run, intent, "the run is ending")?;
+    for operation in open_steps {
+        stop_step(context, run, operation, "the run is ending")?;
     }
     run.open
         .retain(|_, open| matches!(open.kind, OpenKind::Step(_)));
@@ -127,10 +127,10 @@ pub fn end_children_next<R: Rows>(context: &ApplyContext<'_, R>, run: &mut Run) 
 pub fn withdraw_step<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
 ) -> Result<(), Fault> {
-    stop_step(context, run, intent, "its result is not needed any more")?;
-    if let Some(step) = run.step_mut(intent) {
+    stop_step(context, run, operation, "its result is not needed any more")?;
+    if let Some(step) = run.step_mut(operation) {
         step.withdrawn = true;
     }
     Ok(())
@@ -141,19 +141,19 @@ pub fn withdraw_step<R: Rows>(
 fn stop_step<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
     why: &'static str,
 ) -> Result<(), Fault> {
     let has_driver = run.drive.is_some();
     let lease = run
-        .step(intent)
+        .step(operation)
         .filter(|step| has_driver || !step.is_local()) // only a driver reports local steps
         .and_then(|step| step.attempts.lease().copied());
     let Some(lease) = lease else {
-        return close_step(context, run, intent);
+        return close_step(context, run, operation);
     };
     context.emit(Effect::Stop {
-        work: Work::Step(run.id.clone(), intent),
+        work: Work::Step(run.id.clone(), operation),
         session: lease.session,
         fence: lease.fence,
         why,
@@ -166,9 +166,9 @@ fn stop_step<R: Rows>(
 pub fn close_withdrawn_step<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
 ) -> Result<(), Fault> {
-    close_step(context, run, intent)?;
+    close_step(context, run, operation)?;
     if run.is_live() && run.awaits_nothing() {
         run.wake(context.now);
     }
@@ -180,14 +180,14 @@ pub fn close_withdrawn_step<R: Rows>(
 pub fn close_step<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
 ) -> Result<(), Fault> {
-    release_limits(context, run, intent)?;
-    let step = run.step(intent);
+    release_limits(context, run, operation)?;
+    let step = run.step(operation);
     let saved = step.and_then(|step| step.attempts.saved_value().cloned());
-    run.open.remove(&intent);
+    run.open.remove(&operation);
     if saved.is_some()
-        && let Some(undo) = run.undo_mut(intent)
+        && let Some(undo) = run.undo_mut(operation)
         && undo.output_seq.is_none()
     {
         undo.saved_by_step = saved;

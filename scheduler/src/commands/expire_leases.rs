@@ -148,18 +148,18 @@ fn end_session_leases<R: Rows>(
     };
     let leases = run.leases().into_iter();
     for (work, lease) in leases.filter(|(_, lease)| lease.session == session) {
-        let intent = match work {
+        let operation = match work {
             Work::Run(_) => {
                 lose_driver_lease(context, &mut run, why)?;
                 continue;
             }
-            Work::Step(_, intent) | Work::Undo(_, intent) => intent,
+            Work::Step(_, operation) | Work::Undo(_, operation) => operation,
         };
         // The leases on local steps have ended with the driver's lease.
-        match work_under_fence(&run, intent, lease.fence) {
-            Some(Work::Step(..)) => lose_step_lease(context, &mut run, intent, why)?,
+        match work_under_fence(&run, operation, lease.fence) {
+            Some(Work::Step(..)) => lose_step_lease(context, &mut run, operation, why)?,
             Some(Work::Undo(..)) => {
-                finish_undo_attempt(context, &mut run, intent, &AttemptOutcome::Stopped);
+                finish_undo_attempt(context, &mut run, operation, &AttemptOutcome::Stopped);
             }
             Some(Work::Run(_)) | None => {}
         }
@@ -202,16 +202,16 @@ fn expire_attempt<R: Rows>(
     }
     match work {
         Work::Run(_) => return Ok(Reply::NothingToDo),
-        Work::Undo(_, intent) => finish_undo_attempt(context, &mut run, *intent, &timed_out),
-        Work::Step(_, intent) => {
-            let step = run.step(*intent);
+        Work::Undo(_, operation) => finish_undo_attempt(context, &mut run, *operation, &timed_out),
+        Work::Step(_, operation) => {
+            let step = run.step(*operation);
             if step.is_some_and(|step| step.after_lost_lease() == AfterLostLease::Retry) {
-                let outcome = finish_attempt(context, &mut run, *intent, &timed_out)?;
+                let outcome = finish_attempt(context, &mut run, *operation, &timed_out)?;
                 if let Some(outcome) = outcome {
-                    context.deliver(&mut run, Delivery::outcomes(vec![(*intent, outcome)]));
+                    context.deliver(&mut run, Delivery::outcomes(vec![(*operation, outcome)]));
                 }
             } else {
-                lose_step_lease(context, &mut run, *intent, why)?;
+                lose_step_lease(context, &mut run, *operation, why)?;
             }
         }
     }
@@ -223,7 +223,7 @@ fn expire_attempt<R: Rows>(
 /// Remembers a lease whose loss counts as a failed attempt.
 fn remember_failed_lease(run: &mut Run, work: &Work) {
     let phase = match work {
-        Work::Step(_, intent) => run.step(*intent).map(|step| step.phase),
+        Work::Step(_, operation) => run.step(*operation).map(|step| step.phase),
         Work::Run(_) | Work::Undo(..) => None,
     };
     if let Some(attempts) = run.attempts_mut(work) {

@@ -18,7 +18,7 @@ use crate::{
     },
     effect::Effect,
     explain,
-    ids::{IntentNo, RunId},
+    ids::{OperationNo, RunId},
     journal::Delivery,
     levels,
     reply::{End, Outcome, Reply},
@@ -98,7 +98,7 @@ fn fire_run<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result<Re
         }
         Mode::Live => {
             count += withdraw_next_children(context, &mut run)?;
-            fire_intents(context, &mut run, now)?;
+            fire_operations(context, &mut run, now)?;
             retry_undos(&mut run, now);
         }
         Mode::Undoing { .. } => retry_undos(&mut run, now),
@@ -122,31 +122,31 @@ fn time_out_run<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run) -> Re
 }
 
 /// Fires the timers, the timeouts of waits, and the retries of steps that are due.
-fn fire_intents<R: Rows>(
+fn fire_operations<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
     now: Timestamp,
 ) -> Result<(), Fault> {
-    let mut due: Vec<(Timestamp, IntentNo)> = run
+    let mut due: Vec<(Timestamp, OperationNo)> = run
         .open
         .iter()
-        .filter_map(|(intent, open)| open.next_due().map(|due| (due, *intent)))
+        .filter_map(|(operation, open)| open.next_due().map(|due| (due, *operation)))
         .filter(|(due, _)| *due <= now)
         .collect();
     due.sort_unstable();
     let mut outcomes = Vec::new();
-    for (_, intent) in due {
-        let outcome = match run.open.get(&intent).map(|open| &open.kind) {
+    for (_, operation) in due {
+        let outcome = match run.open.get(&operation).map(|open| &open.kind) {
             Some(OpenKind::Timer { .. }) => Outcome::Fired,
             Some(OpenKind::Wait { .. }) => Outcome::TimedOut,
             Some(OpenKind::Step(_)) => {
-                schedule_step(context, run, intent)?;
+                schedule_step(context, run, operation)?;
                 continue;
             }
             Some(OpenKind::UndoTo(_)) | None => continue,
         };
-        run.open.remove(&intent);
-        outcomes.push((intent, outcome));
+        run.open.remove(&operation);
+        outcomes.push((operation, outcome));
     }
     if !outcomes.is_empty() {
         context.deliver(run, Delivery::outcomes(outcomes));

@@ -6,7 +6,7 @@ use crate::{
     apply_context::ApplyContext,
     bounds,
     commands::{children::withdraw_next_children, signal, store_part},
-    entry::Intent,
+    entry::Operation,
     ids::{PayloadId, Seq, Token},
     large_payload,
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
@@ -46,7 +46,7 @@ pub fn fold_journal<R: Rows>(
             return false;
         }
         payloads.extend(large_payload::referred_to_by(&row));
-        tokens.extend(row.intents.iter().filter_map(Intent::token));
+        tokens.extend(row.operations.iter().filter_map(Operation::token));
         if !run.folded.keeps(row.seq) {
             keys.push(key);
         }

@@ -15,7 +15,7 @@ use crate::{
     commands::{limit_queue::check_limits_again, start::version_for},
     effect::Effect,
     entry::{GrantLease, Work},
-    ids::{DeliveryNo, Fence, IntentNo, Protocol, Seq, SessionId, Version},
+    ids::{DeliveryNo, Fence, OperationNo, Protocol, Seq, SessionId, Version},
     levels,
     reply::{Reply, StepGrant},
     rows::{Fault, Rows, TypedRows},
@@ -56,14 +56,14 @@ pub fn apply<R: Rows>(
             }
             grant_driver_lease(context, run, command);
         }
-        Work::Step(_, intent) => {
-            let is_local = run.step(*intent).is_some_and(Step::is_local);
+        Work::Step(_, operation) => {
+            let is_local = run.step(*operation).is_some_and(Step::is_local);
             let driver = run.drive.filter(|_| is_local).map(|drive| drive.fence);
-            let grant = grant_step_lease(context, run, *intent, command.session);
+            let grant = grant_step_lease(context, run, *operation, command.session);
             announce(context, command, grant, driver);
         }
-        Work::Undo(_, intent) => {
-            let grant = grant_undo_lease(context, run, *intent, command.session);
+        Work::Undo(_, operation) => {
+            let grant = grant_undo_lease(context, run, *operation, command.session);
             announce(context, command, grant, None);
         }
     }
@@ -123,24 +123,24 @@ pub fn grant_local_step_leases<R: Rows>(
     mut free_slots: u32,
 ) -> Vec<StepGrant> {
     let mut scheduled = Vec::new();
-    for (intent, step) in run.steps() {
+    for (operation, step) in run.steps() {
         if !step.is_local() || !matches!(step.attempts.state, AttemptState::Scheduled { .. }) {
             continue;
         }
         if scheduled.len() == bounds::GRANTS_PER_COMMAND_MAX {
             break;
         }
-        if !run.is_item(intent) {
+        if !run.is_item(operation) {
             if free_slots == 0 {
                 continue;
             }
             free_slots -= 1;
         }
-        scheduled.push(intent);
+        scheduled.push(operation);
     }
     let mut grants = Vec::with_capacity(scheduled.len());
-    for intent in scheduled {
-        grants.extend(grant_step_lease(context, run, intent, session));
+    for operation in scheduled {
+        grants.extend(grant_step_lease(context, run, operation, session));
     }
     grants
 }
@@ -150,43 +150,51 @@ pub fn grant_local_step_leases<R: Rows>(
 fn grant_step_lease<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
     session: SessionId,
 ) -> Option<StepGrant> {
     let fence = context.next_fence();
-    let (generation, source) = (run.generation, run.key_source(intent));
-    let step = run.step_mut(intent)?;
+    let (generation, source) = (run.generation, run.key_source(operation));
+    let step = run.step_mut(operation)?;
     step.attempts.grant_lease(session, fence, context.now);
     let grant = StepGrant {
-        intent,
+        operation,
         fence,
         attempt: step.attempts.count,
         timeout: step.timeout,
         progress: step.attempts.progress.clone(),
         saved: step.attempts.saved_value().cloned(),
-        key_source: Some(source).filter(|source| *source != KeySource { generation, intent }),
+        key_source: Some(source).filter(|source| {
+            *source
+                != KeySource {
+                    generation,
+                    operation,
+                }
+        }),
     };
-    remember_undo(run, intent);
+    remember_undo(run, operation);
     Some(grant)
 }
 
 /// Remembers the undo of an open step that may have happened.
-pub fn remember_undo(run: &mut Run, intent: IntentNo) {
-    if let Some(undo) = new_undo(run, intent) {
+pub fn remember_undo(run: &mut Run, operation: OperationNo) {
+    if let Some(undo) = new_undo(run, operation) {
         run.undos.push(undo);
-        run.undos.sort_by_key(|undo| undo.intent);
+        run.undos.sort_by_key(|undo| undo.operation);
     }
 }
 
 /// The undo of a step, unless the run has it already.
-fn new_undo(run: &Run, intent: IntentNo) -> Option<PendingUndo> {
-    let step = run.step(intent).filter(|step| step.phase == Phase::Body)?;
+fn new_undo(run: &Run, operation: OperationNo) -> Option<PendingUndo> {
+    let step = run
+        .step(operation)
+        .filter(|step| step.phase == Phase::Body)?;
     let undo = step.undo.as_ref()?;
-    if run.undo(intent).is_some() {
+    if run.undo(operation).is_some() {
         return None;
     }
     Some(PendingUndo {
-        intent,
+        operation,
         step: step.step.clone(),
         undo: undo.clone(),
         queue: step.queue.as_ref().unwrap_or(&run.queue).clone(),
@@ -202,14 +210,14 @@ fn new_undo(run: &Run, intent: IntentNo) -> Option<PendingUndo> {
 fn grant_undo_lease<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
     session: SessionId,
 ) -> Option<StepGrant> {
     let fence = context.next_fence();
-    let attempts = run.undo_mut(intent)?.attempts.as_mut()?;
+    let attempts = run.undo_mut(operation)?.attempts.as_mut()?;
     attempts.grant_lease(session, fence, context.now);
     Some(StepGrant {
-        intent,
+        operation,
         fence,
         attempt: attempts.count,
         timeout: None,

@@ -3,7 +3,7 @@
 //! A call is identified by its key, its kind, and the run or the part of the cluster that it changes. A
 //! digest of its arguments finds keys that were used for something else. Calls are remembered for a day,
 //! even when the run id starts again. Signals are remembered as long as the generation that received
-//! them. Answers to waits are recognized by their token (`resolve`).
+//! them. Answers to waits are recognized by their token (`answer_wait`).
 
 use twox_hash::XxHash3_64;
 
@@ -87,7 +87,7 @@ impl CallIdentity {
         let Some(key) = &self.key else {
             return Ok(false);
         };
-        let now = rows.group()?.unwrap_or_default().steady_clock();
+        let now = rows.partition()?.unwrap_or_default().steady_clock();
         let earlier = rows.call(&self.run, &key.request, key.kind)?;
         let earlier = earlier.filter(|call| is_recent(call.at, now));
         Ok(earlier.is_some_and(|call| self.is_repeat_of(&call)))
@@ -253,7 +253,7 @@ pub fn find_cluster_call<R: ReadRows + ?Sized>(
 ) -> Result<Option<ClusterCall>, Fault> {
     match ClusterCallIdentity::of(command) {
         Some(identity) => {
-            identity.find_first(rows, rows.group()?.unwrap_or_default().steady_clock())
+            identity.find_first(rows, rows.partition()?.unwrap_or_default().steady_clock())
         }
         None => Ok(None),
     }

@@ -11,10 +11,10 @@ use crate::{
 
 /// The other commands of the entry keep its time. A repeat only moves the clock by the time since the first command.
 pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, to: Timestamp) -> Result<Reply, Fault> {
-    let group = context.group()?.unwrap_or_default();
-    if to <= group.clock {
+    let partition = context.partition()?.unwrap_or_default();
+    if to <= partition.clock {
         return Ok(Reply::NothingToDo);
     }
-    context.put(Key::Group, Row::Group(group.after_jump(to)));
+    context.put(Key::Partition, Row::Partition(partition.after_jump(to)));
     Ok(Reply::Done)
 }

@@ -16,19 +16,19 @@ pub fn work_of_lost_lease<R: Rows>(
     run: &Run,
     result: &StepResult,
 ) -> Option<Work> {
-    let (intent, fence) = (result.intent, result.fence);
+    let (operation, fence) = (result.operation, result.fence);
     let is_stop = result.outcome == AttemptOutcome::Stopped; // says no more than the loss
     // Log entries that are lost may have granted another lease.
     if is_stop || run.reports.contains(&fence) || !context.knows_leases_since(fence) {
         return None;
     }
-    let step = run.step(intent);
+    let step = run.step(operation);
     if step.is_some_and(|step| step.attempts.has_lost(fence)) {
-        return Some(Work::Step(run.id.clone(), intent));
+        return Some(Work::Step(run.id.clone(), operation));
     }
-    let undo = run.undo(intent)?.attempts.as_ref()?;
+    let undo = run.undo(operation)?.attempts.as_ref()?;
     undo.has_lost(fence)
-        .then(|| Work::Undo(run.id.clone(), intent))
+        .then(|| Work::Undo(run.id.clone(), operation))
 }
 
 /// Takes back what has followed from the loss. If nothing else has stopped the run, it continues.
@@ -47,8 +47,8 @@ pub fn take_back_loss<R: Rows>(
     if was_held {
         attempts.schedule(context.now);
     }
-    if let Work::Step(_, intent) = work
-        && let Some(step) = run.step_mut(*intent)
+    if let Work::Step(_, operation) = work
+        && let Some(step) = run.step_mut(*operation)
     {
         step.phase = lost.phase;
     }

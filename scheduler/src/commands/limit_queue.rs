@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::{
     apply_context::ApplyContext,
     effect::Effect,
-    ids::{IntentNo, LimitName},
+    ids::{LimitName, OperationNo},
     levels, limit_families,
     rows::{Fault, Key, Row, Rows, TypedRows},
     values::{
@@ -29,11 +29,11 @@ pub enum QueueOrder {
 pub fn schedule_step<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
 ) -> Result<(), Fault> {
-    schedule_unadmitted_step(context, run, intent)?;
-    if run.drive.is_some() && run.step(intent).is_some_and(Step::is_local) {
-        admit_step(context, run, intent, QueueOrder::FirstComeFirstServed)?;
+    schedule_unadmitted_step(context, run, operation)?;
+    if run.drive.is_some() && run.step(operation).is_some_and(Step::is_local) {
+        admit_step(context, run, operation, QueueOrder::FirstComeFirstServed)?;
     }
     Ok(())
 }
@@ -43,12 +43,12 @@ pub fn schedule_step<R: Rows>(
 pub fn schedule_unadmitted_step<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
 ) -> Result<(), Fault> {
-    release_limits(context, run, intent)?;
+    release_limits(context, run, operation)?;
     let ticket = context.next_ticket();
     let now = context.now;
-    let Some(step) = run.step_mut(intent) else {
+    let Some(step) = run.step_mut(operation) else {
         return Ok(());
     };
     if step.is_limited() {
@@ -70,10 +70,10 @@ pub fn schedule_unadmitted_step<R: Rows>(
 pub fn admit_step<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
     order: QueueOrder,
 ) -> Result<bool, Fault> {
-    let Some(step) = run.step(intent).filter(|_| run.is_live()) else {
+    let Some(step) = run.step(operation).filter(|_| run.is_live()) else {
         return Ok(false); // a paused run takes no place
     };
     if step.is_local() && run.is_drive_interrupted() && context.level >= levels::SECOND {
@@ -108,11 +108,11 @@ pub fn admit_step<R: Rows>(
         limit.take(now);
         context.put(Key::Limit(name), Row::Limit(limit));
     }
-    if let Some(step) = run.step_mut(intent) {
+    if let Some(step) = run.step_mut(operation) {
         step.admitted = true;
         step.attempts.state = AttemptState::Scheduled { since: now };
     }
-    if run.step(intent).is_some_and(Step::is_local) {
+    if run.step(operation).is_some_and(Step::is_local) {
         run.wake(now);
     }
     Ok(true)
@@ -137,13 +137,13 @@ fn others_come_first<R: Rows>(
 pub fn release_limits<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
 ) -> Result<(), Fault> {
-    let Some(step) = run.step(intent).filter(|step| step.admitted) else {
+    let Some(step) = run.step(operation).filter(|step| step.admitted) else {
         return Ok(());
     };
     let names = step.limits.clone();
-    if let Some(step) = run.step_mut(intent) {
+    if let Some(step) = run.step_mut(operation) {
         step.admitted = false;
     }
     for name in names {
@@ -180,9 +180,9 @@ pub fn free_unused_places<R: Rows>(
         step.admitted && is_scheduled && (is_held || step.is_local())
     };
     let unused = run.steps().filter(|(_, step)| is_unused(step));
-    let unused: Vec<IntentNo> = unused.map(|(intent, _)| intent).collect();
-    for intent in unused {
-        schedule_unadmitted_step(context, run, intent)?;
+    let unused: Vec<OperationNo> = unused.map(|(operation, _)| operation).collect();
+    for operation in unused {
+        schedule_unadmitted_step(context, run, operation)?;
     }
     Ok(())
 }

@@ -9,7 +9,7 @@ use crate::{
     },
     effect::Effect,
     entry::Work,
-    ids::{IntentNo, ProcessId},
+    ids::{OperationNo, ProcessId},
     journal::Delivery,
     levels,
     reply::Outcome,
@@ -30,12 +30,12 @@ const OUTCOME_UNKNOWN: &str = "OUTCOME_UNKNOWN";
 pub fn lose_step_lease<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
     why: &str,
 ) -> Result<(), Fault> {
-    let failed = decide_lost_step(context, run, intent, why)?;
+    let failed = decide_lost_step(context, run, operation, why)?;
     if let Some(failed) = failed.filter(|_| !run.is_ending()) {
-        context.deliver(run, Delivery::outcomes(vec![(intent, failed)]));
+        context.deliver(run, Delivery::outcomes(vec![(operation, failed)]));
     }
     Ok(())
 }
@@ -44,14 +44,14 @@ pub fn lose_step_lease<R: Rows>(
 pub fn decide_lost_step<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
     why: &str,
 ) -> Result<Option<Outcome>, Fault> {
-    if run.is_withdrawn(intent) {
-        close_withdrawn_step(context, run, intent)?;
+    if run.is_withdrawn(operation) {
+        close_withdrawn_step(context, run, operation)?;
         return Ok(None);
     }
-    let Some(step) = run.step_mut(intent) else {
+    let Some(step) = run.step_mut(operation) else {
         return Ok(None);
     };
     if context.level >= levels::THIRD {
@@ -59,10 +59,10 @@ pub fn decide_lost_step<R: Rows>(
     }
     step.attempts.set_error(why);
     match step.after_lost_lease() {
-        AfterLostLease::Retry => schedule_unadmitted_step(context, run, intent)?,
+        AfterLostLease::Retry => schedule_unadmitted_step(context, run, operation)?,
         AfterLostLease::Probe => {
             step.phase = Phase::Probe;
-            schedule_unadmitted_step(context, run, intent)?;
+            schedule_unadmitted_step(context, run, operation)?;
         }
         AfterLostLease::PauseRun => {
             let attempt = step.attempts.count;
@@ -71,10 +71,10 @@ pub fn decide_lost_step<R: Rows>(
             if step.retry.give_up != GiveUp::Pause && context.level >= levels::THIRD {
                 step.attempts.failures = step.attempts.failures.saturating_add(1);
                 let why = truncated(&why);
-                return fail_step(context, run, intent, OUTCOME_UNKNOWN, why).map(Some);
+                return fail_step(context, run, operation, OUTCOME_UNKNOWN, why).map(Some);
             }
-            release_limits(context, run, intent)?;
-            hold_step(context, run, intent, &why);
+            release_limits(context, run, operation)?;
+            hold_step(context, run, operation, &why);
         }
     }
     Ok(None)
@@ -84,12 +84,12 @@ pub fn decide_lost_step<R: Rows>(
 pub fn return_unbegun_step<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
 ) -> Result<(), Fault> {
-    if run.is_withdrawn(intent) {
-        return close_withdrawn_step(context, run, intent);
+    if run.is_withdrawn(operation) {
+        return close_withdrawn_step(context, run, operation);
     }
-    schedule_unadmitted_step(context, run, intent)
+    schedule_unadmitted_step(context, run, operation)
 }
 
 /// Ends the driver's lease. The run waits for another driver, which replays the journal.
@@ -116,23 +116,23 @@ pub fn lose_local_step_leases<R: Rows>(
     if run.drive.is_some() {
         return Ok(());
     }
-    for (intent, lease) in local_step_leases(run) {
+    for (operation, lease) in local_step_leases(run) {
         context.emit(Effect::Stop {
-            work: Work::Step(run.id.clone(), intent),
+            work: Work::Step(run.id.clone(), operation),
             session: lease.session,
             fence: lease.fence,
             why,
         });
-        lose_step_lease(context, run, intent, why)?;
+        lose_step_lease(context, run, operation, why)?;
     }
     Ok(())
 }
 
 /// The leases on steps that the driver of a run executes.
-pub fn local_step_leases(run: &Run) -> Vec<(IntentNo, StepLease)> {
+pub fn local_step_leases(run: &Run) -> Vec<(OperationNo, StepLease)> {
     let lease_of = |step: &Step| step.attempts.lease().copied().filter(|_| step.is_local());
     let steps = run.steps();
-    let leases = steps.filter_map(|(intent, step)| Some((intent, lease_of(step)?)));
+    let leases = steps.filter_map(|(operation, step)| Some((operation, lease_of(step)?)));
     leases.collect()
 }
 

@@ -8,7 +8,7 @@ use crate::{
     apply_context::ApplyContext,
     bounds,
     commands::{ending::withdraw_step, limit_queue::schedule_step},
-    ids::{IntentNo, Seq},
+    ids::{OperationNo, Seq},
     journal::Delivery,
     reply::{ItemOutcomes, Outcome},
     rows::{Fault, Rows},
@@ -27,12 +27,12 @@ pub fn advance_maps<R: Rows>(
     if run.maps.is_empty() {
         return Ok(());
     }
-    let maps: Vec<IntentNo> = run.maps.iter().map(|map| map.intent).collect();
-    for intent in maps {
+    let maps: Vec<OperationNo> = run.maps.iter().map(|map| map.operation).collect();
+    for operation in maps {
         if run.is_live() {
-            advance_map(context, run, intent)?;
+            advance_map(context, run, operation)?;
         }
-        let items = run.map_mut(intent).and_then(Map::take_full_row);
+        let items = run.map_mut(operation).and_then(Map::take_full_row);
         record_items(context, run, items);
     }
     limit_outcomes(context, run);
@@ -42,23 +42,23 @@ pub fn advance_maps<R: Rows>(
 fn advance_map<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
 ) -> Result<(), Fault> {
-    if decide_next(run, intent) == Some(MapAction::Stop) {
-        stop_items(context, run, intent)?;
+    if decide_next(run, operation) == Some(MapAction::Stop) {
+        stop_items(context, run, operation)?;
     }
-    match decide_next(run, intent) {
-        Some(MapAction::Begin(count)) => begin_items(context, run, intent, count),
+    match decide_next(run, operation) {
+        Some(MapAction::Begin(count)) => begin_items(context, run, operation, count),
         Some(MapAction::End(outcome)) => {
-            end_map(context, run, intent, outcome);
+            end_map(context, run, operation, outcome);
             Ok(())
         }
         Some(MapAction::Stop | MapAction::Wait) | None => Ok(()),
     }
 }
 
-fn decide_next(run: &Run, intent: IntentNo) -> Option<MapAction> {
-    let map = run.map(intent)?;
+fn decide_next(run: &Run, operation: OperationNo) -> Option<MapAction> {
+    let map = run.map(operation)?;
     let count = |items: usize| u32::try_from(items).unwrap_or(u32::MAX);
     let in_flight = count(run.items_of(map).count());
     let room = bounds::ITEMS_IN_FLIGHT_MAX.saturating_sub(count(run.items_in_flight()));
@@ -70,23 +70,23 @@ fn decide_next(run: &Run, intent: IntentNo) -> Option<MapAction> {
 fn begin_items<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
     count: u32,
 ) -> Result<(), Fault> {
-    let Some(map) = run.map(intent) else {
+    let Some(map) = run.map(operation) else {
         return Ok(());
     };
     if run.items_of(map).any(|(_, item)| waits_for_limit(item)) {
         return Ok(());
     }
     for _ in 0..count {
-        let Some(map) = run.map_mut(intent) else {
+        let Some(map) = run.map_mut(operation) else {
             return Ok(());
         };
         let (item, key) = (map.begin_item(), map.key.clone());
         // Only the driver executes the item, and it knows the input.
         let step = Step::new(&map.spec.step, Seq(0), context.now);
-        run.add_open_intent(item, key, OpenKind::Step(Arc::new(step)));
+        run.add_open_operation(item, key, OpenKind::Step(Arc::new(step)));
         schedule_step(context, run, item)?;
         if run.step(item).is_some_and(waits_for_limit) {
             break;
@@ -104,13 +104,13 @@ fn waits_for_limit(step: &Step) -> bool {
 fn stop_items<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
 ) -> Result<(), Fault> {
-    let Some(map) = run.map(intent) else {
+    let Some(map) = run.map(operation) else {
         return Ok(());
     };
     let items = run.items_of(map).filter(|(_, item)| !item.withdrawn);
-    let items: Vec<IntentNo> = items.map(|(item, _)| item).collect();
+    let items: Vec<OperationNo> = items.map(|(item, _)| item).collect();
     for item in items {
         withdraw_step(context, run, item)?;
     }
@@ -121,13 +121,13 @@ fn stop_items<R: Rows>(
 fn end_map<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
     outcome: Outcome,
 ) {
-    let items = run.map_mut(intent).and_then(Map::take_outcomes);
-    run.maps.retain(|map| map.intent != intent);
+    let items = run.map_mut(operation).and_then(Map::take_outcomes);
+    run.maps.retain(|map| map.operation != operation);
     let delivery = Delivery {
-        outcomes: vec![(intent, outcome)],
+        outcomes: vec![(operation, outcome)],
         items,
         ..Delivery::default()
     };
@@ -138,8 +138,11 @@ fn end_map<R: Rows>(
 /// with the map that takes the most.
 fn limit_outcomes<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run) {
     loop {
-        let sizes = run.maps.iter().map(|map| (map.outcome_bytes(), map.intent));
-        let sizes: Vec<(usize, IntentNo)> = sizes.collect();
+        let sizes = run
+            .maps
+            .iter()
+            .map(|map| (map.outcome_bytes(), map.operation));
+        let sizes: Vec<(usize, OperationNo)> = sizes.collect();
         let all: usize = sizes.iter().map(|(bytes, _)| bytes).sum();
         let largest = sizes.into_iter().max();
         let Some((_, largest)) = largest.filter(|_| all > bounds::ITEM_BYTES_PER_RUN) else {

@@ -8,7 +8,7 @@ use crate::{
     commands::attempt_outcome::work_under_fence,
     effect::Effect,
     entry::Progress,
-    ids::{Fence, IntentNo, RunId},
+    ids::{Fence, OperationNo, RunId},
     reply::{Rejected, Reply},
     rows::{Fault, Rows, TypedRows},
     values::step::Attempts,
@@ -27,8 +27,8 @@ pub fn apply<R: Rows>(
         }
         .into());
     }
-    let (run, intent, fence) = (&command.run, command.intent, command.fence);
-    update_attempt(context, run, intent, fence, |attempts| {
+    let (run, operation, fence) = (&command.run, command.operation, command.fence);
+    update_attempt(context, run, operation, fence, |attempts| {
         attempts.progress = Some(command.progress.clone());
     })
 }
@@ -37,14 +37,14 @@ pub fn apply<R: Rows>(
 pub fn update_attempt<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &RunId,
-    intent: IntentNo,
+    operation: OperationNo,
     fence: Fence,
     update: impl FnOnce(&mut Attempts),
 ) -> Result<Reply, Fault> {
     let Some(run) = context.run(run)? else {
         return Ok(Rejected::StaleFence(fence).into());
     };
-    let Some(work) = work_under_fence(&run, intent, fence) else {
+    let Some(work) = work_under_fence(&run, operation, fence) else {
         return Ok(Rejected::StaleFence(fence).into());
     };
     let mut run = Arc::unwrap_or_clone(run);

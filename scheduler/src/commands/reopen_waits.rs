@@ -5,8 +5,8 @@ use std::sync::Arc;
 use crate::{
     apply_context::ApplyContext,
     commands::signal::take_buffered,
-    entry::{Advance, Intent, IntentKind},
-    ids::{DeliveryNo, IntentNo, Protocol, Token},
+    entry::{Advance, Operation, OperationKind},
+    ids::{DeliveryNo, OperationNo, Protocol, Token},
     journal::Delivery,
     levels,
     reply::Outcome,
@@ -30,8 +30,8 @@ pub fn reopen_waits<R: Rows>(
     if context.level < levels::SECOND {
         return Ok(());
     }
-    for (intent, why) in &advance.unreadable {
-        reopen_wait(context, run, *intent, why, advance.seen)?;
+    for (operation, why) in &advance.unreadable {
+        reopen_wait(context, run, *operation, why, advance.seen)?;
     }
     Ok(())
 }
@@ -39,7 +39,7 @@ pub fn reopen_waits<R: Rows>(
 fn reopen_wait<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    number: IntentNo,
+    number: OperationNo,
     why: &str,
     seen: DeliveryNo,
 ) -> Result<(), Fault> {
@@ -47,20 +47,20 @@ fn reopen_wait<R: Rows>(
     if run.open.contains_key(&number) {
         return Ok(());
     }
-    let Some((intent, since)) = find_intent(context, run, number)? else {
+    let Some((operation, since)) = find_operation(context, run, number)? else {
         return Ok(());
     };
     if has_newer_outcome(context, run, number, seen)? {
         return Ok(());
     }
-    let IntentKind::Wait {
+    let OperationKind::Wait {
         signal,
         timeout,
         ask,
         token,
         yes_or_no,
         shape,
-    } = intent.kind
+    } = operation.kind
     else {
         return Ok(());
     };
@@ -91,7 +91,7 @@ fn reopen_wait<R: Rows>(
             shape,
             since,
         };
-        run.add_open_intent(number, intent.key, kind);
+        run.add_open_operation(number, operation.key, kind);
     }
     let delivery = Delivery {
         outcomes: outcome
@@ -105,25 +105,32 @@ fn reopen_wait<R: Rows>(
     Ok(())
 }
 
-/// Finds the intent of a wait in the journal, and the time at which it was recorded. `None` if the
+/// Finds the operation of a wait in the journal, and the time at which it was recorded. `None` if the
 /// workflow does not await it any more.
-fn find_intent<R: Rows>(
+fn find_operation<R: Rows>(
     context: &ApplyContext<'_, R>,
     run: &Run,
-    number: IntentNo,
-) -> Result<Option<(Intent, Timestamp)>, Fault> {
+    number: OperationNo,
+) -> Result<Option<(Operation, Timestamp)>, Fault> {
     let mut found = None;
     let first = Key::Journal(run.id.clone(), run.generation, run.folded.first_row);
     let journal = KeyRange::starting_at(first, PrefixDepth::Two);
     context.scan(&journal, &mut |_, row| {
         let Row::Journal(row) = row else { return false };
-        if let Some(intent) = row.intents.iter().find(|intent| intent.number == number) {
-            found = Some((intent.clone(), row.at));
+        if let Some(operation) = row
+            .operations
+            .iter()
+            .find(|operation| operation.number == number)
+        {
+            found = Some((operation.clone(), row.at));
         }
-        let is_withdrawn = row.intents.iter().any(|intent| match &intent.kind {
-            IntentKind::Withdraw(withdrawal) => withdrawal.waits.contains(&number),
-            _ => false,
-        });
+        let is_withdrawn = row
+            .operations
+            .iter()
+            .any(|operation| match &operation.kind {
+                OperationKind::Withdraw(withdrawal) => withdrawal.waits.contains(&number),
+                _ => false,
+            });
         if is_withdrawn {
             found = None;
         }
@@ -132,11 +139,11 @@ fn find_intent<R: Rows>(
     Ok(found)
 }
 
-/// Whether an intent has an outcome that the driver has not seen.
+/// Whether an operation has an outcome that the driver has not seen.
 fn has_newer_outcome<R: Rows>(
     context: &ApplyContext<'_, R>,
     run: &Run,
-    intent: IntentNo,
+    operation: OperationNo,
     seen: DeliveryNo,
 ) -> Result<bool, Fault> {
     let Some(drive) = run.drive else {
@@ -148,7 +155,7 @@ fn has_newer_outcome<R: Rows>(
     context.scan(&journal, &mut |_, row| {
         let Row::Journal(row) = row else { return false };
         let is_unseen = row.delivery.is_some_and(|number| number > seen);
-        found = is_unseen && row.outcomes.iter().any(|(number, _)| *number == intent);
+        found = is_unseen && row.outcomes.iter().any(|(number, _)| *number == operation);
         !found
     })?;
     Ok(found)

@@ -34,13 +34,13 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Report) -> Re
         let reports = finished.as_ref().map(|run| run.reports.as_slice());
         return Ok(reply_to_old_report(reports.unwrap_or_default(), result));
     };
-    let leased = work_under_fence(&run, result.intent, result.fence);
+    let leased = work_under_fence(&run, result.operation, result.fence);
     let is_late = leased.is_none();
     let Some(work) = leased.or_else(|| work_of_lost_lease(context, &run, result)) else {
         return Ok(reply_to_old_report(&run.reports, result));
     };
     let large = large_payload::output_of(&result.outcome);
-    if let Err(rejected) = check_item(&run, result.intent, large, context.level) {
+    if let Err(rejected) = check_item(&run, result.operation, large, context.level) {
         return Ok(rejected.into());
     }
     if let Some(rejected) = store_part::find_incomplete(context, &command.run, large)? {
@@ -57,7 +57,9 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Report) -> Re
         take_back_loss(context, &mut run, &work)?;
     }
     match work {
-        Work::Undo(_, intent) => finish_undo_attempt(context, &mut run, intent, &result.outcome),
+        Work::Undo(_, operation) => {
+            finish_undo_attempt(context, &mut run, operation, &result.outcome);
+        }
         Work::Step(..) | Work::Run(_) => finish_step(context, &mut run, result)?,
     }
     store_or_finish(context, run)?;
@@ -79,12 +81,12 @@ fn finish_step<R: Rows>(
     run: &mut Run,
     result: &StepResult,
 ) -> Result<(), Fault> {
-    let outcome = finish_attempt(context, run, result.intent, &result.outcome)?;
+    let outcome = finish_attempt(context, run, result.operation, &result.outcome)?;
     // The journal of an ending run records only the outputs, which undos need.
     let recorded =
         outcome.filter(|outcome| !run.is_ending() || matches!(outcome, Outcome::Done(_)));
     if let Some(outcome) = recorded {
-        context.deliver(run, Delivery::outcomes(vec![(result.intent, outcome)]));
+        context.deliver(run, Delivery::outcomes(vec![(result.operation, outcome)]));
     }
     Ok(())
 }

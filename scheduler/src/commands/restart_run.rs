@@ -11,20 +11,20 @@ use std::{collections::BTreeMap, sync::Arc};
 use crate::{
     apply_context::ApplyContext,
     commands::{
+        answer_wait::register_token,
         idempotency::{CallIdentity, CallLookup},
-        resolve::register_token,
         start::{delete_earlier_generation, version_for},
         store_part,
     },
-    entry::{Intent, IntentKind, RestartRun, TimerSpec},
-    ids::{Generation, IntentNo, Seq},
+    entry::{Operation, OperationKind, RestartRun, TimerSpec},
+    ids::{Generation, OperationNo, Seq},
     large_payload,
     reply::{JournalRow, Outcome, Reply},
     rows::{Fault, Key, Row, Rows, TypedRows},
     serial_queue,
     values::{
         child::ParentRun,
-        run::{FinishedRun, KeptIntents, OpenKind, Run, VersionRow},
+        run::{FinishedRun, KeptOperations, OpenKind, Run, VersionRow},
     },
     views,
 };
@@ -112,20 +112,20 @@ fn keep_steps<R: Rows>(
         journal,
         repair,
     } = kept;
-    let next = journal.next_intent;
-    run.next_intent = next;
+    let next = journal.next_operation;
+    run.next_operation = next;
     run.answers = earlier.answers.clone();
     run.has_undoable_children = !journal.completed_children.is_empty();
     run.protocol = data.protocol;
-    run.kept = kept_intents(earlier.generation, &data.kept, next);
+    run.kept = kept_operations(earlier.generation, &data.kept, next);
     run.undos = data.undos;
-    run.undos.retain(|undo| journal.keeps(undo.intent));
+    run.undos.retain(|undo| journal.keeps(undo.operation));
     for row in journal.rows {
         copy_row(context, run, row);
     }
     let mut results = journal.late_results;
-    for intent in journal.open.into_values() {
-        results.extend(reopen(context, run, intent));
+    for operation in journal.open.into_values() {
+        results.extend(reopen(context, run, operation));
     }
     for items in journal.late_items {
         context.append_journal(run, |row| row.items = Some(items));
@@ -145,26 +145,30 @@ fn keep_steps<R: Rows>(
             row.outcomes = outcomes;
             row.note = note.take();
         });
-        late_rows.extend(row.outcomes.iter().map(|(intent, _)| (*intent, row.seq)));
+        late_rows.extend(
+            row.outcomes
+                .iter()
+                .map(|(operation, _)| (*operation, row.seq)),
+        );
     }
     for undo in &mut run.undos {
-        undo.output_seq = late_rows.get(&undo.intent).copied().or(undo.output_seq);
-        undo.withdrawn = journal.withdrawn.contains(&undo.intent);
+        undo.output_seq = late_rows.get(&undo.operation).copied().or(undo.output_seq);
+        undo.withdrawn = journal.withdrawn.contains(&undo.operation);
         undo.requested = false;
     }
 }
 
-/// Which kept intents come from which generation. Idempotency keys contain it.
-fn kept_intents(
+/// Which kept operations come from which generation. Idempotency keys contain it.
+fn kept_operations(
     earlier: Generation,
-    kept_before: &[KeptIntents],
-    first: IntentNo,
-) -> Vec<KeptIntents> {
-    let is_whole = |kept: &&KeptIntents| kept.below < first;
-    let mut kept: Vec<KeptIntents> = kept_before.iter().take_while(is_whole).copied().collect();
-    if first > IntentNo(0) {
+    kept_before: &[KeptOperations],
+    first: OperationNo,
+) -> Vec<KeptOperations> {
+    let is_whole = |kept: &&KeptOperations| kept.below < first;
+    let mut kept: Vec<KeptOperations> = kept_before.iter().take_while(is_whole).copied().collect();
+    if first > OperationNo(0) {
         let rest = kept_before.get(kept.len());
-        kept.push(KeptIntents {
+        kept.push(KeptOperations {
             below: first,
             generation: rest.map_or(earlier, |rest| rest.generation),
         });
@@ -174,33 +178,33 @@ fn kept_intents(
 
 /// Gives these items the idempotency keys of a new generation.
 fn with_new_keys(
-    kept: &[KeptIntents],
-    refused_items: &[IntentNo],
+    kept: &[KeptOperations],
+    refused_items: &[OperationNo],
     generation: Generation,
-) -> Vec<KeptIntents> {
-    let mut split: Vec<KeptIntents> = Vec::new();
+) -> Vec<KeptOperations> {
+    let mut split: Vec<KeptOperations> = Vec::new();
     let mut refused = refused_items.iter().peekable();
     for part in kept {
         while let Some(item) = refused.next_if(|item| **item < part.below) {
-            let (before, item) = (*item, IntentNo(item.0 + 1));
-            split.push(KeptIntents {
+            let (before, item) = (*item, OperationNo(item.0 + 1));
+            split.push(KeptOperations {
                 below: before,
                 ..*part
             });
-            split.push(KeptIntents {
+            split.push(KeptOperations {
                 below: item,
                 generation,
             });
         }
         split.push(*part);
     }
-    split.dedup_by_key(|part| part.below); // a part without intents
+    split.dedup_by_key(|part| part.below); // a part without operations
     split
 }
 
 fn copy_row<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run, row: JournalRow) {
-    for intent in &row.intents {
-        if let IntentKind::Publish { view, value } = &intent.kind {
+    for operation in &row.operations {
+        if let OperationKind::Publish { view, value } = &operation.kind {
             let key = Key::View(run.id.clone(), view.clone());
             context.put(key, Row::Bytes(value.clone()));
         }
@@ -216,18 +220,18 @@ fn copy_row<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run, row: Jour
 fn reopen<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: Intent,
-) -> Option<(IntentNo, Outcome)> {
-    let (number, now) = (intent.number, context.now);
-    let kind = match intent.kind {
-        IntentKind::Timer(TimerSpec::At(at)) if at <= now => {
+    operation: Operation,
+) -> Option<(OperationNo, Outcome)> {
+    let (number, now) = (operation.number, context.now);
+    let kind = match operation.kind {
+        OperationKind::Timer(TimerSpec::At(at)) if at <= now => {
             return Some((number, Outcome::Fired));
         }
-        IntentKind::Timer(TimerSpec::At(due)) => OpenKind::Timer { due },
-        IntentKind::Timer(TimerSpec::After(span)) => OpenKind::Timer {
+        OperationKind::Timer(TimerSpec::At(due)) => OpenKind::Timer { due },
+        OperationKind::Timer(TimerSpec::After(span)) => OpenKind::Timer {
             due: now.after(span),
         },
-        IntentKind::Wait {
+        OperationKind::Wait {
             signal,
             timeout,
             ask,
@@ -248,18 +252,18 @@ fn reopen<R: Rows>(
                 since: now,
             }
         }
-        IntentKind::Step(_)
-        | IntentKind::Child(_)
-        | IntentKind::Map(_)
-        | IntentKind::Record(_)
-        | IntentKind::Publish { .. }
-        | IntentKind::SetAttribute { .. }
-        | IntentKind::Withdraw(_)
-        | IntentKind::UndoTo(_)
-        | IntentKind::Fold(_)
-        | IntentKind::Complete(_)
-        | IntentKind::Fail { .. } => return None,
+        OperationKind::Step(_)
+        | OperationKind::Child(_)
+        | OperationKind::Map(_)
+        | OperationKind::Record(_)
+        | OperationKind::Publish { .. }
+        | OperationKind::SetAttribute { .. }
+        | OperationKind::Withdraw(_)
+        | OperationKind::UndoTo(_)
+        | OperationKind::Fold(_)
+        | OperationKind::Complete(_)
+        | OperationKind::Fail { .. } => return None,
     };
-    run.add_open_intent(number, intent.key, kind);
+    run.add_open_operation(number, operation.key, kind);
     None
 }

@@ -11,7 +11,7 @@ use crate::{
         limit_queue::schedule_step,
     },
     entry::RetryNow,
-    ids::{IntentNo, Name},
+    ids::{Name, OperationNo},
     reply::{Rejected, Reply},
     rows::{Fault, Rows},
     values::{
@@ -37,17 +37,17 @@ fn retry<R: Rows>(
     selected: Option<&Name>,
 ) -> Result<Reply, Fault> {
     let is_selected = |name: &Name| selected.is_none_or(|selected| selected == name);
-    let steps: Vec<IntentNo> = run
+    let steps: Vec<OperationNo> = run
         .steps()
         .filter(|(_, step)| is_selected(&step.step) && waits_for_retry(&step.attempts))
-        .map(|(intent, _)| intent)
+        .map(|(operation, _)| operation)
         .collect();
-    let undos: Vec<IntentNo> = run
+    let undos: Vec<OperationNo> = run
         .undos
         .iter()
         .filter(|undo| is_selected(&undo.undo))
         .filter(|undo| undo.attempts.as_ref().is_some_and(waits_for_retry))
-        .map(|undo| undo.intent)
+        .map(|undo| undo.operation)
         .collect();
     if steps.is_empty() && undos.is_empty() {
         let why = match selected {
@@ -60,17 +60,17 @@ fn retry<R: Rows>(
     if run.is_paused_by_system() {
         resume_run(context, &mut run, "")?;
     }
-    for intent in steps {
-        if let Some(step) = run.step_mut(intent) {
+    for operation in steps {
+        if let Some(step) = run.step_mut(operation) {
             step.attempts.reset_retries();
             // `resume_run` may have scheduled it already.
             if waits_for_retry(&step.attempts) {
-                schedule_step(context, &mut run, intent)?;
+                schedule_step(context, &mut run, operation)?;
             }
         }
     }
-    for intent in undos {
-        let undo = run.undo_mut(intent);
+    for operation in undos {
+        let undo = run.undo_mut(operation);
         let attempts = undo.and_then(|undo| undo.attempts.as_mut());
         if let Some(attempts) = attempts.filter(|attempts| waits_for_retry(attempts)) {
             attempts.reset_retries();

@@ -12,7 +12,7 @@ use crate::{
         undos::finish_undo_attempt,
     },
     entry::{AttemptOutcome, ReturnLeases, Work},
-    ids::{Fence, IntentNo, RunId, SessionId},
+    ids::{Fence, OperationNo, RunId, SessionId},
     levels,
     reply::Reply,
     rows::{Fault, Rows, TypedRows},
@@ -32,9 +32,9 @@ pub fn apply<R: Rows>(
             .with_run_savepoint(run, |context| return_drive(context, command, run, *fence))?;
         count += u32::from(reply == Reply::Done);
     }
-    for (run, intent, fence) in &command.steps {
+    for (run, operation, fence) in &command.steps {
         let reply = context.with_run_savepoint(run, |context| {
-            return_step(context, command, run, *intent, *fence)
+            return_step(context, command, run, *operation, *fence)
         })?;
         count += u32::from(reply == Reply::Done);
     }
@@ -67,8 +67,8 @@ fn return_rest<R: Rows>(
         let run = work.run();
         context.with_run_savepoint(run, |context| match &work {
             Work::Run(_) => return_drive(context, command, run, fence),
-            Work::Step(_, intent) | Work::Undo(_, intent) => {
-                return_step(context, command, run, *intent, fence)
+            Work::Step(_, operation) | Work::Undo(_, operation) => {
+                return_step(context, command, run, *operation, fence)
             }
         })?;
     }
@@ -87,8 +87,8 @@ fn return_drive<R: Rows>(
     };
     let mut run = Arc::unwrap_or_clone(run);
     if is_unbegun(context, command) {
-        for (intent, _) in local_step_leases(&run) {
-            return_unbegun_step(context, &mut run, intent)?;
+        for (operation, _) in local_step_leases(&run) {
+            return_unbegun_step(context, &mut run, operation)?;
         }
     }
     lose_driver_lease(context, &mut run, HANDED_BACK)?;
@@ -98,33 +98,35 @@ fn return_drive<R: Rows>(
 
 /// Whether this step belonged to the driver of a quarantined run. That driver had to stop, so its worker has dropped the
 /// result, and does not know any more that the step had begun.
-fn has_lost_driver(run: &Run, intent: IntentNo) -> bool {
-    run.drive.is_none() && run.step(intent).is_some_and(Step::is_local)
+fn has_lost_driver(run: &Run, operation: OperationNo) -> bool {
+    run.drive.is_none() && run.step(operation).is_some_and(Step::is_local)
 }
 
 fn return_step<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     command: &ReturnLeases,
     id: &RunId,
-    intent: IntentNo,
+    operation: OperationNo,
     fence: Fence,
 ) -> Result<Reply, Fault> {
     let Some(run) = context.run(id)? else {
         return Ok(Reply::NothingToDo);
     };
-    let Some(work) = work_under_fence(&run, intent, fence) else {
+    let Some(work) = work_under_fence(&run, operation, fence) else {
         return Ok(Reply::NothingToDo);
     };
     let mut run = Arc::unwrap_or_clone(run);
     match work {
-        Work::Undo(_, intent) => {
-            finish_undo_attempt(context, &mut run, intent, &AttemptOutcome::Stopped);
+        Work::Undo(_, operation) => {
+            finish_undo_attempt(context, &mut run, operation, &AttemptOutcome::Stopped);
         }
-        Work::Step(..) if is_unbegun(context, command) && !has_lost_driver(&run, intent) => {
-            return_unbegun_step(context, &mut run, intent)?;
+        Work::Step(..) if is_unbegun(context, command) && !has_lost_driver(&run, operation) => {
+            return_unbegun_step(context, &mut run, operation)?;
         }
         // The step may have begun before the worker handed it back.
-        Work::Step(..) | Work::Run(_) => lose_step_lease(context, &mut run, intent, HANDED_BACK)?,
+        Work::Step(..) | Work::Run(_) => {
+            lose_step_lease(context, &mut run, operation, HANDED_BACK)?;
+        }
     }
     store_or_finish(context, run)?;
     Ok(Reply::Done)

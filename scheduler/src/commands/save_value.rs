@@ -23,8 +23,8 @@ pub fn apply<R: Rows>(
         }
         .into());
     }
-    let (run, intent, fence) = (&command.run, command.intent, command.fence);
-    update_attempt(context, run, intent, fence, |attempts| {
+    let (run, operation, fence) = (&command.run, command.operation, command.fence);
+    update_attempt(context, run, operation, fence, |attempts| {
         attempts.save(SavedValue {
             value: command.value.clone(),
             fence,

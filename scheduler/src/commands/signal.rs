@@ -13,7 +13,7 @@ use crate::{
         run_status, store_part,
     },
     entry::Signal,
-    ids::{IntentNo, Name, PayloadId, RequestId, RunId, Ticket},
+    ids::{Name, OperationNo, PayloadId, RequestId, RunId, Ticket},
     journal::Delivery,
     levels,
     reply::{Outcome, Rejected, Reply},
@@ -47,10 +47,10 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, signal: &Signal) -> Res
     }
     let mut run = Arc::unwrap_or_clone(run);
     store_part::require_protocol(&mut run, &signal.payload, context.level);
-    if let Some(intent) = wait {
-        run.open.remove(&intent);
+    if let Some(operation) = wait {
+        run.open.remove(&operation);
         let outcome = Outcome::Done(signal.payload.clone());
-        context.deliver(&mut run, Delivery::outcomes(vec![(intent, outcome)]));
+        context.deliver(&mut run, Delivery::outcomes(vec![(operation, outcome)]));
     } else {
         buffer(context, &mut run, signal);
     }
@@ -61,11 +61,11 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, signal: &Signal) -> Res
 }
 
 /// Returns the wait that was opened first among those for this signal.
-fn first_wait(run: &Run, name: &Name) -> Option<IntentNo> {
+fn first_wait(run: &Run, name: &Name) -> Option<OperationNo> {
     run.open
         .iter()
         .find(|(_, open)| matches!(&open.kind, OpenKind::Wait { signal, .. } if signal == name))
-        .map(|(intent, _)| *intent)
+        .map(|(operation, _)| *operation)
 }
 
 /// The buffer has only references to large payloads, so these have a maximum of their own.
@@ -178,14 +178,14 @@ pub fn serve_waits<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
     name: &Name,
-) -> Result<Vec<(IntentNo, Outcome)>, Fault> {
+) -> Result<Vec<(OperationNo, Outcome)>, Fault> {
     let mut outcomes = Vec::new();
-    while let Some(intent) = first_wait(run, name) {
+    while let Some(operation) = first_wait(run, name) {
         let Some(payload) = take_buffered(context, run, name)? else {
             break;
         };
-        run.open.remove(&intent);
-        outcomes.push((intent, Outcome::Done(payload)));
+        run.open.remove(&operation);
+        outcomes.push((operation, Outcome::Done(payload)));
     }
     Ok(outcomes)
 }

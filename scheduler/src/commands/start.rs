@@ -8,10 +8,10 @@ use crate::{
     apply_context::ApplyContext,
     bounds,
     commands::{
+        answer_wait::delete_folded_tokens,
         change_run::delete::status_of_deleted,
         completed_children::refuse_if_undoable,
         idempotency::{self, CallIdentity, CallLookup},
-        resolve::delete_folded_tokens,
         signal, store_part,
     },
     entry::{IfEnded, Signal, Start},

@@ -53,7 +53,7 @@ pub fn apply<R: Rows>(
     Ok(Reply::Done)
 }
 
-/// Refuses a command that refers to a payload whose last part is not stored. Until the group has large
+/// Refuses a command that refers to a payload whose last part is not stored. Until the partition has large
 /// payloads, nothing is a reference.
 pub fn find_incomplete<R: Rows>(
     context: &ApplyContext<'_, R>,

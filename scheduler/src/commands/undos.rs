@@ -14,8 +14,8 @@ use crate::{
         completed_children::{newest_child, reopen_next},
         ending::withdraw_step,
     },
-    entry::{AttemptOutcome, Intent},
-    ids::IntentNo,
+    entry::{AttemptOutcome, Operation},
+    ids::OperationNo,
     journal::Delivery,
     levels,
     reply::Outcome,
@@ -23,7 +23,7 @@ use crate::{
     time::Timestamp,
     values::{
         retry_policy::{DelayInputs, Jitter, RetryDecision, RetryPolicy},
-        run::{OpenIntent, OpenKind, Run},
+        run::{OpenKind, OpenOperation, Run},
         step::{AttemptState, Attempts, Phase, failure_of},
     },
 };
@@ -34,25 +34,29 @@ use crate::{
 pub fn undo_to<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: &Intent,
-    mark: IntentNo,
+    operation: &Operation,
+    mark: OperationNo,
 ) -> Result<(), Fault> {
-    let undone = mark..intent.number;
+    let undone = mark..operation.number;
     let steps = run.steps().map(|(step, _)| step);
     let steps = steps.filter(|step| undone.contains(step) && !run.is_item(*step));
-    let steps: Vec<IntentNo> = steps.collect();
+    let steps: Vec<OperationNo> = steps.collect();
     for step in steps {
         withdraw_step(context, run, step)?;
     }
     for map in &mut run.maps {
-        if undone.contains(&map.intent) {
+        if undone.contains(&map.operation) {
             map.withdraw();
         }
     }
     for undo in &mut run.undos {
-        undo.requested |= undone.contains(&undo.intent);
+        undo.requested |= undone.contains(&undo.operation);
     }
-    run.add_open_intent(intent.number, intent.key.clone(), OpenKind::UndoTo(mark));
+    run.add_open_operation(
+        operation.number,
+        operation.key.clone(),
+        OpenKind::UndoTo(mark),
+    );
     withdraw_children_before_fold(context, run, mark)
 }
 
@@ -61,7 +65,7 @@ pub fn continue_requested_undos<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
 ) -> Result<(), Fault> {
-    let requests_undos = |open: &OpenIntent| matches!(open.kind, OpenKind::UndoTo(_));
+    let requests_undos = |open: &OpenOperation| matches!(open.kind, OpenKind::UndoTo(_));
     let has_undos = !run.undos.is_empty() || run.open.values().any(requests_undos);
     if !run.is_live() || !has_undos {
         return Ok(());
@@ -69,19 +73,19 @@ pub fn continue_requested_undos<R: Rows>(
     let requests = run
         .open
         .iter()
-        .filter_map(|(intent, open)| match open.kind {
-            OpenKind::UndoTo(mark) => Some((*intent, mark..*intent)),
+        .filter_map(|(operation, open)| match open.kind {
+            OpenKind::UndoTo(mark) => Some((*operation, mark..*operation)),
             OpenKind::Step(_) | OpenKind::Timer { .. } | OpenKind::Wait { .. } => None,
         });
     let mut outcomes = Vec::new();
-    for (intent, undone) in requests {
+    for (operation, undone) in requests {
         if !is_undoing(context, run, &undone)? {
-            outcomes.push((intent, Outcome::Done(Bytes::from_static(b"null"))));
+            outcomes.push((operation, Outcome::Done(Bytes::from_static(b"null"))));
         }
     }
     if !outcomes.is_empty() {
-        for (intent, _) in &outcomes {
-            run.open.remove(intent);
+        for (operation, _) in &outcomes {
+            run.open.remove(operation);
         }
         context.deliver(run, Delivery::outcomes(outcomes));
     }
@@ -93,14 +97,14 @@ pub fn continue_requested_undos<R: Rows>(
 fn is_undoing<R: Rows>(
     context: &ApplyContext<'_, R>,
     run: &Run,
-    undone: &Range<IntentNo>,
+    undone: &Range<OperationNo>,
 ) -> Result<bool, Fault> {
     let mut undos = run.undos.iter().filter(|undo| undo.requested);
-    let is_undoing = undos.any(|undo| undone.contains(&undo.intent))
+    let is_undoing = undos.any(|undo| undone.contains(&undo.operation))
         || run
             .steps()
             .any(|(step, _)| undone.contains(&step) && !run.is_item(step))
-        || run.maps.iter().any(|map| undone.contains(&map.intent))
+        || run.maps.iter().any(|map| undone.contains(&map.operation))
         || run.withdrawn_children > 0
         || run.children_to_end.is_some();
     Ok(is_undoing || newest_child(context, run, undone)?.is_some())
@@ -115,10 +119,10 @@ pub fn schedule_next_undo<R: Rows>(
     if let Some(child) = reopen_next(context, run)? {
         return undo_child(context, child);
     }
-    let Some(intent) = run.next_undo().map(|undo| undo.intent) else {
+    let Some(operation) = run.next_undo().map(|undo| undo.operation) else {
         return Ok(());
     };
-    if let Some(undo) = run.undo_mut(intent)
+    if let Some(undo) = run.undo_mut(operation)
         && undo.attempts.is_none()
     {
         let since = context.now;
@@ -148,18 +152,18 @@ pub fn retry_undos(run: &mut Run, now: Timestamp) {
 pub fn finish_undo_attempt<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
+    operation: OperationNo,
     outcome: &AttemptOutcome,
 ) {
     let (id, now) = (run.id.clone(), context.now);
-    let Some(undo) = run.undo_mut(intent) else {
+    let Some(undo) = run.undo_mut(operation) else {
         return;
     };
     let Some(attempts) = &mut undo.attempts else {
         return;
     };
     let requested = match outcome {
-        AttemptOutcome::Done(_) => return complete_undo(context, run, intent),
+        AttemptOutcome::Done(_) => return complete_undo(context, run, operation),
         AttemptOutcome::Stopped => {
             if context.level >= levels::THIRD {
                 attempts.lose_lease(Phase::Body, false);
@@ -168,12 +172,12 @@ pub fn finish_undo_attempt<R: Rows>(
         }
         AttemptOutcome::Terminal { code, message } => {
             attempts.hold(&format!("[{code}] {message}"), now);
-            return pause_for_undo(run, intent);
+            return pause_for_undo(run, operation);
         }
         // The undo may have happened, and repeating it may repeat its effect.
         AttemptOutcome::Unsure(message) if context.level >= levels::SECOND => {
             attempts.hold(message, now);
-            return pause_for_undo(run, intent);
+            return pause_for_undo(run, operation);
         }
         AttemptOutcome::Retryable { after, .. } => *after,
         AttemptOutcome::Throttled { after, .. } => Some(*after),
@@ -181,24 +185,28 @@ pub fn finish_undo_attempt<R: Rows>(
     };
     let delay = DelayInputs {
         run: &id,
-        intent,
+        operation,
         requested,
         jitter: Jitter::at(context.level),
     };
     let (_, message) = failure_of(outcome);
     let decision = attempts.record_failure(&RetryPolicy::default(), delay, &message, now);
     if matches!(decision, RetryDecision::GiveUp(_)) {
-        pause_for_undo(run, intent);
+        pause_for_undo(run, operation);
     }
 }
 
 /// Removes an undo that is done. This wakes the workflow only if it waits for nothing else.
-fn complete_undo<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run, intent: IntentNo) {
-    let Some(undo) = run.undo(intent) else {
+fn complete_undo<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    operation: OperationNo,
+) {
+    let Some(undo) = run.undo(operation) else {
         return;
     };
-    let note = format!("{} took back entry {intent}", undo.undo);
-    run.remove_undo(intent);
+    let note = format!("{} took back entry {operation}", undo.undo);
+    run.remove_undo(operation);
     run.suspects.clear();
     let ready_since = run.ready_since;
     context.deliver(run, Delivery::note(note));
@@ -208,8 +216,8 @@ fn complete_undo<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run, inte
 }
 
 /// Pauses the run until a person decides about an undo that cannot finish by itself.
-fn pause_for_undo(run: &mut Run, intent: IntentNo) {
-    if let Some(undo) = run.undo(intent)
+fn pause_for_undo(run: &mut Run, operation: OperationNo) {
+    if let Some(undo) = run.undo(operation)
         && let Some(attempts) = &undo.attempts
     {
         let reason = format!("undo stuck: {}: {}", undo.undo, attempts.last_error);

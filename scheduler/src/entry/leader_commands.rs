@@ -1,7 +1,7 @@
 //! Commands of the leader: it grants and ends leases, admits steps, and deletes old runs.
 
 use crate::{
-    ids::{Fence, IntentNo, LimitName, Name, RunId, SessionId},
+    ids::{Fence, LimitName, Name, OperationNo, RunId, SessionId},
     rows::RetentionClass,
     time::Timestamp,
 };
@@ -12,9 +12,9 @@ pub enum Work {
     /// Driving a run.
     Run(RunId),
     /// One attempt at a step or at its probe.
-    Step(RunId, IntentNo),
+    Step(RunId, OperationNo),
     /// One attempt at undoing a step.
-    Undo(RunId, IntentNo),
+    Undo(RunId, OperationNo),
 }
 
 impl Work {
@@ -54,7 +54,7 @@ pub enum ExpireLeases {
     Drive { run: RunId, fence: Fence },
 }
 
-/// Deletes what is kept of runs that ended before these times of the steady clock (`Group::steady_clock`).
+/// Deletes what is kept of runs that ended before these times of the steady clock (`PartitionRow::steady_clock`).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CollectExpiredRuns {
     /// Deletes the data of runs that completed before this.

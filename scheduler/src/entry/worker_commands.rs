@@ -4,14 +4,14 @@ use bytes::Bytes;
 
 use crate::{
     ids::{
-        AdvanceNo, DeliveryNo, Fence, IntentNo, LimitName, Name, PayloadId, ProcessId, Protocol,
+        AdvanceNo, DeliveryNo, Fence, LimitName, Name, OperationNo, PayloadId, ProcessId, Protocol,
         RunId, SessionId, StepKey, Version,
     },
     time::Millis,
     values::{limit::LimitSpec, warning::Warning},
 };
 
-use super::Intent;
+use super::Operation;
 
 /// A worker process registers what it can execute, for the first time or after a reconnect.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,7 +45,7 @@ pub struct Advance {
     /// The results of local steps. Each has a fence of its own.
     pub results: Vec<StepResult>,
     /// The next operations, in program order. Only the last one may end the run.
-    pub intents: Vec<Intent>,
+    pub operations: Vec<Operation>,
     /// The reply grants at most this many local steps.
     pub free_slots: u32,
     /// Set if the workflow code cannot continue on this worker.
@@ -53,10 +53,10 @@ pub struct Advance {
     /// The protocol that a worker needs to replay the journal after this Advance.
     pub protocol: Protocol,
     /// Waits whose signal or answer the workflow cannot read, each with the reason.
-    pub unreadable: Vec<(IntentNo, String)>,
-    /// What the workflow has left out. The intents have placeholders for it.
+    pub unreadable: Vec<(OperationNo, String)>,
+    /// What the workflow has left out. The operations have placeholders for it.
     pub warnings: Vec<Warning>,
-    /// Further intents follow in the next Advance, so the drive goes on in any case.
+    /// Further operations follow in the next Advance, so the drive goes on in any case.
     pub more: bool,
 }
 
@@ -74,7 +74,7 @@ pub enum WorkflowFailure {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StepResult {
-    pub intent: IntentNo,
+    pub operation: OperationNo,
     pub fence: Fence,
     pub outcome: AttemptOutcome,
 }
@@ -118,7 +118,7 @@ pub struct Report {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Progress {
     pub run: RunId,
-    pub intent: IntentNo,
+    pub operation: OperationNo,
     pub fence: Fence,
     /// At most `PROGRESS_BYTES_MAX`.
     pub progress: Bytes,
@@ -129,7 +129,7 @@ pub struct Progress {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SaveValue {
     pub run: RunId,
-    pub intent: IntentNo,
+    pub operation: OperationNo,
     pub fence: Fence,
     /// Counts the values that the attempt saves, so that a late repeat cannot replace a newer one.
     pub number: u32,
@@ -157,7 +157,7 @@ pub struct ReturnLeases {
     /// Runs that the worker drives.
     pub runs: Vec<(RunId, Fence)>,
     /// Steps that it received outside of a drive.
-    pub steps: Vec<(RunId, IntentNo, Fence)>,
+    pub steps: Vec<(RunId, OperationNo, Fence)>,
     /// Whether the worker has begun none of these steps, and none that is still leased to it as the
     /// driver of these runs.
     pub unbegun: bool,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{Queues, explain_open_run};
 use crate::{
-    ids::{IntentNo, RunId},
+    ids::{OperationNo, RunId},
     rows::{Fault, Key, KeyRange, ReadRows, Row, TypedRows},
     time::Timestamp,
     values::run::{Mode, Run},
@@ -53,9 +53,9 @@ fn remove_texts(run: &mut Run) {
         }
         Mode::Scheduled { .. } | Mode::Live | Mode::Undoing { .. } => {}
     }
-    let open: Vec<IntentNo> = run.open.keys().copied().collect();
-    for intent in open {
-        if let Some(step) = run.step_mut(intent) {
+    let open: Vec<OperationNo> = run.open.keys().copied().collect();
+    for operation in open {
+        if let Some(step) = run.step_mut(operation) {
             step.attempts.last_error.clear();
         }
     }

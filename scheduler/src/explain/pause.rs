@@ -2,7 +2,7 @@
 
 use super::{number_if, repeated, with_reason};
 use crate::{
-    ids::{IntentNo, Name},
+    ids::{Name, OperationNo},
     values::{run::Run, step::Attempts},
 };
 
@@ -59,17 +59,17 @@ pub fn pause_reason(run: &Run, stored: &str) -> String {
 
 fn stuck(run: &Run) -> Vec<Stuck<'_>> {
     let steps = run.steps();
-    let steps = steps.map(|(intent, step)| (intent, &step.step, Some(&step.attempts)));
+    let steps = steps.map(|(operation, step)| (operation, &step.step, Some(&step.attempts)));
     let undos = run.undos.iter();
-    let undos = undos.map(|undo| (undo.intent, &undo.undo, undo.attempts.as_ref()));
+    let undos = undos.map(|undo| (undo.operation, &undo.undo, undo.attempts.as_ref()));
     let all: Vec<_> = steps.chain(undos).collect();
     let names = repeated(all.iter().map(|(_, name, _)| name.as_str()));
-    let describe = |(intent, name, attempts): (IntentNo, _, Option<_>)| {
+    let describe = |(operation, name, attempts): (OperationNo, _, Option<_>)| {
         let attempts: &Attempts = attempts?;
         let name: &Name = name;
-        let number = match run.item_position(intent) {
-            Some(item) => format!(" (#{intent}, item {item})"),
-            None => number_if(names.contains(name.as_str()), intent),
+        let number = match run.item_position(operation) {
+            Some(item) => format!(" (#{operation}, item {item})"),
+            None => number_if(names.contains(name.as_str()), operation),
         };
         attempts.is_held().then(|| Stuck {
             name,

@@ -12,7 +12,7 @@ use std::{
 use crate::{
     effect::{Effect, Needs},
     entry::Work,
-    ids::{Fence, IntentNo, Name, RunId, SessionId},
+    ids::{Fence, Name, OperationNo, RunId, SessionId},
     memory_indexes::MemoryIndexes,
     time::Timestamp,
     values::run::{LiveLease, ReadyWork, Run, Session},
@@ -259,9 +259,9 @@ impl LeaderView {
 
     /// Uses ranges of keys, because many runs may be reloaded while there is much other work.
     fn ready_work_of(&self, id: &RunId) -> Vec<Work> {
-        let between = |work: fn(RunId, IntentNo) -> Work| {
-            let first = work(id.clone(), IntentNo(0));
-            let last = work(id.clone(), IntentNo(u32::MAX));
+        let between = |work: fn(RunId, OperationNo) -> Work| {
+            let first = work(id.clone(), OperationNo(0));
+            let last = work(id.clone(), OperationNo(u32::MAX));
             self.ready.range(first..=last).map(|(work, _)| work.clone())
         };
         let run = Work::Run(id.clone());

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use super::*;
 use crate::{
     effect::{Effect, Needs},
-    ids::{IntentNo, Priority, ProcessId, Protocol, Version},
+    ids::{OperationNo, Priority, ProcessId, Protocol, Version},
     memory_indexes::MemoryIndexes,
     time::Millis,
     values::run::{LiveLease, Session},
@@ -160,7 +160,7 @@ fn leases_from_before_the_epoch_are_offered_on_open_streams_when_it_begins() {
     let mut core = LeaderCore::new(TIMES);
     step(&mut core, Input::Effects(vec![attached()]), 0);
     step(&mut core, Input::StreamOpened(SESSION), 1);
-    let work = Work::Step(run(), IntentNo(0));
+    let work = Work::Step(run(), OperationNo(0));
     let began = lease_began(work.clone(), 9);
     assert_eq!(step(&mut core, Input::Effects(vec![began]), 2), []);
     let outputs = step(&mut core, Input::BecameLeader(Epoch(3)), 3);
@@ -489,7 +489,7 @@ fn expired_leases(outputs: &[Output]) -> Vec<Fence> {
 fn leader_with_attempt(timeout: Option<Millis>, heartbeat: Option<Millis>) -> LeaderCore {
     let mut core = leader_with_worker(4);
     let began = Effect::LeaseBegan {
-        work: Work::Step(run(), IntentNo(0)),
+        work: Work::Step(run(), OperationNo(0)),
         session: SESSION,
         fence: Fence::from_wire(9),
         timeout,
@@ -514,7 +514,7 @@ fn an_attempt_is_expired_five_seconds_after_its_timeout() {
 fn a_lease_that_has_ended_does_not_expire() {
     let mut core = leader_with_attempt(Some(Millis(30_000)), None);
     let ended = Effect::LeaseEnded {
-        work: Work::Step(run(), IntentNo(0)),
+        work: Work::Step(run(), OperationNo(0)),
         session: SESSION,
         fence: Fence::from_wire(9),
     };

@@ -5,8 +5,8 @@
 
 use crate::{
     bounds,
-    entry::{ChildSpec, Intent},
-    ids::{Generation, IntentNo, RunId},
+    entry::{ChildSpec, Operation},
+    ids::{Generation, OperationNo, RunId},
     reply::{End, Outcome},
     time::Timestamp,
     values::run::{FinishedRun, Run},
@@ -18,7 +18,7 @@ pub struct ParentRun {
     pub run: RunId,
     pub generation: Generation,
     /// The operation of the parent that gets the result.
-    pub intent: IntentNo,
+    pub operation: OperationNo,
     /// Whether the child continues without its parent, which gets no result.
     pub detached: bool,
     /// The number of runs above an attached child. 0 for a detached one.
@@ -28,12 +28,12 @@ pub struct ParentRun {
 }
 
 impl ParentRun {
-    pub fn new(parent: &Run, intent: IntentNo, detached: bool) -> Self {
+    pub fn new(parent: &Run, operation: OperationNo, detached: bool) -> Self {
         let depth = if detached { 0 } else { parent.depth() + 1 };
         Self {
             run: parent.id.clone(),
             generation: parent.generation,
-            intent,
+            operation,
             detached,
             depth,
             withdrawn: None,
@@ -116,7 +116,7 @@ pub enum ChildStart {
 
 pub fn decide_start(
     parent: &Run,
-    intent: &Intent,
+    operation: &Operation,
     spec: &ChildSpec,
     id_use: IdUse<'_>,
 ) -> ChildStart {
@@ -132,7 +132,7 @@ pub fn decide_start(
         {
             ChildStart::Begins(Generation(earlier.generation.0 + 1))
         }
-        IdUse::Open(open) if is_same_detached_child(parent, intent, spec, open) => {
+        IdUse::Open(open) if is_same_detached_child(parent, operation, spec, open) => {
             ChildStart::AlreadyStarted
         }
         IdUse::Open(open) if was_started_before(parent, open.parent_run.as_ref(), open.started) => {
@@ -190,9 +190,14 @@ fn was_started_before(parent: &Run, link: Option<&ParentRun>, started: Timestamp
 
 /// Whether a person has restarted the same child of an earlier generation, and it has completed since. Only such a
 /// restart detaches a child that was attached before.
-pub fn is_repaired(parent: &Run, intent: &Intent, spec: &ChildSpec, earlier: &FinishedRun) -> bool {
+pub fn is_repaired(
+    parent: &Run,
+    operation: &Operation,
+    spec: &ChildSpec,
+    earlier: &FinishedRun,
+) -> bool {
     let link = earlier.parent_run.as_ref().filter(|link| link.detached);
-    let is_same = earlier.workflow == spec.workflow && earlier.digest == intent.digest;
+    let is_same = earlier.workflow == spec.workflow && earlier.digest == operation.digest;
     let has_output = matches!(earlier.end, End::Completed(_)) && !earlier.forgotten;
     !spec.detached
         && spec.refusal.is_none()
@@ -202,9 +207,14 @@ pub fn is_repaired(parent: &Run, intent: &Intent, spec: &ChildSpec, earlier: &Fi
         && was_started_before(parent, link, earlier.started)
 }
 
-fn is_same_detached_child(parent: &Run, intent: &Intent, spec: &ChildSpec, open: &Run) -> bool {
+fn is_same_detached_child(
+    parent: &Run,
+    operation: &Operation,
+    spec: &ChildSpec,
+    open: &Run,
+) -> bool {
     let link = open.parent_run.as_ref().filter(|link| link.detached);
-    let is_same = open.workflow == spec.workflow && open.digest == intent.digest;
+    let is_same = open.workflow == spec.workflow && open.digest == operation.digest;
     spec.detached && is_same && was_started_before(parent, link, open.started)
 }
 
@@ -260,7 +270,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        entry::IntentKind,
+        entry::OperationKind,
         ids::{Digest, Name, StepKey, Version},
         values::run::VersionRow,
     };
@@ -288,17 +298,17 @@ mod tests {
             parent: None,
             refusal: None,
         };
-        let intent = Intent {
-            number: IntentNo(0),
+        let operation = Operation {
+            number: OperationNo(0),
             key: StepKey {
                 scope: "0".into(),
                 name: "child.order".into(),
                 occurrence: 0,
             },
             digest: Digest(0),
-            kind: IntentKind::Child(spec.clone()),
+            kind: OperationKind::Child(spec.clone()),
         };
-        decide_start(parent, &intent, &spec, id_use)
+        decide_start(parent, &operation, &spec, id_use)
     }
 
     #[test]
@@ -324,7 +334,7 @@ mod tests {
     fn only_the_same_detached_child_of_an_earlier_run_counts_as_started() {
         let parent = run("order-1", 5);
         let earlier = Run {
-            parent_run: Some(ParentRun::new(&parent, IntentNo(0), true)),
+            parent_run: Some(ParentRun::new(&parent, OperationNo(0), true)),
             ..run("ship", 4)
         };
         let started = decide(&parent, true, IdUse::Open(&earlier));

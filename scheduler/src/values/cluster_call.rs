@@ -40,7 +40,7 @@ pub enum ClusterPart {
     Schedule(Name),
     ApiKey(Name),
     /// What nodes have done without a command, such as `the removal of node 3`.
-    Operation(Name),
+    NodeChange(Name),
 }
 
 impl ClusterPart {
@@ -51,7 +51,7 @@ impl ClusterPart {
             | Self::Workflow(name)
             | Self::Schedule(name)
             | Self::ApiKey(name)
-            | Self::Operation(name) => name.as_str(),
+            | Self::NodeChange(name) => name.as_str(),
         }
     }
 }
@@ -64,7 +64,7 @@ impl fmt::Display for ClusterPart {
             Self::Workflow(_) => "workflow",
             Self::Schedule(_) => "schedule",
             Self::ApiKey(_) => "API key",
-            Self::Operation(name) => return name.fmt(f),
+            Self::NodeChange(name) => return name.fmt(f),
         };
         write!(f, "{kind} {}", self.name())
     }

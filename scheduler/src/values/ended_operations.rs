@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    entry::{Intent, IntentKind, MapSpec},
-    ids::{DeliveryNo, Digest, IntentNo, Name, RunId, Seq, StepKey},
+    entry::{MapSpec, Operation, OperationKind},
+    ids::{DeliveryNo, Digest, Name, OperationNo, RunId, Seq, StepKey},
     reply::{JournalRow, Outcome},
     values::map::Map,
 };
@@ -17,15 +17,15 @@ const UNCLEAR_CODES: [&str; 4] = ["GAVE_UP", "OUTPUT_TYPE", "PANICKED", "UNSURE"
 /// Collects the operations from the rows of a journal in their order.
 #[derive(Debug, Default)]
 pub struct EndedOperations {
-    all: BTreeMap<IntentNo, EndedOperation>,
+    all: BTreeMap<OperationNo, EndedOperation>,
     /// The rows with operations, by the number of their first one.
-    rows: BTreeMap<IntentNo, Seq>,
+    rows: BTreeMap<OperationNo, Seq>,
     /// The number of the operation that the function requests next.
-    next: IntentNo,
+    next: OperationNo,
     /// Requests to undo steps while the run went on that were not finished.
-    unfinished_undos: BTreeSet<IntentNo>,
+    unfinished_undos: BTreeSet<OperationNo>,
     /// What ended in deliveries that the function has not seen yet.
-    unseen: BTreeMap<DeliveryNo, Vec<IntentNo>>,
+    unseen: BTreeMap<DeliveryNo, Vec<OperationNo>>,
     last_delivery: DeliveryNo,
 }
 
@@ -36,9 +36,9 @@ struct EndedOperation {
     kind: Kind,
     result: EffectState,
     /// The first operation that the function requested after it had seen the result.
-    next_after_result: Option<IntentNo>,
+    next_after_result: Option<OperationNo>,
     /// The operation with which the function gave this one up.
-    given_up_by: Option<IntentNo>,
+    given_up_by: Option<OperationNo>,
 }
 
 #[derive(Debug)]
@@ -76,7 +76,7 @@ pub struct RepeatedEffect {
     pub name: Name,
     pub state: EffectState,
     /// The first operation of this name in this state.
-    pub first: IntentNo,
+    pub first: OperationNo,
     pub count: u32,
     /// The child run that belongs to `first`.
     pub child: Option<RunId>,
@@ -87,10 +87,10 @@ impl EndedOperations {
         for (item, outcome) in row.items.iter().flat_map(|items| &items.outcomes) {
             self.end_item(*item, outcome);
         }
-        for (intent, outcome) in &row.outcomes {
-            self.end(*intent, outcome);
+        for (operation, outcome) in &row.outcomes {
+            self.end(*operation, outcome);
         }
-        let ended = row.outcomes.iter().map(|(intent, _)| *intent);
+        let ended = row.outcomes.iter().map(|(operation, _)| *operation);
         if let Some(delivery) = row.delivery {
             if delivery <= self.last_delivery {
                 self.show_until(None); // to another driver, which has replayed everything before
@@ -104,16 +104,16 @@ impl EndedOperations {
                 self.last_delivery = DeliveryNo(0);
             }
         }
-        if let Some(first) = row.intents.first() {
+        if let Some(first) = row.operations.first() {
             self.rows.insert(first.number, row.seq);
         }
-        for intent in &row.intents {
+        for operation in &row.operations {
             if !matches!(
-                intent.kind,
-                IntentKind::Complete(_) | IntentKind::Fail { .. }
+                operation.kind,
+                OperationKind::Complete(_) | OperationKind::Fail { .. }
             ) {
-                self.next = intent.next_number();
-                self.begin(intent);
+                self.next = operation.next_number();
+                self.begin(operation);
             }
         }
     }
@@ -128,93 +128,97 @@ impl EndedOperations {
         }
     }
 
-    fn show(&mut self, ended: impl Iterator<Item = IntentNo>) {
-        for intent in ended {
-            if let Some(operation) = self.all.get_mut(&intent) {
-                operation.next_after_result = Some(self.next);
+    fn show(&mut self, ended: impl Iterator<Item = OperationNo>) {
+        for operation in ended {
+            if let Some(known) = self.all.get_mut(&operation) {
+                known.next_after_result = Some(self.next);
             }
         }
     }
 
-    fn begin(&mut self, intent: &Intent) {
-        let kind = match &intent.kind {
-            IntentKind::Step(spec) => Kind::Step {
+    fn begin(&mut self, requested: &Operation) {
+        let kind = match &requested.kind {
+            OperationKind::Step(spec) => Kind::Step {
                 step: spec.step.clone(),
                 has_undo: spec.undo.is_some(),
             },
-            IntentKind::Child(spec) => Kind::Child {
+            OperationKind::Child(spec) => Kind::Child {
                 workflow: spec.workflow.clone(),
                 run: spec.run.clone(),
             },
-            IntentKind::Map(spec) => Kind::Map {
+            OperationKind::Map(spec) => Kind::Map {
                 spec: Box::new(spec.clone()),
                 items: Vec::new(),
             },
-            IntentKind::Withdraw(withdrawal) => {
-                return self.give_up(withdrawal.all(), intent.number);
+            OperationKind::Withdraw(withdrawal) => {
+                return self.give_up(withdrawal.all(), requested.number);
             }
-            IntentKind::UndoTo(mark) => {
-                self.unfinished_undos.insert(intent.number);
+            OperationKind::UndoTo(mark) => {
+                self.unfinished_undos.insert(requested.number);
                 let undone = self.all.range(*mark..).map(|(undone, _)| *undone);
-                let undone: Vec<IntentNo> = undone.collect();
-                return self.give_up(undone.into_iter(), intent.number);
+                let undone: Vec<OperationNo> = undone.collect();
+                return self.give_up(undone.into_iter(), requested.number);
             }
-            IntentKind::Timer(_)
-            | IntentKind::Wait { .. }
-            | IntentKind::Record(_)
-            | IntentKind::Publish { .. }
-            | IntentKind::SetAttribute { .. }
-            | IntentKind::Fold(_)
-            | IntentKind::Complete(_)
-            | IntentKind::Fail { .. } => return,
+            OperationKind::Timer(_)
+            | OperationKind::Wait { .. }
+            | OperationKind::Record(_)
+            | OperationKind::Publish { .. }
+            | OperationKind::SetAttribute { .. }
+            | OperationKind::Fold(_)
+            | OperationKind::Complete(_)
+            | OperationKind::Fail { .. } => return,
         };
-        let operation = EndedOperation {
-            key: intent.key.clone(),
-            digest: intent.digest,
+        let known = EndedOperation {
+            key: requested.key.clone(),
+            digest: requested.digest,
             kind,
             result: EffectState::Unclear,
             next_after_result: None,
             given_up_by: None,
         };
-        self.all.insert(intent.number, operation);
+        self.all.insert(requested.number, known);
     }
 
-    fn give_up(&mut self, operations: impl Iterator<Item = IntentNo>, by: IntentNo) {
-        for intent in operations {
-            if let Some(operation) = self.all.get_mut(&intent) {
-                operation.given_up_by.get_or_insert(by);
+    fn give_up(&mut self, operations: impl Iterator<Item = OperationNo>, by: OperationNo) {
+        for operation in operations {
+            if let Some(known) = self.all.get_mut(&operation) {
+                known.given_up_by.get_or_insert(by);
             }
         }
     }
 
-    fn end(&mut self, intent: IntentNo, outcome: &Outcome) {
-        self.unfinished_undos.remove(&intent);
-        if let Some(operation) = self.all.get_mut(&intent) {
-            operation.result = state_after(outcome);
+    fn end(&mut self, operation: OperationNo, outcome: &Outcome) {
+        self.unfinished_undos.remove(&operation);
+        if let Some(known) = self.all.get_mut(&operation) {
+            known.result = state_after(outcome);
         }
     }
 
     /// Notes which effects do not exist any more. `pending` are the undos that had not begun when the run ended.
-    pub fn note_undone(&mut self, pending: &BTreeSet<IntentNo>, children: &BTreeSet<IntentNo>) {
-        for (intent, operation) in &mut self.all {
-            let is_undone = match &operation.kind {
-                Kind::Step { has_undo, .. } => *has_undo && !pending.contains(intent),
-                Kind::Child { .. } => children.contains(intent),
+    pub fn note_undone(
+        &mut self,
+        pending: &BTreeSet<OperationNo>,
+        children: &BTreeSet<OperationNo>,
+    ) {
+        for (operation, known) in &mut self.all {
+            let is_undone = match &known.kind {
+                Kind::Step { has_undo, .. } => *has_undo && !pending.contains(operation),
+                Kind::Child { .. } => children.contains(operation),
                 Kind::Map { .. } => false,
             };
             if is_undone {
-                operation.result = EffectState::Undone;
+                known.result = EffectState::Undone;
             }
         }
     }
 
     /// The attached child runs that have completed.
-    pub fn completed_children(&self) -> impl Iterator<Item = (IntentNo, &RunId)> {
+    pub fn completed_children(&self) -> impl Iterator<Item = (OperationNo, &RunId)> {
         self.all
             .iter()
-            .filter_map(|(intent, operation)| match &operation.kind {
-                Kind::Child { run, .. } if operation.result == EffectState::Done => {
-                    Some((*intent, run))
+            .filter_map(|(operation, known)| match &known.kind {
+                Kind::Child { run, .. } if known.result == EffectState::Done => {
+                    Some((*operation, run))
                 }
                 Kind::Child { .. } | Kind::Step { .. } | Kind::Map { .. } => None,
             })
@@ -222,13 +226,13 @@ impl EndedOperations {
 
     /// The first operation that the function requested after it had seen a result that is lost. Everything from there
     /// on is requested again.
-    pub fn first_dropped(&self) -> IntentNo {
+    pub fn first_dropped(&self) -> OperationNo {
         let unfinished = self.unfinished_undos.first();
         let mut first = unfinished.map_or(self.next, |undo| *undo);
         loop {
             // Without the operations that are dropped, the function has given up fewer others.
             let lost = self.lost(first);
-            let after = lost.filter_map(|(_, operation)| operation.next_after_result);
+            let after = lost.filter_map(|(_, known)| known.next_after_result);
             match after.min().filter(|after| *after < first) {
                 Some(after) => first = after,
                 None => return first,
@@ -237,89 +241,93 @@ impl EndedOperations {
     }
 
     /// The row with the last operation before this one.
-    pub fn last_row_before(&self, first: IntentNo) -> Seq {
+    pub fn last_row_before(&self, first: OperationNo) -> Seq {
         let last = self.rows.range(..first).next_back();
         last.map_or(Seq(0), |(_, row)| *row)
     }
 
     /// The operations before `first` whose results cannot be kept, although the function needs them.
-    fn lost(&self, first: IntentNo) -> impl Iterator<Item = (IntentNo, &EndedOperation)> {
+    fn lost(&self, first: OperationNo) -> impl Iterator<Item = (OperationNo, &EndedOperation)> {
         let operations = self.all.range(..first);
         operations
-            .filter(move |(_, operation)| {
-                let is_given_up = operation.given_up_by.is_some_and(|by| by < first);
-                !is_given_up && !operation.is_done()
+            .filter(move |(_, known)| {
+                let is_given_up = known.given_up_by.is_some_and(|by| by < first);
+                !is_given_up && !known.is_done()
             })
-            .map(|(intent, operation)| (*intent, operation))
+            .map(|(operation, known)| (*operation, known))
     }
 
-    pub fn last_call(&self) -> Option<IntentNo> {
-        self.all.last_key_value().map(|(intent, _)| *intent)
+    pub fn last_call(&self) -> Option<OperationNo> {
+        self.all.last_key_value().map(|(operation, _)| *operation)
     }
 
     /// The numbers of the operations before `first` that have to be repeated, at least in part.
-    pub fn lost_before(&self, first: IntentNo) -> BTreeSet<IntentNo> {
-        self.lost(first).map(|(intent, _)| intent).collect()
+    pub fn lost_before(&self, first: OperationNo) -> BTreeSet<OperationNo> {
+        self.lost(first).map(|(operation, _)| operation).collect()
     }
 
     /// The maps before `first` that go on: only the items without a result are executed again.
-    pub fn open_maps(&self, first: IntentNo) -> Vec<Map> {
+    pub fn open_maps(&self, first: OperationNo) -> Vec<Map> {
         let operations = self.all.range(..first);
         operations
-            .filter_map(|(intent, operation)| {
-                let Kind::Map { spec, items } = &operation.kind else {
+            .filter_map(|(operation, known)| {
+                let Kind::Map { spec, items } = &known.kind else {
                     return None;
                 };
-                let is_given_up = operation.given_up_by.is_some_and(|by| by < first);
-                let is_used = operation.next_after_result.is_some_and(|next| next < first);
-                let is_over = is_given_up || (is_used && operation.is_done());
-                (!is_over).then(|| reopen(*intent, operation.key.clone(), spec, items))
+                let is_given_up = known.given_up_by.is_some_and(|by| by < first);
+                let is_used = known.next_after_result.is_some_and(|next| next < first);
+                let is_over = is_given_up || (is_used && known.is_done());
+                (!is_over).then(|| reopen(*operation, known.key.clone(), spec, items))
             })
             .collect()
     }
 
     /// The items of maps that were refused for good. They get new idempotency keys.
-    pub fn refused_items(&self, first: IntentNo) -> impl Iterator<Item = IntentNo> {
-        self.all.range(..first).flat_map(|(map, operation)| {
-            let items: &[EffectState] = match &operation.kind {
+    pub fn refused_items(&self, first: OperationNo) -> impl Iterator<Item = OperationNo> {
+        self.all.range(..first).flat_map(|(map, known)| {
+            let items: &[EffectState] = match &known.kind {
                 Kind::Map { items, .. } => items,
                 Kind::Step { .. } | Kind::Child { .. } => &[],
             };
             let refused = (map.0 + 1..).zip(items);
             let refused = refused.filter(|(_, state)| **state == EffectState::Failed);
-            refused.map(|(item, _)| IntentNo(item))
+            refused.map(|(item, _)| OperationNo(item))
         })
     }
 
     /// The steps without a clear answer that the function may request again.
-    pub fn unanswered(&self, first: IntentNo) -> Vec<(IntentNo, StepKey, Digest)> {
+    pub fn unanswered(&self, first: OperationNo) -> Vec<(OperationNo, StepKey, Digest)> {
         let dropped = self.all.range(first..);
-        let dropped = dropped.map(|(intent, operation)| (*intent, operation));
+        let dropped = dropped.map(|(operation, known)| (*operation, known));
         self.lost(first)
             .chain(dropped)
-            .filter(|(_, operation)| {
-                let is_step = matches!(operation.kind, Kind::Step { .. });
-                is_step && operation.result == EffectState::Unclear
+            .filter(|(_, known)| {
+                let is_step = matches!(known.kind, Kind::Step { .. });
+                is_step && known.result == EffectState::Unclear
             })
-            .map(|(intent, operation)| (intent, operation.key.clone(), operation.digest))
+            .map(|(operation, known)| (operation, known.key.clone(), known.digest))
             .collect()
     }
 
     /// What happens again if the function requests everything from `first` on again, and repeats these earlier
     /// operations. Completed items of a repeated map are kept.
-    pub fn repeated(&self, first: IntentNo, lost: &BTreeSet<IntentNo>) -> Vec<RepeatedEffect> {
+    pub fn repeated(
+        &self,
+        first: OperationNo,
+        lost: &BTreeSet<OperationNo>,
+    ) -> Vec<RepeatedEffect> {
         let mut repeated: Vec<RepeatedEffect> = Vec::new();
         let mut positions = BTreeMap::new();
-        for (intent, operation) in &self.all {
-            if *intent < first && !lost.contains(intent) {
+        for (operation, known) in &self.all {
+            if *operation < first && !lost.contains(operation) {
                 continue;
             }
-            let (name, child) = match &operation.kind {
+            let (name, child) = match &known.kind {
                 Kind::Step { step, .. } => (step, None),
                 Kind::Child { workflow, run } => (workflow, Some(run)),
                 Kind::Map { spec, .. } => (&spec.step.step, None),
             };
-            for (state, count) in operation.effects(*intent >= first) {
+            for (state, count) in known.effects(*operation >= first) {
                 let position = positions.entry((name, child.is_some(), state));
                 let position = *position.or_insert(repeated.len());
                 if let Some(earlier) = repeated.get_mut(position) {
@@ -329,7 +337,7 @@ impl EndedOperations {
                 repeated.push(RepeatedEffect {
                     name: name.clone(),
                     state,
-                    first: *intent,
+                    first: *operation,
                     count,
                     child: child.cloned(),
                 });
@@ -338,10 +346,9 @@ impl EndedOperations {
         repeated
     }
 
-    fn end_item(&mut self, item: IntentNo, outcome: &Outcome) {
+    fn end_item(&mut self, item: OperationNo, outcome: &Outcome) {
         let map = self.all.range_mut(..item).next_back();
-        let Some((map, Kind::Map { items, .. })) =
-            map.map(|(map, operation)| (map, &mut operation.kind))
+        let Some((map, Kind::Map { items, .. })) = map.map(|(map, known)| (map, &mut known.kind))
         else {
             return;
         };
@@ -402,7 +409,7 @@ fn state_after(outcome: &Outcome) -> EffectState {
     }
 }
 
-fn reopen(intent: IntentNo, key: StepKey, spec: &MapSpec, items: &[EffectState]) -> Map {
+fn reopen(operation: OperationNo, key: StepKey, spec: &MapSpec, items: &[EffectState]) -> Map {
     let positions = (0..).zip(items);
     let again = positions.filter(|(_, state)| **state != EffectState::Done);
     let again: Vec<u32> = again.map(|(position, _)| position).collect();
@@ -411,6 +418,6 @@ fn reopen(intent: IntentNo, key: StepKey, spec: &MapSpec, items: &[EffectState])
         begun,
         done: begun - u32::try_from(again.len()).unwrap_or(begun),
         again,
-        ..Map::new(intent, key, spec.clone())
+        ..Map::new(operation, key, spec.clone())
     }
 }

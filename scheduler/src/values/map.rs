@@ -11,7 +11,7 @@ use bytes::Bytes;
 use crate::{
     bounds,
     entry::MapSpec,
-    ids::{IntentNo, StepKey},
+    ids::{OperationNo, StepKey},
     large_payload,
     reply::{ItemOutcomes, Outcome},
     values::step::truncated,
@@ -23,7 +23,7 @@ const OUTCOME_BYTES: usize = 32;
 /// A map that has not ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Map {
-    pub intent: IntentNo,
+    pub operation: OperationNo,
     pub key: StepKey,
     /// The input is left out, because the journal has it.
     pub spec: Arc<MapSpec>,
@@ -34,7 +34,7 @@ pub struct Map {
     pub done: u32,
     pub failed: u32,
     /// The outcomes of items that the journal does not have yet, in the order in which they came.
-    pub outcomes: Vec<(IntentNo, Outcome)>,
+    pub outcomes: Vec<(OperationNo, Outcome)>,
     /// How the map ends once no item is in progress. Set by the first item that fails, unless the
     /// map continues after failures, and when the workflow does not need the map any more.
     pub failure: Option<Outcome>,
@@ -53,10 +53,10 @@ pub enum MapAction {
 }
 
 impl Map {
-    pub fn new(intent: IntentNo, key: StepKey, mut spec: MapSpec) -> Self {
+    pub fn new(operation: OperationNo, key: StepKey, mut spec: MapSpec) -> Self {
         spec.step.input = Bytes::new();
         Self {
-            intent,
+            operation,
             key,
             spec: Arc::new(spec),
             begun: 0,
@@ -69,24 +69,24 @@ impl Map {
     }
 
     /// Whether this is the number of one of its items.
-    pub fn has_item(&self, intent: IntentNo) -> bool {
-        intent > self.intent && intent.0 - self.intent.0 <= self.spec.items
+    pub fn has_item(&self, operation: OperationNo) -> bool {
+        operation > self.operation && operation.0 - self.operation.0 <= self.spec.items
     }
 
     /// The position of an item, from 0.
-    pub fn position_of(&self, item: IntentNo) -> u32 {
-        item.0 - self.intent.0 - 1
+    pub fn position_of(&self, item: OperationNo) -> u32 {
+        item.0 - self.operation.0 - 1
     }
 
     /// Returns the number of the item that begins now.
-    pub fn begin_item(&mut self) -> IntentNo {
+    pub fn begin_item(&mut self) -> OperationNo {
         let position = if self.again.is_empty() {
             self.begun += 1;
             self.begun - 1
         } else {
             self.again.remove(0)
         };
-        IntentNo(self.intent.0 + 1 + position)
+        OperationNo(self.operation.0 + 1 + position)
     }
 
     /// The number of items that have not begun.
@@ -97,7 +97,7 @@ impl Map {
 
     /// Records how an item ended. No item may fail after the one that stops the map, so that the
     /// journal has only one failure then.
-    pub fn end_item(&mut self, item: IntentNo, outcome: Outcome) {
+    pub fn end_item(&mut self, item: OperationNo, outcome: Outcome) {
         match &outcome {
             Outcome::Done(_) => self.done += 1,
             Outcome::Failed {
@@ -167,7 +167,7 @@ impl Map {
     /// Takes all outcomes that the journal does not have yet.
     pub fn take_outcomes(&mut self) -> Option<ItemOutcomes> {
         let outcomes = std::mem::take(&mut self.outcomes);
-        let map = self.intent;
+        let map = self.operation;
         (!outcomes.is_empty()).then_some(ItemOutcomes { map, outcomes })
     }
 }
@@ -214,7 +214,7 @@ mod tests {
             in_flight_max: 2,
             settle,
         };
-        Map::new(IntentNo(4), key, spec)
+        Map::new(OperationNo(4), key, spec)
     }
 
     fn done() -> Outcome {
@@ -234,12 +234,15 @@ mod tests {
         let mut map = map(false);
         assert_eq!(map.decide_next(0, 100), MapAction::Begin(2));
         assert_eq!(map.decide_next(0, 1), MapAction::Begin(1));
-        assert_eq!([map.begin_item(), map.begin_item()], [5, 6].map(IntentNo));
+        assert_eq!(
+            [map.begin_item(), map.begin_item()],
+            [5, 6].map(OperationNo)
+        );
         assert_eq!(map.decide_next(2, 100), MapAction::Wait);
-        map.end_item(IntentNo(6), done());
+        map.end_item(OperationNo(6), done());
         assert_eq!(map.decide_next(1, 100), MapAction::Begin(1));
-        assert!(map.has_item(IntentNo(9)));
-        assert!(!map.has_item(IntentNo(4)) && !map.has_item(IntentNo(10)));
+        assert!(map.has_item(OperationNo(9)));
+        assert!(!map.has_item(OperationNo(4)) && !map.has_item(OperationNo(10)));
         while map.begun < 5 {
             map.begin_item();
         }
@@ -251,9 +254,9 @@ mod tests {
         let mut map = map(false);
         map.begin_item();
         map.begin_item();
-        map.end_item(IntentNo(6), failed("too dark"));
+        map.end_item(OperationNo(6), failed("too dark"));
         assert_eq!(map.decide_next(1, 100), MapAction::Stop);
-        map.end_item(IntentNo(5), failed("too bright"));
+        map.end_item(OperationNo(5), failed("too bright"));
         let MapAction::End(Outcome::Failed { message, .. }) = map.decide_next(0, 100) else {
             panic!("the map continues");
         };
@@ -267,7 +270,7 @@ mod tests {
         map.begin_item();
         map.withdraw();
         assert_eq!(map.decide_next(1, 100), MapAction::Stop);
-        map.end_item(IntentNo(5), done());
+        map.end_item(OperationNo(5), done());
         let end = map.decide_next(0, 100);
         assert!(matches!(end, MapAction::End(Outcome::Cancelled(_))));
         assert_eq!(map.done, 1, "its effect has happened");
@@ -289,7 +292,7 @@ mod tests {
         assert_eq!(map.decide_next(0, 100), MapAction::End(counts));
         assert_eq!(map.take_full_row(), None);
         let row = map.take_outcomes().expect("no row of the journal has them");
-        assert_eq!((row.map, row.outcomes.len()), (IntentNo(4), 5));
+        assert_eq!((row.map, row.outcomes.len()), (OperationNo(4), 5));
         assert_eq!(map.take_outcomes(), None);
     }
 
@@ -297,11 +300,11 @@ mod tests {
     fn many_or_large_outcomes_fill_a_row_of_the_journal() {
         let mut map = map(false);
         let large = Bytes::from(vec![b'1'; bounds::ITEM_BYTES_PER_ROW]);
-        map.end_item(IntentNo(5), Outcome::Done(large));
+        map.end_item(OperationNo(5), Outcome::Done(large));
         assert!(map.take_full_row().is_some());
         for _ in 0..bounds::ITEMS_PER_ROW {
             assert_eq!(map.take_full_row(), None);
-            map.end_item(IntentNo(5), done());
+            map.end_item(OperationNo(5), done());
         }
         assert!(map.take_full_row().is_some());
     }
@@ -311,7 +314,7 @@ mod tests {
         for (unused, is_full) in [(1, false), (0, true)] {
             let message = "x".repeat(bounds::ITEM_BYTES_PER_ROW - "NO".len() - unused);
             let mut map = map(true);
-            map.end_item(IntentNo(5), failed(&message));
+            map.end_item(OperationNo(5), failed(&message));
             assert_eq!(map.take_full_row().is_some(), is_full);
         }
     }

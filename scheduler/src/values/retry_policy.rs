@@ -1,12 +1,12 @@
 //! Retry policies: decide after each failed attempt whether and when a step is retried.
 //!
-//! The jitter is a hash of run, intent and failure count, so that every replica computes the same
+//! The jitter is a hash of run, operation and failure count, so that every replica computes the same
 //! delay.
 
 use twox_hash::XxHash3_64;
 
 use crate::{
-    ids::{FeatureLevel, IntentNo, RunId},
+    ids::{FeatureLevel, OperationNo, RunId},
     levels,
     time::Millis,
 };
@@ -64,7 +64,7 @@ impl Jitter {
 #[derive(Debug, Clone, Copy)]
 pub struct DelayInputs<'a> {
     pub run: &'a RunId,
-    pub intent: IntentNo,
+    pub operation: OperationNo,
     /// The delay that the called service requested. It replaces the computed one.
     pub requested: Option<Millis>,
     pub jitter: Jitter,
@@ -134,7 +134,7 @@ impl RetryPolicy {
             Jitter::Bounded if self.factor_percent == 100 => (base, base.saturating_add(base / 10)),
             Jitter::Bounded => (base.div_ceil(2), base),
         };
-        let seed = u64::from(inputs.intent.0) << 32 | u64::from(failures);
+        let seed = u64::from(inputs.operation.0) << 32 | u64::from(failures);
         let hash = XxHash3_64::oneshot_with_seed(seed, inputs.run.as_str().as_bytes());
         let choices = max.saturating_sub(min).saturating_add(1);
         Millis(min + hash % choices)
@@ -152,7 +152,7 @@ mod tests {
     fn inputs(run: &RunId, jitter: Jitter) -> DelayInputs<'_> {
         DelayInputs {
             run,
-            intent: IntentNo(0),
+            operation: OperationNo(0),
             requested: None,
             jitter,
         }
@@ -198,7 +198,7 @@ mod tests {
         let delays = |policy: &RetryPolicy, jitter| {
             [1, 2, 3].map(|failures| {
                 let inputs = DelayInputs {
-                    intent: IntentNo(3),
+                    operation: OperationNo(3),
                     ..inputs(&run, jitter)
                 };
                 policy.jittered_delay(failures, inputs).0

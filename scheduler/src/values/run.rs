@@ -8,8 +8,8 @@
 mod calls;
 mod finished_run;
 mod folded_journal;
-mod group;
 mod items;
+mod partition;
 mod session;
 mod signals;
 mod wake_sources;
@@ -21,9 +21,9 @@ use litemap::LiteMap;
 
 use crate::{
     bounds,
-    entry::{Intent, Work},
+    entry::{Operation, Work},
     ids::{
-        AdvanceNo, DeliveryNo, Digest, Fence, Generation, IntentNo, Name, ParentSpan, ProcessId,
+        AdvanceNo, DeliveryNo, Digest, Fence, Generation, Name, OperationNo, ParentSpan, ProcessId,
         Protocol, RequestId, RunId, Seq, SessionId, StepKey, Token, Version,
     },
     reply::{Advanced, End, Status},
@@ -39,16 +39,16 @@ use crate::{
 };
 
 pub use calls::{Call, CallNumbers, NumberedCall};
-pub use finished_run::{FinishedRun, KeptIntents, KeySource, RestartData, UnansweredStep};
+pub use finished_run::{FinishedRun, KeptOperations, KeySource, RestartData, UnansweredStep};
 pub use folded_journal::FoldedJournal;
-pub use group::Group;
+pub use partition::PartitionRow;
 pub use session::Session;
 pub use signals::{BufferedSignal, Question};
 pub use wake_sources::{LeaseTarget, LimitWaiter, LiveLease, ReadyWork, WakeSource};
 pub use workflow::{Ramp, VersionRow, Workflow};
 
-/// A sorted vector, because most runs have few open intents and every command looks through them.
-pub type OpenIntents = LiteMap<IntentNo, OpenIntent>;
+/// A sorted vector, because most runs have few open operations and every command looks through them.
+pub type OpenOperations = LiteMap<OperationNo, OpenOperation>;
 
 /// An open run, which is one that has not ended. `FinishedRun` takes its place at the end.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -75,7 +75,7 @@ pub struct Run {
     pub drive: Option<DriverLease>,
     /// The newest driver's fence. An Advance under an older one is stale.
     pub newest_fence: Option<Fence>,
-    pub next_intent: IntentNo,
+    pub next_operation: OperationNo,
     pub next_seq: Seq,
     /// The size of the journal in the memory of a worker. Rows from before level `SECOND` do not count.
     pub journal_bytes: u64,
@@ -84,10 +84,10 @@ pub struct Run {
     pub last_delivery: DeliveryNo,
     pub folded: FoldedJournal,
     /// Steps, timers and waits. The items of maps that are in progress are steps as well.
-    pub open: OpenIntents,
-    /// Sorted by intent.
+    pub open: OpenOperations,
+    /// Sorted by operation.
     pub maps: Vec<Map>,
-    /// Sorted by intent.
+    /// Sorted by operation.
     pub undos: Vec<PendingUndo>,
     pub last_advance: Option<LastAdvance>,
     pub cached: Option<CachedWorkflow>,
@@ -116,8 +116,8 @@ pub struct Run {
     /// Whether workers withdraw what the function drops after a race. The first driver decides it, so that open runs
     /// go on as they have begun.
     pub withdraws_dropped: bool,
-    /// What a restart has kept from earlier generations, sorted by intent.
-    pub kept: Vec<KeptIntents>,
+    /// What a restart has kept from earlier generations, sorted by operation.
+    pub kept: Vec<KeptOperations>,
     /// Steps of earlier generations that keep their idempotency keys.
     pub unanswered: Vec<UnansweredStep>,
     /// Set for a child.
@@ -217,7 +217,7 @@ pub struct LastAdvance {
 
 /// An operation of the workflow that has no outcome yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct OpenIntent {
+pub struct OpenOperation {
     pub key: StepKey,
     pub kind: OpenKind,
 }
@@ -228,7 +228,7 @@ pub enum OpenKind {
     Timer {
         due: Timestamp,
     },
-    /// The fields are those of `IntentKind::Wait`.
+    /// The fields are those of `OperationKind::Wait`.
     Wait {
         signal: Name,
         due: Option<Timestamp>,
@@ -238,8 +238,8 @@ pub enum OpenKind {
         shape: Option<Arc<str>>,
         since: Timestamp,
     },
-    /// The steps since this intent are being undone.
-    UndoTo(IntentNo),
+    /// The steps since this operation are being undone.
+    UndoTo(OperationNo),
 }
 
 /// After the loss of this many workers, a run only gets a worker without other work.
@@ -269,12 +269,12 @@ impl Run {
             ready_since: Some(now),
             drive: None,
             newest_fence: None,
-            next_intent: IntentNo(0),
+            next_operation: OperationNo(0),
             next_seq: Seq(0),
             journal_bytes: 0,
             last_delivery: DeliveryNo(0),
             folded: FoldedJournal::default(),
-            open: OpenIntents::new(),
+            open: OpenOperations::new(),
             maps: Vec::new(),
             undos: Vec::new(),
             last_advance: None,
@@ -443,17 +443,17 @@ impl Run {
         }
     }
 
-    pub fn add_open_intent(&mut self, intent: IntentNo, key: StepKey, kind: OpenKind) {
-        let before = self.open.insert(intent, OpenIntent { key, kind });
+    pub fn add_open_operation(&mut self, operation: OperationNo, key: StepKey, kind: OpenKind) {
+        let before = self.open.insert(operation, OpenOperation { key, kind });
         assert!(
             before.is_none(),
-            "intent {intent} of run {} was opened twice",
+            "intent {operation} of run {} was opened twice",
             self.id
         );
     }
 
-    pub fn step(&self, intent: IntentNo) -> Option<&Step> {
-        match self.open.get(&intent).map(|open| &open.kind) {
+    pub fn step(&self, operation: OperationNo) -> Option<&Step> {
+        match self.open.get(&operation).map(|open| &open.kind) {
             Some(OpenKind::Step(step)) => Some(step),
             Some(OpenKind::Timer { .. } | OpenKind::Wait { .. } | OpenKind::UndoTo(_)) | None => {
                 None
@@ -461,8 +461,8 @@ impl Run {
         }
     }
 
-    pub fn step_mut(&mut self, intent: IntentNo) -> Option<&mut Step> {
-        match self.open.get_mut(&intent).map(|open| &mut open.kind) {
+    pub fn step_mut(&mut self, operation: OperationNo) -> Option<&mut Step> {
+        match self.open.get_mut(&operation).map(|open| &mut open.kind) {
             Some(OpenKind::Step(step)) => Some(Arc::make_mut(step)),
             Some(OpenKind::Timer { .. } | OpenKind::Wait { .. } | OpenKind::UndoTo(_)) | None => {
                 None
@@ -470,25 +470,25 @@ impl Run {
         }
     }
 
-    pub fn steps(&self) -> impl Iterator<Item = (IntentNo, &Step)> {
+    pub fn steps(&self) -> impl Iterator<Item = (OperationNo, &Step)> {
         self.open
             .iter()
-            .filter_map(|(intent, open)| match &open.kind {
-                OpenKind::Step(step) => Some((*intent, &**step)),
+            .filter_map(|(operation, open)| match &open.kind {
+                OpenKind::Step(step) => Some((*operation, &**step)),
                 OpenKind::Timer { .. } | OpenKind::Wait { .. } | OpenKind::UndoTo(_) => None,
             })
     }
 
     /// All open waits that people are expected to answer, each with the time when it began.
-    pub fn questions(&self) -> impl Iterator<Item = (IntentNo, Timestamp)> {
+    pub fn questions(&self) -> impl Iterator<Item = (OperationNo, Timestamp)> {
         self.open
             .iter()
-            .filter_map(|(intent, open)| match &open.kind {
+            .filter_map(|(operation, open)| match &open.kind {
                 OpenKind::Wait {
                     ask: Some(_),
                     since,
                     ..
-                } => Some((*intent, *since)),
+                } => Some((*operation, *since)),
                 OpenKind::Wait { .. }
                 | OpenKind::Step(_)
                 | OpenKind::Timer { .. }
@@ -496,25 +496,27 @@ impl Run {
             })
     }
 
-    pub fn undo(&self, intent: IntentNo) -> Option<&PendingUndo> {
-        self.undos.iter().find(|undo| undo.intent == intent)
+    pub fn undo(&self, operation: OperationNo) -> Option<&PendingUndo> {
+        self.undos.iter().find(|undo| undo.operation == operation)
     }
 
-    pub fn undo_mut(&mut self, intent: IntentNo) -> Option<&mut PendingUndo> {
-        self.undos.iter_mut().find(|undo| undo.intent == intent)
+    pub fn undo_mut(&mut self, operation: OperationNo) -> Option<&mut PendingUndo> {
+        self.undos
+            .iter_mut()
+            .find(|undo| undo.operation == operation)
     }
 
     /// The attempts at a step or an undo. `None` for the run itself.
     pub fn attempts_mut(&mut self, work: &Work) -> Option<&mut Attempts> {
         match work {
             Work::Run(_) => None,
-            Work::Step(_, intent) => self.step_mut(*intent).map(|step| &mut step.attempts),
-            Work::Undo(_, intent) => self.undo_mut(*intent)?.attempts.as_mut(),
+            Work::Step(_, operation) => self.step_mut(*operation).map(|step| &mut step.attempts),
+            Work::Undo(_, operation) => self.undo_mut(*operation)?.attempts.as_mut(),
         }
     }
 
-    pub fn remove_undo(&mut self, intent: IntentNo) {
-        self.undos.retain(|undo| undo.intent != intent);
+    pub fn remove_undo(&mut self, operation: OperationNo) {
+        self.undos.retain(|undo| undo.operation != operation);
     }
 
     /// The number of runs that wait for this one, directly or through others.
@@ -536,7 +538,7 @@ impl Run {
             return None;
         }
         let undo = self.undos.iter().rev().find(|undo| self.must_undo(undo))?;
-        let step_is_over = self.step(undo.intent).is_none();
+        let step_is_over = self.step(undo.operation).is_none();
         step_is_over.then_some(undo)
     }
 
@@ -582,8 +584,8 @@ impl Run {
     }
 
     /// Whether the result of an open step is not needed any more, so that it is not retried.
-    pub fn is_withdrawn(&self, intent: IntentNo) -> bool {
-        self.is_ending() || self.step(intent).is_some_and(|step| step.withdrawn)
+    pub fn is_withdrawn(&self, operation: OperationNo) -> bool {
+        self.is_ending() || self.step(operation).is_some_and(|step| step.withdrawn)
     }
 
     /// Whether no operation of the workflow is open.
@@ -634,23 +636,23 @@ impl Run {
         self.reports.push(fence);
     }
 
-    /// The generation that executed an intent.
-    pub fn generation_of(&self, intent: IntentNo) -> Generation {
-        finished_run::generation_of(self.generation, &self.kept, intent)
+    /// The generation that executed an operation.
+    pub fn generation_of(&self, operation: OperationNo) -> Generation {
+        finished_run::generation_of(self.generation, &self.kept, operation)
     }
 
     /// What the idempotency key of a step is made of.
-    pub fn key_source(&self, intent: IntentNo) -> KeySource {
-        KeySource::find(self.generation, &self.kept, &self.unanswered, intent)
+    pub fn key_source(&self, operation: OperationNo) -> KeySource {
+        KeySource::find(self.generation, &self.kept, &self.unanswered, operation)
     }
 
     /// Gives a step the idempotency key of an earlier generation, if it had no clear answer there.
-    pub fn keep_key(&mut self, intent: &Intent) -> bool {
+    pub fn keep_key(&mut self, operation: &Operation) -> bool {
         let is_same = |step: &&mut UnansweredStep| {
-            step.again.is_none() && step.key == intent.key && step.digest == intent.digest
+            step.again.is_none() && step.key == operation.key && step.digest == operation.digest
         };
         let unanswered = self.unanswered.iter_mut().find(is_same);
-        unanswered.is_some_and(|step| step.again.replace(intent.number).is_none())
+        unanswered.is_some_and(|step| step.again.replace(operation.number).is_none())
     }
 
     /// Whether a person has to decide about a step or an undo.

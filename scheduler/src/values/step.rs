@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crate::{
     bounds,
     entry::{AttemptOutcome, StepSpec},
-    ids::{Fence, IntentNo, LimitName, Name, Seq, SessionId, Ticket},
+    ids::{Fence, LimitName, Name, OperationNo, Seq, SessionId, Ticket},
     time::{Millis, Timestamp},
     values::retry_policy::{DelayInputs, RetryDecision, RetryPolicy},
 };
@@ -261,7 +261,7 @@ pub struct Step {
     pub step: Name,
     /// `None` executes the step on the worker that drives the run.
     pub queue: Option<Name>,
-    /// The journal row of the intent, which contains the input.
+    /// The journal row of the operation, which contains the input.
     pub input_seq: Seq,
     pub retry: RetryPolicy,
     /// The most time that one attempt may take.
@@ -357,8 +357,8 @@ impl Step {
 /// the workflow requests it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PendingUndo {
-    /// The intent of the step that it undoes.
-    pub intent: IntentNo,
+    /// The number of the step that it undoes.
+    pub operation: OperationNo,
     /// The name of that step.
     pub step: Name,
     /// The name under which workers register the undo.
@@ -414,7 +414,7 @@ mod tests {
         let mut attempts = leased_at_100_ms();
         let delay = DelayInputs {
             run: &RunId::from_stored("r"),
-            intent: IntentNo(0),
+            operation: OperationNo(0),
             requested: Some(Millis(50)),
             jitter: Jitter::Bounded,
         };

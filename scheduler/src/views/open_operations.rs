@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::{
-    ids::{Fence, IntentNo, LimitName, Name, SessionId},
+    ids::{Fence, LimitName, Name, OperationNo, SessionId},
     time::Timestamp,
     values::{
         map::Map,
@@ -17,7 +17,7 @@ use crate::{
 /// An open operation of a run, or a pending undo.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OpenView {
-    pub intent: IntentNo,
+    pub operation: OperationNo,
     /// The name of the step or signal, or `sleep`.
     pub name: String,
     /// One of `attempt_state`, or `timer`, `wait` or `map`.
@@ -47,25 +47,25 @@ pub struct ItemCounts {
     pub failed: u32,
     pub in_flight: u32,
     /// The first item that waits for a person.
-    pub stuck: Option<IntentNo>,
+    pub stuck: Option<OperationNo>,
 }
 
-/// The open steps, maps, timers and waits of a run, sorted by intent. A map stands for its items.
-pub fn open_intents(run: &Run) -> Vec<OpenView> {
-    let operations = run.open.iter().filter_map(|(intent, open)| {
+/// The open steps, maps, timers and waits of a run, sorted by operation. A map stands for its items.
+pub fn open_operations(run: &Run) -> Vec<OpenView> {
+    let operations = run.open.iter().filter_map(|(operation, open)| {
         let view = match &open.kind {
-            OpenKind::Step(_) if run.is_item(*intent) => return None,
-            OpenKind::Step(step) => open_step(*intent, step),
+            OpenKind::Step(_) if run.is_item(*operation) => return None,
+            OpenKind::Step(step) => open_step(*operation, step),
             OpenKind::Timer { due } => OpenView {
                 due: Some(*due),
-                ..without_attempts(*intent, "sleep", "timer")
+                ..without_attempts(*operation, "sleep", "timer")
             },
             OpenKind::Wait {
                 signal, due, shape, ..
             } => OpenView {
                 due: *due,
                 shape: shape.clone(),
-                ..without_attempts(*intent, signal.as_str(), "wait")
+                ..without_attempts(*operation, signal.as_str(), "wait")
             },
             OpenKind::UndoTo(_) => return None, // its undos are listed
         };
@@ -73,16 +73,16 @@ pub fn open_intents(run: &Run) -> Vec<OpenView> {
     });
     let maps = run.maps.iter().map(|map| open_map(run, map));
     let mut all: Vec<OpenView> = operations.chain(maps).collect();
-    all.sort_by_key(|open| open.intent);
+    all.sort_by_key(|open| open.operation);
     all
 }
 
 /// A map has the last error of the first item that is retried or held.
 fn open_map(run: &Run, map: &Map) -> OpenView {
     let step = &map.spec.step;
-    let has_failed = |(_, item): &(IntentNo, &Step)| !item.attempts.last_error.is_empty();
-    let last_error = run.items_of(map).find(has_failed).map(|(intent, item)| {
-        let position = map.position_of(intent);
+    let has_failed = |(_, item): &(OperationNo, &Step)| !item.attempts.last_error.is_empty();
+    let last_error = run.items_of(map).find(has_failed).map(|(operation, item)| {
+        let position = map.position_of(operation);
         format!("item {position}: {}", item.attempts.last_error)
     });
     let retries = run.items_of(map);
@@ -98,15 +98,15 @@ fn open_map(run: &Run, map: &Map) -> OpenView {
             done: map.done,
             failed: map.failed,
             in_flight: u32::try_from(run.items_of(map).count()).unwrap_or(u32::MAX),
-            stuck: stuck.map(|(intent, _)| intent),
+            stuck: stuck.map(|(operation, _)| operation),
         }),
-        ..without_attempts(map.intent, step.step.as_str(), "map")
+        ..without_attempts(map.operation, step.step.as_str(), "map")
     }
 }
 
-fn without_attempts(intent: IntentNo, name: &str, state: &'static str) -> OpenView {
+fn without_attempts(operation: OperationNo, name: &str, state: &'static str) -> OpenView {
     OpenView {
-        intent,
+        operation,
         name: name.to_owned(),
         state,
         attempt: 0,
@@ -121,29 +121,29 @@ fn without_attempts(intent: IntentNo, name: &str, state: &'static str) -> OpenVi
     }
 }
 
-pub(crate) fn open_step(intent: IntentNo, step: &Step) -> OpenView {
+pub(crate) fn open_step(operation: OperationNo, step: &Step) -> OpenView {
     OpenView {
         queue: step.queue.clone(),
         limits: step.limits.clone(),
-        ..with_attempts(intent, step.handler_name(), &step.attempts)
+        ..with_attempts(operation, step.handler_name(), &step.attempts)
     }
 }
 
 pub(crate) fn open_undo(undo: &PendingUndo, attempts: &Attempts) -> OpenView {
     OpenView {
         queue: Some(undo.queue.clone()),
-        ..with_attempts(undo.intent, &undo.undo, attempts)
+        ..with_attempts(undo.operation, &undo.undo, attempts)
     }
 }
 
-fn with_attempts(intent: IntentNo, name: &Name, attempts: &Attempts) -> OpenView {
+fn with_attempts(operation: OperationNo, name: &Name, attempts: &Attempts) -> OpenView {
     OpenView {
         attempt: attempts.count,
         due: attempts.retry_at(),
         last_error: attempts.last_error.clone(),
         lease: attempts.lease().map(|lease| (lease.session, lease.fence)),
         saved: attempts.saved_value().cloned(),
-        ..without_attempts(intent, name.as_str(), attempt_state(attempts))
+        ..without_attempts(operation, name.as_str(), attempt_state(attempts))
     }
 }
 
@@ -162,7 +162,7 @@ pub fn attempt_state(attempts: &Attempts) -> &'static str {
 pub fn undo_state(run: &Run, undo: &PendingUndo) -> &'static str {
     match &undo.attempts {
         Some(attempts) => attempt_state(attempts),
-        None if run.step(undo.intent).is_some() => "waits-for-step",
+        None if run.step(undo.operation).is_some() => "waits-for-step",
         None if undo.requested => "scheduled",
         None if undo.withdrawn && !run.is_ending() => "withdrawn",
         None => "owed",

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::{
-    ids::{IntentNo, Name, RunId, Token},
+    ids::{Name, OperationNo, RunId, Token},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, TypedRows},
     time::Timestamp,
     values::run::{OpenKind, Run},
@@ -14,7 +14,7 @@ use crate::{
 pub struct QuestionView {
     pub run: RunId,
     pub workflow: Name,
-    pub intent: IntentNo,
+    pub operation: OperationNo,
     pub signal: Name,
     /// The text of the question.
     pub ask: String,
@@ -30,7 +30,7 @@ pub struct QuestionView {
 }
 
 /// A page of questions begins after this one.
-pub type QuestionStart = Option<(Timestamp, RunId, IntentNo)>;
+pub type QuestionStart = Option<(Timestamp, RunId, OperationNo)>;
 
 /// A page of open questions, oldest first, and the start of the next page.
 pub fn questions<R: ReadRows + ?Sized>(
@@ -38,23 +38,23 @@ pub fn questions<R: ReadRows + ?Sized>(
     after: &QuestionStart,
     limit: usize,
 ) -> Result<(Vec<QuestionView>, QuestionStart), Fault> {
-    let (since, run, intent) = after
+    let (since, run, operation) = after
         .clone()
-        .unwrap_or_else(|| (Timestamp(0), RunId::from_stored(""), IntentNo(0)));
-    let start = Key::OpenQuestion(since, run, intent);
+        .unwrap_or_else(|| (Timestamp(0), RunId::from_stored(""), OperationNo(0)));
+    let start = Key::OpenQuestion(since, run, operation);
     let mut listed = Vec::new();
     rows.scan(&KeyRange::after(start, PrefixDepth::Kind), &mut |key, _| {
-        let Key::OpenQuestion(since, run, intent) = key else {
+        let Key::OpenQuestion(since, run, operation) = key else {
             return false;
         };
-        listed.push((since, run, intent));
+        listed.push((since, run, operation));
         listed.len() < limit
     })?;
     let next = listed.last().filter(|_| listed.len() == limit).cloned();
     let mut page = Vec::new();
-    for (_, id, intent) in listed {
+    for (_, id, operation) in listed {
         let run = rows.run(&id)?;
-        page.extend(run.and_then(|run| question(&run, intent)));
+        page.extend(run.and_then(|run| question(&run, operation)));
     }
     Ok((page, next))
 }
@@ -69,22 +69,24 @@ pub fn questions_of<R: ReadRows + ?Sized>(
     let Some(run) = rows.run(id)? else {
         return Ok((Vec::new(), None));
     };
-    let after = after.as_ref().map(|(since, _, intent)| (*since, *intent));
-    let listed = run.questions().map(|(intent, since)| (since, intent));
+    let after = after
+        .as_ref()
+        .map(|(since, _, operation)| (*since, *operation));
+    let listed = run.questions().map(|(operation, since)| (since, operation));
     let mut listed: Vec<_> = listed.filter(|place| Some(*place) > after).collect();
     listed.sort_unstable();
     let has_more = listed.len() > limit;
     listed.truncate(limit);
     let next = listed.last().filter(|_| has_more);
-    let next = next.map(|(since, intent)| (*since, run.id.clone(), *intent));
+    let next = next.map(|(since, operation)| (*since, run.id.clone(), *operation));
     let page = listed
         .iter()
-        .filter_map(|(_, intent)| question(&run, *intent));
+        .filter_map(|(_, operation)| question(&run, *operation));
     Ok((page.collect(), next))
 }
 
 /// The question of an open wait.
-pub fn question(run: &Run, intent: IntentNo) -> Option<QuestionView> {
+pub fn question(run: &Run, operation: OperationNo) -> Option<QuestionView> {
     let OpenKind::Wait {
         signal,
         due,
@@ -93,14 +95,14 @@ pub fn question(run: &Run, intent: IntentNo) -> Option<QuestionView> {
         yes_or_no,
         shape,
         since,
-    } = &run.open.get(&intent)?.kind
+    } = &run.open.get(&operation)?.kind
     else {
         return None;
     };
     Some(QuestionView {
         run: run.id.clone(),
         workflow: run.workflow.clone(),
-        intent,
+        operation,
         signal: signal.clone(),
         ask: ask.clone().unwrap_or_default(),
         token: *token,

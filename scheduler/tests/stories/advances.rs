@@ -39,7 +39,7 @@ fn an_advance_from_one_step_to_the_next_writes_no_row_of_an_index() {
 }
 
 #[test]
-fn a_drive_goes_on_while_its_worker_has_more_intents_to_send() {
+fn a_drive_goes_on_while_its_worker_has_more_operations_to_send() {
     let mut story = Story::new();
     let worker = story.worker("w1");
     let id = story.start("order-1");
@@ -61,7 +61,7 @@ fn an_advance_that_skips_a_number_is_refused() {
         (|advance| advance.number.0 += 1, "1 comes next"),
         (|advance| advance.seen.0 += 1, "delivery 1 of run order-1"),
         (
-            |advance| advance.intents[0].number.0 += 1,
+            |advance| advance.operations[0].number.0 += 1,
             "intent 0 comes next, not 1",
         ),
     ];
@@ -99,7 +99,7 @@ fn a_published_value_can_be_read_until_a_new_generation_begins() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let publish = IntentKind::Publish {
+    let publish = OperationKind::Publish {
         view: name("stage"),
         value: bytes("\"shipped\""),
     };
@@ -147,7 +147,7 @@ fn a_command_that_breaks_a_rule_changes_nothing_and_quarantines_its_run() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let publish = |value| IntentKind::Publish {
+    let publish = |value| OperationKind::Publish {
         view: name("stage"),
         value: bytes(value),
     };
@@ -155,10 +155,10 @@ fn a_command_that_breaks_a_rule_changes_nothing_and_quarantines_its_run() {
     let before = story.journal(&id);
     // With this row, the next step gets the number of the first one, which is still open.
     let mut run = Arc::unwrap_or_clone(story.live_run(&id));
-    run.next_intent = IntentNo(0);
+    run.next_operation = OperationNo(0);
     let key = Key::Run(id.clone());
     story.rows.put(key, Row::Run(Arc::new(run)));
-    driver.next_intent = 0;
+    driver.next_operation = 0;
     let reply = story.advance(&mut driver, vec![], vec![publish("2"), charge()]);
     assert_eq!(reply, Reply::Quarantined);
     assert_eq!(story.status(&id), Status::Quarantined);
@@ -194,20 +194,20 @@ fn an_entry_with_an_earlier_time_does_not_set_the_clock_back() {
 }
 
 #[test]
-fn the_input_of_a_step_is_in_the_journal_row_that_has_its_intent() {
+fn the_input_of_a_step_is_in_the_journal_row_that_has_its_operation() {
     let mut story = Story::new();
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
     let steps = ["1", "2"].map(|input| {
-        IntentKind::Step(StepSpec {
+        OperationKind::Step(StepSpec {
             input: bytes(input),
             ..step("charge")
         })
     });
     story.advance(&mut driver, vec![], steps.into());
     let row = story.journal(&id).pop().unwrap();
-    let inputs = [0, 1, 2].map(|intent| step_input(&row, IntentNo(intent)));
+    let inputs = [0, 1, 2].map(|operation| step_input(&row, OperationNo(operation)));
     assert_eq!(inputs, [Some(bytes("1")), Some(bytes("2")), None]);
 }
 
@@ -259,7 +259,7 @@ fn a_repeated_advance_gets_the_first_answer_with_only_live_grants() {
     let Reply::Advanced(advanced) = first else {
         panic!()
     };
-    let work = Work::Step(id.clone(), IntentNo(0));
+    let work = Work::Step(id.clone(), OperationNo(0));
     story.propose(LeaderCommand::ExpireLeases(ExpireLeases::Attempt {
         work,
         fence: advanced.grants[0].fence,
@@ -290,8 +290,8 @@ fn a_repeated_advance_gets_the_deliveries_of_the_first_reply_and_no_later_ones()
         let id = story.start("order-1");
         let mut driver = story.drive(&id, worker);
         let [a, b, c] = ["a", "b", "c"].map(|signal| wait_for(signal, None));
-        let intents = vec![a, b, c, charge()];
-        story.advance(&mut driver, vec![], intents);
+        let operations = vec![a, b, c, charge()];
+        story.advance(&mut driver, vec![], operations);
         story.signal(&id, "a", "s1");
         story.signal(&id, "b", "s2");
         let advance = ClientCommand::Advance(driver.next_advance(vec![], vec![]));
@@ -355,7 +355,7 @@ fn an_ending_is_refused_while_deliveries_wait_and_all_else_is_kept() {
     let reply = story.advance(&mut driver, vec![done], vec![complete()]);
     assert_eq!(outcome(&reply), &AdvanceOutcome::DeliveriesWait);
     assert_eq!(driver.seen, 1);
-    driver.next_intent -= 1; // the intent that ends the run was not applied
+    driver.next_operation -= 1; // the operation that ends the run was not applied
     let reply = story.advance(&mut driver, vec![], vec![complete()]);
     assert_eq!(outcome(&reply), &AdvanceOutcome::Finished);
 }
@@ -387,13 +387,13 @@ fn the_steps_after_an_output_that_does_not_count_are_refused() {
     story.advance(&mut driver, vec![], vec![charge()]);
     let done = driver.done(0);
     story.propose(LeaderCommand::ExpireLeases(ExpireLeases::Attempt {
-        work: Work::Step(id.clone(), IntentNo(0)),
+        work: Work::Step(id.clone(), OperationNo(0)),
         fence: done.fence,
     }));
-    let ship = IntentKind::Step(step("ship"));
+    let ship = OperationKind::Step(step("ship"));
     let reply = story.advance(&mut driver, vec![done], vec![ship]);
     assert_eq!(outcome(&reply), &AdvanceOutcome::Superseded);
-    assert_eq!(story.live_run(&id).next_intent, IntentNo(1));
+    assert_eq!(story.live_run(&id).next_operation, OperationNo(1));
     assert_eq!(
         story.status(&id),
         Status::Ready,
@@ -411,11 +411,11 @@ fn a_late_output_does_not_end_the_leases_on_other_steps() {
         certainty: Certainty::AtMostOnce,
         ..step("ship")
     };
-    let both = vec![charge(), IntentKind::Step(ship)];
+    let both = vec![charge(), OperationKind::Step(ship)];
     story.advance(&mut driver, vec![], both);
     let late = driver.done(0);
     story.propose(LeaderCommand::ExpireLeases(ExpireLeases::Attempt {
-        work: Work::Step(id.clone(), IntentNo(0)),
+        work: Work::Step(id.clone(), OperationNo(0)),
         fence: late.fence,
     }));
     let reply = story.advance(&mut driver, vec![late], vec![]);
@@ -466,8 +466,8 @@ fn an_interrupted_drive_gets_no_further_steps() {
     let reply = story.advance(&mut driver, vec![done], vec![]);
     assert_eq!(outcome(&reply), &AdvanceOutcome::Finished);
     let next = story.drive(&id, worker);
-    let retried: Vec<IntentNo> = next.grants.iter().map(|grant| grant.intent).collect();
-    assert_eq!(retried, [IntentNo(1)]);
+    let retried: Vec<OperationNo> = next.grants.iter().map(|grant| grant.operation).collect();
+    assert_eq!(retried, [OperationNo(1)]);
 }
 
 #[test]
@@ -478,15 +478,15 @@ fn a_drive_that_a_pause_has_interrupted_opens_no_steps_after_the_run_was_resumed
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], vec![charge()]);
     story.send(RunAction::Pause.command(story.change(&id, "p")));
-    let ship = IntentKind::Step(step("ship"));
+    let ship = OperationKind::Step(step("ship"));
     let reply = story.advance(&mut driver, vec![], vec![ship.clone()]);
     assert_eq!(outcome(&reply), &AdvanceOutcome::Interrupted);
     story.send(RunAction::Resume.command(story.change(&id, "r")));
-    driver.next_intent -= 1; // the step was refused
+    driver.next_operation -= 1; // the step was refused
     let done = driver.done(0);
     let reply = story.advance(&mut driver, vec![done], vec![ship]);
     assert_eq!(outcome(&reply), &AdvanceOutcome::Finished);
-    assert_eq!(story.live_run(&id).next_intent, IntentNo(1));
+    assert_eq!(story.live_run(&id).next_operation, OperationNo(1));
     assert_eq!(
         story.status(&id),
         Status::Ready,

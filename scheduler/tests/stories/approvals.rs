@@ -11,9 +11,9 @@ use holdfast_scheduler::{
 
 use crate::story::*;
 
-/// Starts a run and sends these intents. If one of them is a question, the run waits for its
+/// Starts a run and sends these operations. If one of them is a question, the run waits for its
 /// answer.
-fn run_with(story: &mut Story, id: &str, kinds: Vec<IntentKind>) -> (RunId, Driver) {
+fn run_with(story: &mut Story, id: &str, kinds: Vec<OperationKind>) -> (RunId, Driver) {
     let worker = story.worker("w1");
     let id = story.start(id);
     let mut driver = story.drive(&id, worker);
@@ -55,7 +55,10 @@ fn an_answer_by_token_reaches_the_workflow_and_keeps_its_author_and_time() {
     let answered = story.resolve(&id, 7, "ada", "true");
     assert_eq!(answered, Reply::Changed(Status::Ready));
     let row = story.journal(&id).pop().unwrap();
-    assert_eq!(row.outcomes, [(IntentNo(0), Outcome::Done(bytes("true")))]);
+    assert_eq!(
+        row.outcomes,
+        [(OperationNo(0), Outcome::Done(bytes("true")))]
+    );
     assert_eq!(row.note.as_deref(), Some("approval was answered by ada"));
     assert_eq!(answers(&story, &id), [("ada".to_owned(), story.now.0)]);
 }
@@ -128,7 +131,7 @@ fn a_token_answers_its_own_wait_and_not_another_for_the_same_signal() {
     let (id, _) = run_with(&mut story, "order-1", kinds);
     story.resolve(&id, 8, "ada", "true");
     let row = story.journal(&id).pop().unwrap();
-    assert_eq!(row.outcomes[0].0, IntentNo(1));
+    assert_eq!(row.outcomes[0].0, OperationNo(1));
 }
 
 #[test]

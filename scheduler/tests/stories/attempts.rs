@@ -40,9 +40,13 @@ fn a_driver_gets_as_many_steps_as_it_has_free_slots_and_the_others_later() {
     let Reply::Advanced(advanced) = story.send(ClientCommand::Advance(advance)) else {
         panic!("the Advance was refused")
     };
-    let granted: Vec<IntentNo> = advanced.grants.iter().map(|grant| grant.intent).collect();
-    assert_eq!(granted, [IntentNo(0)]);
-    let second = Work::Step(id, IntentNo(1));
+    let granted: Vec<OperationNo> = advanced
+        .grants
+        .iter()
+        .map(|grant| grant.operation)
+        .collect();
+    assert_eq!(granted, [OperationNo(0)]);
+    let second = Work::Step(id, OperationNo(1));
     let other = story.worker("w2");
     assert_eq!(story.grant(second.clone(), other), Reply::NothingToDo);
     assert_eq!(story.grant(second, worker), Reply::Done);
@@ -60,7 +64,7 @@ fn a_step_without_attempts_left_pauses_its_run_until_it_is_retried() {
         max_attempts: Some(1),
         ..RetryPolicy::default()
     };
-    let kind = IntentKind::Step(StepSpec {
+    let kind = OperationKind::Step(StepSpec {
         retry,
         ..step("charge")
     });
@@ -90,7 +94,7 @@ fn a_step_is_granted_only_to_a_worker_that_serves_its_queue_and_has_registered_i
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
     let on_queue = |queue, name_of_step| {
-        IntentKind::Step(StepSpec {
+        OperationKind::Step(StepSpec {
             queue: Some(name(queue)),
             ..step(name_of_step)
         })
@@ -101,7 +105,7 @@ fn a_step_is_granted_only_to_a_worker_that_serves_its_queue_and_has_registered_i
         on_queue("q", "mail"),
     ];
     story.advance(&mut driver, vec![], steps);
-    let replies = [0, 1, 2].map(|n| story.grant(Work::Step(id.clone(), IntentNo(n)), worker));
+    let replies = [0, 1, 2].map(|n| story.grant(Work::Step(id.clone(), OperationNo(n)), worker));
     let refused = Reply::NothingToDo;
     assert_eq!(replies, [refused.clone(), refused, Reply::Done]);
 }
@@ -112,7 +116,7 @@ fn a_lost_step_that_must_run_at_most_once_pauses_its_run() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let kind = IntentKind::Step(StepSpec {
+    let kind = OperationKind::Step(StepSpec {
         certainty: Certainty::AtMostOnce,
         ..step("charge")
     });
@@ -139,7 +143,7 @@ fn a_lost_step_that_must_run_at_most_once_fails_with_a_code_of_its_own_if_its_po
         let mut once = step("charge");
         once.certainty = Certainty::AtMostOnce;
         once.retry.give_up = give_up;
-        story.advance(&mut driver, vec![], vec![IntentKind::Step(once)]);
+        story.advance(&mut driver, vec![], vec![OperationKind::Step(once)]);
         story.lose_worker(worker);
         assert_eq!(story.status(&id), status);
         let outcomes = story.journal(&id).into_iter().flat_map(|row| row.outcomes);
@@ -159,7 +163,7 @@ fn a_lost_step_that_must_run_at_most_once_fails_with_a_code_of_its_own_if_its_po
 
 /// Ends the lease on the first step because its attempt took too long.
 fn expire_attempt(story: &mut Story, id: &RunId, fence: Fence) -> Reply {
-    let work = Work::Step(id.clone(), IntentNo(0));
+    let work = Work::Step(id.clone(), OperationNo(0));
     story.propose(LeaderCommand::ExpireLeases(ExpireLeases::Attempt {
         work,
         fence,
@@ -176,7 +180,7 @@ fn a_step_that_must_run_at_most_once_is_not_retried_after_a_timeout() {
         let worker = story.worker("w1");
         let id = story.start("order-1");
         let mut driver = story.drive(&id, worker);
-        let kind = IntentKind::Step(StepSpec {
+        let kind = OperationKind::Step(StepSpec {
             certainty,
             ..step("charge")
         });
@@ -213,7 +217,7 @@ fn a_step_that_has_given_up_gets_all_its_attempts_again_when_its_run_is_resumed(
     let mut driver = story.drive(&id, worker);
     let mut twice = step("charge");
     twice.retry.max_attempts = Some(2);
-    story.advance(&mut driver, vec![], vec![IntentKind::Step(twice)]);
+    story.advance(&mut driver, vec![], vec![OperationKind::Step(twice)]);
     for attempt in 1..=4 {
         let failed = driver.failed(0);
         story.advance(&mut driver, vec![failed], vec![]);
@@ -237,14 +241,14 @@ fn after_a_lost_attempt_a_probe_supplies_the_output_of_the_step() {
     let id = story.start("order-1");
     let mut driver = story.drive(&id, a);
     let certainty = Certainty::Reconcile(name("find"));
-    let kind = IntentKind::Step(StepSpec {
+    let kind = OperationKind::Step(StepSpec {
         certainty,
         ..step("charge")
     });
     story.advance(&mut driver, vec![], vec![kind]);
     story.lose_worker(a);
     assert_eq!(
-        story.grant(Work::Step(id.clone(), IntentNo(0)), b),
+        story.grant(Work::Step(id.clone(), OperationNo(0)), b),
         Reply::Done
     );
     let fence = story.granted_fence();
@@ -255,7 +259,7 @@ fn after_a_lost_attempt_a_probe_supplies_the_output_of_the_step() {
     let row = story.journal(&id).pop().unwrap();
     assert_eq!(
         row.outcomes,
-        [(IntentNo(0), Outcome::Done(bytes("\"receipt\"")))]
+        [(OperationNo(0), Outcome::Done(bytes("\"receipt\"")))]
     );
 }
 
@@ -267,14 +271,14 @@ fn a_step_runs_again_if_its_probe_finds_no_effect_and_no_undo_is_pending() {
     let mut driver = story.drive(&id, a);
     let certainty = Certainty::Reconcile(name("find"));
     let undo = Some(name("refund"));
-    let kind = IntentKind::Step(StepSpec {
+    let kind = OperationKind::Step(StepSpec {
         certainty,
         undo,
         ..step("charge")
     });
     story.advance(&mut driver, vec![], vec![kind]);
     story.lose_worker(a);
-    story.grant(Work::Step(id.clone(), IntentNo(0)), b);
+    story.grant(Work::Step(id.clone(), OperationNo(0)), b);
     let fence = story.granted_fence();
     story.report(&id, 0, fence, AttemptOutcome::Absent);
     assert!(story.live_run(&id).undos.is_empty());
@@ -293,7 +297,7 @@ fn a_returned_lease_does_not_count_as_a_failure() {
         ..ReturnLeases::default()
     }));
     let run = story.live_run(&id);
-    assert_eq!(run.step(IntentNo(0)).unwrap().attempts.failures, 0);
+    assert_eq!(run.step(OperationNo(0)).unwrap().attempts.failures, 0);
     assert_eq!(story.status(&id), Status::Ready);
 }
 
@@ -304,7 +308,7 @@ fn a_step_that_never_began_is_given_to_another_worker_even_if_it_must_not_be_rep
     let id = story.start("order-1");
     let mut driver = story.drive(&id, a);
     let once = |queue| {
-        IntentKind::Step(StepSpec {
+        OperationKind::Step(StepSpec {
             certainty: Certainty::AtMostOnce,
             queue,
             ..step("mail")
@@ -312,12 +316,12 @@ fn a_step_that_never_began_is_given_to_another_worker_even_if_it_must_not_be_rep
     };
     let steps = vec![once(None), once(Some(name("q")))];
     story.advance(&mut driver, vec![], steps);
-    let remote = Work::Step(id.clone(), IntentNo(1));
+    let remote = Work::Step(id.clone(), OperationNo(1));
     assert_eq!(story.grant(remote.clone(), a), Reply::Done);
     let fence = story.granted_fence();
     story.send(ClientCommand::ReturnLeases(ReturnLeases {
         runs: vec![(id.clone(), driver.fence)],
-        steps: vec![(id.clone(), IntentNo(1), fence)],
+        steps: vec![(id.clone(), OperationNo(1), fence)],
         unbegun: true,
         rest_of: None,
     }));
@@ -332,13 +336,13 @@ fn a_step_that_has_not_reached_its_worker_before_that_leaves_is_given_to_another
     let (leaving, other) = (story.worker("a"), story.worker("b"));
     let id = story.start("order-1");
     let mut driver = story.drive(&id, other);
-    let once = IntentKind::Step(StepSpec {
+    let once = OperationKind::Step(StepSpec {
         certainty: Certainty::AtMostOnce,
         queue: Some(name("q")),
         ..step("mail")
     });
     story.advance(&mut driver, vec![], vec![once]);
-    let mail = Work::Step(id, IntentNo(0));
+    let mail = Work::Step(id, OperationNo(0));
     assert_eq!(story.grant(mail.clone(), leaving), Reply::Done);
     story.send(ClientCommand::ReturnLeases(ReturnLeases {
         unbegun: true,
@@ -359,7 +363,7 @@ fn retry_does_not_resume_a_run_that_a_person_has_paused() {
         max_attempts: Some(1),
         ..RetryPolicy::default()
     };
-    let kind = IntentKind::Step(StepSpec {
+    let kind = OperationKind::Step(StepSpec {
         retry,
         ..step("charge")
     });
@@ -383,11 +387,11 @@ fn a_resumed_run_is_paused_again_if_a_step_that_must_not_be_repeated_was_lost() 
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let once = IntentKind::Step(StepSpec {
+    let once = OperationKind::Step(StepSpec {
         certainty: Certainty::AtMostOnce,
         ..step("charge")
     });
-    let elsewhere = IntentKind::Step(StepSpec {
+    let elsewhere = OperationKind::Step(StepSpec {
         queue: Some(name("q")),
         ..step("mail")
     });
@@ -396,7 +400,7 @@ fn a_resumed_run_is_paused_again_if_a_step_that_must_not_be_repeated_was_lost() 
     // which can no longer report the outcome of the first step.
     for process in ["p1", "p2", "p3"] {
         let other = story.worker(process);
-        story.grant(Work::Step(id.clone(), IntentNo(1)), other);
+        story.grant(Work::Step(id.clone(), OperationNo(1)), other);
         story.lose_worker(other);
     }
     assert_eq!(story.status(&id), Status::Quarantined);
@@ -406,13 +410,16 @@ fn a_resumed_run_is_paused_again_if_a_step_that_must_not_be_repeated_was_lost() 
         Reply::Changed(Status::Paused)
     );
     assert!(story.explain(&id).contains("must not be repeated"));
-    assert_eq!(views::open_intents(&story.live_run(&id))[0].state, "held");
+    assert_eq!(
+        views::open_operations(&story.live_run(&id))[0].state,
+        "held"
+    );
 }
 
 #[test]
 fn the_end_of_a_withdrawn_step_wakes_its_run_only_if_it_waits_for_nothing_else() {
     let elsewhere = || {
-        IntentKind::Step(StepSpec {
+        OperationKind::Step(StepSpec {
             queue: Some(name("q")),
             ..step("mail")
         })
@@ -426,14 +433,14 @@ fn the_end_of_a_withdrawn_step_wakes_its_run_only_if_it_waits_for_nothing_else()
         let worker = story.worker("w1");
         let id = story.start("order-1");
         let mut driver = story.drive(&id, worker);
-        let both = vec![elsewhere(), IntentKind::Step(step("ship"))];
+        let both = vec![elsewhere(), OperationKind::Step(step("ship"))];
         story.advance(&mut driver, vec![], both);
-        story.grant(Work::Step(id.clone(), IntentNo(0)), worker);
+        story.grant(Work::Step(id.clone(), OperationNo(0)), worker);
         let fence = story.granted_fence();
         let done = driver.done(1);
-        let mut intents = vec![withdraw(&[0], &[])];
-        intents.extend(next);
-        let reply = story.advance(&mut driver, vec![done], intents);
+        let mut operations = vec![withdraw(&[0], &[])];
+        operations.extend(next);
+        let reply = story.advance(&mut driver, vec![done], operations);
         assert_eq!(outcome(&reply), &AdvanceOutcome::Suspended);
         assert_eq!(story.status(&id), Status::Waiting);
         story.report(&id, 0, fence, AttemptOutcome::Stopped);
@@ -448,17 +455,17 @@ fn a_probe_needs_no_place_at_the_limits_of_its_step() {
     story.send(set(ONE_AT_A_TIME, "1"));
     let id = story.start("order-1");
     let mut driver = story.drive(&id, a);
-    let IntentKind::Step(mut probed) = limited() else {
+    let OperationKind::Step(mut probed) = limited() else {
         unreachable!()
     };
     probed.certainty = Certainty::Reconcile(name("find"));
-    story.advance(&mut driver, vec![], vec![IntentKind::Step(probed)]);
+    story.advance(&mut driver, vec![], vec![OperationKind::Step(probed)]);
     story.lose_worker(a);
 
     let other = story.start("order-2");
     let mut driver = story.drive(&other, b);
     story.advance(&mut driver, vec![], vec![limited()]);
     assert_eq!(driver.grants.len(), 1, "the place is free");
-    let probe = Work::Step(id, IntentNo(0));
+    let probe = Work::Step(id, OperationNo(0));
     assert_eq!(story.grant(probe, b), Reply::Done);
 }

@@ -17,9 +17,9 @@ fn ada() -> Attribute {
     Attribute::text("ada").unwrap()
 }
 
-fn set(attribute: &str, value: Attribute) -> IntentKind {
+fn set(attribute: &str, value: Attribute) -> OperationKind {
     let name = name(attribute);
-    IntentKind::SetAttribute { name, value }
+    OperationKind::SetAttribute { name, value }
 }
 
 fn start_with(story: &mut Story, id: &str, attributes: Vec<(Name, Attribute)>) -> Reply {

@@ -35,9 +35,13 @@ fn signal(id: &RunId, number: usize, payload: &str) -> Command {
 }
 
 /// Sends an Advance that is refused, after which the driver can send another one.
-fn refused_advance(story: &mut Story, driver: &mut Driver, intents: Vec<IntentKind>) -> Reply {
+fn refused_advance(
+    story: &mut Story,
+    driver: &mut Driver,
+    operations: Vec<OperationKind>,
+) -> Reply {
     let before = driver.clone();
-    let reply = story.advance(driver, vec![], intents);
+    let reply = story.advance(driver, vec![], operations);
     *driver = before;
     reply
 }
@@ -122,27 +126,27 @@ fn a_payload_of_the_largest_size_is_accepted_and_one_more_byte_is_refused() {
 
     let mut driver = story.drive(&id, worker);
     let step_with = |input: &str| {
-        IntentKind::Step(StepSpec {
+        OperationKind::Step(StepSpec {
             input: bytes(input),
             ..step("charge")
         })
     };
-    let publish = |value: &str| IntentKind::Publish {
+    let publish = |value: &str| OperationKind::Publish {
         view: name("stage"),
         value: bytes(value),
     };
-    for (intent, what) in [
+    for (operation, what) in [
         (step_with(&exceeds), "a step's input"),
-        (IntentKind::Record(bytes(&exceeds)), "a recorded value"),
+        (OperationKind::Record(bytes(&exceeds)), "a recorded value"),
         (publish(&exceeds), "a view's value"),
-        (IntentKind::Complete(bytes(&exceeds)), "the run's output"),
+        (OperationKind::Complete(bytes(&exceeds)), "the run's output"),
     ] {
-        let reply = refused_advance(&mut story, &mut driver, vec![intent]);
+        let reply = refused_advance(&mut story, &mut driver, vec![operation]);
         assert_eq!(too_large(&reply), refused(what));
     }
     let all_fit = vec![
         step_with(&fits),
-        IntentKind::Record(bytes(&fits)),
+        OperationKind::Record(bytes(&fits)),
         publish(&fits),
     ];
     let reply = story.advance(&mut driver, vec![], all_fit);
@@ -156,8 +160,8 @@ fn an_output_or_answer_of_the_largest_size_is_accepted_and_one_more_byte_is_refu
     let (fits, exceeds) = payloads();
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let intents = vec![charge(), question("approval", 7, None)];
-    story.advance(&mut driver, vec![], intents);
+    let operations = vec![charge(), question("approval", 7, None)];
+    story.advance(&mut driver, vec![], operations);
 
     let reply = story.resolve(&id, 7, "ada", &exceeds);
     assert_eq!(too_large(&reply), refused("the answer"));
@@ -165,9 +169,9 @@ fn an_output_or_answer_of_the_largest_size_is_accepted_and_one_more_byte_is_refu
     assert_eq!(reply, Reply::Changed(Status::Running));
 
     let settle = |output: &str| {
-        ClientCommand::SettleStep(SettleStep {
+        ClientCommand::CompleteStep(CompleteStep {
             run: id.clone(),
-            step: StepSelector::Entry(IntentNo(0)),
+            step: StepSelector::Entry(OperationNo(0)),
             outcome: StatedOutcome::Done(bytes(output)),
             by: "ada".into(),
             reason: String::new(),
@@ -206,11 +210,11 @@ fn a_run_has_at_most_a_thousand_open_operations() {
     story.advance(&mut driver, vec![], first);
     story.signal(&id, "go", "s1");
     let timers = |count: usize| vec![sleep(60_000); count];
-    let per_advance = bounds::INTENTS_PER_ADVANCE_MAX;
+    let per_advance = bounds::OPERATIONS_PER_ADVANCE_MAX;
     let reply = refused_advance(&mut story, &mut driver, timers(per_advance + 1));
     assert_eq!(too_large(&reply).0, "intents in one Advance");
 
-    let mut left = bounds::OPEN_INTENTS_MAX - 2;
+    let mut left = bounds::OPEN_OPERATIONS_MAX - 2;
     while left > 0 {
         let count = left.min(per_advance);
         let reply = story.advance(&mut driver, vec![], timers(count));
@@ -218,7 +222,7 @@ fn a_run_has_at_most_a_thousand_open_operations() {
         left -= count;
     }
     let reply = refused_advance(&mut story, &mut driver, timers(1));
-    let max = bounds::OPEN_INTENTS_MAX as u64;
+    let max = bounds::OPEN_OPERATIONS_MAX as u64;
     assert_eq!(too_large(&reply), ("open operations", max + 1, max));
     let reply = story.advance(&mut driver, vec![], vec![child("ship")]);
     assert_eq!(outcome(&reply), &AdvanceOutcome::GoesOn);
@@ -228,7 +232,7 @@ fn a_run_has_at_most_a_thousand_open_operations() {
     assert_eq!(outcome(&reply), &AdvanceOutcome::GoesOn);
     // A wait whose signal cannot be read opens again in any case, and the run goes on.
     let complaint = Advance {
-        unreadable: vec![(IntentNo(0), "it is empty".into())],
+        unreadable: vec![(OperationNo(0), "it is empty".into())],
         ..driver.next_advance(vec![], vec![])
     };
     story.send(ClientCommand::Advance(complaint));
@@ -244,10 +248,10 @@ fn one_withdrawal_names_at_most_a_thousand_operations() {
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], vec![charge()]);
-    let one_more = withdraw(&[0; bounds::OPEN_INTENTS_MAX + 1], &[]);
+    let one_more = withdraw(&[0; bounds::OPEN_OPERATIONS_MAX + 1], &[]);
     let reply = refused_advance(&mut story, &mut driver, vec![one_more]);
     assert_eq!(too_large(&reply).0, "operations of one withdrawal");
-    let most = withdraw(&[0; bounds::OPEN_INTENTS_MAX], &[]);
+    let most = withdraw(&[0; bounds::OPEN_OPERATIONS_MAX], &[]);
     let reply = story.advance(&mut driver, vec![], vec![most]);
     assert_eq!(outcome(&reply), &AdvanceOutcome::GoesOn);
 }
@@ -256,16 +260,16 @@ fn one_withdrawal_names_at_most_a_thousand_operations() {
 fn a_restart_keeps_payloads_of_a_limited_size() {
     let record = |bytes_of_value: usize| {
         let value = "x".repeat(bytes_of_value);
-        IntentKind::Record(bytes(&value))
+        OperationKind::Record(bytes(&value))
     };
     for (more, is_kept) in [(0, true), (1, false)] {
         let mut story = Story::new();
         let worker = story.worker("w1");
         let id = story.start("order-1");
         let mut driver = story.drive(&id, worker);
-        let mut intents = vec![record(PAYLOAD_MAX); bounds::KEPT_BYTES_MAX / PAYLOAD_MAX];
-        intents.extend([record(more), IntentKind::Step(step("ship"))]);
-        story.advance(&mut driver, vec![], intents);
+        let mut operations = vec![record(PAYLOAD_MAX); bounds::KEPT_BYTES_MAX / PAYLOAD_MAX];
+        operations.extend([record(more), OperationKind::Step(step("ship"))]);
+        story.advance(&mut driver, vec![], operations);
         story.send(RunAction::Terminate.command(story.change(&id, "t")));
         let reply = restart_from(&mut story, &id, "ship");
         if is_kept {
@@ -283,9 +287,9 @@ fn results_that_came_after_the_step_count_for_the_size_that_a_restart_keeps() {
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
     let waits = bounds::KEPT_BYTES_MAX / PAYLOAD_MAX + 1;
-    let mut intents = vec![wait_for("added", None); waits];
-    intents.push(IntentKind::Step(step("ship")));
-    story.advance(&mut driver, vec![], intents);
+    let mut operations = vec![wait_for("added", None); waits];
+    operations.push(OperationKind::Step(step("ship")));
+    story.advance(&mut driver, vec![], operations);
     let payload = "x".repeat(PAYLOAD_MAX);
     let signals = (0..waits).map(|number| signal(&id, number, &payload));
     story.apply_commands(story.epoch, signals.collect());
@@ -302,7 +306,7 @@ fn a_step_names_at_most_eight_limits() {
     let mut driver = story.drive(&id, worker);
     let limited = |count: usize| {
         let limits = (0..count).map(|n| LimitName::new(format!("l{n}").as_str()).unwrap());
-        IntentKind::Step(StepSpec {
+        OperationKind::Step(StepSpec {
             limits: limits.collect(),
             ..step("charge")
         })
@@ -395,7 +399,7 @@ fn a_run_whose_journal_has_too_many_bytes_is_paused() {
     let key = Key::Run(id.clone());
     story.rows.put(key, Row::Run(Arc::new(run)));
     let result = driver.result(0, AttemptOutcome::Done(bytes("1234")));
-    let next = IntentKind::Step(step("ship"));
+    let next = OperationKind::Step(step("ship"));
     story.advance(&mut driver, vec![result], vec![next]);
     assert_eq!(story.status(&id), Status::Paused);
     let why = story.explain(&id);
@@ -408,8 +412,8 @@ fn begin_next_step(story: &mut Story, driver: &mut Driver, grow: fn(&mut Run)) -
     grow(&mut run);
     let key = Key::Run(run.id.clone());
     story.rows.put(key, Row::Run(Arc::new(run)));
-    let done = driver.done(driver.next_intent - 1);
-    story.advance(driver, vec![done], vec![IntentKind::Step(step("ship"))]);
+    let done = driver.done(driver.next_operation - 1);
+    story.advance(driver, vec![done], vec![OperationKind::Step(step("ship"))]);
     story.status(&driver.run)
 }
 
@@ -422,7 +426,7 @@ fn each_resume_of_a_run_with_a_full_journal_allows_the_same_amount_again() {
         let worker = story.worker("w1");
         let id = story.start("order-1");
         let mut driver = story.drive(&id, worker);
-        story.advance(&mut driver, vec![], vec![IntentKind::Step(step("ship"))]);
+        story.advance(&mut driver, vec![], vec![OperationKind::Step(step("ship"))]);
         for request in ["resume-1", "resume-2", "resume-3"] {
             let half = begin_next_step(&mut story, &mut driver, grow);
             let full = begin_next_step(&mut story, &mut driver, grow);
@@ -431,10 +435,10 @@ fn each_resume_of_a_run_with_a_full_journal_allows_the_same_amount_again() {
             story.send(RunAction::Resume.command(change));
             driver = story.drive(&id, worker);
         }
-        let done = driver.done(driver.next_intent - 1);
+        let done = driver.done(driver.next_operation - 1);
         story.advance(&mut driver, vec![done], vec![complete()]);
         // The journal was never folded, so its steps can be kept.
-        let first = StepSelector::Entry(IntentNo(0));
+        let first = StepSelector::Entry(OperationNo(0));
         let reply = restart(&mut story, &id, first, "again");
         assert!(matches!(reply, Reply::Started { .. }), "{reply:?}");
     }
@@ -450,7 +454,7 @@ fn the_progress_of_an_attempt_reaches_the_next_one_and_has_a_maximum() {
     let mut record = |progress: &str| {
         story.send(ClientCommand::Progress(Progress {
             run: id.clone(),
-            intent: IntentNo(0),
+            operation: OperationNo(0),
             fence: driver.grants[0].fence,
             progress: bytes(progress),
         }))
@@ -499,12 +503,15 @@ fn one_command_admits_a_limited_number_of_steps_and_says_that_there_are_more() {
 #[test]
 fn a_run_that_has_used_the_numbers_of_all_operations_or_rows_can_only_end() {
     let last_row = Seq(u32::MAX - 1_000_000);
-    for (next_intent, next_seq) in [(IntentNo(u32::MAX - 1), Seq(0)), (IntentNo(0), last_row)] {
+    for (next_operation, next_seq) in [
+        (OperationNo(u32::MAX - 1), Seq(0)),
+        (OperationNo(0), last_row),
+    ] {
         let mut story = Story::new();
         let worker = story.worker("w1");
         let id = story.start("order-1");
         let mut run = Arc::unwrap_or_clone(story.live_run(&id));
-        (run.next_intent, run.next_seq) = (next_intent, next_seq);
+        (run.next_operation, run.next_seq) = (next_operation, next_seq);
         run.folded.first_row = next_seq;
         let key = Key::Run(id.clone());
         story.rows.put(key, Row::Run(Arc::new(run)));

@@ -20,14 +20,14 @@ fn story_with_parent() -> (Story, SessionId, Driver) {
 }
 
 /// Drives an open run until its function returns.
-fn end(story: &mut Story, id: &str, worker: SessionId, ending: IntentKind) {
+fn end(story: &mut Story, id: &str, worker: SessionId, ending: OperationKind) {
     let mut driver = story.drive(&run_id(id), worker);
     story.advance(&mut driver, vec![], vec![ending]);
 }
 
-fn detached(id: &str) -> IntentKind {
+fn detached(id: &str) -> OperationKind {
     let detached = true;
-    IntentKind::Child(ChildSpec {
+    OperationKind::Child(ChildSpec {
         detached,
         ..child_spec(id)
     })
@@ -44,7 +44,7 @@ fn children_of(story: &Story, parent: &RunId) -> Vec<RunId> {
 }
 
 /// Returns the outcomes in the last row of a journal.
-pub fn last_outcomes(story: &Story, id: &RunId) -> Vec<(IntentNo, Outcome)> {
+pub fn last_outcomes(story: &Story, id: &RunId) -> Vec<(OperationNo, Outcome)> {
     story.journal(id).pop().unwrap().outcomes
 }
 
@@ -67,7 +67,7 @@ pub fn end_children(story: &mut Story) {
 }
 
 #[test]
-fn a_child_starts_with_the_intent_of_its_parent_which_gets_its_output() {
+fn a_child_starts_with_the_operation_of_its_parent_which_gets_its_output() {
     let (mut story, worker, mut driver) = story_with_parent();
     let parent = driver.run.clone();
     let reply = story.advance(&mut driver, vec![], vec![child("order-1~ship")]);
@@ -81,7 +81,7 @@ fn a_child_starts_with_the_intent_of_its_parent_which_gets_its_output() {
 
     end(&mut story, "order-1~ship", worker, complete());
     let output = Outcome::Done(bytes("\"done\""));
-    assert_eq!(last_outcomes(&story, &parent), [(IntentNo(0), output)]);
+    assert_eq!(last_outcomes(&story, &parent), [(OperationNo(0), output)]);
     assert_eq!(story.status(&parent), Status::Ready);
     end(&mut story, "order-1", worker, complete());
     assert_eq!(story.status(&parent), Status::Completed);
@@ -111,14 +111,14 @@ fn a_child_that_does_not_complete_is_a_failure_with_its_cause() {
         last_outcomes(&story, &driver.run)
     };
     let cancelled = failed("CHILD_CANCELLED", "it was cancelled: because", 1);
-    assert_eq!(change(RunAction::Cancel), [(IntentNo(0), cancelled)]);
+    assert_eq!(change(RunAction::Cancel), [(OperationNo(0), cancelled)]);
     let terminated = failed("CHILD_TERMINATED", "it was terminated: because", 1);
-    assert_eq!(change(RunAction::Terminate), [(IntentNo(0), terminated)]);
+    assert_eq!(change(RunAction::Terminate), [(OperationNo(0), terminated)]);
 
     let (mut story, worker, mut driver) = story_with_parent();
     story.advance(&mut driver, vec![], vec![child("ship")]);
     end(&mut story, "ship", worker, fail("NO_STOCK"));
-    let result = (IntentNo(0), failed("NO_STOCK", "no", 1));
+    let result = (OperationNo(0), failed("NO_STOCK", "no", 1));
     assert_eq!(last_outcomes(&story, &driver.run), [result]);
 }
 
@@ -154,7 +154,7 @@ fn a_cancelled_run_undoes_its_steps_after_its_children_and_theirs_have_ended() {
     story.advance(&mut driver, vec![done], vec![child("label")]);
 
     assert_eq!(story.cancel(&parent), Reply::Changed(Status::Undoing));
-    let undo = Work::Undo(parent.clone(), IntentNo(0));
+    let undo = Work::Undo(parent.clone(), OperationNo(0));
     assert_eq!(story.grant(undo, worker), Reply::NothingToDo);
     let explained = story.explain(&parent);
     assert!(explained.contains("child run ship"), "{explained}");
@@ -207,9 +207,9 @@ fn a_terminated_run_has_no_lease_while_its_children_end() {
     let parent = driver.run.clone();
     story.advance(&mut driver, vec![], vec![charge()]);
     let done = driver.done(0);
-    let intents = vec![child("ship"), undo_to(0)];
-    story.advance(&mut driver, vec![done], intents);
-    let undo = Work::Undo(parent.clone(), IntentNo(0));
+    let operations = vec![child("ship"), undo_to(0)];
+    story.advance(&mut driver, vec![done], operations);
+    let undo = Work::Undo(parent.clone(), OperationNo(0));
     assert_eq!(story.grant(undo, worker), Reply::Done);
     let change = story.change(&parent, "t");
     story.send(RunAction::Terminate.command(change));
@@ -279,7 +279,7 @@ fn a_detached_child_goes_on_without_its_parent_and_is_listed_with_it() {
     let parent = driver.run.clone();
     story.advance(&mut driver, vec![], vec![detached("mail")]);
     let started = Outcome::Done(bytes(""));
-    assert_eq!(last_outcomes(&story, &parent), [(IntentNo(0), started)]);
+    assert_eq!(last_outcomes(&story, &parent), [(OperationNo(0), started)]);
     story.cancel(&parent);
     assert_eq!(story.status(&parent), Status::Cancelled);
     assert_eq!(story.status(&run_id("mail")), Status::Ready);
@@ -294,8 +294,8 @@ fn a_child_is_known_by_its_input_and_belongs_to_the_trace_of_its_parent() {
         parent,
         ..child_spec("ship")
     };
-    let mut advance = driver.next_advance(vec![], vec![IntentKind::Child(spec)]);
-    advance.intents[0].digest = start("ship", "1").digest;
+    let mut advance = driver.next_advance(vec![], vec![OperationKind::Child(spec)]);
+    advance.operations[0].digest = start("ship", "1").digest;
     story.send(ClientCommand::Advance(advance));
     let same = story.start_with("ship", "1");
     let is_known = matches!(same, Reply::Started { created: false, .. });
@@ -304,11 +304,11 @@ fn a_child_is_known_by_its_input_and_belongs_to_the_trace_of_its_parent() {
 }
 
 /// Returns the code and the message with which a child is refused.
-fn refusal(story: &mut Story, driver: &mut Driver, intent: IntentKind) -> (String, String) {
-    let number = IntentNo(driver.next_intent);
-    story.advance(driver, vec![], vec![intent]);
+fn refusal(story: &mut Story, driver: &mut Driver, operation: OperationKind) -> (String, String) {
+    let number = OperationNo(driver.next_operation);
+    story.advance(driver, vec![], vec![operation]);
     match last_outcomes(story, &driver.run).as_slice() {
-        [(intent, Outcome::Failed { code, message, .. })] if *intent == number => {
+        [(operation, Outcome::Failed { code, message, .. })] if *operation == number => {
             (code.clone(), message.clone())
         }
         other => panic!("not refused: {other:?}"),
@@ -374,7 +374,7 @@ fn a_child_is_refused_if_its_node_says_so() {
         refusal: Some(ChildRefusal::new("CHILD_NOT_ALLOWED", "ask for a key")),
         ..child_spec("ship")
     };
-    let refusal = refusal(&mut story, &mut driver, IntentKind::Child(refused));
+    let refusal = refusal(&mut story, &mut driver, OperationKind::Child(refused));
     assert_eq!(
         refusal,
         ("CHILD_NOT_ALLOWED".into(), "ask for a key".into())
@@ -390,7 +390,7 @@ fn many_children_end_in_commands_of_a_bounded_size() {
         let ids = (0..100).map(move |number| format!("part-{part}-{number}"));
         ids.map(|id| child(&id))
     };
-    let mut first = vec![IntentKind::Step(step("ship"))];
+    let mut first = vec![OperationKind::Step(step("ship"))];
     first.extend(children(1));
     story.advance(&mut driver, vec![], first);
     let done = driver.done(0);
@@ -452,7 +452,7 @@ fn a_restarted_parent_starts_its_children_again_but_not_those_that_went_on() {
     let workflow = StepSelector::Name(name("order"));
     let refused = restart(&mut story, &parent, workflow, "by-name");
     assert_refused(&refused, "it called order 2 times");
-    let first = StepSelector::Entry(IntentNo(0));
+    let first = StepSelector::Entry(OperationNo(0));
     let reply = restart(&mut story, &parent, first, "again");
     assert!(
         matches!(reply, Reply::Started { created: true, .. }),
@@ -463,7 +463,7 @@ fn a_restarted_parent_starts_its_children_again_but_not_those_that_went_on() {
     assert_eq!(story.run(&run_id("ship")).generation(), Generation(2));
     assert_eq!(story.run(&run_id("mail")).generation(), Generation(1));
     let started = Outcome::Done(bytes(""));
-    assert_eq!(last_outcomes(&story, &parent), [(IntentNo(1), started)]);
+    assert_eq!(last_outcomes(&story, &parent), [(OperationNo(1), started)]);
 }
 
 #[test]
@@ -477,7 +477,7 @@ fn a_child_that_a_person_restarts_has_no_parent_that_waits() {
     story.advance(&mut driver, vec![done], vec![fail("NO_STOCK")]);
     story.undo(&ship, 0, worker);
     let rows = story.journal(&parent).len();
-    let first = StepSelector::Entry(IntentNo(0));
+    let first = StepSelector::Entry(OperationNo(0));
     let reply = restart(&mut story, &ship, first, "again");
     assert!(matches!(reply, Reply::Started { .. }), "{reply:?}");
     assert_eq!(story.live_run(&ship).depth(), 0, "no run waits for it");

@@ -4,7 +4,7 @@ use holdfast_scheduler::{
     audit_log,
     entry::CollectExpiredRuns,
     recovery::{Loss, begin_incarnation},
-    values::run::Group,
+    values::run::PartitionRow,
 };
 
 use super::{keys::*, *};
@@ -12,8 +12,8 @@ use super::{keys::*, *};
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
 
-fn group(story: &Story) -> Group {
-    story.rows.group().unwrap().unwrap()
+fn group(story: &Story) -> PartitionRow {
+    story.rows.partition().unwrap().unwrap()
 }
 
 fn jump(story: &mut Story, by_ms: u64) {

@@ -119,7 +119,7 @@ fn delete_schedule(request: &str) -> ClientCommand {
 /// Remembers a change that nodes have made without a command.
 fn remove_node(timeout: u64, request: &str) -> ClientCommand {
     ClientCommand::RememberCall(RememberCall {
-        operation: Name::from_stored("the removal of node 3"),
+        name: Name::from_stored("the removal of node 3"),
         request: key(request),
         digest: Digest(timeout),
         reply: bytes("node 3 is gone"),

@@ -48,7 +48,7 @@ pub fn complete_with_step(story: &mut Story, id: &str, worker: SessionId) {
 
 impl Booking {
     /// Ends the last step of the parent, and requests this operation.
-    fn go_on(&mut self, next: IntentKind) {
+    fn go_on(&mut self, next: OperationKind) {
         let done = self.parent.done(2);
         self.story.advance(&mut self.parent, vec![done], vec![next]);
     }
@@ -57,12 +57,12 @@ impl Booking {
         self.story.status(&run_id(id))
     }
 
-    fn undo(&mut self, id: &str, intent: u32) -> Reply {
-        self.story.undo(&run_id(id), intent, self.worker)
+    fn undo(&mut self, id: &str, operation: u32) -> Reply {
+        self.story.undo(&run_id(id), operation, self.worker)
     }
 
-    fn has_undo(&mut self, id: &str, intent: u32) -> bool {
-        let undo = Work::Undo(run_id(id), IntentNo(intent));
+    fn has_undo(&mut self, id: &str, operation: u32) -> bool {
+        let undo = Work::Undo(run_id(id), OperationNo(operation));
         self.story
             .live_run(&run_id(id))
             .ready_work()
@@ -142,7 +142,10 @@ fn a_workflow_that_undoes_its_steps_and_goes_on_undoes_a_completed_child_as_well
     assert_eq!(booking.status("book"), Status::Cancelled);
     assert_eq!(booking.status("order-1"), Status::Ready);
     let last = booking.story.journal(&run_id("order-1")).pop().unwrap();
-    assert_eq!(last.outcomes, [(IntentNo(3), Outcome::Done(bytes("null")))]);
+    assert_eq!(
+        last.outcomes,
+        [(OperationNo(3), Outcome::Done(bytes("null")))]
+    );
     assert!(!booking.has_undo("order-1", 0), "it is before the mark");
 }
 
@@ -170,8 +173,8 @@ fn a_child_that_completes_after_it_has_lost_a_race_undoes_its_steps() {
     story.advance(&mut book, vec![], vec![charge()]);
     story.wait(1_000).fire_timers();
     let mut parent = story.drive(&order, worker);
-    let lost = IntentKind::Withdraw(Withdrawal {
-        operations: vec![IntentNo(0)],
+    let lost = OperationKind::Withdraw(Withdrawal {
+        operations: vec![OperationNo(0)],
         waits: vec![],
         children: vec![run_id("book")],
     });
@@ -246,7 +249,7 @@ fn a_restart_keeps_a_completed_child_and_undoes_it_if_the_run_fails_again() {
     let reply = restart(
         &mut booking.story,
         &run_id("order-1"),
-        StepSelector::Entry(IntentNo(2)),
+        StepSelector::Entry(OperationNo(2)),
         "r",
     );
     assert!(
@@ -269,7 +272,7 @@ fn a_restart_does_not_keep_the_result_of_a_child_that_was_undone() {
     story.advance(&mut parent, vec![], vec![child("book")]);
     complete_with_step(&mut story, "book", worker);
     let mut parent = story.drive(&order, worker);
-    let ship = IntentKind::Step(step("ship"));
+    let ship = OperationKind::Step(step("ship"));
     story.advance(&mut parent, vec![], vec![ship]);
     story.cancel(&order);
     let stopped = parent.result(1, AttemptOutcome::Stopped);
@@ -353,7 +356,7 @@ fn a_restarted_run_goes_on_with_the_result_of_a_child_that_a_person_has_repaired
     story.advance(&mut parent, vec![], vec![child("book")]);
     assert_eq!(story.status(&book), Status::Completed, "no second room");
     let output = Outcome::Done(bytes("\"done\""));
-    assert_eq!(last_outcomes(&story, &order), [(IntentNo(0), output)]);
+    assert_eq!(last_outcomes(&story, &order), [(OperationNo(0), output)]);
 
     story.cancel(&order);
     assert_eq!(story.status(&book), Status::Undoing);

@@ -168,7 +168,7 @@ fn a_deleted_run_does_not_start_again_until_its_id_would_have_expired() {
 #[test]
 fn a_run_is_not_deleted_while_it_or_a_child_is_open_or_its_parent_may_undo_it() {
     let (mut story, worker, mut driver) = started("order-1");
-    let detached = IntentKind::Child(ChildSpec {
+    let detached = OperationKind::Child(ChildSpec {
         detached: true,
         ..child_spec("mail")
     });

@@ -195,7 +195,7 @@ fn a_run_that_restarts_from_a_step_continues_on_the_current_version() {
     let old = story.worker_for("w1", &[("order", 1)]);
     let id = story.start("order-1");
     let mut driver = story.drive(&id, old);
-    let [ship, mail] = ["ship", "mail"].map(|name| IntentKind::Step(step(name)));
+    let [ship, mail] = ["ship", "mail"].map(|name| OperationKind::Step(step(name)));
     story.advance(&mut driver, vec![], vec![ship]);
     let done = driver.done(0);
     story.advance(&mut driver, vec![done], vec![mail]);
@@ -214,7 +214,10 @@ fn a_run_that_restarts_from_a_step_continues_on_the_current_version() {
     assert_eq!(reply, expected);
     assert_eq!(story.grant(Work::Run(id.clone()), old), Reply::NothingToDo);
     let driver = story.drive(&id, new);
-    assert_eq!(driver.next_intent, 1, "the new code gets the first result");
+    assert_eq!(
+        driver.next_operation, 1,
+        "the new code gets the first result"
+    );
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use holdfast_scheduler::{
-    bounds::INTENTS_PER_ADVANCE_MAX,
+    bounds::OPERATIONS_PER_ADVANCE_MAX,
     commands::admit_waiters::AdmissibleWaiters,
     effect::{EndedRun, Needs},
     levels,
@@ -22,7 +22,7 @@ fn a_command_announces_only_what_it_has_changed() {
     let worker = story.worker("w1");
     let [ready, running, sleeping] = ["ready", "running", "sleeping"].map(|id| story.start(id));
     let mut driver = story.drive(&running, worker);
-    let two = vec![charge(), IntentKind::Step(step("ship"))];
+    let two = vec![charge(), OperationKind::Step(step("ship"))];
     story.advance(&mut driver, vec![], two);
     let mut driver = story.drive(&sleeping, worker);
     story.advance(&mut driver, vec![], vec![sleep(60_000)]);
@@ -43,8 +43,8 @@ fn the_leader_learns_how_long_an_attempt_may_take_and_when_it_has_ended() {
         heartbeat: Some(Millis(3_000)),
         ..step("ship")
     };
-    story.advance(&mut driver, vec![], vec![IntentKind::Step(timed)]);
-    let work = Work::Step(id, IntentNo(0));
+    story.advance(&mut driver, vec![], vec![OperationKind::Step(timed)]);
+    let work = Work::Step(id, OperationNo(0));
     let fence = driver.grants[0].fence;
     let began = Effect::LeaseBegan {
         work: work.clone(),
@@ -82,7 +82,7 @@ fn each_change_of_status_is_announced_once_and_the_end_with_figures() {
     assert_eq!(new_statuses(&story), [(Status::Ready, None)]);
     let mut driver = story.drive(&id, worker);
     assert_eq!(new_statuses(&story), [(Status::Running, None)]);
-    let ship = IntentKind::Step(step("ship"));
+    let ship = OperationKind::Step(step("ship"));
     story.advance(&mut driver, vec![], vec![ship]);
     assert!(new_statuses(&story).is_empty());
 
@@ -141,7 +141,7 @@ fn a_resumed_run_has_its_earlier_place_at_a_limit() {
             limits: vec![erp.clone()],
             ..step("charge")
         };
-        story.advance(&mut driver, vec![], vec![IntentKind::Step(limited)]);
+        story.advance(&mut driver, vec![], vec![OperationKind::Step(limited)]);
         id
     });
     let waiting = |story: &Story| {
@@ -171,7 +171,7 @@ fn the_leader_learns_when_a_driver_begins_to_execute_steps_and_when_none_is_left
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let two = vec![charge(), IntentKind::Step(step("ship"))];
+    let two = vec![charge(), OperationKind::Step(step("ship"))];
     story.advance(&mut driver, vec![], two);
     assert_eq!(in_flight(&story), [2]);
     let first = driver.done(0);
@@ -184,7 +184,7 @@ fn the_leader_learns_when_a_driver_begins_to_execute_steps_and_when_none_is_left
     let last = driver.done(1);
     let mut expired = story.clone();
     expired.propose(LeaderCommand::ExpireLeases(ExpireLeases::Attempt {
-        work: Work::Step(id, IntentNo(1)),
+        work: Work::Step(id, OperationNo(1)),
         fence: last.fence,
     }));
     assert_eq!(in_flight(&expired), [0]);
@@ -234,17 +234,17 @@ fn an_advance_with_many_steps_lets_the_leader_check_their_limit_once_for_each() 
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
     let elsewhere = |_| {
-        IntentKind::Step(StepSpec {
+        OperationKind::Step(StepSpec {
             queue: Some(name("elsewhere")),
             limits: vec![stripe()],
             ..step("mail")
         })
     };
-    let steps = (0..INTENTS_PER_ADVANCE_MAX).map(elsewhere).collect();
+    let steps = (0..OPERATIONS_PER_ADVANCE_MAX).map(elsewhere).collect();
     story.advance(&mut driver, vec![], steps);
     let is_check = |effect: &&Effect| matches!(effect, Effect::LimitWaits { .. });
     let checks = story.effects.iter().filter(is_check);
-    assert_eq!(checks.count(), INTENTS_PER_ADVANCE_MAX);
+    assert_eq!(checks.count(), OPERATIONS_PER_ADVANCE_MAX);
 }
 
 /// Counts the rows that are read.

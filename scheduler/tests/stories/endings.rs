@@ -8,7 +8,7 @@ fn a_failing_run_undoes_its_steps_in_reverse_order() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let ship = IntentKind::Step(StepSpec {
+    let ship = OperationKind::Step(StepSpec {
         undo: Some(name("unship")),
         ..step("ship")
     });
@@ -17,7 +17,7 @@ fn a_failing_run_undoes_its_steps_in_reverse_order() {
     story.advance(&mut driver, done, vec![fail("REJECTED")]);
     assert_eq!(story.status(&id), Status::Undoing);
     assert_eq!(
-        story.grant(Work::Undo(id.clone(), IntentNo(0)), worker),
+        story.grant(Work::Undo(id.clone(), OperationNo(0)), worker),
         Reply::NothingToDo
     );
     story.undo(&id, 1, worker);
@@ -40,12 +40,12 @@ fn an_undo_receives_the_output_of_its_step() {
     let charged = driver.result(1, AttemptOutcome::Done(bytes("\"receipt-2\"")));
     story.advance(&mut driver, vec![charged], vec![]);
     let run = story.live_run(&id);
-    for (intent, receipt) in [(0, "\"receipt-1\""), (1, "\"receipt-2\"")] {
-        let intent = IntentNo(intent);
-        let seq = run.undo(intent).unwrap().output_seq.unwrap();
+    for (operation, receipt) in [(0, "\"receipt-1\""), (1, "\"receipt-2\"")] {
+        let operation = OperationNo(operation);
+        let seq = run.undo(operation).unwrap().output_seq.unwrap();
         let row = story.rows.journal_row(&id, run.generation, seq);
         let outcomes = &row.unwrap().unwrap().outcomes;
-        assert_eq!(*outcomes, [(intent, Outcome::Done(bytes(receipt)))]);
+        assert_eq!(*outcomes, [(operation, Outcome::Done(bytes(receipt)))]);
     }
 }
 
@@ -64,7 +64,7 @@ fn cancel_waits_for_a_running_step_before_it_undoes_it() {
         "undoing after a cancellation: refund is waiting for charge to finish"
     );
     assert_eq!(
-        story.grant(Work::Undo(id.clone(), IntentNo(0)), worker),
+        story.grant(Work::Undo(id.clone(), OperationNo(0)), worker),
         Reply::NothingToDo
     );
     let done = driver.done(0);
@@ -80,12 +80,12 @@ fn a_workflow_that_fails_while_a_step_is_granted_again_ends_after_the_step() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let ship = IntentKind::Step(step("ship"));
+    let ship = OperationKind::Step(step("ship"));
     story.advance(&mut driver, vec![], vec![charge(), ship]);
     let failed = driver.failed(1);
     story.advance(&mut driver, vec![failed], vec![]);
     story.wait(100).fire_timers();
-    let again = Work::Step(id.clone(), IntentNo(1));
+    let again = Work::Step(id.clone(), OperationNo(1));
     assert_eq!(story.grant(again, worker), Reply::Done);
     let fence = story.granted_fence();
     // The driver has not seen this grant yet when the workflow fails.
@@ -93,7 +93,7 @@ fn a_workflow_that_fails_while_a_step_is_granted_again_ends_after_the_step() {
     let reply = story.advance(&mut driver, vec![done], vec![fail("NO")]);
     assert_eq!(outcome(&reply), &AdvanceOutcome::Interrupted);
     let handed_back = StepResult {
-        intent: IntentNo(1),
+        operation: OperationNo(1),
         fence,
         outcome: AttemptOutcome::Stopped,
     };
@@ -125,7 +125,7 @@ fn an_undo_that_fails_permanently_pauses_the_run_and_resume_retries_it() {
     story.advance(&mut driver, vec![], vec![charge()]);
     let done = driver.done(0);
     story.advance(&mut driver, vec![done], vec![fail("NO")]);
-    story.grant(Work::Undo(id.clone(), IntentNo(0)), worker);
+    story.grant(Work::Undo(id.clone(), OperationNo(0)), worker);
     let fence = story.granted_fence();
     let terminal = AttemptOutcome::Terminal {
         code: "GONE".into(),
@@ -156,7 +156,7 @@ fn an_undo_that_fails_for_a_whole_day_pauses_the_run() {
     story.advance(&mut driver, vec![], vec![charge()]);
     let done = driver.done(0);
     story.advance(&mut driver, vec![done], vec![fail("NO")]);
-    let undo = Work::Undo(id.clone(), IntentNo(0));
+    let undo = Work::Undo(id.clone(), OperationNo(0));
     for status in [Status::Undoing, Status::Undoing, Status::Paused] {
         assert_eq!(story.grant(undo.clone(), worker), Reply::Done);
         let fence = story.granted_fence();
@@ -185,7 +185,7 @@ fn a_step_that_a_completed_workflow_did_not_wait_for_is_undone() {
     let stopped = driver.result(1, AttemptOutcome::Stopped);
     story.advance(&mut driver, vec![stopped], vec![]);
     assert_eq!(story.status(&id), Status::Undoing);
-    let awaited = Work::Undo(id.clone(), IntentNo(0));
+    let awaited = Work::Undo(id.clone(), OperationNo(0));
     assert_eq!(story.grant(awaited, worker), Reply::NothingToDo);
     story.undo(&id, 1, worker);
     assert_eq!(story.status(&id), Status::Completed);
@@ -262,14 +262,14 @@ fn a_cancelled_run_does_not_undo_a_step_that_its_probe_has_not_found() {
     let (a, b) = (story.worker("a"), story.worker("b"));
     let id = story.start("order-1");
     let mut driver = story.drive(&id, a);
-    let probed = IntentKind::Step(StepSpec {
+    let probed = OperationKind::Step(StepSpec {
         certainty: Certainty::Reconcile(name("find")),
         undo: Some(name("refund")),
         ..step("charge")
     });
     story.advance(&mut driver, vec![], vec![probed]);
     story.lose_worker(a);
-    let probe = Work::Step(id.clone(), IntentNo(0));
+    let probe = Work::Step(id.clone(), OperationNo(0));
     assert_eq!(story.grant(probe, b), Reply::Done);
     let fence = story.granted_fence();
     assert_eq!(story.cancel(&id), Reply::Changed(Status::Undoing));
@@ -284,18 +284,18 @@ fn run_that_killed_other_workers() -> (Story, Driver, SessionId) {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let elsewhere = IntentKind::Step(StepSpec {
+    let elsewhere = OperationKind::Step(StepSpec {
         queue: Some(name("q")),
         ..step("mail")
     });
-    let here = IntentKind::Step(StepSpec {
+    let here = OperationKind::Step(StepSpec {
         certainty: Certainty::AtMostOnce,
         ..step("ship")
     });
     story.advance(&mut driver, vec![], vec![here, elsewhere]);
     for process in ["p1", "p2", "p3"] {
         let other = story.worker(process);
-        story.grant(Work::Step(id.clone(), IntentNo(1)), other);
+        story.grant(Work::Step(id.clone(), OperationNo(1)), other);
         story.lose_worker(other);
     }
     assert_eq!(story.status(&id), Status::Quarantined);
@@ -331,7 +331,7 @@ fn a_step_of_a_quarantined_run_may_have_begun_although_its_worker_has_forgotten_
         ..ReturnLeases::default()
     }));
     let run = story.live_run(&driver.run);
-    let ship = run.step(IntentNo(0)).unwrap();
+    let ship = run.step(OperationNo(0)).unwrap();
     assert!(ship.attempts.is_held(), "it waits for a person: {ship:?}");
 }
 
@@ -345,7 +345,7 @@ fn a_run_that_fails_while_it_is_paused_undoes_its_steps_once_it_is_resumed() {
         let mut once = step(name_of_step);
         once.retry.max_attempts = Some(1);
         once.retry.give_up = give_up;
-        IntentKind::Step(once)
+        OperationKind::Step(once)
     };
     let pauses = once("mail", GiveUp::Pause);
     let fails = once("ship", GiveUp::Compensate);
@@ -358,7 +358,7 @@ fn a_run_that_fails_while_it_is_paused_undoes_its_steps_once_it_is_resumed() {
 
     let run = story.live_run(&id);
     assert!(run.is_paused_by_system() && run.is_ending());
-    let undo = Work::Undo(id.clone(), IntentNo(0));
+    let undo = Work::Undo(id.clone(), OperationNo(0));
     assert_eq!(story.grant(undo, worker), Reply::NothingToDo);
     let resume = RunAction::Resume.command(story.change(&id, "r"));
     assert_eq!(story.send(resume), Reply::Changed(Status::Undoing));
@@ -375,7 +375,7 @@ fn a_run_that_fails_during_the_pause_of_a_person_waits_for_that_person() {
     let mut fails = step("ship");
     fails.retry.max_attempts = Some(1);
     fails.retry.give_up = GiveUp::Compensate;
-    let steps = vec![charge(), IntentKind::Step(fails)];
+    let steps = vec![charge(), OperationKind::Step(fails)];
     story.advance(&mut driver, vec![], steps);
     story.send(RunAction::Pause.command(story.change(&id, "p")));
     let results = vec![driver.done(0), driver.failed(1)];

@@ -16,8 +16,8 @@ fn the_evidence_has_a_line_for_each_operation_undo_and_kind_of_signal() {
     };
     let operations = vec![
         charge(),
-        IntentKind::Step(step("ship")),
-        IntentKind::Step(elsewhere),
+        OperationKind::Step(step("ship")),
+        OperationKind::Step(elsewhere),
         sleep(60_000),
         wait_for("go", None),
         wait_for("stop", Some(10_000)),
@@ -74,7 +74,7 @@ fn a_run_that_is_undoing_its_steps_says_how_far_the_next_undo_is() {
         story.explain(&id),
         undoing("refund is waiting for a free worker on queue q")
     );
-    story.grant(Work::Undo(id.clone(), IntentNo(0)), worker);
+    story.grant(Work::Undo(id.clone(), OperationNo(0)), worker);
     assert_eq!(story.explain(&id), undoing("refund is running"));
     let overloaded = AttemptOutcome::Retryable {
         message: "503".into(),
@@ -95,7 +95,7 @@ fn a_run_that_is_undoing_its_steps_says_how_far_the_next_undo_is() {
 }
 
 /// Ends a run while a worker executes its only step, and explains it.
-fn explain_ending(step: IntentKind, end: impl FnOnce(&mut Story, &mut Driver)) -> String {
+fn explain_ending(step: OperationKind, end: impl FnOnce(&mut Story, &mut Driver)) -> String {
     let mut story = Story::new();
     let worker = story.worker("w1");
     story.send(ClientCommand::Start(Start {
@@ -110,7 +110,7 @@ fn explain_ending(step: IntentKind, end: impl FnOnce(&mut Story, &mut Driver)) -
 
 #[test]
 fn a_run_that_waits_for_a_step_before_it_ends_says_why_it_ends() {
-    let by_workflow = |ending: IntentKind| {
+    let by_workflow = |ending: OperationKind| {
         explain_ending(charge(), |story, driver| {
             story.advance(driver, vec![], vec![ending]);
         })
@@ -132,7 +132,7 @@ fn a_run_that_waits_for_a_step_before_it_ends_says_why_it_ends() {
             format!("undoing after {reason}: refund is waiting for charge to finish")
         );
     }
-    let without_undo = IntentKind::Step(step("ship"));
+    let without_undo = OperationKind::Step(step("ship"));
     assert_eq!(
         explain_ending(without_undo, cancel),
         "ending after a cancellation: waiting for ship to finish"
@@ -160,7 +160,7 @@ fn a_step_at_a_limit_is_explained_without_its_position_if_that_is_unknown() {
             limits: vec![erp.clone()],
             ..step("charge")
         };
-        story.advance(&mut driver, vec![], vec![IntentKind::Step(limited)]);
+        story.advance(&mut driver, vec![], vec![OperationKind::Step(limited)]);
     }
     story.wait(3_000);
     let run = story.run(&run_id("waits"));

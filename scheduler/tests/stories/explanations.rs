@@ -8,8 +8,8 @@ use holdfast_scheduler::{
 use super::{interventions::settle, *};
 
 /// Returns a step for a queue that no worker serves.
-fn mail_elsewhere() -> IntentKind {
-    IntentKind::Step(StepSpec {
+fn mail_elsewhere() -> OperationKind {
+    OperationKind::Step(StepSpec {
         queue: Some(name("other")),
         ..step("mail")
     })
@@ -24,7 +24,7 @@ fn overloaded() -> AttemptOutcome {
 }
 
 /// Starts a run whose workflow requests these operations, and explains it two seconds later.
-fn explain_waiting(operations: Vec<IntentKind>) -> Explanation {
+fn explain_waiting(operations: Vec<OperationKind>) -> Explanation {
     let mut story = Story::new();
     let worker = story.worker("w1");
     let id = story.start("order-1");
@@ -48,7 +48,7 @@ fn explain_ended(end: impl FnOnce(&mut Story, &RunId, SessionId)) -> String {
 
 #[test]
 fn an_ended_run_is_explained_by_its_end_and_the_time_since_then() {
-    let by_workflow = |ending: IntentKind| {
+    let by_workflow = |ending: OperationKind| {
         explain_ended(|story, id, worker| {
             let mut driver = story.drive(id, worker);
             story.advance(&mut driver, vec![], vec![ending]);
@@ -57,7 +57,7 @@ fn an_ended_run_is_explained_by_its_end_and_the_time_since_then() {
     assert_eq!(by_workflow(complete()), "completed 5 s ago");
     let failed = by_workflow(fail("REJECTED"));
     assert_eq!(failed, "failed 5 s ago [REJECTED]: no");
-    let without_message = by_workflow(IntentKind::Fail {
+    let without_message = by_workflow(OperationKind::Fail {
         code: "REJECTED".to_owned(),
         message: String::new(),
     });
@@ -81,7 +81,7 @@ fn an_ended_run_is_explained_by_its_end_and_the_time_since_then() {
 }
 
 /// Lets a run reach its timeout of eight seconds, and explains it two seconds later.
-fn explain_timeout(level: FeatureLevel, operation: IntentKind) -> String {
+fn explain_timeout(level: FeatureLevel, operation: OperationKind) -> String {
     let mut story = Story::with_level(level);
     let worker = story.worker("w1");
     story.send(ClientCommand::Start(Start {
@@ -177,7 +177,7 @@ fn a_run_that_is_scheduled_or_paused_says_until_when_or_why() {
     let mut driver = story.drive(&id, worker);
     let mut once = step("charge");
     once.retry.max_attempts = Some(1);
-    story.advance(&mut driver, vec![], vec![IntentKind::Step(once)]);
+    story.advance(&mut driver, vec![], vec![OperationKind::Step(once)]);
     let failed = driver.failed(0);
     story.advance(&mut driver, vec![failed], vec![]);
     let expected = Explanation {
@@ -196,7 +196,7 @@ fn a_single_attempt_is_no_plural_whichever_release_has_stored_it() {
         let mut driver = story.drive(&id, worker);
         let mut once = step("charge");
         once.retry.max_attempts = Some(1);
-        story.advance(&mut driver, vec![], vec![IntentKind::Step(once)]);
+        story.advance(&mut driver, vec![], vec![OperationKind::Step(once)]);
         let failed = driver.failed(0);
         story.advance(&mut driver, vec![failed], vec![]);
         let run = story.live_run(&id);
@@ -235,7 +235,7 @@ fn a_paused_run_names_a_step_that_is_still_stuck_with_its_number() {
     let mut driver = story.drive(&id, worker);
     let mut once = step("pay-one");
     once.retry.max_attempts = Some(1);
-    let four = vec![IntentKind::Step(once); 4];
+    let four = vec![OperationKind::Step(once); 4];
     story.advance(&mut driver, vec![], four);
     let results = vec![
         driver.done(0),
@@ -253,7 +253,7 @@ fn a_paused_run_names_a_step_that_is_still_stuck_with_its_number() {
     let seen_at_the_bank = StatedOutcome::Done(bytes("1"));
     story.send(settle(
         &id,
-        StepSelector::Entry(IntentNo(1)),
+        StepSelector::Entry(OperationNo(1)),
         seen_at_the_bank,
     ));
     assert_eq!(
@@ -271,7 +271,7 @@ fn an_explanation_in_a_log_has_no_errors_even_of_another_run() {
     let mut driver = story.drive(&first, worker);
     let mut twice = step("charge");
     twice.retry.max_attempts = Some(2);
-    story.advance(&mut driver, vec![], vec![IntentKind::Step(twice)]);
+    story.advance(&mut driver, vec![], vec![OperationKind::Step(twice)]);
     let failed = driver.failed(0);
     story.advance(&mut driver, vec![failed], vec![]);
     let explain = |story: &Story, id: &RunId| {
@@ -346,7 +346,7 @@ fn a_running_run_names_its_worker_and_the_steps_that_are_executed() {
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
     assert_eq!(story.explain(&id), "running workflow code on worker w1");
-    let ship = IntentKind::Step(step("ship"));
+    let ship = OperationKind::Step(step("ship"));
     let steps = vec![charge(), ship, mail_elsewhere()];
     story.advance(&mut driver, vec![], steps);
     story.wait(3_000);
@@ -385,7 +385,7 @@ fn a_waiting_run_names_the_timer_or_the_timeout_that_is_due_first() {
 
 #[test]
 fn a_step_that_no_worker_serves_is_explained_with_the_registered_steps() {
-    let misspelled = IntentKind::Step(StepSpec {
+    let misspelled = OperationKind::Step(StepSpec {
         queue: Some(name("q")),
         ..step("email")
     });
@@ -428,7 +428,7 @@ fn a_run_that_waits_for_a_step_says_how_far_the_step_is() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let mail = IntentKind::Step(StepSpec {
+    let mail = OperationKind::Step(StepSpec {
         queue: Some(name("q")),
         ..step("mail")
     });
@@ -438,7 +438,7 @@ fn a_run_that_waits_for_a_step_says_how_far_the_step_is() {
         story.explain(&id),
         "step mail is waiting for a free worker on queue q for 3 s"
     );
-    story.grant(Work::Step(id.clone(), IntentNo(0)), worker);
+    story.grant(Work::Step(id.clone(), OperationNo(0)), worker);
     let fence = story.granted_fence();
     story.wait(2_000);
     assert_eq!(
@@ -460,7 +460,7 @@ fn what_follows_a_failed_attempt_depends_on_the_retry_policy() {
         let worker = story.worker("w1");
         let id = story.start("order-1");
         let mut driver = story.drive(&id, worker);
-        let charge = IntentKind::Step(StepSpec {
+        let charge = OperationKind::Step(StepSpec {
             retry,
             ..step("charge")
         });
@@ -468,7 +468,7 @@ fn what_follows_a_failed_attempt_depends_on_the_retry_policy() {
         let failed = driver.failed(0);
         story.advance(&mut driver, vec![failed], vec![]);
         let run = story.rows.run(&id).unwrap();
-        next_try(run.as_deref(), IntentNo(0))
+        next_try(run.as_deref(), OperationNo(0))
     };
     let gives_up = |give_up| {
         after_failure(RetryPolicy {
@@ -497,15 +497,15 @@ fn after_a_step_has_failed_only_its_undo_is_tried_again() {
     once.undo = Some(name("refund"));
     once.retry.max_attempts = Some(1);
     once.retry.give_up = GiveUp::Compensate;
-    story.advance(&mut driver, vec![], vec![IntentKind::Step(once)]);
+    story.advance(&mut driver, vec![], vec![OperationKind::Step(once)]);
     let failed = driver.failed(0);
     story.advance(&mut driver, vec![failed], vec![]);
     let next = |story: &Story| {
         let run = story.rows.run(&id).unwrap();
-        next_try(run.as_deref(), IntentNo(0))
+        next_try(run.as_deref(), OperationNo(0))
     };
     assert_eq!(next(&story), "no more tries: the run is ending");
-    story.grant(Work::Undo(id.clone(), IntentNo(0)), worker);
+    story.grant(Work::Undo(id.clone(), OperationNo(0)), worker);
     let fence = story.granted_fence();
     story.report(&id, 0, fence, overloaded());
     assert_eq!(next(&story), "next try in 100 ms");
@@ -517,7 +517,7 @@ fn a_probe_is_explained_as_such() {
     let (a, b) = (story.worker("a"), story.worker("b"));
     let id = story.start("order-1");
     let mut driver = story.drive(&id, a);
-    let probed = IntentKind::Step(StepSpec {
+    let probed = OperationKind::Step(StepSpec {
         certainty: Certainty::Reconcile(name("find")),
         ..step("charge")
     });
@@ -525,7 +525,7 @@ fn a_probe_is_explained_as_such() {
     story.lose_worker(a);
     let mut driver = story.drive(&id, b);
     story.advance(&mut driver, vec![], vec![]);
-    story.grant(Work::Step(id.clone(), IntentNo(0)), b);
+    story.grant(Work::Step(id.clone(), OperationNo(0)), b);
     story.wait(1_000);
     assert_eq!(
         story.explain(&id),
@@ -556,7 +556,7 @@ fn explain_says_which_undo_a_cancelled_run_is_waiting_for() {
         story.explain(&id),
         "undoing after a cancellation: refund is waiting for a free worker on queue q"
     );
-    story.grant(Work::Undo(id.clone(), IntentNo(0)), worker);
+    story.grant(Work::Undo(id.clone(), OperationNo(0)), worker);
     let explanation = story.explanation(&id);
     assert_eq!(
         explanation.sentence,

@@ -22,7 +22,7 @@ fn charging() -> (Story, RunId, SessionId, Driver, StepResult) {
 }
 
 fn charge_once(story: &mut Story, driver: &mut Driver) -> StepResult {
-    let step = driver.next_intent;
+    let step = driver.next_operation;
     story.advance(driver, vec![], vec![charge()]);
     driver.done(step)
 }
@@ -33,13 +33,13 @@ fn a_fold_drops_the_journal_and_keeps_everything_else_about_the_run() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let attribute = IntentKind::SetAttribute {
+    let attribute = OperationKind::SetAttribute {
         name: name("customer"),
         value: Attribute::Number(7),
     };
     let opened = vec![
         attribute,
-        IntentKind::Step(step("ship")),
+        OperationKind::Step(step("ship")),
         question("ok", 7, None),
     ];
     story.advance(&mut driver, vec![], opened);
@@ -52,10 +52,10 @@ fn a_fold_drops_the_journal_and_keeps_everything_else_about_the_run() {
     let run = story.live_run(&id);
     assert!(run.open.is_empty(), "the question is withdrawn");
     assert_eq!((run.attributes.len(), run.buffered.0), (1, 1));
-    assert_eq!(run.next_intent, IntentNo(4));
+    assert_eq!(run.next_operation, OperationNo(4));
     let rows = story.journal(&id);
     assert_eq!(rows.len(), 1);
-    assert_eq!(rows[0].intents[0].kind, fold("9"));
+    assert_eq!(rows[0].operations[0].kind, fold("9"));
     assert_eq!(story.run(&id).first_row(), rows[0].seq);
     let answered = story.resolve(&id, 7, "ada", "true");
     assert!(matches!(answered, Reply::Rejected(Rejected::NoSuchToken)));
@@ -98,7 +98,7 @@ fn steps_before_a_fold_are_undone_when_the_run_fails() {
     let (mut story, id, worker, mut driver, done) = charging();
     story.advance(&mut driver, vec![done], vec![fold("1")]);
     let mut driver = story.drive(&id, worker);
-    let second = driver.next_intent;
+    let second = driver.next_operation;
     let done = charge_once(&mut story, &mut driver);
     story.advance(&mut driver, vec![done], vec![fail("NO")]);
     story.undo(&id, second, worker);
@@ -106,7 +106,7 @@ fn steps_before_a_fold_are_undone_when_the_run_fails() {
     assert_eq!(story.status(&id), Status::Failed);
     let first = story.journal(&id).remove(0);
     assert_eq!(
-        first.intents[0].kind,
+        first.operations[0].kind,
         fold("1"),
         "nothing before it is left"
     );
@@ -120,11 +120,11 @@ fn a_journal_that_is_folded_again_and_again_does_not_grow() {
     let mut sizes = Vec::new();
     for round in 0..5 {
         let mut driver = story.drive(&id, worker);
-        let step = driver.next_intent;
+        let step = driver.next_operation;
         story.advance(
             &mut driver,
             vec![],
-            vec![IntentKind::Step(super::step("ship"))],
+            vec![OperationKind::Step(super::step("ship"))],
         );
         let done = driver.done(step);
         story.advance(&mut driver, vec![done], vec![fold(&round.to_string())]);
@@ -140,7 +140,7 @@ fn a_function_that_only_folds_is_quarantined_and_other_runs_go_on() {
     let (id, other) = (story.start("order-1"), story.start("order-2"));
     let fold_once = |story: &mut Story| {
         let mut driver = story.drive(&id, worker);
-        let published = IntentKind::Publish {
+        let published = OperationKind::Publish {
             view: name("round"),
             value: bytes("1"),
         };
@@ -184,16 +184,16 @@ fn a_fold_waits_for_steps_and_deliveries() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let opened = vec![IntentKind::Step(step("ship")), wait_for("go", None)];
+    let opened = vec![OperationKind::Step(step("ship")), wait_for("go", None)];
     story.advance(&mut driver, vec![], opened);
     let reply = story.advance(&mut driver, vec![], vec![fold("1")]);
     assert_eq!(outcome(&reply), &AdvanceOutcome::GoesOn, "a step is open");
-    driver.next_intent -= 1;
+    driver.next_operation -= 1;
     story.signal(&id, "go", "s1");
     let done = driver.done(0);
     let reply = story.advance(&mut driver, vec![done], vec![fold("1")]);
     assert_eq!(outcome(&reply), &AdvanceOutcome::DeliveriesWait);
-    driver.next_intent -= 1;
+    driver.next_operation -= 1;
     let reply = story.advance(&mut driver, vec![], vec![fold("1")]);
     assert_eq!(outcome(&reply), &AdvanceOutcome::Superseded);
 }
@@ -218,7 +218,7 @@ fn a_signal_that_a_wait_gets_together_with_a_fold_goes_to_the_next_wait() {
         assert_eq!(story.live_run(&id).buffered.0, 1);
 
         let mut driver = story.drive(&id, worker);
-        let next = IntentNo(driver.next_intent);
+        let next = OperationNo(driver.next_operation);
         story.advance(&mut driver, vec![], vec![go()]);
         let received = Outcome::Done(bytes("true"));
         assert_eq!(last_outcomes(&story, &id), [(next, received)]);
@@ -241,7 +241,7 @@ fn a_run_that_has_too_many_steps_to_undo_cannot_fold() {
     let (mut story, id, _, mut driver, first) = charging();
     let mut done = vec![first];
     while story.live_run(&id).undos.len() < bounds::UNDOS_AFTER_FOLD_MAX {
-        let next = driver.next_intent;
+        let next = driver.next_operation;
         story.advance(&mut driver, done, vec![charge(); STEPS as usize]);
         done = (next..next + STEPS).map(|step| driver.done(step)).collect();
     }
@@ -267,8 +267,8 @@ fn a_run_can_fold_as_long_as_a_thousand_steps_may_be_undone() {
     let mut fold_with = |undos: u32| {
         let mut run = Arc::unwrap_or_clone(story.live_run(&id));
         let first = run.undos.remove(0);
-        let undos = (0..undos).map(|intent| PendingUndo {
-            intent: IntentNo(intent),
+        let undos = (0..undos).map(|operation| PendingUndo {
+            operation: OperationNo(operation),
             ..first.clone()
         });
         run.undos = undos.collect();

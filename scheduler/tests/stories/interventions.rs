@@ -14,7 +14,7 @@ use holdfast_scheduler::{
 use crate::{restarts::restart, story::*};
 
 pub fn settle(id: &RunId, step: StepSelector, outcome: StatedOutcome) -> ClientCommand {
-    ClientCommand::SettleStep(SettleStep {
+    ClientCommand::CompleteStep(CompleteStep {
         run: id.clone(),
         step,
         outcome,
@@ -46,7 +46,7 @@ fn run_in_doubt() -> (Story, RunId) {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let once = IntentKind::Step(StepSpec {
+    let once = OperationKind::Step(StepSpec {
         certainty: Certainty::AtMostOnce,
         undo: Some(name("refund")),
         ..step("charge")
@@ -65,7 +65,7 @@ fn a_step_in_doubt_that_a_person_records_as_done_lets_the_run_continue() {
     let journal = story.journal(&id);
     let settled = journal.iter().find(|row| !row.outcomes.is_empty()).unwrap();
     let expected = Outcome::Done(bytes("\"receipt-9\""));
-    assert_eq!(settled.outcomes, [(IntentNo(0), expected)]);
+    assert_eq!(settled.outcomes, [(OperationNo(0), expected)]);
     assert_eq!(
         settled.note.as_deref(),
         Some("step charge was completed by ada: it stands in the bank's records")
@@ -94,14 +94,14 @@ fn a_step_that_a_person_has_done_before_any_worker_got_it_is_undone_with_the_oth
     assert_eq!(reply, Reply::Changed(Status::Running));
     story.cancel(&id);
     assert_eq!(story.status(&id), Status::Undoing);
-    let granted = story.grant(Work::Undo(id.clone(), IntentNo(0)), worker);
+    let granted = story.grant(Work::Undo(id.clone(), OperationNo(0)), worker);
     assert_eq!(granted, Reply::Done);
 }
 
 #[test]
 fn a_step_in_doubt_that_a_person_records_as_failed_fails_in_the_workflow() {
     let (mut story, id) = run_in_doubt();
-    let reply = story.send(settle(&id, StepSelector::Entry(IntentNo(0)), failed()));
+    let reply = story.send(settle(&id, StepSelector::Entry(OperationNo(0)), failed()));
     assert_eq!(reply, Reply::Changed(Status::Ready));
     let journal = story.journal(&id);
     let outcomes = journal.iter().flat_map(|row| &row.outcomes);
@@ -118,20 +118,20 @@ fn a_run_with_two_steps_in_doubt_continues_after_both_are_settled() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let once = IntentKind::Step(StepSpec {
+    let once = OperationKind::Step(StepSpec {
         certainty: Certainty::AtMostOnce,
         ..step("charge")
     });
     story.advance(&mut driver, vec![], vec![once.clone(), once]);
     story.lose_worker(worker);
     for (entry, status) in [(0, Status::Paused), (1, Status::Ready)] {
-        let ClientCommand::SettleStep(mut command) =
-            settle(&id, StepSelector::Entry(IntentNo(entry)), done("1"))
+        let ClientCommand::CompleteStep(mut command) =
+            settle(&id, StepSelector::Entry(OperationNo(entry)), done("1"))
         else {
             unreachable!()
         };
         command.request = RequestId::new(format!("settle-{entry}").as_str()).unwrap();
-        let reply = story.send(ClientCommand::SettleStep(command));
+        let reply = story.send(ClientCommand::CompleteStep(command));
         assert_eq!(reply, Reply::Changed(status));
     }
 }
@@ -142,14 +142,14 @@ fn a_step_whose_probe_cannot_decide_can_be_recorded_as_failed() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let probed = IntentKind::Step(StepSpec {
+    let probed = OperationKind::Step(StepSpec {
         certainty: Certainty::Reconcile(name("find")),
         ..step("charge")
     });
     story.advance(&mut driver, vec![], vec![probed]);
     story.lose_worker(worker);
     let worker = story.worker("w2");
-    story.grant(Work::Step(id.clone(), IntentNo(0)), worker);
+    story.grant(Work::Step(id.clone(), OperationNo(0)), worker);
     let fence = story.granted_fence();
     story.report(&id, 0, fence, AttemptOutcome::Unsure("two charges".into()));
     assert_eq!(story.status(&id), Status::Paused);
@@ -171,7 +171,7 @@ fn only_an_open_step_that_no_worker_executes_can_be_settled() {
         other => panic!("{other:?}"),
     };
     assert_eq!(
-        why(StepSelector::Entry(IntentNo(0))),
+        why(StepSelector::Entry(OperationNo(0))),
         "a worker is running #0"
     );
     assert_eq!(
@@ -206,16 +206,17 @@ fn a_refusal_names_only_the_first_of_many_open_steps() {
 fn the_first_output_of_a_repeated_outcome_is_found_if_it_has_other_bytes() {
     let (mut story, id) = run_in_doubt();
     let outcome = |output: &str| {
-        let ClientCommand::SettleStep(outcome) = settle(&id, named("charge"), done(output)) else {
+        let ClientCommand::CompleteStep(outcome) = settle(&id, named("charge"), done(output))
+        else {
             unreachable!()
         };
         outcome
     };
     let first = |story: &Story, output: &str| {
-        repeated_payload::of_settled_step(&story.rows, &outcome(output)).unwrap()
+        repeated_payload::of_completed_step(&story.rows, &outcome(output)).unwrap()
     };
     assert_eq!(first(&story, "1"), None, "a new call");
-    story.send(ClientCommand::SettleStep(outcome("1")));
+    story.send(ClientCommand::CompleteStep(outcome("1")));
     assert_eq!(first(&story, "1"), None, "the same bytes");
     assert_eq!(first(&story, "1.0"), Some(bytes("1")));
 }
@@ -225,10 +226,10 @@ fn the_key_of_an_outcome_cannot_be_used_for_another_reason() {
     let (mut story, id) = run_in_doubt();
     let first = settle(&id, named("charge"), done("1"));
     assert_eq!(story.send(first.clone()), Reply::Changed(Status::Ready));
-    let ClientCommand::SettleStep(first) = first else {
+    let ClientCommand::CompleteStep(first) = first else {
         unreachable!()
     };
-    let reply = story.send(ClientCommand::SettleStep(SettleStep {
+    let reply = story.send(ClientCommand::CompleteStep(CompleteStep {
         reason: "a guess".into(),
         ..first
     }));
@@ -246,7 +247,7 @@ fn a_stuck_undo_can_be_settled_and_another_cancel_is_refused() {
     let charged = driver.done(0);
     story.advance(&mut driver, vec![charged], vec![sleep(60_000)]);
     story.cancel(&id);
-    story.grant(Work::Undo(id.clone(), IntentNo(0)), worker);
+    story.grant(Work::Undo(id.clone(), OperationNo(0)), worker);
     let fence = story.granted_fence();
     let stuck = AttemptOutcome::Terminal {
         code: "OUTPUT".into(),
@@ -274,7 +275,7 @@ fn a_stuck_undo_can_be_settled_and_another_cancel_is_refused() {
 fn an_output_for_the_number_of_a_step_that_has_ended_does_not_replace_its_undo() {
     let (mut story, id) = run_in_doubt();
     story.cancel(&id);
-    let charge = StepSelector::Entry(IntentNo(0));
+    let charge = StepSelector::Entry(OperationNo(0));
     for output in ["\"receipt-9\"", "null"] {
         let reply = story.send(settle(&id, charge.clone(), done(output)));
         let Reply::Rejected(Rejected::NotNow { why, .. }) = &reply else {
@@ -293,11 +294,11 @@ fn an_output_for_the_number_of_a_step_that_has_ended_does_not_replace_its_undo()
 #[test]
 fn a_step_returns_null_if_the_person_who_completes_it_leaves_out_its_output() {
     let (mut story, id) = run_in_doubt();
-    let reply = story.send(settle(&id, StepSelector::Entry(IntentNo(0)), done("")));
+    let reply = story.send(settle(&id, StepSelector::Entry(OperationNo(0)), done("")));
     assert_eq!(reply, Reply::Changed(Status::Ready));
     let journal = story.journal(&id);
     let outcomes: Vec<_> = journal.iter().flat_map(|row| &row.outcomes).collect();
-    assert_eq!(outcomes, [&(IntentNo(0), Outcome::Done(bytes("null")))]);
+    assert_eq!(outcomes, [&(OperationNo(0), Outcome::Done(bytes("null")))]);
 }
 
 #[test]
@@ -314,13 +315,13 @@ fn a_step_with_an_unknown_outcome_is_neither_repeated_nor_undone_automatically()
     assert!(story.explain(&id).contains("total is NaN"));
     story.wait(1_000_000).fire_timers();
     assert_eq!(
-        story.grant(Work::Step(id.clone(), IntentNo(0)), worker),
+        story.grant(Work::Step(id.clone(), OperationNo(0)), worker),
         Reply::NothingToDo
     );
     // A person can decide that the step is undone, by cancelling the run.
     let mut cancelled = story.clone();
     cancelled.cancel(&id);
-    cancelled.grant(Work::Undo(id.clone(), IntentNo(0)), worker);
+    cancelled.grant(Work::Undo(id.clone(), OperationNo(0)), worker);
     let fence = cancelled.granted_fence();
     cancelled.report(&id, 0, fence, AttemptOutcome::Done(bytes("null")));
     assert_eq!(cancelled.status(&id), Status::Cancelled);
@@ -340,7 +341,7 @@ fn run_with_unreadable_answer(story: &mut Story, answer: impl FnOnce(&mut Story,
     answer(story, &id);
     let mut driver = story.drive(&id, worker);
     let advance = Advance {
-        unreadable: vec![(IntentNo(0), "approved is missing".into())],
+        unreadable: vec![(OperationNo(0), "approved is missing".into())],
         protocol: Protocol(2),
         ..driver.next_advance(vec![], vec![])
     };
@@ -369,7 +370,7 @@ fn an_answer_that_the_workflow_cannot_read_is_ignored_and_the_next_one_counts() 
         });
         assert_eq!(story.status(&id), Status::Waiting);
         let run = story.live_run(&id);
-        let OpenKind::Wait { token, due, .. } = &run.open[&IntentNo(0)].kind else {
+        let OpenKind::Wait { token, due, .. } = &run.open[&OperationNo(0)].kind else {
             panic!("{run:?}")
         };
         assert_eq!(*token, Some(Token::new(7)));
@@ -396,7 +397,7 @@ fn an_answer_that_the_workflow_cannot_read_is_ignored_and_the_next_one_counts() 
         assert_eq!(reply, Reply::Changed(Status::Ready));
         let last = story.journal(&id).pop().unwrap();
         let expected = Outcome::Done(bytes("{\"approved\":true}"));
-        assert_eq!(last.outcomes, [(IntentNo(0), expected)]);
+        assert_eq!(last.outcomes, [(OperationNo(0), expected)]);
     }
 }
 
@@ -412,20 +413,20 @@ fn a_complaint_neither_discards_a_newer_answer_nor_reopens_the_wait_of_a_cancell
     let complain = |story: &mut Story, driver: &mut Driver, seen| {
         driver.seen = seen;
         let advance = Advance {
-            unreadable: vec![(IntentNo(0), "approved is missing".into())],
+            unreadable: vec![(OperationNo(0), "approved is missing".into())],
             protocol: Protocol(2),
             ..driver.next_advance(vec![], vec![])
         };
         story.send(ClientCommand::Advance(advance));
     };
     complain(&mut story, &mut driver, 1);
-    assert!(story.live_run(&id).open.contains_key(&IntentNo(0)));
+    assert!(story.live_run(&id).open.contains_key(&OperationNo(0)));
     story.signal(&id, "approval", "right");
     complain(&mut story, &mut driver, 2); // the driver has not seen the right answer yet
-    assert!(!story.live_run(&id).open.contains_key(&IntentNo(0)));
+    assert!(!story.live_run(&id).open.contains_key(&OperationNo(0)));
     story.cancel(&id);
     complain(&mut story, &mut driver, 4);
-    assert!(!story.live_run(&id).open.contains_key(&IntentNo(0)));
+    assert!(!story.live_run(&id).open.contains_key(&OperationNo(0)));
 }
 
 #[test]
@@ -450,7 +451,7 @@ fn a_wait_whose_answer_is_ignored_after_its_deadline_has_timed_out() {
     });
     let rows = story.journal(&id).into_iter();
     let mut outcomes = rows.flat_map(|row| row.outcomes);
-    let timed_out = (IntentNo(0), Outcome::TimedOut);
+    let timed_out = (OperationNo(0), Outcome::TimedOut);
     assert_eq!(outcomes.next_back(), Some(timed_out));
 }
 
@@ -465,7 +466,7 @@ fn a_signal_that_came_before_the_deadline_counts_even_if_an_unreadable_one_is_ig
     assert_eq!(story.live_run(&id).buffered, (0, 0));
     let rows = story.journal(&id).into_iter();
     let outcomes: Vec<_> = rows.flat_map(|row| row.outcomes).collect();
-    let received = (IntentNo(0), Outcome::Done(bytes("true")));
+    let received = (OperationNo(0), Outcome::Done(bytes("true")));
     assert_eq!(outcomes, [received.clone(), received]);
 }
 
@@ -496,13 +497,13 @@ fn a_complaint_does_not_reopen_a_wait_that_has_lost_a_race() {
     story.signal(&id, "approval", "s1");
     driver.seen = 1;
     let advance = Advance {
-        unreadable: vec![(IntentNo(0), "approved is missing".into())],
+        unreadable: vec![(OperationNo(0), "approved is missing".into())],
         protocol: Protocol(2),
         ..driver.next_advance(vec![], vec![withdraw(&[], &[0])])
     };
     story.send(ClientCommand::Advance(advance));
     let run = story.live_run(&id);
-    assert!(!run.open.contains_key(&IntentNo(0)));
+    assert!(!run.open.contains_key(&OperationNo(0)));
     assert_eq!(run.buffered.0, 1, "the next wait receives the signal");
 }
 
@@ -516,7 +517,11 @@ fn a_run_that_timed_out_explains_what_it_was_doing() {
     }));
     let id = run_id("order-1");
     let mut driver = story.drive(&id, worker);
-    story.advance(&mut driver, vec![], vec![IntentKind::Step(step("charge"))]);
+    story.advance(
+        &mut driver,
+        vec![],
+        vec![OperationKind::Step(step("charge"))],
+    );
     let failed = driver.failed(0);
     story.advance(&mut driver, vec![failed], vec![]);
     story.wait(8_000).fire_timers();
@@ -561,7 +566,7 @@ fn a_retry_can_be_limited_to_one_step() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let steps = vec![charge(), IntentKind::Step(step("ship"))];
+    let steps = vec![charge(), OperationKind::Step(step("ship"))];
     story.advance(&mut driver, vec![], steps);
     let both = vec![driver.failed(0), driver.failed(1)];
     story.advance(&mut driver, both, vec![]);
@@ -578,8 +583,8 @@ fn a_retry_can_be_limited_to_one_step() {
     assert_eq!(why, "it has no failed step mail to retry");
     assert_eq!(retry("ship"), Reply::Changed(Status::Ready));
     let run = story.live_run(&id);
-    let backs_off = [0, 1].map(|intent| {
-        let step = run.step(IntentNo(intent)).unwrap();
+    let backs_off = [0, 1].map(|operation| {
+        let step = run.step(OperationNo(operation)).unwrap();
         step.attempts.retry_at().is_some()
     });
     assert_eq!(backs_off, [true, false]);
@@ -607,10 +612,10 @@ fn execute_and_fail(story: &mut Story, id: &RunId, worker: SessionId, steps: &[&
     let mut driver = story.drive(id, worker);
     let mut results = vec![];
     for next in steps {
-        let intent = driver.next_intent;
-        let next = IntentKind::Step(step(next));
+        let operation = driver.next_operation;
+        let next = OperationKind::Step(step(next));
         story.advance(&mut driver, results, vec![next]);
-        results = vec![driver.done(intent)];
+        results = vec![driver.done(operation)];
     }
     story.advance(&mut driver, results, vec![fail("NO")]);
     assert_eq!(story.status(id), Status::Failed);
@@ -624,7 +629,7 @@ fn each_kept_step_has_the_generation_that_executed_it_however_often_its_run_is_r
     let id = story.start("order-1");
     let generations = |story: &Story| {
         let run = story.live_run(&id);
-        [0, 1, 2].map(|intent| run.generation_of(IntentNo(intent)).0)
+        [0, 1, 2].map(|operation| run.generation_of(OperationNo(operation)).0)
     };
     execute_and_fail(&mut story, &id, worker, &["charge", "ship", "mail"]);
     restart(&mut story, &id, named("ship"), "second");

@@ -29,12 +29,12 @@ fn waiting_run(level: FeatureLevel, step: StepSpec) -> (Story, RunId) {
     let driver = story.worker("driver");
     let id = story.start("order-1");
     let mut drive = story.drive(&id, driver);
-    story.advance(&mut drive, vec![], vec![IntentKind::Step(step)]);
+    story.advance(&mut drive, vec![], vec![OperationKind::Step(step)]);
     (story, id)
 }
 
 fn lease(story: &mut Story, id: &RunId, worker: SessionId) -> Fence {
-    let work = Work::Step(id.clone(), IntentNo(0));
+    let work = Work::Step(id.clone(), OperationNo(0));
     assert_eq!(story.grant(work, worker), Reply::Done);
     story.granted_fence()
 }
@@ -100,7 +100,7 @@ fn a_late_failure_counts_once_and_is_retried_by_the_policy() {
     let (mut story, id) = waiting_run(levels::NEWEST, mail(Certainty::AtLeastOnce));
     let attempts = |story: &Story| {
         let run = story.live_run(&id);
-        run.step(IntentNo(0)).unwrap().attempts.clone()
+        run.step(OperationNo(0)).unwrap().attempts.clone()
     };
     let fence = lose(&mut story, &id, "p1");
     assert_eq!(report(&mut story, &id, fence, failed()), Reported::Accepted);
@@ -110,7 +110,7 @@ fn a_late_failure_counts_once_and_is_retried_by_the_policy() {
     story.wait(100).fire_timers();
     let worker = story.worker("p2");
     let fence = lease(&mut story, &id, worker);
-    let work = Work::Step(id.clone(), IntentNo(0));
+    let work = Work::Step(id.clone(), OperationNo(0));
     let overdue = ExpireLeases::Attempt { work, fence };
     story.propose(LeaderCommand::ExpireLeases(overdue));
     assert_eq!(attempts(&story).failures, 2, "it took longer than it may");
@@ -152,7 +152,7 @@ fn the_late_report_of_an_undo_counts_too() {
     report(&mut story, &id, fence, sent());
     story.cancel(&id);
     assert_eq!(
-        story.grant(Work::Undo(id.clone(), IntentNo(0)), worker),
+        story.grant(Work::Undo(id.clone(), OperationNo(0)), worker),
         Reply::Done
     );
     let fence = story.granted_fence();

@@ -34,7 +34,7 @@ fn a_leader_that_has_missed_effects_of_a_run_knows_everything_after_it_has_read_
     story.start("order-2");
     let mut leader = story.leader_from_rows();
     let mut driver = story.drive(&id, worker);
-    let mail = IntentKind::Step(StepSpec {
+    let mail = OperationKind::Step(StepSpec {
         queue: Some(name("q")),
         ..step("mail")
     });
@@ -72,7 +72,7 @@ fn leader_commands_of_another_epoch_are_ignored_and_client_commands_beside_them_
 #[test]
 fn the_rows_name_the_epoch_and_the_process_of_the_leader() {
     let story = Story::new();
-    let group = story.rows.group().unwrap().unwrap();
+    let group = story.rows.partition().unwrap().unwrap();
     assert_eq!((group.epoch, group.boot), (story.epoch.0, Some(name("b"))));
 }
 
@@ -83,6 +83,6 @@ fn a_new_leader_whose_clock_is_behind_does_not_set_the_group_clock_back() {
     story.wait(60_000).worker("w1");
     let latest = std::mem::replace(&mut story.now, earlier);
     story.elect_leader();
-    let group = story.rows.group().unwrap().unwrap();
+    let group = story.rows.partition().unwrap().unwrap();
     assert_eq!(group.clock, latest);
 }

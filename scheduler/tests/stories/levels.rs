@@ -2,15 +2,15 @@
 
 use holdfast_scheduler::{
     bounds, levels,
-    values::run::{Group, OpenKind},
+    values::run::{OpenKind, PartitionRow},
 };
 
 use super::*;
 
 const NEWER: Protocol = Protocol(2);
 
-fn group(story: &Story) -> Group {
-    story.rows.group().unwrap().unwrap()
+fn group(story: &Story) -> PartitionRow {
+    story.rows.partition().unwrap().unwrap()
 }
 
 /// Starts a run whose journal can be replayed only with the newer protocol, and that waits for the
@@ -57,7 +57,7 @@ fn a_run_with_a_child_is_granted_only_to_workers_that_know_child_runs() {
         let id = story.start("order-1");
         let mut driver = story.drive(&id, older);
         let mut advance = driver.next_advance(vec![], vec![opened, sleep(1_000)]);
-        advance.protocol = advance.intents[0].protocol();
+        advance.protocol = advance.operations[0].protocol();
         story.send(ClientCommand::Advance(advance));
         story.wait(1_000).fire_timers();
         assert_eq!(story.grant(Work::Run(id), older), expected);
@@ -212,24 +212,27 @@ fn the_journal_describes_expected_payloads_only_if_all_nodes_know_these_descript
         let id = story.start("order-1");
         let mut driver = story.drive(&id, worker);
         let mut wait = wait_for("go", None);
-        if let IntentKind::Wait { shape, .. } = &mut wait {
+        if let OperationKind::Wait { shape, .. } = &mut wait {
             *shape = Some("{}".into());
         }
-        let charge = IntentKind::Step(StepSpec {
+        let charge = OperationKind::Step(StepSpec {
             queue: Some(name("bank")),
             output_shape: Some("{}".into()),
             ..step("charge")
         });
         story.advance(&mut driver, vec![], vec![wait, charge]);
         let row = story.journal(&id).pop().unwrap();
-        let intents = row.intents.iter().map(|intent| match &intent.kind {
-            IntentKind::Wait { shape, .. } => shape.is_some(),
-            IntentKind::Step(spec) => spec.output_shape.is_some(),
-            other => panic!("{other:?}"),
-        });
-        let in_journal: Vec<bool> = intents.collect();
+        let operations = row
+            .operations
+            .iter()
+            .map(|operation| match &operation.kind {
+                OperationKind::Wait { shape, .. } => shape.is_some(),
+                OperationKind::Step(spec) => spec.output_shape.is_some(),
+                other => panic!("{other:?}"),
+            });
+        let in_journal: Vec<bool> = operations.collect();
         let run = story.live_run(&id);
-        let wait = &run.open[&IntentNo(0)].kind;
+        let wait = &run.open[&OperationNo(0)].kind;
         let in_run = matches!(wait, OpenKind::Wait { shape: Some(_), .. });
         (in_journal, in_run)
     };
@@ -239,7 +242,7 @@ fn the_journal_describes_expected_payloads_only_if_all_nodes_know_these_descript
 
 /// Replicas of an earlier release would suspend the run.
 #[test]
-fn a_drive_waits_for_more_intents_only_if_all_nodes_know_that() {
+fn a_drive_waits_for_more_operations_only_if_all_nodes_know_that() {
     for (level, expected) in [
         (levels::FIRST, AdvanceOutcome::Suspended),
         (levels::SECOND, AdvanceOutcome::GoesOn),
@@ -314,17 +317,17 @@ fn a_wait_whose_answer_cannot_be_read_opens_again_only_if_all_nodes_know_that() 
         let worker = story.worker("w1");
         let id = story.start("order-1");
         let mut driver = story.drive(&id, worker);
-        let intents = vec![wait_for("go", None), charge()];
-        story.advance(&mut driver, vec![], intents);
+        let operations = vec![wait_for("go", None), charge()];
+        story.advance(&mut driver, vec![], operations);
         story.signal(&id, "go", "s1");
         driver.seen = 1;
         let complaint = Advance {
-            unreadable: vec![(IntentNo(0), "it is empty".into())],
+            unreadable: vec![(OperationNo(0), "it is empty".into())],
             ..driver.next_advance(vec![], vec![])
         };
         story.send(ClientCommand::Advance(complaint));
         let run = story.live_run(&id);
-        assert_eq!(run.open.contains_key(&IntentNo(0)), is_open);
+        assert_eq!(run.open.contains_key(&OperationNo(0)), is_open);
         assert_eq!(!run.warnings.is_empty(), is_open, "{:?}", run.warnings);
     }
 }
@@ -356,7 +359,7 @@ fn until_the_level_rises_an_attempt_with_an_unknown_outcome_is_repeated() {
         let (mut story, worker, mut driver) = begin(level);
         let done = driver.done(0);
         story.advance(&mut driver, vec![done], vec![fail("NO")]);
-        let undo = Work::Undo(driver.run.clone(), IntentNo(0));
+        let undo = Work::Undo(driver.run.clone(), OperationNo(0));
         assert_eq!(story.grant(undo, worker), Reply::Done);
         let fence = story.granted_fence();
         story.report(&driver.run, 0, fence, unsure());

@@ -34,9 +34,9 @@ fn set(story: &mut Story, name: &str, spec: LimitSpec) -> Reply {
 }
 
 /// Returns a step for each of these limits.
-fn steps(limits: &[&str]) -> Vec<IntentKind> {
+fn steps(limits: &[&str]) -> Vec<OperationKind> {
     let limited = |name: &&str| {
-        IntentKind::Step(StepSpec {
+        OperationKind::Step(StepSpec {
             limits: vec![limit(name)],
             ..step("charge")
         })

@@ -6,8 +6,8 @@ use super::{
 };
 
 /// Returns the steps that the driver may execute, in the order in which they were granted.
-fn granted(driver: &Driver) -> Vec<IntentNo> {
-    driver.grants.iter().map(|grant| grant.intent).collect()
+fn granted(driver: &Driver) -> Vec<OperationNo> {
+    driver.grants.iter().map(|grant| grant.operation).collect()
 }
 
 #[test]
@@ -20,13 +20,13 @@ fn the_steps_of_an_advance_are_admitted_one_after_the_other_in_their_order() {
     let steps = vec![limited(), limited(), limited()];
     story.advance(&mut driver, vec![], steps);
     for number in [0, 1] {
-        assert_eq!(granted(&driver), [IntentNo(number)]);
+        assert_eq!(granted(&driver), [OperationNo(number)]);
         let done = driver.done(number);
         story.advance(&mut driver, vec![done], vec![]);
         assert_eq!(admit(&mut story), 1);
         driver = story.drive(&id, worker);
     }
-    assert_eq!(granted(&driver), [IntentNo(2)]);
+    assert_eq!(granted(&driver), [OperationNo(2)]);
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn a_new_step_does_not_take_a_free_place_from_an_earlier_step_of_its_run() {
     let reply = story.advance(&mut driver, vec![done], vec![limited()]);
     assert_eq!(outcome(&reply), &AdvanceOutcome::Suspended);
     assert_eq!(admit(&mut story), 1);
-    assert_eq!(granted(&story.drive(&id, worker)), [IntentNo(1)]);
+    assert_eq!(granted(&story.drive(&id, worker)), [OperationNo(1)]);
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn a_new_step_gets_the_place_that_a_result_in_the_same_advance_frees() {
     story.advance(&mut driver, vec![], vec![limited()]);
     let done = driver.done(0);
     story.advance(&mut driver, vec![done], vec![limited()]);
-    assert_eq!(granted(&driver), [IntentNo(0), IntentNo(1)]);
+    assert_eq!(granted(&driver), [OperationNo(0), OperationNo(1)]);
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn a_step_does_not_wait_for_an_earlier_step_of_its_run_at_another_limit() {
         request: RequestId::new("1").unwrap(),
     }));
     let at_limit = |limit| {
-        IntentKind::Step(StepSpec {
+        OperationKind::Step(StepSpec {
             limits: vec![limit],
             ..step("ship")
         })
@@ -78,7 +78,7 @@ fn a_step_does_not_wait_for_an_earlier_step_of_its_run_at_another_limit() {
     let mut driver = story.drive(&id, worker);
     let steps = vec![at_limit(slow.clone()), at_limit(slow), at_limit(stripe())];
     story.advance(&mut driver, vec![], steps);
-    assert_eq!(granted(&driver), [IntentNo(0), IntentNo(2)]);
+    assert_eq!(granted(&driver), [OperationNo(0), OperationNo(2)]);
 }
 
 #[test]

@@ -15,13 +15,13 @@ pub fn waiter_behind_many(level: FeatureLevel) -> (Story, Work) {
     let mut story = Story::with_level(level);
     let worker = story.worker("w1");
     let mail = |queue| {
-        IntentKind::Step(StepSpec {
+        OperationKind::Step(StepSpec {
             queue: Some(name(queue)),
             limits: vec![stripe()],
             ..step("mail")
         })
     };
-    let steps_per_run = bounds::INTENTS_PER_ADVANCE_MAX;
+    let steps_per_run = bounds::OPERATIONS_PER_ADVANCE_MAX;
     for number in 0..bounds::WAITERS_PER_COMMAND_MAX / steps_per_run {
         let id = story.start(&format!("without-worker-{number}"));
         let mut driver = story.drive(&id, worker);
@@ -31,7 +31,7 @@ pub fn waiter_behind_many(level: FeatureLevel) -> (Story, Work) {
     let id = story.start("with-worker");
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], vec![mail("q")]);
-    (story, Work::Step(id, IntentNo(0)))
+    (story, Work::Step(id, OperationNo(0)))
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn a_search_for_waiters_reports_when_a_blocking_limit_admits_again() {
         request: RequestId::new("1").unwrap(),
     }));
     let both = |_| {
-        IntentKind::Step(StepSpec {
+        OperationKind::Step(StepSpec {
             queue: Some(name("q")),
             limits: vec![slow.clone(), stripe()],
             ..step("mail")

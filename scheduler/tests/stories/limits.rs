@@ -11,8 +11,8 @@ pub fn stripe() -> LimitName {
 }
 
 /// Returns a step with the limit `stripe`.
-pub fn limited() -> IntentKind {
-    IntentKind::Step(StepSpec {
+pub fn limited() -> OperationKind {
+    OperationKind::Step(StepSpec {
         limits: vec![stripe()],
         ..step("charge")
     })
@@ -61,9 +61,9 @@ fn a_throttled_step_closes_its_limit_for_all_runs_and_does_not_count_as_failed()
     let worker = story.worker("w1");
     let (a, b) = (story.start("a"), story.start("b"));
     let once = || match limited() {
-        IntentKind::Step(mut step) => {
+        OperationKind::Step(mut step) => {
             step.retry.max_attempts = Some(1);
-            IntentKind::Step(step)
+            OperationKind::Step(step)
         }
         other => other,
     };
@@ -167,11 +167,11 @@ fn a_step_that_is_not_being_executed_holds_no_place() {
             let id = story.start(id);
             story.drive(&id, worker)
         });
-        let IntentKind::Step(mut once) = limited() else {
+        let OperationKind::Step(mut once) = limited() else {
             unreachable!()
         };
         once.certainty = Certainty::AtMostOnce;
-        story.advance(&mut holds, vec![], vec![IntentKind::Step(once)]);
+        story.advance(&mut holds, vec![], vec![OperationKind::Step(once)]);
         story.advance(&mut waits, vec![], vec![limited()]);
         assert_eq!(admit(&mut story), 0);
         let result = holds.result(0, outcome);
@@ -191,20 +191,20 @@ fn undos_run_in_reverse_order_even_if_a_limit_has_delayed_the_first_step() {
         story.drive(&id, worker)
     });
     story.advance(&mut holds, vec![], vec![limited()]);
-    let IntentKind::Step(mut delayed) = limited() else {
+    let OperationKind::Step(mut delayed) = limited() else {
         unreachable!()
     };
     delayed.undo = Some(name("refund"));
-    let steps = vec![IntentKind::Step(delayed), charge()];
+    let steps = vec![OperationKind::Step(delayed), charge()];
     story.advance(&mut driver, vec![], steps);
     let done = holds.done(0);
     story.advance(&mut holds, vec![done], vec![complete()]);
     assert_eq!(admit(&mut story), 1);
-    let first = Work::Step(driver.run.clone(), IntentNo(0));
+    let first = Work::Step(driver.run.clone(), OperationNo(0));
     assert_eq!(story.grant(first, worker), Reply::Done);
     let undos = &story.live_run(&driver.run).undos;
-    let order: Vec<IntentNo> = undos.iter().map(|undo| undo.intent).collect();
-    assert_eq!(order, [IntentNo(0), IntentNo(1)]);
+    let order: Vec<OperationNo> = undos.iter().map(|undo| undo.operation).collect();
+    assert_eq!(order, [OperationNo(0), OperationNo(1)]);
 }
 
 #[test]
@@ -280,7 +280,7 @@ fn a_step_that_has_to_wait_for_the_next_driver_keeps_no_place_from_others() {
             let (mut story, mut panics, waits) = interrupted_run(level, is_admitted_before);
             admit(&mut story);
             let other = story.live_run(&waits.run);
-            let other = other.step(IntentNo(0)).unwrap();
+            let other = other.step(OperationNo(0)).unwrap();
             assert_eq!(other.admitted, expected);
 
             let done = panics.done(0);
@@ -300,7 +300,7 @@ fn the_leader_admits_no_step_that_has_to_wait_for_the_next_driver() {
     found
         .check(&story.rows, &stripe(), &queue, story.now)
         .unwrap();
-    assert_eq!(found.waiters, [Work::Step(waits.run, IntentNo(0))]);
+    assert_eq!(found.waiters, [Work::Step(waits.run, OperationNo(0))]);
 }
 
 #[test]

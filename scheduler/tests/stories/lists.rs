@@ -156,7 +156,7 @@ fn the_journal_of_each_generation_is_read_in_parts() {
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
     for _ in 0..2 {
-        let record = IntentKind::Record(bytes("1"));
+        let record = OperationKind::Record(bytes("1"));
         story.advance(&mut driver, vec![], vec![record, charge()]);
     }
     story.send(RunAction::Terminate.command(story.change(&id, "t")));
@@ -179,9 +179,9 @@ fn the_journal_of_each_generation_is_read_in_parts() {
 }
 
 /// Returns an operation of which only this is known.
-fn open_view(intent: u32, name: &str, state: &'static str) -> OpenView {
+fn open_view(operation: u32, name: &str, state: &'static str) -> OpenView {
     OpenView {
-        intent: IntentNo(intent),
+        operation: OperationNo(operation),
         name: name.to_owned(),
         state,
         attempt: 0,
@@ -208,7 +208,7 @@ fn open_operations_are_shown_with_their_state_and_what_is_due() {
         limits: vec![erp.clone()],
         ..step("mail")
     };
-    let approval = IntentKind::Wait {
+    let approval = OperationKind::Wait {
         signal: name("approval"),
         timeout: Some(Millis(5_000)),
         ask: None,
@@ -216,11 +216,11 @@ fn open_operations_are_shown_with_their_state_and_what_is_due() {
         yes_or_no: false,
         shape: Some("{ by: string }".into()),
     };
-    let ship = IntentKind::Step(step("ship"));
+    let ship = OperationKind::Step(step("ship"));
     let operations = vec![
         charge(),
         ship,
-        IntentKind::Step(mail),
+        OperationKind::Step(mail),
         sleep(1_000),
         approval,
     ];
@@ -254,7 +254,7 @@ fn open_operations_are_shown_with_their_state_and_what_is_due() {
             ..open_view(4, "approval", "wait")
         },
     ];
-    assert_eq!(views::open_intents(&story.live_run(&id)), expected);
+    assert_eq!(views::open_operations(&story.live_run(&id)), expected);
 }
 
 #[test]
@@ -267,7 +267,7 @@ fn a_map_is_shown_with_its_progress_and_the_next_retry_of_an_item() {
     let mut mails = map(3, 3);
     mails.settle = true;
     mails.step.limits = vec![erp.clone()];
-    let operations = vec![IntentKind::Record(bytes("1")), IntentKind::Map(mails)];
+    let operations = vec![OperationKind::Record(bytes("1")), OperationKind::Map(mails)];
     story.advance(&mut driver, vec![], operations);
     let refused = AttemptOutcome::Terminal {
         code: "NO".into(),
@@ -288,7 +288,7 @@ fn a_map_is_shown_with_its_progress_and_the_next_retry_of_an_item() {
         }),
         ..open_view(1, "mail", "map")
     };
-    assert_eq!(views::open_intents(&story.live_run(&id)), [expected]);
+    assert_eq!(views::open_operations(&story.live_run(&id)), [expected]);
 }
 
 #[test]
@@ -300,7 +300,7 @@ fn an_undo_in_progress_is_listed_with_its_queue_and_its_last_error() {
     story.advance(&mut driver, vec![], vec![charge()]);
     let done = driver.done(0);
     story.advance(&mut driver, vec![done], vec![fail("REJECTED")]);
-    story.grant(Work::Undo(id.clone(), IntentNo(0)), worker);
+    story.grant(Work::Undo(id.clone(), OperationNo(0)), worker);
     let overloaded = AttemptOutcome::Retryable {
         message: "503".into(),
         after: Some(Millis(100)),
@@ -333,7 +333,7 @@ fn a_question_is_shown_with_everything_that_an_answer_needs() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let approval = IntentKind::Wait {
+    let approval = OperationKind::Wait {
         signal: name("approval"),
         timeout: Some(Millis(5_000)),
         ask: Some("ship it?".into()),
@@ -345,7 +345,7 @@ fn a_question_is_shown_with_everything_that_an_answer_needs() {
     let expected = QuestionView {
         run: id.clone(),
         workflow: name("order"),
-        intent: IntentNo(1),
+        operation: OperationNo(1),
         signal: name("approval"),
         ask: "ship it?".into(),
         token: Some(Token::new(7)),
@@ -357,7 +357,7 @@ fn a_question_is_shown_with_everything_that_an_answer_needs() {
     let (page, _) = views::questions(&story.rows, &None, 9).unwrap();
     assert_eq!(page, std::slice::from_ref(&expected));
     let run = story.live_run(&id);
-    let questions = [0, 1, 2].map(|intent| views::question(&run, IntentNo(intent)));
+    let questions = [0, 1, 2].map(|operation| views::question(&run, OperationNo(operation)));
     assert_eq!(questions, [None, Some(expected), None]);
 }
 
@@ -391,7 +391,7 @@ fn workflows_are_listed_with_their_open_runs_and_the_versions_that_a_worker_serv
 fn the_newest_published_values_of_a_run_are_listed_by_name() {
     let mut story = Story::new();
     let worker = story.worker("w1");
-    let publish = |view: &str, value: &str| IntentKind::Publish {
+    let publish = |view: &str, value: &str| OperationKind::Publish {
         view: name(view),
         value: bytes(value),
     };

@@ -25,7 +25,7 @@ fn begin(map: MapSpec) -> (Story, RunId, SessionId, Driver) {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    story.advance(&mut driver, vec![], vec![IntentKind::Map(map)]);
+    story.advance(&mut driver, vec![], vec![OperationKind::Map(map)]);
     (story, id, worker, driver)
 }
 
@@ -44,7 +44,11 @@ fn advanced(reply: Reply) -> Advanced {
 
 /// Returns the numbers of the steps and items that were granted, in the order of their grants.
 pub fn granted(driver: &Driver) -> Vec<u32> {
-    driver.grants.iter().map(|grant| grant.intent.0).collect()
+    driver
+        .grants
+        .iter()
+        .map(|grant| grant.operation.0)
+        .collect()
 }
 
 /// The outcome of the map, and the items whose outcomes are in the same row.
@@ -52,7 +56,7 @@ fn end_of_map(row: &JournalRow) -> (&Outcome, Vec<u32>) {
     let items = row.items.iter().flat_map(|items| &items.outcomes);
     let items = items.map(|(item, _)| item.0).collect();
     match &row.outcomes[..] {
-        [(IntentNo(0), outcome)] => (outcome, items),
+        [(OperationNo(0), outcome)] => (outcome, items),
         other => panic!("{other:?}"),
     }
 }
@@ -78,7 +82,7 @@ fn items_begin_as_others_end_and_all_outcomes_arrive_with_the_end_of_the_map() {
     assert_eq!(end_of_map(&reply.deliveries[0]), (&done, vec![2, 3, 1]));
     let run = story.live_run(&id);
     assert!(run.maps.is_empty() && run.open.is_empty());
-    assert_eq!(run.next_intent, IntentNo(4));
+    assert_eq!(run.next_operation, OperationNo(4));
 }
 
 #[test]
@@ -94,7 +98,7 @@ fn only_the_journal_has_the_input_of_a_map() {
     let (story, id, _, _) = begin(map(3, 1));
     assert!(story.live_run(&id).maps[0].spec.step.input.is_empty());
     let rows = story.journal(&id);
-    assert_eq!(rows[0].intents[0].kind, IntentKind::Map(map(3, 1)));
+    assert_eq!(rows[0].operations[0].kind, OperationKind::Map(map(3, 1)));
 }
 
 #[test]
@@ -163,7 +167,7 @@ fn the_outcomes_of_many_maps_leave_room_in_the_row_of_their_run() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let maps = vec![IntentKind::Map(map(2, 1)); 20];
+    let maps = vec![OperationKind::Map(map(2, 1)); 20];
     story.advance(&mut driver, vec![], maps);
     for first_item in (1..60).step_by(3) {
         let output = AttemptOutcome::Done(bytes(&"7".repeat(40_000)));
@@ -184,13 +188,16 @@ fn a_worker_without_free_slots_gets_items_but_no_steps() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let intents = vec![IntentKind::Map(map(2, 2)), IntentKind::Step(step("ship"))];
+    let operations = vec![
+        OperationKind::Map(map(2, 2)),
+        OperationKind::Step(step("ship")),
+    ];
     let advance = Advance {
         free_slots: 0,
-        ..driver.next_advance(vec![], intents)
+        ..driver.next_advance(vec![], operations)
     };
     let reply = advanced(story.send(ClientCommand::Advance(advance)));
-    let items: Vec<u32> = reply.grants.iter().map(|grant| grant.intent.0).collect();
+    let items: Vec<u32> = reply.grants.iter().map(|grant| grant.operation.0).collect();
     assert_eq!(items, [1, 2]);
 }
 
@@ -199,7 +206,7 @@ fn a_late_output_of_an_item_does_not_end_the_drive() {
     let (mut story, id, _, mut driver) = begin(map(2, 2));
     let late = driver.done(1);
     story.propose(LeaderCommand::ExpireLeases(ExpireLeases::Attempt {
-        work: Work::Step(id, IntentNo(1)),
+        work: Work::Step(id, OperationNo(1)),
         fence: late.fence,
     }));
     let reply = advanced(story.advance(&mut driver, vec![late], vec![]));
@@ -231,7 +238,7 @@ fn only_one_item_waits_for_a_limit() {
     story.send(set(ONE_AT_A_TIME, "1"));
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    story.advance(&mut driver, vec![], vec![IntentKind::Map(limited())]);
+    story.advance(&mut driver, vec![], vec![OperationKind::Map(limited())]);
     assert_eq!(granted(&driver), [1]);
     assert_eq!(story.live_run(&id).open.len(), 2);
     let reply = end_items(&mut story, &mut driver, &[1]);
@@ -276,7 +283,7 @@ fn an_item_is_completed_by_its_number_which_the_list_of_steps_has() {
             "in `holdfast step list`, such as #1",
         ),
         (
-            StepSelector::Entry(IntentNo(9)),
+            StepSelector::Entry(OperationNo(9)),
             "`holdfast step list` lists the open ones",
         ),
     ] {
@@ -299,18 +306,18 @@ fn the_outcomes_of_a_map_that_never_ended_are_in_the_journal_of_its_run() {
 fn a_finished_run_can_be_restarted_from_its_map_and_from_a_step_after_it() {
     let (mut story, id, worker, mut driver) = begin(map(2, 2));
     end_items(&mut story, &mut driver, &[1, 2]);
-    story.advance(&mut driver, vec![], vec![IntentKind::Step(step("ship"))]);
+    story.advance(&mut driver, vec![], vec![OperationKind::Step(step("ship"))]);
     let done = driver.done(3);
     story.advance(&mut driver, vec![done], vec![fail("NO")]);
     let from = |step| StepSelector::Name(name(step));
     restart(&mut story, &id, from("ship"), "first");
     let kept = story.journal(&id);
     assert!(kept.iter().any(|row| row.items.is_some()));
-    assert_eq!(story.live_run(&id).next_intent, IntentNo(3));
+    assert_eq!(story.live_run(&id).next_operation, OperationNo(3));
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], vec![fail("NO")]);
     restart(&mut story, &id, from("mail"), "second");
-    assert_eq!(story.live_run(&id).next_intent, IntentNo(0));
+    assert_eq!(story.live_run(&id).next_operation, OperationNo(0));
 }
 
 #[test]
@@ -319,8 +326,11 @@ fn a_restart_from_a_step_does_not_keep_a_map_that_ended_later() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let intents = vec![IntentKind::Map(map(1, 1)), IntentKind::Step(step("ship"))];
-    story.advance(&mut driver, vec![], intents);
+    let operations = vec![
+        OperationKind::Map(map(1, 1)),
+        OperationKind::Step(step("ship")),
+    ];
+    story.advance(&mut driver, vec![], operations);
     end_items(&mut story, &mut driver, &[1, 2]);
     story.advance(&mut driver, vec![], vec![fail("NO")]);
     let ship = StepSelector::Name(name("ship"));
@@ -335,7 +345,7 @@ fn maps_that_are_too_large_or_cannot_run_are_refused_by_name() {
         let worker = story.worker("w1");
         let id = story.start("order-1");
         let mut driver = story.drive(&id, worker);
-        match story.advance(&mut driver, vec![], vec![IntentKind::Map(map)]) {
+        match story.advance(&mut driver, vec![], vec![OperationKind::Map(map)]) {
             Reply::Rejected(rejected) => rejected.to_string(),
             other => panic!("{other:?}"),
         }
@@ -374,8 +384,8 @@ fn a_map_of_the_largest_size_is_accepted() {
     let (mut story, id, _, mut driver) = begin(largest);
     let run = story.live_run(&id);
     assert_eq!(run.open.len(), bounds::ITEMS_IN_FLIGHT_MAX as usize);
-    assert_eq!(run.next_intent, IntentNo(bounds::MAP_ITEMS_MAX + 1));
-    let ship = vec![IntentKind::Step(step("ship"))];
+    assert_eq!(run.next_operation, OperationNo(bounds::MAP_ITEMS_MAX + 1));
+    let ship = vec![OperationKind::Step(step("ship"))];
     let reply = advanced(story.advance(&mut driver, vec![], ship));
     assert_eq!(reply.outcome, AdvanceOutcome::GoesOn, "items do not count");
 }

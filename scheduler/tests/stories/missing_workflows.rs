@@ -27,7 +27,7 @@ fn story_with_waiting_child() -> (Story, RunId, RunId) {
     let worker = story.worker("w1");
     let parent = story.start("order-1");
     let mut driver = story.drive(&parent, worker);
-    let child = IntentKind::Child(shipment(SHIPMENT));
+    let child = OperationKind::Child(shipment(SHIPMENT));
     story.advance(&mut driver, vec![], vec![child]);
     (story, parent, run_id(SHIPMENT))
 }
@@ -42,7 +42,7 @@ fn a_child_waits_until_a_worker_registers_its_workflow() {
     assert_eq!(story.live_run(&child).version, Version(3));
     story.advance(&mut driver, vec![], vec![complete()]);
     let output = Outcome::Done(bytes("\"done\""));
-    assert_eq!(last_outcomes(&story, &parent), [(IntentNo(0), output)]);
+    assert_eq!(last_outcomes(&story, &parent), [(OperationNo(0), output)]);
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn the_timeout_of_the_parent_ends_the_waiting_of_its_child() {
     }));
     let parent = run_id("order-1");
     let mut driver = story.drive(&parent, worker);
-    let child = IntentKind::Child(shipment(SHIPMENT));
+    let child = OperationKind::Child(shipment(SHIPMENT));
     story.advance(&mut driver, vec![], vec![child]);
     story.wait(8_000);
     end_children(&mut story);
@@ -162,8 +162,8 @@ fn a_detached_child_waits_for_its_worker_after_its_parent_has_completed() {
         detached: true,
         ..shipment(SHIPMENT)
     };
-    let intents = vec![IntentKind::Child(detached), complete()];
-    story.advance(&mut driver, vec![], intents);
+    let operations = vec![OperationKind::Child(detached), complete()];
+    story.advance(&mut driver, vec![], operations);
     assert_eq!(story.status(&parent), Status::Completed);
     let late = story.worker_for("late", &[("shipment", 1)]);
     story.drive(&run_id(SHIPMENT), late);
@@ -188,7 +188,7 @@ fn below_the_third_level_a_child_of_an_unknown_workflow_fails() {
     let worker = story.worker("w1");
     let parent = story.start("order-1");
     let mut driver = story.drive(&parent, worker);
-    let child = IntentKind::Child(shipment(SHIPMENT));
+    let child = OperationKind::Child(shipment(SHIPMENT));
     story.advance(&mut driver, vec![], vec![child]);
     let outcome = &last_outcomes(&story, &parent)[0].1;
     assert!(

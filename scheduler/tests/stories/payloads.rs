@@ -71,8 +71,8 @@ fn collect_ended_before(story: &mut Story, before: Timestamp) {
 }
 
 /// The result of an open step with an output that needs two parts.
-fn large_result(driver: &Driver, intent: u32) -> StepResult {
-    driver.result(intent, AttemptOutcome::Done(large("7")))
+fn large_result(driver: &Driver, operation: u32) -> StepResult {
+    driver.result(operation, AttemptOutcome::Done(large("7")))
 }
 
 /// The payload to which a row of this run refers.
@@ -102,11 +102,11 @@ fn count_rows(story: &Story) -> usize {
 }
 
 /// A run that executes one step.
-fn with_step(step: IntentKind) -> (Story, Driver) {
+fn with_step(step: OperationKind) -> (Story, Driver) {
     with_step_in(Story::new(), step)
 }
 
-fn with_step_in(mut story: Story, step: IntentKind) -> (Story, Driver) {
+fn with_step_in(mut story: Story, step: OperationKind) -> (Story, Driver) {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
@@ -116,7 +116,7 @@ fn with_step_in(mut story: Story, step: IntentKind) -> (Story, Driver) {
 
 #[test]
 fn a_large_output_comes_back_whole_and_is_deleted_with_its_run() {
-    let (mut story, mut driver) = with_step(IntentKind::Step(step("ship")));
+    let (mut story, mut driver) = with_step(OperationKind::Step(step("ship")));
     let id = driver.run.clone();
     let done = large_result(&driver, 0);
     let advance = driver.next_advance(vec![done], vec![complete()]);
@@ -142,34 +142,34 @@ fn each_row_of_a_restarted_run_fits_into_a_message_however_large_the_results_are
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let ship = || IntentKind::Step(step("ship"));
+    let ship = || OperationKind::Step(step("ship"));
     story.advance(&mut driver, vec![], vec![charge(), ship(), ship()]);
-    for (intent, digit) in [(0, "7"), (1, "8")] {
+    for (operation, digit) in [(0, "7"), (1, "8")] {
         let output = bytes(&digit.repeat(bounds::LARGE_PAYLOAD_BYTES_MAX / 2 + 1));
-        let done = driver.result(intent, AttemptOutcome::Done(output));
+        let done = driver.result(operation, AttemptOutcome::Done(output));
         let advance = driver.next_advance(vec![done], vec![]);
         send(&mut story, ClientCommand::Advance(advance));
     }
     story.send(RunAction::Terminate.command(story.change(&id, "stop")));
-    let last = StepSelector::Entry(IntentNo(2));
+    let last = StepSelector::Entry(OperationNo(2));
     let restarted = restart(&mut story, &id, last, "again");
     assert!(started(&restarted));
     let journal = story.journal(&id);
-    let late: Vec<IntentNo> = journal[1..]
+    let late: Vec<OperationNo> = journal[1..]
         .iter()
         .map(|row| match row.outcomes[..] {
-            [(intent, _)] => intent,
+            [(operation, _)] => operation,
             _ => panic!("{row:?}"),
         })
         .collect();
-    assert_eq!(late, [0, 1].map(IntentNo));
+    assert_eq!(late, [0, 1].map(OperationNo));
     let undo = &story.live_run(&id).undos[0];
     assert_eq!(undo.output_seq, Some(journal[1].seq));
 }
 
 #[test]
 fn an_output_without_its_last_part_is_refused_and_changes_nothing() {
-    let (mut story, mut driver) = with_step(IntentKind::Step(step("ship")));
+    let (mut story, mut driver) = with_step(OperationKind::Step(step("ship")));
     let done = large_result(&driver, 0);
     let mut command = ClientCommand::Advance(driver.next_advance(vec![done], vec![]));
     let parts = large_payload::take_parts(&mut command);
@@ -189,7 +189,7 @@ fn an_output_without_its_last_part_is_refused_and_changes_nothing() {
 
 #[test]
 fn after_a_large_output_only_workers_that_can_receive_it_continue_the_run() {
-    let (mut story, mut driver) = with_step(IntentKind::Step(step("ship")));
+    let (mut story, mut driver) = with_step(OperationKind::Step(step("ship")));
     let done = large_result(&driver, 0);
     let advance = driver.next_advance(vec![done], vec![sleep(1_000)]);
     send(&mut story, ClientCommand::Advance(advance));
@@ -199,7 +199,7 @@ fn after_a_large_output_only_workers_that_can_receive_it_continue_the_run() {
 
 #[test]
 fn a_driver_of_an_older_release_leaves_a_step_with_a_large_output_to_a_person() {
-    let (mut story, mut driver) = with_step(IntentKind::Step(step("ship")));
+    let (mut story, mut driver) = with_step(OperationKind::Step(step("ship")));
     let done = large_result(&driver, 0);
     let mut command = ClientCommand::Advance(driver.next_advance(vec![done], vec![]));
     large_payload::mark_unsure_if_large(&mut command);
@@ -209,11 +209,11 @@ fn a_driver_of_an_older_release_leaves_a_step_with_a_large_output_to_a_person() 
 
 #[test]
 fn the_size_of_a_journal_includes_large_payloads_and_errors_until_the_run_folds() {
-    let (mut story, mut driver) = with_step(IntentKind::Step(step("ship")));
+    let (mut story, mut driver) = with_step(OperationKind::Step(step("ship")));
     let id = driver.run.clone();
     let before = story.live_run(&id).journal_bytes;
     let done = large_result(&driver, 0);
-    let next = vec![IntentKind::Step(step("mail")); 2];
+    let next = vec![OperationKind::Step(step("mail")); 2];
     let input_bytes = 2 * step("mail").input.len() as u64;
     let advance = driver.next_advance(vec![done], next);
     let Reply::Advanced(advanced) = send(&mut story, ClientCommand::Advance(advance)) else {
@@ -233,10 +233,10 @@ fn the_size_of_a_journal_includes_large_payloads_and_errors_until_the_run_folds(
 
 #[test]
 fn a_fold_deletes_large_payloads_except_those_that_undos_need() {
-    for (kind, left) in [(IntentKind::Step(step("ship")), 0), (charge(), 3)] {
+    for (kind, left) in [(OperationKind::Step(step("ship")), 0), (charge(), 3)] {
         let (mut story, mut driver) = with_step(kind);
         let done = large_result(&driver, 0);
-        let next = vec![IntentKind::Step(step("mail"))];
+        let next = vec![OperationKind::Step(step("mail"))];
         let advance = driver.next_advance(vec![done], next);
         let reply = send(&mut story, ClientCommand::Advance(advance));
         let Reply::Advanced(advanced) = reply else {
@@ -252,7 +252,7 @@ fn a_fold_deletes_large_payloads_except_those_that_undos_need() {
 
 #[test]
 fn the_output_of_an_item_of_a_map_can_be_as_large_as_that_of_a_step() {
-    let map = IntentKind::Map(MapSpec {
+    let map = OperationKind::Map(MapSpec {
         step: step("resize"),
         items: 1,
         in_flight_max: 1,
@@ -281,16 +281,16 @@ fn an_output_whose_parts_a_fold_has_deleted_can_be_sent_again() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let elsewhere = IntentKind::Step(StepSpec {
+    let elsewhere = OperationKind::Step(StepSpec {
         queue: Some(name("q")),
         ..step("ship")
     });
     story.advance(&mut driver, vec![], vec![elsewhere, sleep(1_000)]);
-    story.grant(Work::Step(id.clone(), IntentNo(0)), worker);
+    story.grant(Work::Step(id.clone(), OperationNo(0)), worker);
     let report = ClientCommand::Report(Report {
         run: id.clone(),
         result: StepResult {
-            intent: IntentNo(0),
+            operation: OperationNo(0),
             fence: story.granted_fence(),
             outcome: AttemptOutcome::Done(large("7")),
         },
@@ -319,7 +319,7 @@ fn an_output_is_read_as_a_reference_only_in_groups_that_have_large_payloads() {
     };
     for level in [levels::FIRST, levels::SECOND] {
         let (mut story, mut driver) =
-            with_step_in(Story::with_level(level), IntentKind::Step(step("ship")));
+            with_step_in(Story::with_level(level), OperationKind::Step(step("ship")));
         let done = driver.result(0, AttemptOutcome::Done(reference.reference()));
         let reply = story.advance(&mut driver, vec![done], vec![complete()]);
         let is_accepted = matches!(reply, Reply::Advanced(_));
@@ -495,7 +495,7 @@ fn a_child_run_gets_a_large_input_and_its_parent_keeps_the_large_result() {
         input: large("1"),
         ..child_spec("child-1")
     };
-    let advance = driver.next_advance(vec![], vec![IntentKind::Child(spec)]);
+    let advance = driver.next_advance(vec![], vec![OperationKind::Child(spec)]);
     send(&mut story, ClientCommand::Advance(advance));
     assert_eq!(count_rows(&story), 6, "each run has its own parts");
     let input = story.rows.input(&child, Generation(1)).unwrap().unwrap();
@@ -504,7 +504,7 @@ fn a_child_run_gets_a_large_input_and_its_parent_keeps_the_large_result() {
     assert_eq!(protocol, large_payload::PROTOCOL);
 
     let mut driver = story.drive(&child, worker);
-    let advance = driver.next_advance(vec![], vec![IntentKind::Complete(large("2"))]);
+    let advance = driver.next_advance(vec![], vec![OperationKind::Complete(large("2"))]);
     let reply = send(&mut story, ClientCommand::Advance(advance));
     assert_eq!(outcome(&reply), &AdvanceOutcome::Finished);
     assert_eq!(count_rows(&story), 12);
@@ -523,10 +523,10 @@ fn a_child_run_that_returns_its_large_input_stores_nothing_more_for_its_parent()
         input: large("1"),
         ..child_spec("child-1")
     };
-    let advance = driver.next_advance(vec![], vec![IntentKind::Child(spec)]);
+    let advance = driver.next_advance(vec![], vec![OperationKind::Child(spec)]);
     send(&mut story, ClientCommand::Advance(advance));
     let mut driver = story.drive(&run_id("child-1"), worker);
-    let advance = driver.next_advance(vec![], vec![IntentKind::Complete(large("1"))]);
+    let advance = driver.next_advance(vec![], vec![OperationKind::Complete(large("1"))]);
     send(&mut story, ClientCommand::Advance(advance));
     assert_eq!(count_rows(&story), 6);
     assert_eq!(received(&story, &parent), [large("1")]);
@@ -538,19 +538,19 @@ fn people_give_large_answers_and_state_large_outputs() {
     let worker = story.worker_with_protocol(large_payload::PROTOCOL, "w1", &[("order", 1)]);
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let elsewhere = IntentKind::Step(StepSpec {
+    let elsewhere = OperationKind::Step(StepSpec {
         queue: Some(name("elsewhere")),
         ..step("ship")
     });
-    let intents = vec![question("approval", 7, None), elsewhere];
-    story.advance(&mut driver, vec![], intents);
-    let answer = ClientCommand::Resolve(Resolve {
+    let operations = vec![question("approval", 7, None), elsewhere];
+    story.advance(&mut driver, vec![], operations);
+    let answer = ClientCommand::AnswerWait(AnswerWait {
         run: id.clone(),
         token: Token::new(7),
         by: "ada".to_owned(),
         payload: large("1"),
     });
-    let mut settle = SettleStep {
+    let mut settle = CompleteStep {
         run: id.clone(),
         step: StepSelector::Name(name("ship")),
         outcome: StatedOutcome::Done(large("2")),
@@ -558,7 +558,7 @@ fn people_give_large_answers_and_state_large_outputs() {
         reason: String::new(),
         request: RequestId::new("settle-1").unwrap(),
     };
-    for command in [answer, ClientCommand::SettleStep(settle.clone())] {
+    for command in [answer, ClientCommand::CompleteStep(settle.clone())] {
         for stored_parts in [2, 0] {
             let (reply, parts) = call(&mut story, &command);
             assert!(matches!(reply, Reply::Changed(_)), "{reply:?}");
@@ -569,7 +569,7 @@ fn people_give_large_answers_and_state_large_outputs() {
 
     let with_space = format!("{} ", "2".repeat(600_000));
     settle.outcome = StatedOutcome::Done(bytes(&with_space));
-    let first = repeated_payload::of_settled_step(&story.rows, &settle);
+    let first = repeated_payload::of_completed_step(&story.rows, &settle);
     assert!(first.unwrap() == Some(large("2")), "it has other bytes");
 }
 
@@ -580,7 +580,7 @@ fn a_large_answer_is_not_found_any_more_after_a_later_generation_has_folded_its_
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], vec![question("approval", 7, None)]);
-    let answer = ClientCommand::Resolve(Resolve {
+    let answer = ClientCommand::AnswerWait(AnswerWait {
         run: id.clone(),
         token: Token::new(7),
         by: "ada".to_owned(),
@@ -614,12 +614,12 @@ fn a_run_keeps_only_the_large_state_of_its_last_fold() {
     let id = story.start("order-1");
     for digit in ["1", "2"] {
         let mut driver = story.drive(&id, worker);
-        let advance = driver.next_advance(vec![], vec![IntentKind::Fold(large(digit))]);
+        let advance = driver.next_advance(vec![], vec![OperationKind::Fold(large(digit))]);
         let reply = send(&mut story, ClientCommand::Advance(advance));
         assert_eq!(outcome(&reply), &AdvanceOutcome::Superseded);
         assert_eq!(count_rows(&story), 3);
         let journal = story.journal(&id);
-        let IntentKind::Fold(state) = &journal[0].intents[0].kind else {
+        let OperationKind::Fold(state) = &journal[0].operations[0].kind else {
             panic!("{journal:?}")
         };
         assert_eq!(whole(&story, &id, state), large(digit));

@@ -12,8 +12,8 @@ fn send(story: &mut Story, id: &RunId, signal: &str, payload: &str) {
     assert!(matches!(reply, Reply::Changed(_)), "{reply:?}");
 }
 
-fn received(intent: u32, payload: &str) -> (IntentNo, Outcome) {
-    (IntentNo(intent), Outcome::Done(bytes(payload)))
+fn received(operation: u32, payload: &str) -> (OperationNo, Outcome) {
+    (OperationNo(operation), Outcome::Done(bytes(payload)))
 }
 
 #[test]
@@ -25,9 +25,9 @@ fn a_running_step_that_lost_a_race_is_asked_to_stop_and_undone_when_the_run_ends
     story.advance(&mut driver, vec![], vec![charge(), sleep(1_000)]);
     story.wait(1_000).fire_timers();
     story.advance(&mut driver, vec![], vec![withdraw(&[0], &[])]);
-    let is_stop = |effect: &Effect| matches!(effect, Effect::Stop { work: Work::Step(_, intent), .. } if *intent == IntentNo(0));
+    let is_stop = |effect: &Effect| matches!(effect, Effect::Stop { work: Work::Step(_, operation), .. } if *operation == OperationNo(0));
     assert!(story.effects.iter().any(is_stop));
-    let undo = Work::Undo(id.clone(), IntentNo(0));
+    let undo = Work::Undo(id.clone(), OperationNo(0));
     assert_eq!(story.grant(undo, worker), Reply::NothingToDo);
 
     let stopped = driver.result(0, AttemptOutcome::Stopped);
@@ -47,7 +47,7 @@ fn a_step_that_ended_after_the_race_is_undone_too() {
     let both = vec![driver.done(0), driver.done(1)];
     story.advance(&mut driver, both, vec![withdraw(&[1], &[]), complete()]);
     assert_eq!(story.status(&id), Status::Undoing);
-    let winner = Work::Undo(id.clone(), IntentNo(0));
+    let winner = Work::Undo(id.clone(), OperationNo(0));
     assert_eq!(story.grant(winner, worker), Reply::NothingToDo);
     story.undo(&id, 1, worker);
     assert_eq!(story.status(&id), Status::Completed);
@@ -55,7 +55,7 @@ fn a_step_that_ended_after_the_race_is_undone_too() {
 
 #[test]
 fn a_withdrawn_step_is_not_repeated_and_pauses_nothing() {
-    let at_most_once = IntentKind::Step(StepSpec {
+    let at_most_once = OperationKind::Step(StepSpec {
         certainty: Certainty::AtMostOnce,
         ..step("mail")
     });
@@ -64,8 +64,8 @@ fn a_withdrawn_step_is_not_repeated_and_pauses_nothing() {
         let worker = story.worker("w1");
         let id = story.start("order-1");
         let mut driver = story.drive(&id, worker);
-        let intents = vec![at_most_once.clone(), wait_for("go", None)];
-        story.advance(&mut driver, vec![], intents);
+        let operations = vec![at_most_once.clone(), wait_for("go", None)];
+        story.advance(&mut driver, vec![], operations);
         story.advance(&mut driver, vec![], vec![withdraw(&[0], &[])]);
         if is_lost {
             story.lose_worker(worker);
@@ -75,7 +75,10 @@ fn a_withdrawn_step_is_not_repeated_and_pauses_nothing() {
         }
         let run = story.live_run(&id);
         assert!(run.is_live(), "{:?}", run.mode);
-        assert!(run.open.keys().eq(&[IntentNo(1)]), "only the wait is open");
+        assert!(
+            run.open.keys().eq(&[OperationNo(1)]),
+            "only the wait is open"
+        );
     }
 }
 
@@ -89,10 +92,10 @@ fn timers_and_waits_that_lost_a_race_are_closed() {
     story.advance(&mut driver, vec![], raced);
     send(&mut story, &id, "stop", "1");
     let mut driver = story.drive(&id, worker);
-    let intents = vec![withdraw(&[0], &[1]), wait_for("next", None)];
-    story.advance(&mut driver, vec![], intents);
+    let operations = vec![withdraw(&[0], &[1]), wait_for("next", None)];
+    story.advance(&mut driver, vec![], operations);
     let run = story.live_run(&id);
-    assert!(run.open.keys().eq(&[IntentNo(4)]), "{:?}", run.open);
+    assert!(run.open.keys().eq(&[OperationNo(4)]), "{:?}", run.open);
     send(&mut story, &id, "go", "2");
     assert_eq!(story.live_run(&id).buffered.0, 1, "no wait takes it");
 }
@@ -110,8 +113,8 @@ fn signals_that_a_lost_wait_has_received_reach_the_next_waits_in_order() {
     }
     let mut driver = story.drive(&id, worker);
     let go = || wait_for("go", None);
-    let intents = vec![withdraw(&[], &[0, 1]), go(), go(), go()];
-    story.advance(&mut driver, vec![], intents);
+    let operations = vec![withdraw(&[], &[0, 1]), go(), go(), go()];
+    story.advance(&mut driver, vec![], operations);
     let expected = [received(3, "1"), received(4, "2"), received(5, "3")];
     assert_eq!(last_outcomes(&story, &id), expected);
     assert_eq!(story.live_run(&id).buffered, (0, 0));
@@ -195,8 +198,8 @@ fn a_withdrawal_names_only_earlier_operations() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    for intent in [withdraw(&[0], &[]), withdraw(&[], &[7]), undo_to(0)] {
-        let reply = story.advance(&mut driver.clone(), vec![], vec![intent]);
+    for operation in [withdraw(&[0], &[]), withdraw(&[], &[7]), undo_to(0)] {
+        let reply = story.advance(&mut driver.clone(), vec![], vec![operation]);
         let Reply::Rejected(Rejected::Invalid(why)) = &reply else {
             panic!("{reply:?}")
         };
@@ -214,7 +217,7 @@ fn a_run_restarts_from_a_step_after_a_race_although_the_loser_is_undone() {
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], vec![charge(), sleep(1_000)]);
     story.wait(1_000).fire_timers();
-    let ship = IntentKind::Step(step("ship"));
+    let ship = OperationKind::Step(step("ship"));
     story.advance(&mut driver, vec![], vec![withdraw(&[0], &[]), ship]);
     let ended = vec![driver.result(0, AttemptOutcome::Stopped), driver.done(3)];
     story.advance(&mut driver, ended, vec![fail("NO")]);

@@ -59,12 +59,12 @@ fn a_late_report_from_before_a_recovery_does_not_count_because_a_lost_entry_may_
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let elsewhere = IntentKind::Step(StepSpec {
+    let elsewhere = OperationKind::Step(StepSpec {
         queue: Some(name("q")),
         ..step("mail")
     });
     story.advance(&mut driver, vec![], vec![elsewhere]);
-    story.grant(Work::Step(id.clone(), IntentNo(0)), worker);
+    story.grant(Work::Step(id.clone(), OperationNo(0)), worker);
     let fence = story.granted_fence();
     recover(&mut story);
     let sent = AttemptOutcome::Done(bytes("1"));
@@ -87,7 +87,7 @@ fn after_a_recovery_a_step_that_must_not_be_repeated_waits_for_a_person() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let once = IntentKind::Step(StepSpec {
+    let once = OperationKind::Step(StepSpec {
         certainty: Certainty::AtMostOnce,
         ..step("charge")
     });

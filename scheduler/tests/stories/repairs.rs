@@ -15,8 +15,8 @@ use super::{
     *,
 };
 
-fn mail() -> IntentKind {
-    IntentKind::Step(step("mail"))
+fn mail() -> OperationKind {
+    OperationKind::Step(step("mail"))
 }
 
 fn refused() -> AttemptOutcome {
@@ -82,19 +82,19 @@ fn effect(
     (name.to_owned(), state, first, count)
 }
 
-fn source(generation: u32, intent: u32) -> KeySource {
+fn source(generation: u32, operation: u32) -> KeySource {
     KeySource {
         generation: Generation(generation),
-        intent: IntentNo(intent),
+        operation: OperationNo(operation),
     }
 }
 
 /// Requests operations again, under the keys that they had.
-fn request_again(story: &mut Story, driver: &mut Driver, again: Vec<(u32, IntentKind)>) {
-    let (numbers, kinds): (Vec<u32>, Vec<IntentKind>) = again.into_iter().unzip();
+fn request_again(story: &mut Story, driver: &mut Driver, again: Vec<(u32, OperationKind)>) {
+    let (numbers, kinds): (Vec<u32>, Vec<OperationKind>) = again.into_iter().unzip();
     let mut advance = driver.next_advance(vec![], kinds);
-    for (intent, number) in advance.intents.iter_mut().zip(numbers) {
-        intent.key.name = format!("op{number}").as_str().into();
+    for (operation, number) in advance.operations.iter_mut().zip(numbers) {
+        operation.key.name = format!("op{number}").as_str().into();
     }
     let reply = story.send(ClientCommand::Advance(advance));
     let Reply::Advanced(advanced) = reply else {
@@ -122,10 +122,10 @@ fn of_many_parallel_steps_only_the_one_that_failed_runs_again() {
 
     repaired(&mut story, &id);
     let rows = story.journal(&id);
-    let kept = rows.iter().flat_map(|row| &row.intents);
-    assert!(kept.map(|intent| intent.number.0).eq([0, 2, 3]));
+    let kept = rows.iter().flat_map(|row| &row.operations);
+    assert!(kept.map(|operation| operation.number.0).eq([0, 2, 3]));
     let results = rows.iter().flat_map(|row| &row.outcomes);
-    let mut results: Vec<u32> = results.map(|(intent, _)| intent.0).collect();
+    let mut results: Vec<u32> = results.map(|(operation, _)| operation.0).collect();
     results.sort_unstable();
     assert_eq!(results, [0, 2, 3]);
     assert!(story.live_run(&id).open.is_empty());
@@ -145,7 +145,7 @@ fn a_map_goes_on_with_the_items_that_have_no_output() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    story.advance(&mut driver, vec![], vec![IntentKind::Map(map(6, 4))]);
+    story.advance(&mut driver, vec![], vec![OperationKind::Map(map(6, 4))]);
     let results = vec![driver.done(1), driver.done(3), driver.result(2, refused())];
     story.advance(&mut driver, results, vec![]);
     let stopped = driver.result(4, AttemptOutcome::Stopped);
@@ -170,18 +170,22 @@ fn a_map_goes_on_with_the_items_that_have_no_output() {
     assert_eq!(items, [2, 4, 5, 6]);
     let run = story.live_run(&id);
     assert_eq!(
-        run.key_source(IntentNo(2)),
+        run.key_source(OperationNo(2)),
         source(2, 2),
         "refused for good"
     );
-    assert_eq!(run.key_source(IntentNo(4)), source(1, 4), "it was stopped");
+    assert_eq!(
+        run.key_source(OperationNo(4)),
+        source(1, 4),
+        "it was stopped"
+    );
     let results = items.iter().map(|item| driver.done(*item)).collect();
     let reply = story.advance(&mut driver, results, vec![]);
     let Reply::Advanced(advanced) = reply else {
         panic!("{reply:?}")
     };
     let done = Outcome::Done(bytes(r#"{"done":6,"failed":0}"#));
-    assert_eq!(advanced.deliveries[0].outcomes, [(IntentNo(0), done)]);
+    assert_eq!(advanced.deliveries[0].outcomes, [(OperationNo(0), done)]);
 }
 
 #[test]
@@ -195,14 +199,14 @@ fn what_the_workflow_requested_after_it_had_seen_a_failure_is_dropped() {
     story.advance(&mut driver, vec![done], vec![mail()]); // it follows from a success
     let failed = driver.result(1, refused());
     story.advance(&mut driver, vec![failed], vec![mail()]); // the failure is not seen yet
-    story.advance(&mut driver, vec![], vec![IntentKind::Step(step("ship"))]);
-    let done = [2, 3, 4].map(|intent| driver.done(intent));
+    story.advance(&mut driver, vec![], vec![OperationKind::Step(step("ship"))]);
+    let done = [2, 3, 4].map(|operation| driver.done(operation));
     story.advance(&mut driver, done.into(), vec![fail("NO")]);
     let again = preview(&story, &id, &RestartPoint::Failure);
     let shipped = effect("ship", EffectState::Done, 4, 1);
     assert_eq!(again, [effect("mail", EffectState::Failed, 1, 1), shipped]);
     repaired(&mut story, &id);
-    assert_eq!(story.live_run(&id).next_intent, IntentNo(4));
+    assert_eq!(story.live_run(&id).next_operation, OperationNo(4));
 }
 
 #[test]
@@ -232,7 +236,7 @@ fn what_was_undone_runs_again_with_everything_that_followed_from_it() {
             .live_run(&id)
             .undos
             .iter()
-            .map(|undo| undo.intent.0)
+            .map(|undo| undo.operation.0)
             .eq([1])
     );
 }
@@ -242,7 +246,7 @@ fn a_step_without_a_clear_answer_keeps_its_key_through_all_restarts() {
     let mut story = Story::new();
     let worker = story.worker("w1");
     let id = story.start("order-1");
-    let ship = || IntentKind::Step(without_answer("ship"));
+    let ship = || OperationKind::Step(without_answer("ship"));
     for generation in 1..4 {
         let mut driver = story.drive(&id, worker);
         story.advance(&mut driver, vec![], vec![charge()]);
@@ -259,7 +263,7 @@ fn a_step_without_a_clear_answer_keeps_its_key_through_all_restarts() {
     // With another input, it is another effect.
     let mut driver = story.drive(&id, worker);
     let mut advance = driver.next_advance(vec![], vec![charge(), ship()]);
-    advance.intents[1].digest = Digest(7);
+    advance.operations[1].digest = Digest(7);
     let Reply::Advanced(advanced) = story.send(ClientCommand::Advance(advance)) else {
         panic!("the run is driven")
     };
@@ -272,7 +276,7 @@ fn a_step_that_can_be_looked_up_is_looked_up_before_it_runs_again() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let pay = || {
-        IntentKind::Step(StepSpec {
+        OperationKind::Step(StepSpec {
             certainty: Certainty::Reconcile(name("find")),
             undo: Some(name("refund")),
             ..step("charge")
@@ -289,7 +293,7 @@ fn a_step_that_can_be_looked_up_is_looked_up_before_it_runs_again() {
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], vec![pay()]);
     assert!(driver.grants.is_empty(), "the probe comes first");
-    let probe = Work::Step(id.clone(), IntentNo(0));
+    let probe = Work::Step(id.clone(), OperationNo(0));
     assert_eq!(story.grant(probe, worker), Reply::Done);
     let fence = story.granted_fence();
     story.report(&id, 0, fence, AttemptOutcome::Done(bytes("7")));
@@ -337,7 +341,7 @@ fn a_run_that_has_failed_because_nobody_answered_asks_again() {
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], vec![fail("NOT_APPROVED")]);
     repaired(&mut story, &id);
-    assert!(story.live_run(&id).open.contains_key(&IntentNo(1)));
+    assert!(story.live_run(&id).open.contains_key(&OperationNo(1)));
 }
 
 #[test]
@@ -375,7 +379,7 @@ fn a_child_that_was_undone_begins_again_and_one_that_a_person_has_repaired_does_
     let last = story.journal(&id).pop().unwrap();
     assert!(matches!(
         last.outcomes[..],
-        [(IntentNo(1), Outcome::Done(_))]
+        [(OperationNo(1), Outcome::Done(_))]
     ));
 }
 
@@ -387,7 +391,7 @@ fn every_restart_can_name_what_it_repeats() {
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], vec![mail(), mail()]);
     let done = vec![driver.done(0), driver.done(1)];
-    story.advance(&mut driver, done, vec![IntentKind::Step(step("ship"))]);
+    story.advance(&mut driver, done, vec![OperationKind::Step(step("ship"))]);
     story.send(RunAction::Terminate.command(story.change(&id, "stop")));
     let stopped = driver.result(2, AttemptOutcome::Stopped);
     story.advance(&mut driver, vec![stopped], vec![]);

@@ -33,8 +33,8 @@ fn with_signal(input: &str, payload: &str) -> ClientCommand {
     })
 }
 
-/// Ends the run `order-1` with this intent.
-pub fn finish(story: &mut Story, worker: SessionId, how: IntentKind) {
+/// Ends the run `order-1` with this operation.
+pub fn finish(story: &mut Story, worker: SessionId, how: OperationKind) {
     let id = run_id("order-1");
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], vec![how]);
@@ -91,7 +91,7 @@ fn a_webhook_that_is_repeated_after_the_end_of_its_run_succeeds_and_a_new_one_le
         let paid = || with_signal("null", "paid");
         assert_eq!(started(&story.send(paid())), (1, false));
         let mut driver = story.drive(&run, worker);
-        let ship = IntentKind::Step(step("ship"));
+        let ship = OperationKind::Step(step("ship"));
         story.advance(&mut driver, vec![], vec![ship]);
         let done = driver.done(0);
         story.advance(&mut driver, vec![done], vec![ending]);
@@ -335,7 +335,7 @@ fn a_run_that_failed_before_its_first_step_can_be_started_with_another_input() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let ship = IntentKind::Step(step("ship"));
+    let ship = OperationKind::Step(step("ship"));
     story.advance(&mut driver, vec![], vec![ship]);
     let done = driver.done(0);
     story.advance(&mut driver, vec![done], vec![fail("OUT_OF_STOCK")]);

@@ -5,8 +5,8 @@ use holdfast_scheduler::{bounds, levels};
 use super::*;
 
 /// The step `mail`, which any worker of queue `q` executes.
-fn mail() -> IntentKind {
-    IntentKind::Step(StepSpec {
+fn mail() -> OperationKind {
+    OperationKind::Step(StepSpec {
         queue: Some(name("q")),
         ..step("mail")
     })
@@ -17,19 +17,19 @@ fn sent() -> AttemptOutcome {
 }
 
 /// Begins with a run that has requested these operations, and waits for them.
-fn waiting_run(level: FeatureLevel, intents: Vec<IntentKind>) -> (Story, SessionId, RunId) {
+fn waiting_run(level: FeatureLevel, operations: Vec<OperationKind>) -> (Story, SessionId, RunId) {
     let mut story = Story::with_level(level);
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let reply = story.advance(&mut driver, vec![], intents);
+    let reply = story.advance(&mut driver, vec![], operations);
     assert_eq!(outcome(&reply), &AdvanceOutcome::Suspended);
     (story, worker, id)
 }
 
 /// Leases a step to a worker of its queue.
-fn lease(story: &mut Story, id: &RunId, intent: u32, worker: SessionId) -> Fence {
-    let work = Work::Step(id.clone(), IntentNo(intent));
+fn lease(story: &mut Story, id: &RunId, operation: u32, worker: SessionId) -> Fence {
+    let work = Work::Step(id.clone(), OperationNo(operation));
     assert_eq!(story.grant(work, worker), Reply::Done);
     story.granted_fence()
 }
@@ -37,11 +37,11 @@ fn lease(story: &mut Story, id: &RunId, intent: u32, worker: SessionId) -> Fence
 fn report(
     story: &mut Story,
     id: &RunId,
-    intent: u32,
+    operation: u32,
     fence: Fence,
     outcome: AttemptOutcome,
 ) -> Reported {
-    match story.report(id, intent, fence, outcome) {
+    match story.report(id, operation, fence, outcome) {
         Reply::Reported(reported) => reported,
         other => panic!("not the reply to a report: {other:?}"),
     }
@@ -93,7 +93,7 @@ fn the_repeated_report_of_a_failed_attempt_does_not_count_as_another_failure() {
         Reported::Duplicate
     );
     let run = story.live_run(&id);
-    assert_eq!(run.step(IntentNo(0)).unwrap().attempts.failures, 1);
+    assert_eq!(run.step(OperationNo(0)).unwrap().attempts.failures, 1);
 }
 
 #[test]
@@ -130,11 +130,11 @@ fn a_run_remembers_a_limited_number_of_reports() {
         story.send(ClientCommand::Advance(more));
     }
     let fences: Vec<Fence> = (0..steps)
-        .map(|intent| lease(&mut story, &id, intent, worker))
+        .map(|operation| lease(&mut story, &id, operation, worker))
         .collect();
-    for (intent, fence) in (0..).zip(&fences) {
+    for (operation, fence) in (0..).zip(&fences) {
         assert_eq!(
-            report(&mut story, &id, intent, *fence, sent()),
+            report(&mut story, &id, operation, *fence, sent()),
             Reported::Accepted
         );
     }

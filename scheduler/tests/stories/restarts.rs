@@ -4,7 +4,7 @@ use holdfast_scheduler::{
     levels,
     values::{
         attribute::Attribute,
-        run::{OpenIntent, Run},
+        run::{OpenOperation, Run},
     },
 };
 
@@ -30,8 +30,8 @@ pub fn restart_from(story: &mut Story, id: &RunId, step: &str) -> Reply {
     restart(story, id, StepSelector::Name(name(step)), "again")
 }
 
-fn ship() -> IntentKind {
-    IntentKind::Step(step("ship"))
+fn ship() -> OperationKind {
+    OperationKind::Step(step("ship"))
 }
 
 fn terminate(story: &mut Story, id: &RunId) {
@@ -76,12 +76,15 @@ fn earlier_results_stay_with_their_keys_and_are_undone_if_the_new_generation_fai
     let after = story.journal(&id);
     assert_eq!(after[0], before[0], "the charge is requested as before");
     assert_eq!(after[1].outcomes, before[1].outcomes);
-    assert!(after[1].intents.is_empty(), "the step is requested again");
+    assert!(
+        after[1].operations.is_empty(),
+        "the step is requested again"
+    );
     let run = story.live_run(&id);
-    assert_eq!(run.next_intent, IntentNo(1));
+    assert_eq!(run.next_operation, OperationNo(1));
     let kept_bytes = "{}".len() + "\"ok\"".len(); // the input and the output of the charge
     assert_eq!(run.journal_bytes, kept_bytes as u64);
-    let generations = [0, 1].map(|intent| run.generation_of(IntentNo(intent)).0);
+    let generations = [0, 1].map(|operation| run.generation_of(OperationNo(operation)).0);
     assert_eq!(generations, [1, 2]);
 
     let mut driver = story.drive(&id, worker);
@@ -106,7 +109,12 @@ fn a_kept_step_is_not_undone_because_the_earlier_generation_wanted_that() {
         let done = driver.done(1);
         story.advance(&mut driver, vec![done], vec![undone, sleep(1_000)]);
         terminate(&mut story, &id);
-        restart(&mut story, &id, StepSelector::Entry(IntentNo(1)), "again");
+        restart(
+            &mut story,
+            &id,
+            StepSelector::Entry(OperationNo(1)),
+            "again",
+        );
         let mut driver = story.drive(&id, worker);
         story.advance(&mut driver, vec![], vec![complete()]);
         assert_eq!(story.status(&id), Status::Completed);
@@ -131,7 +139,7 @@ fn a_step_whose_undo_has_begun_is_not_kept() {
     let reply = restart_from(&mut story, &id, "charge");
     assert!(is_second_generation(&reply), "{reply:?}");
     let run = story.live_run(&id);
-    assert_eq!(run.next_intent, IntentNo(0));
+    assert_eq!(run.next_operation, OperationNo(0));
     assert!(run.kept.is_empty());
 }
 
@@ -174,11 +182,11 @@ fn a_restart_from_a_wait_is_refused_with_the_steps_around_it() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let intents = vec![charge(), sleep(1_000), sleep(1_000), ship()];
-    story.advance(&mut driver, vec![], intents);
+    let operations = vec![charge(), sleep(1_000), sleep(1_000), ship()];
+    story.advance(&mut driver, vec![], operations);
     terminate(&mut story, &id);
     for (entry, nearest) in [(1, "#0 or #3"), (2, "#0 or #3"), (4, "#3")] {
-        let selected = StepSelector::Entry(IntentNo(entry));
+        let selected = StepSelector::Entry(OperationNo(entry));
         let refused = restart(&mut story, &id, selected, "again");
         let expected = format!("#{entry} is not a step; restart from {nearest}");
         assert_refused(&refused, &expected);
@@ -193,17 +201,17 @@ fn a_kept_timer_has_the_same_time_and_a_kept_sleep_begins_again() {
         let id = story.start("order-1");
         let mut driver = story.drive(&id, worker);
         let due = story.now.after(Millis(1_000));
-        let timer = IntentKind::Timer(TimerSpec::At(due));
-        let intents = vec![timer, sleep(5_000), ship()];
-        story.advance(&mut driver, vec![], intents);
+        let timer = OperationKind::Timer(TimerSpec::At(due));
+        let operations = vec![timer, sleep(5_000), ship()];
+        story.advance(&mut driver, vec![], operations);
         terminate(&mut story, &id);
         let reply = restart_from(story.wait(waited), &id, "ship");
         assert!(is_second_generation(&reply), "{reply:?}");
         let run = story.live_run(&id);
-        let timer = run.open.get(&IntentNo(0));
+        let timer = run.open.get(&OperationNo(0));
         let expected = Some(due).filter(|_| is_open);
-        assert_eq!(timer.and_then(OpenIntent::next_due), expected);
-        let slept = run.open[&IntentNo(1)].next_due();
+        assert_eq!(timer.and_then(OpenOperation::next_due), expected);
+        let slept = run.open[&OperationNo(1)].next_due();
         assert_eq!(slept, Some(story.now.after(Millis(5_000))));
     }
 }
@@ -245,7 +253,7 @@ fn the_result_of_a_parallel_step_is_kept_even_if_it_came_later() {
     let last = story.journal(&id).pop().unwrap();
     assert_eq!(
         last.outcomes,
-        [(IntentNo(0), Outcome::Done(bytes("\"ok\"")))]
+        [(OperationNo(0), Outcome::Done(bytes("\"ok\"")))]
     );
     assert_eq!(story.live_run(&id).undos[0].output_seq, Some(last.seq));
 }
@@ -265,7 +273,7 @@ fn a_wait_that_timed_out_begins_again_with_its_token() {
     story.advance(&mut driver, vec![], vec![fail("NOT_APPROVED")]);
     assert_eq!(story.status(&id), Status::Failed);
     assert!(is_second_generation(&restart_from(&mut story, &id, "ship")));
-    assert!(story.live_run(&id).open.contains_key(&IntentNo(0)));
+    assert!(story.live_run(&id).open.contains_key(&OperationNo(0)));
     let answered = story.resolve(&id, 7, "mia", "true");
     assert!(matches!(answered, Reply::Changed(_)), "{answered:?}");
 }
@@ -287,12 +295,12 @@ fn a_kept_answer_that_cannot_be_read_opens_its_question_again_for_the_whole_time
 
     let mut driver = story.drive(&id, worker);
     let advance = Advance {
-        unreadable: vec![(IntentNo(0), "approved is missing".into())],
+        unreadable: vec![(OperationNo(0), "approved is missing".into())],
         protocol: Protocol(2),
         ..driver.next_advance(vec![], vec![])
     };
     story.send(ClientCommand::Advance(advance));
-    let due = story.live_run(&id).open[&IntentNo(0)].next_due();
+    let due = story.live_run(&id).open[&OperationNo(0)].next_due();
     assert_eq!(due, Some(story.now.after(Millis(1_000))));
     let answered = story.resolve(&id, 7, "mia", "true");
     assert!(matches!(answered, Reply::Changed(_)), "{answered:?}");
@@ -310,7 +318,7 @@ fn a_repeated_restart_begins_one_generation_and_a_step_is_named_exactly() {
     terminate(&mut story, &id);
     assert_refused(&restart_from(&mut story, &id, "ship"), "2 times");
     assert_refused(&restart_from(&mut story, &id, "mail"), "no step mail");
-    let entry = || StepSelector::Entry(IntentNo(1));
+    let entry = || StepSelector::Entry(OperationNo(1));
     let reply = restart(&mut story, &id, entry(), "click");
     assert!(is_second_generation(&reply), "{reply:?}");
     terminate_again(&mut story, &id);

@@ -59,7 +59,7 @@ fn a_restored_cluster_has_no_leader_and_does_not_write_its_backups_where_the_old
     let setting = |text| story.rows.setting(&name(text)).unwrap();
     assert_eq!(setting("backup.to"), None);
     assert_eq!(setting("backup.every"), Some(bytes("1h")));
-    assert_eq!(story.rows.group().unwrap().unwrap().boot, None);
+    assert_eq!(story.rows.partition().unwrap().unwrap().boot, None);
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn after_a_restore_the_next_attempt_gets_the_value_that_the_last_one_had_saved()
     story.advance(&mut driver, vec![], vec![charge()]);
     story.send(ClientCommand::SaveValue(SaveValue {
         run: id.clone(),
-        intent: IntentNo(0),
+        operation: OperationNo(0),
         fence: driver.grants[0].fence,
         number: 1,
         value: bytes("job-1"),
@@ -89,7 +89,7 @@ fn after_a_restore_a_step_that_must_not_be_repeated_waits_for_a_person() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let once = IntentKind::Step(StepSpec {
+    let once = OperationKind::Step(StepSpec {
         certainty: Certainty::AtMostOnce,
         ..step("mail")
     });

@@ -313,7 +313,7 @@ fn ask_and_ship(story: &mut Story, id: &RunId, worker: SessionId, token: u128) {
 
 fn ship(story: &mut Story, id: &RunId, worker: SessionId) {
     let mut driver = story.drive(id, worker);
-    let ship = IntentKind::Step(step("ship"));
+    let ship = OperationKind::Step(step("ship"));
     story.advance(&mut driver, vec![], vec![ship]);
     let done = driver.done(1);
     story.advance(&mut driver, vec![done], vec![complete()]);
@@ -411,13 +411,13 @@ fn only_the_identity_and_the_end_of_a_run_remain_after_its_retention_period() {
         ..start("order-1", "1")
     }));
     let mut driver = story.drive(&id, worker);
-    let mail = IntentKind::Step(StepSpec {
+    let mail = OperationKind::Step(StepSpec {
         queue: Some(name("q")),
         ..step("mail")
     });
-    let intents = vec![mail, question("approval", 7, None)];
-    story.advance(&mut driver, vec![], intents);
-    story.grant(Work::Step(id.clone(), IntentNo(0)), worker);
+    let operations = vec![mail, question("approval", 7, None)];
+    story.advance(&mut driver, vec![], operations);
+    story.grant(Work::Step(id.clone(), OperationNo(0)), worker);
     let fence = story.granted_fence();
     story.report(&id, 0, fence, AttemptOutcome::Done(bytes("1")));
     story.resolve(&id, 7, "mia", "true");

@@ -15,11 +15,11 @@ fn a_run_of_two_steps_completes_with_one_commit_per_step() {
     let mut driver = story.drive(&id, worker);
     let reply = story.advance(&mut driver, vec![], vec![charge()]);
     assert_eq!(outcome(&reply), &AdvanceOutcome::GoesOn);
-    let ship = IntentKind::Step(step("ship"));
+    let ship = OperationKind::Step(step("ship"));
     let done = driver.done(0);
     story.advance(&mut driver, vec![done], vec![ship]);
     let outcomes = story.journal(&id).pop().unwrap().outcomes;
-    assert_eq!(outcomes, [(IntentNo(0), Outcome::Done(bytes("\"ok\"")))]);
+    assert_eq!(outcomes, [(OperationNo(0), Outcome::Done(bytes("\"ok\"")))]);
     let done = driver.done(1);
     let reply = story.advance(&mut driver, vec![done], vec![complete()]);
     assert_eq!(outcome(&reply), &AdvanceOutcome::Finished);
@@ -141,13 +141,13 @@ fn a_run_is_suspended_while_a_worker_of_another_queue_executes_its_step() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let kind = IntentKind::Step(StepSpec {
+    let kind = OperationKind::Step(StepSpec {
         queue: Some(name("q")),
         ..step("mail")
     });
     let reply = story.advance(&mut driver, vec![], vec![kind]);
     assert_eq!(outcome(&reply), &AdvanceOutcome::Suspended);
-    story.grant(Work::Step(id.clone(), IntentNo(0)), worker);
+    story.grant(Work::Step(id.clone(), OperationNo(0)), worker);
     let fence = story.granted_fence();
     let done = AttemptOutcome::Done(bytes("1"));
     assert_eq!(
@@ -334,7 +334,7 @@ fn a_run_that_nothing_would_move_is_woken_by_a_repair_and_any_other_is_left_alon
 
     // Only a bug could lose the timer.
     let mut run = Arc::unwrap_or_clone(story.live_run(&id));
-    run.open.remove(&IntentNo(0));
+    run.open.remove(&OperationNo(0));
     let key = Key::Run(id.clone());
     story.rows.put(key, Row::Run(Arc::new(run)));
     story.indexes = MemoryIndexes::rebuild(&story.rows).unwrap();

@@ -14,11 +14,11 @@ fn running_step() -> (Story, SessionId, Driver) {
     (story, worker, driver)
 }
 
-/// Saves the first value of an attempt at intent 0.
+/// Saves the first value of an attempt at operation 0.
 fn save(story: &mut Story, id: &RunId, fence: Fence, value: &str) -> Reply {
     story.send(ClientCommand::SaveValue(SaveValue {
         run: id.clone(),
-        intent: IntentNo(0),
+        operation: OperationNo(0),
         fence,
         number: 1,
         value: bytes(value),
@@ -27,7 +27,7 @@ fn save(story: &mut Story, id: &RunId, fence: Fence, value: &str) -> Reply {
 
 fn attempts(story: &Story, id: &RunId) -> Attempts {
     let run = story.live_run(id);
-    run.step(IntentNo(0)).unwrap().attempts.clone()
+    run.step(OperationNo(0)).unwrap().attempts.clone()
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn a_completed_step_leaves_no_saved_value() {
     let done = driver.done(0);
     story.advance(&mut driver, vec![done], vec![wait_for("go", None)]);
     let run = story.live_run(&id);
-    assert!(run.step(IntentNo(0)).is_none());
+    assert!(run.step(OperationNo(0)).is_none());
     assert_eq!(run.undos[0].saved_by_step, None);
 }
 
@@ -132,7 +132,7 @@ fn the_undo_of_a_step_without_an_output_gets_its_saved_value_and_may_save_one_of
     story.cancel(&id);
     let stopped = driver.result(0, AttemptOutcome::Stopped);
     story.advance(&mut driver, vec![stopped], vec![]);
-    let work = Work::Undo(id.clone(), IntentNo(0));
+    let work = Work::Undo(id.clone(), OperationNo(0));
     assert_eq!(story.grant(work, worker), Reply::Done);
     let fence = story.granted_fence();
     assert_eq!(save(&mut story, &id, fence, "refund-1"), Reply::Done);

@@ -33,7 +33,7 @@ fn story_with_three_runs() -> Story {
     let worker = story.worker("w1");
     let id = story.start("a-works");
     let mut driver = story.drive(&id, worker);
-    let two = vec![charge(), IntentKind::Step(step("ship"))];
+    let two = vec![charge(), OperationKind::Step(step("ship"))];
     story.advance(&mut driver, vec![], two);
     let id = story.start("b-failed");
     let mut driver = story.drive(&id, worker);
@@ -54,10 +54,10 @@ fn an_item_of_a_map_is_listed_with_its_position() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let operations = vec![charge(), IntentKind::Map(map(2, 2))];
+    let operations = vec![charge(), OperationKind::Map(map(2, 2))];
     story.advance(&mut driver, vec![], operations);
     let (page, _) = steps::list(&story.rows, StepFilter::All, story.now, &None, 9).unwrap();
-    let listed = page.iter().map(|step| (step.open.intent.0, step.item));
+    let listed = page.iter().map(|step| (step.open.operation.0, step.item));
     let listed: Vec<_> = listed.collect();
     assert_eq!(listed, [(0, None), (2, Some(0)), (3, Some(1))]);
 }

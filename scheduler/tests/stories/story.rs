@@ -41,7 +41,7 @@ pub struct Driver {
     pub fence: Fence,
     /// The number of the last Advance.
     pub number: u32,
-    pub next_intent: u32,
+    pub next_operation: u32,
     /// The number of the last delivery that the worker has seen.
     pub seen: u32,
     pub grants: Vec<StepGrant>,
@@ -237,12 +237,12 @@ impl Story {
             _ => None,
         });
         let (fence, grants) = granted.unwrap();
-        let next_intent = self.live_run(id).next_intent.0;
+        let next_operation = self.live_run(id).next_operation.0;
         Driver {
             run: id.clone(),
             fence,
             number: 0,
-            next_intent,
+            next_operation,
             seen: 0,
             grants,
         }
@@ -260,9 +260,9 @@ impl Story {
         &mut self,
         driver: &mut Driver,
         results: Vec<StepResult>,
-        intents: Vec<IntentKind>,
+        operations: Vec<OperationKind>,
     ) -> Reply {
-        let advance = driver.next_advance(results, intents);
+        let advance = driver.next_advance(results, operations);
         let reply = self.send(ClientCommand::Advance(advance));
         if let Reply::Advanced(advanced) = &reply {
             driver.grants.extend(advanced.grants.clone());
@@ -291,7 +291,7 @@ impl Story {
     }
 
     pub fn resolve(&mut self, id: &RunId, token: u128, by: &str, answer: &str) -> Reply {
-        self.send(ClientCommand::Resolve(Resolve {
+        self.send(ClientCommand::AnswerWait(AnswerWait {
             run: id.clone(),
             token: Token::new(token),
             by: by.to_owned(),
@@ -342,11 +342,15 @@ impl Story {
     }
 
     /// Executes an undo that is ready.
-    pub fn undo(&mut self, id: &RunId, intent: u32, session: SessionId) -> Reply {
-        let work = Work::Undo(id.clone(), IntentNo(intent));
-        assert_eq!(self.grant(work, session), Reply::Done, "undo of {intent}");
+    pub fn undo(&mut self, id: &RunId, operation: u32, session: SessionId) -> Reply {
+        let work = Work::Undo(id.clone(), OperationNo(operation));
+        assert_eq!(
+            self.grant(work, session),
+            Reply::Done,
+            "undo of {operation}"
+        );
         let fence = self.granted_fence();
-        self.report(id, intent, fence, AttemptOutcome::Done(bytes("null")))
+        self.report(id, operation, fence, AttemptOutcome::Done(bytes("null")))
     }
 
     pub fn granted_fence(&self) -> Fence {
@@ -360,12 +364,12 @@ impl Story {
     pub fn report(
         &mut self,
         id: &RunId,
-        intent: u32,
+        operation: u32,
         fence: Fence,
         outcome: AttemptOutcome,
     ) -> Reply {
         let result = StepResult {
-            intent: IntentNo(intent),
+            operation: OperationNo(operation),
             fence,
             outcome,
         };
@@ -394,12 +398,16 @@ pub fn overview(leader: &LeaderCore) -> (usize, usize, Vec<SessionId>, Vec<(Name
 }
 
 impl Driver {
-    pub fn next_advance(&mut self, results: Vec<StepResult>, intents: Vec<IntentKind>) -> Advance {
+    pub fn next_advance(
+        &mut self,
+        results: Vec<StepResult>,
+        operations: Vec<OperationKind>,
+    ) -> Advance {
         self.number += 1;
-        let next = &mut self.next_intent;
-        let intents = intents.into_iter().map(|kind| {
-            let intent = Intent {
-                number: IntentNo(*next),
+        let next = &mut self.next_operation;
+        let operations = operations.into_iter().map(|kind| {
+            let operation = Operation {
+                number: OperationNo(*next),
                 key: StepKey {
                     scope: "0".into(),
                     name: format!("op{next}").as_str().into(),
@@ -408,17 +416,17 @@ impl Driver {
                 digest: Digest(0),
                 kind,
             };
-            *next = intent.next_number().0;
-            intent
+            *next = operation.next_number().0;
+            operation
         });
-        let intents = intents.collect();
+        let operations = operations.collect();
         Advance {
             run: self.run.clone(),
             fence: self.fence,
             number: AdvanceNo(self.number),
             seen: DeliveryNo(self.seen),
             results,
-            intents,
+            operations,
             free_slots: 10,
             failure: None,
             protocol: Protocol::FIRST,
@@ -428,31 +436,31 @@ impl Driver {
         }
     }
 
-    /// Returns a result for the latest grant of this intent.
-    pub fn result(&self, intent: u32, outcome: AttemptOutcome) -> StepResult {
+    /// Returns a result for the latest grant of this operation.
+    pub fn result(&self, operation: u32, outcome: AttemptOutcome) -> StepResult {
         let grant = self
             .grants
             .iter()
             .rev()
-            .find(|grant| grant.intent.0 == intent)
+            .find(|grant| grant.operation.0 == operation)
             .unwrap();
         StepResult {
-            intent: IntentNo(intent),
+            operation: OperationNo(operation),
             fence: grant.fence,
             outcome,
         }
     }
 
-    pub fn done(&self, intent: u32) -> StepResult {
-        self.result(intent, AttemptOutcome::Done(bytes("\"ok\"")))
+    pub fn done(&self, operation: u32) -> StepResult {
+        self.result(operation, AttemptOutcome::Done(bytes("\"ok\"")))
     }
 
-    pub fn failed(&self, intent: u32) -> StepResult {
+    pub fn failed(&self, operation: u32) -> StepResult {
         let outcome = AttemptOutcome::Retryable {
             message: "503".into(),
             after: Some(Millis(100)),
         };
-        self.result(intent, outcome)
+        self.result(operation, outcome)
     }
 }
 
@@ -509,19 +517,19 @@ pub fn attach_again(session: SessionId) -> ClientCommand {
 }
 
 /// Returns the step `charge`, which has the undo `refund`.
-pub fn charge() -> IntentKind {
-    IntentKind::Step(StepSpec {
+pub fn charge() -> OperationKind {
+    OperationKind::Step(StepSpec {
         undo: Some(name("refund")),
         ..step("charge")
     })
 }
 
-pub fn complete() -> IntentKind {
-    IntentKind::Complete(bytes("\"done\""))
+pub fn complete() -> OperationKind {
+    OperationKind::Complete(bytes("\"done\""))
 }
 
-pub fn fail(code: &str) -> IntentKind {
-    IntentKind::Fail {
+pub fn fail(code: &str) -> OperationKind {
+    OperationKind::Fail {
         code: code.into(),
         message: "no".into(),
     }
@@ -539,16 +547,16 @@ pub fn child_spec(id: &str) -> ChildSpec {
 }
 
 /// Returns a child run that its parent waits for.
-pub fn child(id: &str) -> IntentKind {
-    IntentKind::Child(child_spec(id))
+pub fn child(id: &str) -> OperationKind {
+    OperationKind::Child(child_spec(id))
 }
 
-pub fn fold(state: &str) -> IntentKind {
-    IntentKind::Fold(bytes(state))
+pub fn fold(state: &str) -> OperationKind {
+    OperationKind::Fold(bytes(state))
 }
 
-pub fn wait_for(signal: &str, timeout: Option<u64>) -> IntentKind {
-    IntentKind::Wait {
+pub fn wait_for(signal: &str, timeout: Option<u64>) -> OperationKind {
+    OperationKind::Wait {
         signal: name(signal),
         timeout: timeout.map(Millis),
         ask: None,
@@ -559,8 +567,8 @@ pub fn wait_for(signal: &str, timeout: Option<u64>) -> IntentKind {
 }
 
 /// Returns a wait for the answer of a person, who can give it with this token.
-pub fn question(signal: &str, token: u128, timeout: Option<u64>) -> IntentKind {
-    IntentKind::Wait {
+pub fn question(signal: &str, token: u128, timeout: Option<u64>) -> OperationKind {
+    OperationKind::Wait {
         signal: name(signal),
         timeout: timeout.map(Millis),
         ask: Some("ship it?".into()),
@@ -570,22 +578,22 @@ pub fn question(signal: &str, token: u128, timeout: Option<u64>) -> IntentKind {
     }
 }
 
-pub fn sleep(ms: u64) -> IntentKind {
-    IntentKind::Timer(TimerSpec::After(Millis(ms)))
+pub fn sleep(ms: u64) -> OperationKind {
+    OperationKind::Timer(TimerSpec::After(Millis(ms)))
 }
 
 /// Withdraws operations after a race. Waits are listed apart.
-pub fn withdraw(operations: &[u32], waits: &[u32]) -> IntentKind {
-    let numbers = |intents: &[u32]| intents.iter().copied().map(IntentNo).collect();
-    IntentKind::Withdraw(Withdrawal {
+pub fn withdraw(operations: &[u32], waits: &[u32]) -> OperationKind {
+    let numbers = |operations: &[u32]| operations.iter().copied().map(OperationNo).collect();
+    OperationKind::Withdraw(Withdrawal {
         operations: numbers(operations),
         waits: numbers(waits),
         children: vec![],
     })
 }
 
-pub fn undo_to(mark: u32) -> IntentKind {
-    IntentKind::UndoTo(IntentNo(mark))
+pub fn undo_to(mark: u32) -> OperationKind {
+    OperationKind::UndoTo(OperationNo(mark))
 }
 
 pub fn outcome(reply: &Reply) -> &AdvanceOutcome {

@@ -145,11 +145,11 @@ fn a_timer_for_a_past_time_fires_at_once() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let now = IntentKind::Timer(TimerSpec::At(story.now));
+    let now = OperationKind::Timer(TimerSpec::At(story.now));
     let reply = story.advance(&mut driver, vec![], vec![now]);
     assert_eq!(outcome(&reply), &AdvanceOutcome::GoesOn);
     let last = story.journal(&id).pop().unwrap();
-    assert_eq!(last.outcomes, [(IntentNo(0), Outcome::Fired)]);
+    assert_eq!(last.outcomes, [(OperationNo(0), Outcome::Fired)]);
 }
 
 /// The first outcome in the journal decides who wins a race.
@@ -163,9 +163,9 @@ fn what_falls_due_together_is_recorded_in_the_order_of_its_times() {
     story.advance(&mut driver, vec![], raced);
     story.wait(300).fire_timers();
     let expected = [
-        (IntentNo(1), Outcome::TimedOut),
-        (IntentNo(2), Outcome::Fired),
-        (IntentNo(0), Outcome::Fired),
+        (OperationNo(1), Outcome::TimedOut),
+        (OperationNo(2), Outcome::Fired),
+        (OperationNo(0), Outcome::Fired),
     ];
     assert_eq!(story.journal(&id).pop().unwrap().outcomes, expected);
 }

@@ -118,7 +118,7 @@ fn a_restarted_run_gets_the_last_place_of_its_key() {
     story.advance(
         &mut driver,
         vec![done],
-        vec![IntentKind::Step(step("ship"))],
+        vec![OperationKind::Step(step("ship"))],
     );
     let change = story.change(&id, "stop");
     story.send(RunAction::Terminate.command(change));
@@ -128,7 +128,7 @@ fn a_restarted_run_gets_the_last_place_of_its_key() {
     assert_eq!(story.status(&id), Status::Waiting);
     // Its undo waits for its turn as well, because it could disturb the other run.
     assert_eq!(story.cancel(&id), Reply::Changed(Status::Undoing));
-    let undo = Work::Undo(id.clone(), IntentNo(0));
+    let undo = Work::Undo(id.clone(), OperationNo(0));
     assert_eq!(story.grant(undo, worker), Reply::NothingToDo);
     story.cancel(&next);
     story.undo(&id, 0, worker);

@@ -2,8 +2,8 @@
 
 use super::*;
 
-fn mark() -> IntentKind {
-    IntentKind::Record(bytes("null"))
+fn mark() -> OperationKind {
+    OperationKind::Record(bytes("null"))
 }
 
 /// A run that undoes its second step, which is entry 2, and a worker.
@@ -20,7 +20,7 @@ fn undoing_one_of_two() -> (Story, RunId, SessionId) {
 
 /// Executes the undo of entry 2 with this outcome.
 fn end_undo(story: &mut Story, id: &RunId, worker: SessionId, outcome: AttemptOutcome) {
-    let undo = Work::Undo(id.clone(), IntentNo(2));
+    let undo = Work::Undo(id.clone(), OperationNo(2));
     assert_eq!(story.grant(undo, worker), Reply::Done);
     let fence = story.granted_fence();
     story.report(id, 2, fence, outcome);
@@ -39,15 +39,15 @@ fn steps_since_a_mark_are_undone_in_reverse_order_and_then_the_workflow_continue
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let intents = vec![charge(), mark(), charge(), charge()];
-    story.advance(&mut driver, vec![], intents);
+    let operations = vec![charge(), mark(), charge(), charge()];
+    story.advance(&mut driver, vec![], operations);
     let done = vec![driver.done(0), driver.done(2), driver.done(3)];
     let reply = story.advance(&mut driver, done, vec![undo_to(1)]);
     assert_eq!(outcome(&reply), &AdvanceOutcome::Suspended);
     let undos = [(0, "will run on failure"), (2, "queued"), (3, "queued")];
     let undos = undos.map(|(step, state)| format!("undo refund of charge (#{step}): {state}"));
     assert_eq!(story.explanation(&id).evidence, undos);
-    let undo = |intent| Work::Undo(id.clone(), IntentNo(intent));
+    let undo = |operation| Work::Undo(id.clone(), OperationNo(operation));
     assert_eq!(story.grant(undo(2), worker), Reply::NothingToDo);
     story.undo(&id, 3, worker);
     assert_eq!(story.status(&id), Status::Waiting);
@@ -55,7 +55,7 @@ fn steps_since_a_mark_are_undone_in_reverse_order_and_then_the_workflow_continue
 
     assert_eq!(story.status(&id), Status::Ready);
     let last = story.journal(&id).pop().unwrap();
-    let undone = (IntentNo(4), Outcome::Done(bytes("null")));
+    let undone = (OperationNo(4), Outcome::Done(bytes("null")));
     assert_eq!(last.outcomes, [undone]);
     assert_eq!(story.grant(undo(0), worker), Reply::NothingToDo);
     let mut driver = story.drive(&id, worker);
@@ -84,7 +84,7 @@ fn without_steps_since_the_mark_the_workflow_continues_at_once() {
     let Reply::Advanced(advanced) = &reply else {
         panic!("{reply:?}")
     };
-    let undone = (IntentNo(1), Outcome::Done(bytes("null")));
+    let undone = (OperationNo(1), Outcome::Done(bytes("null")));
     assert_eq!(advanced.deliveries[0].outcomes, [undone]);
 }
 
@@ -94,21 +94,21 @@ fn steps_in_flight_since_the_mark_are_stopped_first_and_earlier_ones_go_on() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let ship = IntentKind::Step(step("ship"));
-    let intents = vec![charge(), mark(), charge(), ship];
-    story.advance(&mut driver, vec![], intents);
+    let ship = OperationKind::Step(step("ship"));
+    let operations = vec![charge(), mark(), charge(), ship];
+    story.advance(&mut driver, vec![], operations);
     story.advance(&mut driver, vec![], vec![undo_to(1)]);
     let run = story.live_run(&id);
     let stopped = run.steps().filter(|(_, step)| step.withdrawn);
-    let stopped: Vec<u32> = stopped.map(|(intent, _)| intent.0).collect();
+    let stopped: Vec<u32> = stopped.map(|(operation, _)| operation.0).collect();
     assert_eq!(stopped, [2, 3]);
 
-    let undo = Work::Undo(id.clone(), IntentNo(2));
+    let undo = Work::Undo(id.clone(), OperationNo(2));
     assert_eq!(story.grant(undo, worker), Reply::NothingToDo);
     let stopped = driver.result(2, AttemptOutcome::Stopped);
     story.advance(&mut driver, vec![stopped], vec![]);
     story.undo(&id, 2, worker);
-    let is_undoing = |story: &Story| story.live_run(&id).open.contains_key(&IntentNo(4));
+    let is_undoing = |story: &Story| story.live_run(&id).open.contains_key(&OperationNo(4));
     assert!(is_undoing(&story), "step 3 is still in flight");
     let stopped = driver.result(3, AttemptOutcome::Stopped);
     story.advance(&mut driver, vec![stopped], vec![]);
@@ -140,7 +140,7 @@ fn an_undo_in_progress_ends_before_that_of_a_newer_step_begins() {
     story.advance(&mut driver, vec![], vec![charge()]);
     let done = driver.done(0);
     story.advance(&mut driver, vec![done], vec![undo_to(0), charge()]);
-    let undo = |intent| Work::Undo(id.clone(), IntentNo(intent));
+    let undo = |operation| Work::Undo(id.clone(), OperationNo(operation));
     assert_eq!(story.grant(undo(0), worker), Reply::Done);
     let fence = story.granted_fence();
     let done = driver.done(2);
@@ -206,7 +206,7 @@ fn an_undo_that_may_have_happened_is_not_repeated_before_a_person_has_decided() 
     let why = story.explain(&id);
     assert!(why.contains("40000000 bytes"), "{why}");
     story.wait(100_000_000).fire_timers();
-    let undo = Work::Undo(id.clone(), IntentNo(2));
+    let undo = Work::Undo(id.clone(), OperationNo(2));
     assert_eq!(story.grant(undo, worker), Reply::NothingToDo);
 }
 
@@ -224,9 +224,9 @@ fn a_run_that_is_cancelled_while_an_undo_is_stuck_tries_it_again() {
 fn a_person_can_mark_a_stuck_undo_as_completed() {
     let (mut story, id, worker) = undoing_one_of_two();
     end_undo(&mut story, &id, worker, terminal());
-    let reply = story.send(ClientCommand::SettleStep(SettleStep {
+    let reply = story.send(ClientCommand::CompleteStep(CompleteStep {
         run: id.clone(),
-        step: StepSelector::Entry(IntentNo(2)),
+        step: StepSelector::Entry(OperationNo(2)),
         outcome: StatedOutcome::Done(bytes("")),
         by: "mia".into(),
         reason: String::new(),

@@ -25,8 +25,8 @@ fn story_with_four_runs() -> Story {
     story.send(set(ONE_AT_A_TIME, "1"));
     let id = story.start("order-3");
     let mut driver = story.drive(&id, worker);
-    let intents = vec![IntentKind::Map(map(3, 2)), limited()];
-    story.advance(&mut driver, vec![], intents);
+    let operations = vec![OperationKind::Map(map(3, 2)), limited()];
+    story.advance(&mut driver, vec![], operations);
 
     let id = story.start_with_key("order-1", "ada");
     story.start_with_key("order-2", "ada");
@@ -34,8 +34,8 @@ fn story_with_four_runs() -> Story {
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], vec![charge()]);
     let done = driver.done(0);
-    let intents = vec![limited(), child("shipment"), question("approval", 7, None)];
-    story.advance(&mut driver, vec![done], intents);
+    let operations = vec![limited(), child("shipment"), question("approval", 7, None)];
+    story.advance(&mut driver, vec![done], operations);
     let pause = story.change(&run_id("shipment"), "pause");
     story.send(RunAction::Pause.command(pause));
     story

@@ -5,12 +5,17 @@ use holdfast_scheduler::{bounds, levels, values::attribute::Attribute, views::An
 use super::*;
 
 /// Sends an Advance of a workflow that has left out this view.
-fn leave_out(story: &mut Story, driver: &mut Driver, view: &str, next: Vec<IntentKind>) -> Reply {
-    let mut intents = vec![IntentKind::Record(bytes("\"left out\""))];
-    intents.extend(next);
+fn leave_out(
+    story: &mut Story,
+    driver: &mut Driver,
+    view: &str,
+    next: Vec<OperationKind>,
+) -> Reply {
+    let mut operations = vec![OperationKind::Record(bytes("\"left out\""))];
+    operations.extend(next);
     story.send(ClientCommand::Advance(Advance {
         warnings: vec![Warning::new(&format!("view {view}"), "it is too large")],
-        ..driver.next_advance(vec![], intents)
+        ..driver.next_advance(vec![], operations)
     }))
 }
 
@@ -73,7 +78,7 @@ fn a_repeated_advance_adds_no_warning_and_a_run_keeps_only_the_first_ones() {
 fn a_run_gets_warnings_about_what_its_function_requests_after_a_cancellation() {
     // The second run is still undoing its step when the warning arrives.
     for (first, status) in [
-        (IntentKind::Step(step("charge")), Status::Cancelled),
+        (OperationKind::Step(step("charge")), Status::Cancelled),
         (charge(), Status::Undoing),
     ] {
         let mut story = Story::new();
@@ -133,16 +138,16 @@ fn a_ninth_attribute_of_a_workflow_is_left_out_and_its_other_operations_count() 
     }));
     let id = run_id("order-1");
     let mut driver = story.drive(&id, worker);
-    let set = |attribute: &str| IntentKind::SetAttribute {
+    let set = |attribute: &str| OperationKind::SetAttribute {
         name: name(attribute),
         value: Attribute::Number(7),
     };
-    let view = IntentKind::Publish {
+    let view = OperationKind::Publish {
         view: name("stage"),
         value: bytes("1"),
     };
-    let intents = vec![set("a9"), set("a1"), view, charge()];
-    let reply = story.advance(&mut driver, vec![], intents);
+    let operations = vec![set("a9"), set("a1"), view, charge()];
+    let reply = story.advance(&mut driver, vec![], operations);
     assert_eq!(outcome(&reply), &AdvanceOutcome::GoesOn);
     let run = story.live_run(&id);
     assert_eq!(run.attributes.len(), 8);

@@ -5,12 +5,12 @@ use holdfast_scheduler::views::AnyRun;
 use super::{children::last_outcomes, maps::map, restarts::restart, *};
 
 /// Begins the run `order-1` with these operations, and lets its worker continue after a second.
-fn one_second_after(intents: Vec<IntentKind>) -> (Story, RunId, SessionId, Driver) {
+fn one_second_after(operations: Vec<OperationKind>) -> (Story, RunId, SessionId, Driver) {
     let mut story = Story::new();
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    story.advance(&mut driver, vec![], intents);
+    story.advance(&mut driver, vec![], operations);
     story.wait(1_000).fire_timers();
     if story.live_run(&id).drive.is_none() {
         driver = story.drive(&id, worker);
@@ -18,9 +18,9 @@ fn one_second_after(intents: Vec<IntentKind>) -> (Story, RunId, SessionId, Drive
     (story, id, worker, driver)
 }
 
-fn withdraw_child(intent: u32, id: &str) -> IntentKind {
-    IntentKind::Withdraw(Withdrawal {
-        operations: vec![IntentNo(intent)],
+fn withdraw_child(operation: u32, id: &str) -> OperationKind {
+    OperationKind::Withdraw(Withdrawal {
+        operations: vec![OperationNo(operation)],
         waits: vec![],
         children: vec![run_id(id)],
     })
@@ -48,14 +48,14 @@ fn a_child_run_that_lost_a_race_is_cancelled_and_its_parent_goes_on() {
 
 #[test]
 fn a_child_run_is_withdrawn_once_and_a_detached_one_never() {
-    let mail = IntentKind::Child(ChildSpec {
+    let mail = OperationKind::Child(ChildSpec {
         detached: true,
         ..child_spec("mail")
     });
     let begun = vec![child("ship"), mail, sleep(1_000)];
     let (mut story, id, _, mut driver) = one_second_after(begun);
-    let both = IntentKind::Withdraw(Withdrawal {
-        operations: vec![IntentNo(0), IntentNo(1)],
+    let both = OperationKind::Withdraw(Withdrawal {
+        operations: vec![OperationNo(0), OperationNo(1)],
         waits: vec![],
         children: ["ship", "ship", "mail"].map(run_id).to_vec(),
     });
@@ -79,7 +79,7 @@ fn a_withdrawn_operation_whose_child_was_refused_cancels_no_other_child_with_its
     story.advance(&mut driver, vec![], vec![complete()]);
     assert_eq!(story.status(&ship), Status::Completed);
     let output = Outcome::Done(bytes("\"done\""));
-    assert_eq!(last_outcomes(&story, &id), [(IntentNo(0), output)]);
+    assert_eq!(last_outcomes(&story, &id), [(OperationNo(0), output)]);
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn a_child_run_that_lost_a_race_goes_on_after_a_person_has_restarted_it() {
 
 #[test]
 fn a_map_that_lost_a_race_begins_no_item_and_ends_after_those_in_progress() {
-    let items = IntentKind::Map(map(5, 2));
+    let items = OperationKind::Map(map(5, 2));
     let (mut story, id, _, mut driver) = one_second_after(vec![items, sleep(1_000)]);
     story.advance(&mut driver, vec![], vec![withdraw(&[0], &[])]);
     let is_stop = |effect: &&Effect| matches!(effect, Effect::Stop { .. });
@@ -106,7 +106,7 @@ fn a_map_that_lost_a_race_begins_no_item_and_ends_after_those_in_progress() {
     story.advance(&mut driver, ended, vec![]);
     let outcomes = last_outcomes(&story, &id);
     assert!(
-        matches!(outcomes[..], [(IntentNo(0), Outcome::Cancelled(_))]),
+        matches!(outcomes[..], [(OperationNo(0), Outcome::Cancelled(_))]),
         "{outcomes:?}"
     );
     assert!(story.live_run(&id).maps.is_empty());
@@ -117,7 +117,7 @@ fn an_item_of_a_map_that_lost_a_race_is_not_tried_again_and_pauses_nothing() {
     let mut items = map(5, 2);
     items.step.retry.max_attempts = Some(1);
     let (mut story, id, _, mut driver) =
-        one_second_after(vec![IntentKind::Map(items), sleep(1_000)]);
+        one_second_after(vec![OperationKind::Map(items), sleep(1_000)]);
     story.advance(&mut driver, vec![], vec![withdraw(&[0], &[])]);
     let failed = vec![driver.failed(1), driver.failed(2)];
     story.advance(&mut driver, failed, vec![]);
@@ -127,7 +127,7 @@ fn an_item_of_a_map_that_lost_a_race_is_not_tried_again_and_pauses_nothing() {
 
 #[test]
 fn an_item_is_withdrawn_only_together_with_its_map() {
-    let items = IntentKind::Map(map(2, 2));
+    let items = OperationKind::Map(map(2, 2));
     let (mut story, id, _, mut driver) = one_second_after(vec![items, sleep(1_000)]);
     story.advance(&mut driver, vec![], vec![withdraw(&[1], &[])]);
     let is_stop = |effect: &Effect| matches!(effect, Effect::Stop { .. });
@@ -135,7 +135,7 @@ fn an_item_is_withdrawn_only_together_with_its_map() {
     let both = vec![driver.done(1), driver.done(2)];
     story.advance(&mut driver, both, vec![]);
     let done = Outcome::Done(bytes(r#"{"done":2,"failed":0}"#));
-    assert_eq!(last_outcomes(&story, &id), [(IntentNo(0), done)]);
+    assert_eq!(last_outcomes(&story, &id), [(OperationNo(0), done)]);
 }
 
 #[test]
@@ -152,7 +152,7 @@ fn requested_undos_begin_after_the_child_runs_have_ended() {
     story.advance(&mut driver, vec![charged], undone);
     let reply = story.advance(&mut driver, vec![], vec![]);
     assert_eq!(outcome(&reply), &AdvanceOutcome::Suspended);
-    let undo = Work::Undo(id.clone(), IntentNo(0));
+    let undo = Work::Undo(id.clone(), OperationNo(0));
     assert_eq!(story.grant(undo, worker), Reply::NothingToDo);
     let explained = story.explain(&id);
     assert!(explained.contains("child run ship"), "{explained}");
@@ -161,7 +161,7 @@ fn requested_undos_begin_after_the_child_runs_have_ended() {
     assert_eq!(story.status(&run_id("ship")), Status::Cancelled);
     story.undo(&id, 0, worker);
     let undone = Outcome::Done(bytes("null"));
-    assert_eq!(last_outcomes(&story, &id), [(IntentNo(4), undone)]);
+    assert_eq!(last_outcomes(&story, &id), [(OperationNo(4), undone)]);
 }
 
 #[test]
@@ -169,15 +169,15 @@ fn a_workflow_that_undoes_some_steps_continues_after_the_end_of_its_withdrawn_ch
     let (mut story, id, _, mut driver) = one_second_after(vec![child("ship"), sleep(1_000)]);
     let undone = vec![withdraw_child(0, "ship"), undo_to(0)];
     story.advance(&mut driver, vec![], undone);
-    assert!(story.live_run(&id).open.contains_key(&IntentNo(3)));
+    assert!(story.live_run(&id).open.contains_key(&OperationNo(3)));
     story.fire_timers();
     let undone = Outcome::Done(bytes("null"));
-    assert_eq!(last_outcomes(&story, &id), [(IntentNo(3), undone)]);
+    assert_eq!(last_outcomes(&story, &id), [(OperationNo(3), undone)]);
 }
 
 #[test]
 fn child_runs_since_a_mark_are_cancelled_even_if_the_run_has_folded_since() {
-    let mark = IntentKind::Record(bytes("null"));
+    let mark = OperationKind::Record(bytes("null"));
     let begun = vec![child("label"), mark, child("ship"), sleep(1_000)];
     let (mut story, id, worker, mut driver) = one_second_after(begun);
     story.advance(&mut driver, vec![], vec![fold("1")]);
@@ -187,7 +187,7 @@ fn child_runs_since_a_mark_are_cancelled_even_if_the_run_has_folded_since() {
     assert_eq!(story.status(&run_id("ship")), Status::Cancelled);
     assert_eq!(story.status(&run_id("label")), Status::Ready);
     let undone = Outcome::Done(bytes("null"));
-    assert_eq!(last_outcomes(&story, &id), [(IntentNo(5), undone)]);
+    assert_eq!(last_outcomes(&story, &id), [(OperationNo(5), undone)]);
 }
 
 #[test]
@@ -207,19 +207,19 @@ fn one_command_withdraws_only_some_of_the_child_runs_since_a_mark() {
 
 #[test]
 fn a_map_since_the_mark_ends_before_the_workflow_continues() {
-    let items = IntentKind::Map(map(5, 1));
+    let items = OperationKind::Map(map(5, 1));
     let (mut story, id, _, mut driver) = one_second_after(vec![items, sleep(1_000)]);
     story.advance(&mut driver, vec![], vec![undo_to(0)]);
     assert_eq!(story.live_run(&id).open.len(), 2, "an item and the request");
     let stopped = driver.result(1, AttemptOutcome::Stopped);
     story.advance(&mut driver, vec![stopped], vec![]);
     let undone = Outcome::Done(bytes("null"));
-    assert_eq!(last_outcomes(&story, &id), [(IntentNo(7), undone)]);
+    assert_eq!(last_outcomes(&story, &id), [(OperationNo(7), undone)]);
 }
 
 #[test]
 fn a_fold_keeps_child_runs_and_the_steps_that_have_lost_a_race() {
-    let elsewhere = IntentKind::Step(StepSpec {
+    let elsewhere = OperationKind::Step(StepSpec {
         queue: Some(name("q")),
         undo: Some(name("unship")),
         ..step("ship")
@@ -230,7 +230,7 @@ fn a_fold_keeps_child_runs_and_the_steps_that_have_lost_a_race() {
     let mut driver = story.drive(&id, worker);
     let begun = vec![elsewhere, child("label"), sleep(1_000)];
     story.advance(&mut driver, vec![], begun);
-    let shipping = Work::Step(id.clone(), IntentNo(0));
+    let shipping = Work::Step(id.clone(), OperationNo(0));
     assert_eq!(story.grant(shipping, worker), Reply::Done);
     let fence = story.granted_fence();
     story.wait(1_000).fire_timers();
@@ -239,7 +239,7 @@ fn a_fold_keeps_child_runs_and_the_steps_that_have_lost_a_race() {
     let reply = story.advance(&mut driver, vec![], folded);
     assert_eq!(outcome(&reply), &AdvanceOutcome::Superseded);
     let run = story.live_run(&id);
-    assert!(run.open.keys().eq(&[IntentNo(0)]), "{:?}", run.open);
+    assert!(run.open.keys().eq(&[OperationNo(0)]), "{:?}", run.open);
     assert_eq!(run.open_children, 1);
 
     story.report(&id, 0, fence, AttemptOutcome::Done(bytes("7")));

@@ -71,7 +71,7 @@ fn a_run_that_crashes_three_workers_is_quarantined_but_a_reconnect_is_no_crash()
     for process in ["p1", "p2", "p3"] {
         let worker = story.worker(process);
         let mut driver = story.drive(&id, worker);
-        if driver.next_intent == 0 {
+        if driver.next_operation == 0 {
             story.advance(&mut driver, vec![], vec![charge()]);
         }
         let exclusive = |story: &Story| story.live_run(&id).is_exclusive();
@@ -96,7 +96,7 @@ fn a_step_that_has_crashed_two_workers_gets_one_without_other_work() {
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let elsewhere = IntentKind::Step(StepSpec {
+    let elsewhere = OperationKind::Step(StepSpec {
         queue: Some(name("q")),
         ..step("mail")
     });
@@ -105,7 +105,7 @@ fn a_step_that_has_crashed_two_workers_gets_one_without_other_work() {
         let ready = story.live_run(&id).ready_work();
         assert_eq!(ready[0].1.exclusive, is_exclusive, "before {process}");
         let other = story.worker(process);
-        story.grant(Work::Step(id.clone(), IntentNo(0)), other);
+        story.grant(Work::Step(id.clone(), OperationNo(0)), other);
         story.lose_worker(other);
     }
 }
@@ -188,7 +188,7 @@ fn a_quarantined_run_stays_quarantined_when_a_step_that_must_not_be_repeated_is_
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
-    let once = IntentKind::Step(StepSpec {
+    let once = OperationKind::Step(StepSpec {
         certainty: Certainty::AtMostOnce,
         ..step("charge")
     });

@@ -6,7 +6,7 @@ use super::*;
 named!(COMMANDS, command_name(Command),
     Command::Client(ClientCommand::Start(_)) => "start",
     Command::Client(ClientCommand::Signal(_)) => "signal",
-    Command::Client(ClientCommand::Resolve(_)) => "resolve",
+    Command::Client(ClientCommand::AnswerWait(_)) => "resolve",
     Command::Client(ClientCommand::ChangeRun(..)) => "change run",
     Command::Client(ClientCommand::RetryNow(_)) => "retry",
     Command::Client(ClientCommand::Attach(_)) => "attach",
@@ -24,7 +24,7 @@ named!(COMMANDS, command_name(Command),
     Command::Client(ClientCommand::Deploy(_)) => "deploy",
     Command::Client(ClientCommand::SetLimit(_)) => "set limit",
     Command::Client(ClientCommand::Noop(_)) => "noop",
-    Command::Client(ClientCommand::SettleStep(_)) => "settle",
+    Command::Client(ClientCommand::CompleteStep(_)) => "settle",
     Command::Client(ClientCommand::SetSetting(_)) => "set setting",
     Command::Client(ClientCommand::ChangeKeys(_)) => "change keys",
     Command::Client(ClientCommand::RecordChange(_)) => "record change",
@@ -84,10 +84,10 @@ pub fn events() -> Vec<Event> {
             client(ClientCommand::Start(Start { if_ended, ..start }))
         }
     };
-    let advance = |intents: Vec<IntentKind>| {
+    let advance = |operations: Vec<OperationKind>| {
         move |scene: &Scene| {
             client(ClientCommand::Advance(
-                scene.next_advance(vec![], intents.clone()),
+                scene.next_advance(vec![], operations.clone()),
             ))
         }
     };
@@ -110,9 +110,9 @@ pub fn events() -> Vec<Event> {
     };
     let settle = |outcome: StatedOutcome| {
         move |_: &Scene| {
-            client(ClientCommand::SettleStep(SettleStep {
+            client(ClientCommand::CompleteStep(CompleteStep {
                 run: id(),
-                step: StepSelector::Entry(IntentNo(0)),
+                step: StepSelector::Entry(OperationNo(0)),
                 outcome: outcome.clone(),
                 by: "ada".into(),
                 reason: String::new(),
@@ -162,7 +162,7 @@ pub fn events() -> Vec<Event> {
         event("signal go", signal("go")),
         event("signal stop", signal("stop")),
         event("resolve", |_| {
-            client(ClientCommand::Resolve(Resolve {
+            client(ClientCommand::AnswerWait(AnswerWait {
                 run: id(),
                 token: Token::new(7),
                 by: "ada".into(),
@@ -219,7 +219,7 @@ pub fn events() -> Vec<Event> {
         event("progress", |s| {
             client(ClientCommand::Progress(Progress {
                 run: id(),
-                intent: IntentNo(0),
+                operation: OperationNo(0),
                 fence: s.lease_fence(),
                 progress: bytes("half"),
             }))
@@ -227,7 +227,7 @@ pub fn events() -> Vec<Event> {
         event("save value", |s| {
             client(ClientCommand::SaveValue(SaveValue {
                 run: id(),
-                intent: IntentNo(0),
+                operation: OperationNo(0),
                 fence: s.lease_fence(),
                 number: 1,
                 value: bytes("job-1"),
@@ -253,7 +253,7 @@ pub fn events() -> Vec<Event> {
         }),
         event("return attempt", |s| {
             client(ClientCommand::ReturnLeases(ReturnLeases {
-                steps: vec![(id(), IntentNo(0), s.lease_fence())],
+                steps: vec![(id(), OperationNo(0), s.lease_fence())],
                 ..ReturnLeases::default()
             }))
         }),
@@ -291,7 +291,7 @@ pub fn events() -> Vec<Event> {
         event("restart from step", |_| {
             client(ClientCommand::RestartRun(RestartRun {
                 run: id(),
-                from: RestartPoint::Step(StepSelector::Entry(IntentNo(0))),
+                from: RestartPoint::Step(StepSelector::Entry(OperationNo(0))),
                 request: request("event"),
             }))
         }),
@@ -324,7 +324,7 @@ pub fn events() -> Vec<Event> {
         }),
         event("remember call", |_| {
             client(ClientCommand::RememberCall(RememberCall {
-                operation: Name::from_stored("a new member"),
+                name: Name::from_stored("a new member"),
                 request: request("event"),
                 digest: Digest(0),
                 reply: bytes(""),
@@ -342,7 +342,7 @@ pub fn events() -> Vec<Event> {
         event("noop", |_| client(ClientCommand::Noop(bytes("")))),
         event("grant run", grant(Work::Run(id()))),
         event("grant step", grant(work())),
-        event("grant undo", grant(Work::Undo(id(), IntentNo(0)))),
+        event("grant undo", grant(Work::Undo(id(), OperationNo(0)))),
         event("admit", admit),
         event("expire session", |s| {
             leader(LeaderCommand::ExpireLeases(ExpireLeases::Session {
@@ -351,10 +351,10 @@ pub fn events() -> Vec<Event> {
             }))
         }),
         event("expire attempt", |s| {
-            let has_step = |run: &Run| run.step(IntentNo(0)).is_some();
+            let has_step = |run: &Run| run.step(OperationNo(0)).is_some();
             let is_undoing = s.live_run().is_some_and(|run| !has_step(&run));
             let work = if is_undoing {
-                Work::Undo(id(), IntentNo(0))
+                Work::Undo(id(), OperationNo(0))
             } else {
                 work()
             };
@@ -403,19 +403,19 @@ pub fn events() -> Vec<Event> {
     ]
 }
 
-/// Returns an event for each outcome of an attempt at intent 0, as its worker would report it.
+/// Returns an event for each outcome of an attempt at operation 0, as its worker would report it.
 pub fn attempts() -> Vec<Event> {
     let outcomes = outcomes().into_iter();
     let events = outcomes.map(|outcome| {
         let name = outcome_name(&outcome);
         event(name, move |scene: &Scene| {
             let result = StepResult {
-                intent: IntentNo(0),
+                operation: OperationNo(0),
                 fence: scene.lease_fence(),
                 outcome: outcome.clone(),
             };
             let run = scene.live_run();
-            let is_local = run.and_then(|run| Some(run.step(IntentNo(0))?.is_local()));
+            let is_local = run.and_then(|run| Some(run.step(OperationNo(0))?.is_local()));
             if is_local == Some(true) {
                 return client(ClientCommand::Advance(
                     scene.next_advance(vec![result], vec![]),

@@ -29,11 +29,11 @@ impl Scene {
         scene
     }
 
-    /// Starts the run and lets its worker send these intents.
-    pub fn driving(intents: Vec<IntentKind>) -> Self {
+    /// Starts the run and lets its worker send these operations.
+    pub fn driving(operations: Vec<OperationKind>) -> Self {
         let mut scene = Self::started();
         scene.drive();
-        scene.advanced(vec![], intents)
+        scene.advanced(vec![], operations)
     }
 
     pub fn drive(&mut self) {
@@ -41,16 +41,16 @@ impl Scene {
     }
 
     /// Lets the worker send an Advance, unless it would be empty.
-    pub fn advanced(mut self, results: Vec<StepResult>, intents: Vec<IntentKind>) -> Self {
+    pub fn advanced(mut self, results: Vec<StepResult>, operations: Vec<OperationKind>) -> Self {
         let driver = self.driver.as_mut().unwrap();
-        if !(results.is_empty() && intents.is_empty()) {
-            self.story.advance(driver, results, intents);
+        if !(results.is_empty() && operations.is_empty()) {
+            self.story.advance(driver, results, operations);
         }
         self
     }
 
-    pub fn done(&self, intent: u32) -> StepResult {
-        self.driver.as_ref().unwrap().done(intent)
+    pub fn done(&self, operation: u32) -> StepResult {
+        self.driver.as_ref().unwrap().done(operation)
     }
 
     pub fn with(mut self, command: impl FnOnce(&Self) -> Command) -> Self {
@@ -104,7 +104,11 @@ impl Scene {
     }
 
     /// Returns the next Advance of the run's driver.
-    pub fn next_advance(&self, results: Vec<StepResult>, intents: Vec<IntentKind>) -> Advance {
+    pub fn next_advance(
+        &self,
+        results: Vec<StepResult>,
+        operations: Vec<OperationKind>,
+    ) -> Advance {
         let run = self.live_run();
         let last = run.as_ref().and_then(|run| run.last_advance.as_ref());
         let fence = self.driver_fence();
@@ -113,14 +117,14 @@ impl Scene {
             run: id(),
             fence,
             number: last.map_or(0, |last| last.number.0),
-            next_intent: run.as_ref().map_or(0, |run| run.next_intent.0),
+            next_operation: run.as_ref().map_or(0, |run| run.next_operation.0),
             seen: run
                 .as_ref()
                 .and_then(|run| run.drive)
                 .map_or(0, |drive| drive.delivery.0),
             grants: Vec::new(),
         };
-        driver.next_advance(results, intents)
+        driver.next_advance(results, operations)
     }
 
     /// Describes the run in one line.
@@ -142,8 +146,8 @@ impl Scene {
                 if run.drive.is_some() && run.status() != Status::Running {
                     line += ", driven";
                 }
-                for open in views::open_intents(&run) {
-                    let step = run.step(open.intent);
+                for open in views::open_operations(&run) {
+                    let step = run.step(open.operation);
                     let counts = step.map_or(String::new(), |step| attempts_of(&step.attempts));
                     let held = step.is_some_and(|step| step.admitted);
                     let place = if held { ", holds its limit" } else { "" };
@@ -190,7 +194,7 @@ pub fn leader(command: LeaderCommand) -> Command {
 }
 
 pub fn work() -> Work {
-    Work::Step(id(), IntentNo(0))
+    Work::Step(id(), OperationNo(0))
 }
 
 pub fn erp() -> LimitName {

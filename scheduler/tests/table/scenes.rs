@@ -24,8 +24,8 @@ fn on_queue() -> StepSpec {
 }
 
 /// Returns a map over three items, of which two may be in progress.
-fn map() -> IntentKind {
-    IntentKind::Map(MapSpec {
+fn map() -> OperationKind {
+    OperationKind::Map(MapSpec {
         step: step("mail"),
         items: 3,
         in_flight_max: 2,
@@ -50,7 +50,7 @@ fn undoing() -> Scene {
 }
 
 fn undo_leased() -> Scene {
-    undoing().with(|s| grant_command(Work::Undo(id(), IntentNo(0)), s.worker))
+    undoing().with(|s| grant_command(Work::Undo(id(), OperationNo(0)), s.worker))
 }
 
 fn undo_ended(outcome: AttemptOutcome) -> Scene {
@@ -79,7 +79,7 @@ fn grant_command(work: Work, session: SessionId) -> Command {
 
 fn report_command(scene: &Scene, outcome: AttemptOutcome) -> Command {
     let result = StepResult {
-        intent: IntentNo(0),
+        operation: OperationNo(0),
         fence: scene.lease_fence(),
         outcome,
     };
@@ -155,7 +155,7 @@ pub fn runs() -> Vec<(&'static str, Scene)> {
         ),
         (
             "waits for a step elsewhere",
-            Scene::driving(vec![IntentKind::Step(on_queue())]),
+            Scene::driving(vec![OperationKind::Step(on_queue())]),
         ),
         ("waits for a child", Scene::driving(vec![child("child")])),
         ("paused before it began", scheduled().with(pause)),
@@ -169,7 +169,7 @@ pub fn runs() -> Vec<(&'static str, Scene)> {
             Scene::driving(vec![sleep(1_000)]).with(pause),
         ),
         ("paused by the system", {
-            let scene = Scene::driving(vec![IntentKind::Step(single_attempt(step("charge")))]);
+            let scene = Scene::driving(vec![OperationKind::Step(single_attempt(step("charge")))]);
             let failed = scene.driver.as_ref().unwrap().failed(0);
             scene.advanced(vec![failed], vec![])
         }),
@@ -187,7 +187,7 @@ pub fn runs() -> Vec<(&'static str, Scene)> {
         (
             "killed three workers by its undo",
             crash_three_workers(undoing(), |scene, worker| {
-                let work = Work::Undo(id(), IntentNo(0));
+                let work = Work::Undo(id(), OperationNo(0));
                 scene.story.grant(work, worker);
             }),
         ),
@@ -203,7 +203,7 @@ pub fn runs() -> Vec<(&'static str, Scene)> {
         (
             "undo stuck, would go on",
             undoing_and_going_on()
-                .with(|s| grant_command(Work::Undo(id(), IntentNo(0)), s.worker))
+                .with(|s| grant_command(Work::Undo(id(), OperationNo(0)), s.worker))
                 .with(|s| report_command(s, terminal())),
         ),
         ("lost a race, step in flight", withdrawn()),
@@ -268,7 +268,7 @@ impl Executor {
     }
 
     fn execute(self, spec: StepSpec) -> Scene {
-        let scene = Scene::driving(vec![IntentKind::Step(spec)]);
+        let scene = Scene::driving(vec![OperationKind::Step(spec)]);
         match self {
             Self::Driver => scene,
             Self::Queue => scene.with(|s| grant_command(work(), s.worker)),
@@ -296,11 +296,11 @@ impl Executor {
             .send(ClientCommand::SetLimit(one_at_a_time(erp())));
         let other = scene.story.start("other");
         let mut driver = scene.story.drive(&other, scene.worker);
-        let first = IntentKind::Step(limited(step("charge")));
+        let first = OperationKind::Step(limited(step("charge")));
         scene.story.advance(&mut driver, vec![], vec![first]);
         scene.story.start("r");
         scene.drive();
-        let waiting = IntentKind::Step(limited(self.spec()));
+        let waiting = OperationKind::Step(limited(self.spec()));
         let mut scene = scene.advanced(vec![], vec![waiting]);
         let done = driver.done(0);
         scene.story.advance(&mut driver, vec![done], vec![]);
@@ -396,7 +396,7 @@ pub fn steps() -> Vec<(&'static str, Scene)> {
         ),
         (
             "of a queue, waits for a worker",
-            Scene::driving(vec![IntentKind::Step(on_queue())]),
+            Scene::driving(vec![OperationKind::Step(on_queue())]),
         ),
         (
             "of a queue, at least once",

@@ -66,7 +66,7 @@ fn run_with_step(id: &RunId, fence: Fence) -> Run {
     let mut step = Step::new(&spec, Seq(0), Timestamp(0));
     step.attempts.grant_lease(SessionId(7), fence, Timestamp(0));
     let mut run = Run::new(id.clone(), Generation(1), &version, Timestamp(0));
-    run.add_open_intent(IntentNo(0), key, OpenKind::Step(Arc::new(step)));
+    run.add_open_operation(OperationNo(0), key, OpenKind::Step(Arc::new(step)));
     run
 }
 
@@ -75,7 +75,7 @@ fn a_worker_that_attaches_again_is_told_once_more_to_stop_a_step_that_is_not_nee
     let (id, fence) = (RunId::from_stored("order-1"), Fence::from_wire(9));
     let reoffer = Output::Reoffer {
         session: SessionId(7),
-        leases: vec![(Work::Step(id.clone(), IntentNo(0)), fence)],
+        leases: vec![(Work::Step(id.clone(), OperationNo(0)), fence)],
     };
     let stopped_fences = |run: &Run| {
         let mut rows = MemRows::default();

@@ -3,7 +3,7 @@
 use holdfast_proto::v1::{self, attempt_outcome::Kind};
 use holdfast_scheduler::{
     entry::{AttemptOutcome, Report, StepResult},
-    ids::{Fence, IntentNo, LimitName},
+    ids::{Fence, LimitName, OperationNo},
     time::Millis,
     values::step::truncated,
 };
@@ -12,7 +12,7 @@ use super::{Checked, optional_span, required, run_id, sizes::large_payload};
 
 pub fn report(report: v1::Report) -> Checked<Report> {
     let result = StepResult {
-        intent: IntentNo(report.entry),
+        operation: OperationNo(report.entry),
         fence: Fence::from_wire(report.fence),
         outcome: outcome(required("outcome", report.outcome)?)?,
     };
@@ -24,7 +24,7 @@ pub fn report(report: v1::Report) -> Checked<Report> {
 
 pub(super) fn step_result(result: v1::StepResult) -> Checked<StepResult> {
     Ok(StepResult {
-        intent: IntentNo(result.entry),
+        operation: OperationNo(result.entry),
         fence: Fence::from_wire(result.fence),
         outcome: outcome(required("outcome", result.outcome)?)?,
     })

@@ -1,8 +1,8 @@
 //! Requests that are refused, with the field that is named, and requests that leave something out.
 
-use holdfast_scheduler::entry::{AttemptOutcome, IntentKind, RetryPolicy};
+use holdfast_scheduler::entry::{AttemptOutcome, OperationKind, RetryPolicy};
 
-use super::{intents::retry_policy, *};
+use super::{operations::retry_policy, *};
 
 #[test]
 fn a_refused_run_id_is_named_in_the_error() {
@@ -69,7 +69,7 @@ fn an_output_of_null_differs_from_one_that_a_person_has_left_out() {
             request_id: "click-1".into(),
             ..v1::SettleStepRequest::default()
         };
-        let outcome = settle(request).unwrap().outcome;
+        let outcome = complete_step(request).unwrap().outcome;
         assert_eq!(outcome, StatedOutcome::Done(output.into()));
     }
 }
@@ -249,13 +249,13 @@ fn a_question_with_a_whole_document_is_cut() {
             ask,
             ..v1::WaitIntent::default()
         });
-        let read = intent(v1::Intent {
+        let read = operation(v1::Intent {
             key: Some(v1::StepKey::default()),
             kind: Some(kind),
             ..v1::Intent::default()
         });
         match read.unwrap().kind {
-            IntentKind::Wait { ask, .. } => ask,
+            OperationKind::Wait { ask, .. } => ask,
             other => panic!("{other:?} is no wait"),
         }
     };

@@ -88,7 +88,7 @@ impl Choices {
         if self.flag() {
             StepSelector::Name(self.name())
         } else {
-            StepSelector::Entry(self.intent_no())
+            StepSelector::Entry(self.operation_no())
         }
     }
 
@@ -127,13 +127,13 @@ impl Choices {
             }),
             ClientCommand::Progress(_) => ClientCommand::Progress(Progress {
                 run: self.run_id(),
-                intent: self.intent_no(),
+                operation: self.operation_no(),
                 fence: self.fence(),
                 progress: self.bytes(),
             }),
             ClientCommand::SaveValue(_) => ClientCommand::SaveValue(SaveValue {
                 run: self.run_id(),
-                intent: self.intent_no(),
+                operation: self.operation_no(),
                 fence: self.fence(),
                 number: self.n32(),
                 value: self.bytes(),
@@ -148,7 +148,7 @@ impl Choices {
             ClientCommand::ReturnLeases(_) => ClientCommand::ReturnLeases(ReturnLeases {
                 runs: self.list(|choices| (choices.run_id(), choices.fence())),
                 steps: self
-                    .list(|choices| (choices.run_id(), choices.intent_no(), choices.fence())),
+                    .list(|choices| (choices.run_id(), choices.operation_no(), choices.fence())),
                 unbegun: self.flag(),
                 rest_of: self.maybe(Self::session),
             }),
@@ -191,13 +191,13 @@ impl Choices {
                 request: self.request(),
             }),
             ClientCommand::Noop(_) => ClientCommand::Noop(self.bytes()),
-            ClientCommand::Resolve(_) => ClientCommand::Resolve(Resolve {
+            ClientCommand::AnswerWait(_) => ClientCommand::AnswerWait(AnswerWait {
                 run: self.run_id(),
                 token: self.token(),
                 by: self.text(),
                 payload: self.bytes(),
             }),
-            ClientCommand::SettleStep(_) => ClientCommand::SettleStep(SettleStep {
+            ClientCommand::CompleteStep(_) => ClientCommand::CompleteStep(CompleteStep {
                 run: self.run_id(),
                 step: self.step_selector(),
                 outcome: if self.flag() {
@@ -224,7 +224,7 @@ impl Choices {
                 request: self.maybe(Self::request),
             }),
             ClientCommand::RememberCall(_) => ClientCommand::RememberCall(RememberCall {
-                operation: self.name(),
+                name: self.name(),
                 request: self.request(),
                 digest: Digest(self.n64()),
                 reply: self.bytes(),
@@ -306,11 +306,11 @@ impl Choices {
     }
 
     fn work(&mut self) -> Work {
-        let (run, intent) = (self.run_id(), self.intent_no());
+        let (run, operation) = (self.run_id(), self.operation_no());
         match self.below(3) {
             0 => Work::Run(run),
-            1 => Work::Step(run, intent),
-            _ => Work::Undo(run, intent),
+            1 => Work::Step(run, operation),
+            _ => Work::Undo(run, operation),
         }
     }
 
@@ -321,11 +321,11 @@ impl Choices {
             number: AdvanceNo(self.n32()),
             seen: DeliveryNo(self.n32()),
             results: self.list(Self::result),
-            intents: self.list(Self::intent),
+            operations: self.list(Self::operation),
             free_slots: self.n32(),
             failure: self.maybe(Self::workflow_failure),
             protocol: Protocol(self.n32()),
-            unreadable: self.list(|choices| (choices.intent_no(), choices.text())),
+            unreadable: self.list(|choices| (choices.operation_no(), choices.text())),
             warnings: self.list(Self::warning),
             more: self.flag(),
         }
@@ -344,7 +344,7 @@ impl Choices {
 
     fn result(&mut self) -> StepResult {
         StepResult {
-            intent: self.intent_no(),
+            operation: self.operation_no(),
             fence: self.fence(),
             outcome: match self.below(8) {
                 0 => AttemptOutcome::Done(self.bytes()),
@@ -377,29 +377,29 @@ impl Choices {
         }
     }
 
-    pub fn intent(&mut self) -> Intent {
-        Intent {
-            number: self.intent_no(),
+    pub fn operation(&mut self) -> Operation {
+        Operation {
+            number: self.operation_no(),
             key: self.step_key(),
             digest: Digest(self.n64()),
             kind: match self.below(14) {
-                13 => IntentKind::Fold(self.bytes()),
-                12 => IntentKind::Map(self.map_spec()),
-                11 => IntentKind::Child(self.child_spec()),
-                10 => IntentKind::UndoTo(self.intent_no()),
-                9 => IntentKind::Withdraw(Withdrawal {
-                    operations: self.list(Self::intent_no),
-                    waits: self.list(Self::intent_no),
+                13 => OperationKind::Fold(self.bytes()),
+                12 => OperationKind::Map(self.map_spec()),
+                11 => OperationKind::Child(self.child_spec()),
+                10 => OperationKind::UndoTo(self.operation_no()),
+                9 => OperationKind::Withdraw(Withdrawal {
+                    operations: self.list(Self::operation_no),
+                    waits: self.list(Self::operation_no),
                     children: self.list(Self::run_id),
                 }),
-                8 => IntentKind::SetAttribute {
+                8 => OperationKind::SetAttribute {
                     name: self.name(),
                     value: self.attribute(),
                 },
-                0 => IntentKind::Step(self.step_spec()),
-                1 => IntentKind::Timer(TimerSpec::After(self.span())),
-                2 => IntentKind::Timer(TimerSpec::At(self.time())),
-                3 => IntentKind::Wait {
+                0 => OperationKind::Step(self.step_spec()),
+                1 => OperationKind::Timer(TimerSpec::After(self.span())),
+                2 => OperationKind::Timer(TimerSpec::At(self.time())),
+                3 => OperationKind::Wait {
                     signal: self.name(),
                     timeout: self.maybe(Self::span),
                     ask: self.maybe(Self::text),
@@ -407,13 +407,13 @@ impl Choices {
                     yes_or_no: self.flag(),
                     shape: self.maybe(Self::text).map(Into::into),
                 },
-                4 => IntentKind::Record(self.bytes()),
-                5 => IntentKind::Publish {
+                4 => OperationKind::Record(self.bytes()),
+                5 => OperationKind::Publish {
                     view: self.name(),
                     value: self.bytes(),
                 },
-                6 => IntentKind::Complete(self.bytes()),
-                _ => IntentKind::Fail {
+                6 => OperationKind::Complete(self.bytes()),
+                _ => OperationKind::Fail {
                     code: self.text(),
                     message: self.text(),
                 },

@@ -18,8 +18,8 @@ use holdfast_scheduler::{
         map::Map,
         run::{
             Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, DriverLease, FinishedRun,
-            FoldedJournal, Group, KeptIntents, KeySource, LastAdvance, Mode, NumberedCall,
-            OpenIntent, OpenKind, Question, Ramp, RestartData, ResumeState, Run, Session,
+            FoldedJournal, KeptOperations, KeySource, LastAdvance, Mode, NumberedCall, OpenKind,
+            OpenOperation, PartitionRow, Question, Ramp, RestartData, ResumeState, Run, Session,
             UnansweredStep, VersionRow, Workflow,
         },
         run_order::SerialPlace,
@@ -37,7 +37,7 @@ impl Choices {
         let (key, _) = self.one_of(&rows());
         let newest = |choices: &mut Self| NewestFirst::from_number(choices.n64());
         match key {
-            Key::Group => Key::Group,
+            Key::Partition => Key::Partition,
             Key::Run(_) => Key::Run(self.run_id()),
             Key::Finished(_) => Key::Finished(self.run_id()),
             Key::Input(..) => Key::Input(self.run_id(), Generation(self.n32())),
@@ -67,13 +67,14 @@ impl Choices {
             Key::Deleted(_) => Key::Deleted(self.run_id()),
             Key::Token(_) => Key::Token(self.token()),
             Key::OpenQuestion(..) => {
-                Key::OpenQuestion(self.time(), self.run_id(), self.intent_no())
+                Key::OpenQuestion(self.time(), self.run_id(), self.operation_no())
             }
             Key::ByAttribute(..) => {
                 Key::ByAttribute(self.name(), self.attribute(), newest(self), self.run_id())
             }
             Key::Call(..) => {
-                let kind = self.one_of(&[CallKind::Start, CallKind::Settle, CallKind::Restart]);
+                let kind =
+                    self.one_of(&[CallKind::Start, CallKind::CompleteStep, CallKind::Restart]);
                 Key::Call(self.run_id(), self.request(), kind)
             }
             Key::Setting(_) => Key::Setting(self.name()),
@@ -84,7 +85,7 @@ impl Choices {
             Key::ByParent(..) => Key::ByParent(self.run_id(), newest(self), self.run_id()),
             Key::UndoableChild(..) => {
                 let generation = Generation(self.n32());
-                Key::UndoableChild(self.run_id(), generation, Reverse(self.intent_no()))
+                Key::UndoableChild(self.run_id(), generation, Reverse(self.operation_no()))
             }
             Key::LargePayload(..) => Key::LargePayload(self.run_id(), self.payload_id()),
             Key::Part(..) => Key::Part(self.run_id(), self.payload_id(), self.n32()),
@@ -114,7 +115,7 @@ impl Choices {
             2 => ClusterPart::Workflow(self.name()),
             3 => ClusterPart::Schedule(self.name()),
             4 => ClusterPart::ApiKey(self.name()),
-            _ => ClusterPart::Operation(self.name()),
+            _ => ClusterPart::NodeChange(self.name()),
         }
     }
 
@@ -129,7 +130,7 @@ impl Choices {
     #[expect(clippy::too_many_lines, reason = "one arm per kind")]
     pub fn row(&mut self, key: &Key) -> Row {
         match key {
-            Key::Group => Row::Group(Group {
+            Key::Partition => Row::Partition(PartitionRow {
                 level: if self.flag() {
                     levels::FIRST
                 } else {
@@ -165,7 +166,7 @@ impl Choices {
                 parent_run: self.maybe(Self::parent_run),
                 restart: self.maybe(|choices| RestartData {
                     undos: choices.list(Self::pending_undo),
-                    kept: choices.list(Self::kept_intents),
+                    kept: choices.list(Self::kept_operations),
                     unanswered: choices.list(Self::unanswered_step),
                     protocol: Protocol(choices.n32()),
                 }),
@@ -203,7 +204,7 @@ impl Choices {
             Key::Token(_) => Row::Question(Arc::new(Question {
                 run: self.run_id(),
                 generation: Generation(self.n32()),
-                intent: self.intent_no(),
+                operation: self.operation_no(),
                 answer: self.maybe(Self::answer),
             })),
             Key::Session(_) => Row::Session(Arc::new(Session {
@@ -289,7 +290,7 @@ impl Choices {
             Key::NumberedCall(..) => Row::NumberedCall(NumberedCall {
                 at: self.time(),
                 request: self.request(),
-                kind: self.one_of(&[CallKind::Start, CallKind::Settle, CallKind::Restart]),
+                kind: self.one_of(&[CallKind::Start, CallKind::CompleteStep, CallKind::Restart]),
             }),
         }
     }
@@ -300,7 +301,7 @@ impl Choices {
     }
 
     fn run(&mut self) -> Run {
-        let open = self.list(|choices| (choices.intent_no(), choices.open()));
+        let open = self.list(|choices| (choices.operation_no(), choices.open()));
         Run {
             id: self.run_id(),
             generation: Generation(self.n32()),
@@ -324,7 +325,7 @@ impl Choices {
                 shown_from: Seq(choices.n32()),
             }),
             newest_fence: self.maybe(Self::fence),
-            next_intent: self.intent_no(),
+            next_operation: self.operation_no(),
             next_seq: Seq(self.n32()),
             journal_bytes: self.n64(),
             last_delivery: DeliveryNo(self.n32()),
@@ -352,7 +353,7 @@ impl Choices {
             parent: self.maybe(Self::parent),
             protocol: Protocol(self.n32()),
             withdraws_dropped: self.flag(),
-            kept: self.list(Self::kept_intents),
+            kept: self.list(Self::kept_operations),
             unanswered: self.list(Self::unanswered_step),
             parent_run: self.maybe(Self::parent_run),
             open_children: self.n32(),
@@ -381,7 +382,7 @@ impl Choices {
         ParentRun {
             run: self.run_id(),
             generation: Generation(self.n32()),
-            intent: self.intent_no(),
+            operation: self.operation_no(),
             detached: self.flag(),
             depth: self.n32(),
             withdrawn: self.maybe(Self::time),
@@ -389,25 +390,25 @@ impl Choices {
     }
 
     fn map(&mut self) -> Map {
-        let (intent, key, spec) = (self.intent_no(), self.step_key(), self.map_spec());
+        let (operation, key, spec) = (self.operation_no(), self.step_key(), self.map_spec());
         Map {
             begun: self.n32(),
             again: self.list(Self::n32),
             done: self.n32(),
             failed: self.n32(),
-            outcomes: self.list(Self::intent_outcome),
+            outcomes: self.list(Self::operation_outcome),
             failure: self.maybe(Self::outcome),
-            ..Map::new(intent, key, spec)
+            ..Map::new(operation, key, spec)
         }
     }
 
-    fn intent_outcome(&mut self) -> (IntentNo, Outcome) {
-        (self.intent_no(), self.outcome())
+    fn operation_outcome(&mut self) -> (OperationNo, Outcome) {
+        (self.operation_no(), self.outcome())
     }
 
     fn pending_undo(&mut self) -> PendingUndo {
         PendingUndo {
-            intent: self.intent_no(),
+            operation: self.operation_no(),
             step: self.name(),
             undo: self.name(),
             queue: self.name(),
@@ -420,9 +421,9 @@ impl Choices {
         }
     }
 
-    fn kept_intents(&mut self) -> KeptIntents {
-        KeptIntents {
-            below: self.intent_no(),
+    fn kept_operations(&mut self) -> KeptOperations {
+        KeptOperations {
+            below: self.operation_no(),
             generation: Generation(self.n32()),
         }
     }
@@ -432,14 +433,14 @@ impl Choices {
             key: self.step_key(),
             digest: Digest(self.n64()),
             source: self.key_source(),
-            again: self.maybe(Self::intent_no),
+            again: self.maybe(Self::operation_no),
         }
     }
 
     fn key_source(&mut self) -> KeySource {
         KeySource {
             generation: Generation(self.n32()),
-            intent: self.intent_no(),
+            operation: self.operation_no(),
         }
     }
 
@@ -505,9 +506,9 @@ impl Choices {
         }
     }
 
-    fn open(&mut self) -> OpenIntent {
+    fn open(&mut self) -> OpenOperation {
         let kind = match self.below(4) {
-            2 => OpenKind::UndoTo(self.intent_no()),
+            2 => OpenKind::UndoTo(self.operation_no()),
             0 => OpenKind::Timer { due: self.time() },
             1 => OpenKind::Wait {
                 signal: self.name(),
@@ -535,7 +536,7 @@ impl Choices {
             })),
         };
         let key = self.step_key();
-        OpenIntent { key, kind }
+        OpenOperation { key, kind }
     }
 
     fn attempts(&mut self) -> Attempts {
@@ -591,7 +592,7 @@ impl Choices {
                     AdvanceOutcome::Superseded,
                 ]),
                 grants: self.list(|choices| StepGrant {
-                    intent: choices.intent_no(),
+                    operation: choices.operation_no(),
                     fence: choices.fence(),
                     attempt: choices.n32(),
                     timeout: choices.maybe(Self::span),
@@ -612,12 +613,12 @@ impl Choices {
             position: (self.n64(), self.n32()),
             delivery: self.maybe(|choices| DeliveryNo(choices.n32())),
             seen: self.maybe(|choices| DeliveryNo(choices.n32())),
-            outcomes: self.list(Self::intent_outcome),
+            outcomes: self.list(Self::operation_outcome),
             items: self.maybe(|choices| ItemOutcomes {
-                map: choices.intent_no(),
-                outcomes: choices.list(Self::intent_outcome),
+                map: choices.operation_no(),
+                outcomes: choices.list(Self::operation_outcome),
             }),
-            intents: self.list(Self::intent),
+            operations: self.list(Self::operation),
             cancel: self.maybe(Self::text),
             note: self.maybe(Self::text),
         }

@@ -157,7 +157,9 @@ impl Checks {
         let process = node.process.as_ref();
         let partitions = process.map(|process| process.parts.partitions.all());
         let partitions = partitions.unwrap_or_default();
-        let partition = partitions.iter().find(|partition| partition.group == group);
+        let partition = partitions
+            .iter()
+            .find(|partition| partition.number == group);
         let epoch = partition.and_then(|partition| partition.clock.epoch());
         let now = Some((hint, epoch));
         let before = self.traced_leaders.entry((group, node.id)).or_default();
@@ -311,7 +313,7 @@ pub fn is_leader(node: &Node, group: u32) -> bool {
     let partitions = process.map(|process| process.parts.partitions.all());
     let partitions = partitions.unwrap_or_default();
     partitions.iter().any(|partition| {
-        partition.group == group && partition.replica.watch_leader().borrow().is_self
+        partition.number == group && partition.replica.watch_leader().borrow().is_self
     })
 }
 
@@ -324,7 +326,7 @@ pub fn have_active_leaders(nodes: &[Node], partitions: u32) -> bool {
         let mut partitions = partitions.into_iter().flatten();
         partitions.any(|partition| {
             let leads = partition.replica.watch_leader().borrow().is_self;
-            partition.group == group && leads && partition.clock.epoch().is_some()
+            partition.number == group && leads && partition.clock.epoch().is_some()
         })
     };
     (1..=partitions).all(|group| nodes.iter().any(|node| is_active(node, group)))

@@ -222,7 +222,7 @@ impl Clients {
         };
         let answers = Arc::clone(&self.answers);
         let mut partitions = process.parts.partitions.all().into_iter();
-        let partition = partitions.find(|partition| partition.group == group);
+        let partition = partitions.find(|partition| partition.number == group);
         let Some(partition) = partition else {
             answers.lock().push((number, Answer::Refused));
             return;
@@ -251,7 +251,7 @@ impl Clients {
                     continue;
                 };
                 for worker in 0..count {
-                    if !self.workers.insert((worker, partition.group, epoch)) {
+                    if !self.workers.insert((worker, partition.number, epoch)) {
                         continue;
                     }
                     self.processes += 1;

@@ -14,7 +14,7 @@ use holdfast_node::{
 use holdfast_proto::v1;
 use holdfast_raft::host::sim;
 use holdfast_scheduler::{
-    entry::{Advance, Attach, ClientCommand, Intent, IntentKind},
+    entry::{Advance, Attach, ClientCommand, Operation, OperationKind},
     ids::{
         AdvanceNo, DeliveryNo, Digest, Fence, Name, ProcessId, Protocol, RunId, StepKey, Version,
     },
@@ -123,11 +123,11 @@ async fn complete_run(partition: &Partition, drive: &v1::Drive) -> bool {
     let Ok(id) = RunId::new(&drive.run) else {
         return true;
     };
-    let next_intent = partition.replica.look(|rows| {
+    let next_operation = partition.replica.look(|rows| {
         let run = SnapshotRows(rows).run(&id).ok().flatten();
-        run.map(|run| run.next_intent)
+        run.map(|run| run.next_operation)
     });
-    let Some(number) = next_intent else {
+    let Some(number) = next_operation else {
         return true;
     };
     let advance = Advance {
@@ -136,7 +136,7 @@ async fn complete_run(partition: &Partition, drive: &v1::Drive) -> bool {
         number: AdvanceNo(drive.advance + 1),
         seen: DeliveryNo(drive.delivery),
         results: Vec::new(),
-        intents: vec![Intent {
+        operations: vec![Operation {
             number,
             key: StepKey {
                 scope: "0".into(),
@@ -144,7 +144,7 @@ async fn complete_run(partition: &Partition, drive: &v1::Drive) -> bool {
                 occurrence: 0,
             },
             digest: Digest(0),
-            kind: IntentKind::Complete(Bytes::from_static(b"\"done\"")),
+            kind: OperationKind::Complete(Bytes::from_static(b"\"done\"")),
         }],
         free_slots: 0,
         failure: None,

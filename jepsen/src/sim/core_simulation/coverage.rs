@@ -6,8 +6,8 @@
 use holdfast_scheduler::{
     effect::Effect,
     entry::{
-        AttemptOutcome, Audited, Body, ClientCommand, Command, Entry, ExpireLeases, Intent,
-        IntentKind, LeaderCommand, RestartPoint, RunAction, Work,
+        AttemptOutcome, Audited, Body, ClientCommand, Command, Entry, ExpireLeases, LeaderCommand,
+        Operation, OperationKind, RestartPoint, RunAction, Work,
     },
     ids::{PayloadId, Version},
     large_payload,
@@ -49,7 +49,7 @@ milestones! {
     Detach "command detach", Deploy "command deploy", RampVersion "command ramp version",
     RetireVersion "command retire version", MoveRun "command move run",
     RestartRun "command restart run", SetLimit "command set limit",
-    Noop "command noop", Resolve "command resolve", Settle "command settle",
+    Noop "command noop", AnswerWait "command resolve", Settle "command settle",
     SetSetting "command set setting", ChangeKeys "command change keys",
     RecordChange "command record change", RememberCall "command remember call",
     Grant "command grant", Admit "command admit",
@@ -216,13 +216,14 @@ impl Coverage {
                 for result in &advance.results {
                     self.add_outcome(&result.outcome);
                 }
-                for intent in &advance.intents {
-                    self.add_intent(&intent.kind);
+                for operation in &advance.operations {
+                    self.add_operation(&operation.kind);
                 }
                 self.add_advance(&advanced.outcome);
-                let is_fold = |intent: &Intent| matches!(intent.kind, IntentKind::Fold(_));
+                let is_fold =
+                    |operation: &Operation| matches!(operation.kind, OperationKind::Fold(_));
                 if advanced.outcome == AdvanceOutcome::Superseded
-                    && advance.intents.iter().any(is_fold)
+                    && advance.operations.iter().any(is_fold)
                 {
                     self.reach(Milestone::Folded);
                 }
@@ -263,15 +264,15 @@ impl Coverage {
         }
     }
 
-    fn add_intent(&mut self, kind: &IntentKind) {
+    fn add_operation(&mut self, kind: &OperationKind) {
         match kind {
-            IntentKind::Withdraw(withdrawal) => {
+            OperationKind::Withdraw(withdrawal) => {
                 self.reach(Milestone::Withdrawn);
                 if !withdrawal.children.is_empty() {
                     self.reach(Milestone::ChildWithdrawn);
                 }
             }
-            IntentKind::UndoTo(_) => self.reach(Milestone::UndoRequested),
+            OperationKind::UndoTo(_) => self.reach(Milestone::UndoRequested),
             _ => {}
         }
     }
@@ -408,8 +409,8 @@ fn kind_of_client_command(command: &ClientCommand) -> Milestone {
         ClientCommand::SetLimit(_) => Milestone::SetLimit,
         // The generator deletes no runs. `scheduler/tests/table` tries that in every state.
         ClientCommand::Noop(_) | ClientCommand::ChangeRun(RunAction::Delete, _) => Milestone::Noop,
-        ClientCommand::Resolve(_) => Milestone::Resolve,
-        ClientCommand::SettleStep(_) => Milestone::Settle,
+        ClientCommand::AnswerWait(_) => Milestone::AnswerWait,
+        ClientCommand::CompleteStep(_) => Milestone::Settle,
         ClientCommand::SetSetting(_) => Milestone::SetSetting,
         ClientCommand::ChangeKeys(_) => Milestone::ChangeKeys,
         ClientCommand::RecordChange(_) => Milestone::RecordChange,

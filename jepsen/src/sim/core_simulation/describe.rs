@@ -4,9 +4,9 @@ use std::fmt::Write as _;
 
 use holdfast_scheduler::{
     entry::{
-        Advance, Attach, Body, ClientCommand, Command, ExpireLeases, IntentKind, LeaderCommand,
-        MoveRun, RampVersion, RestartPoint, RestartRun, RetireVersion, ReturnLeases, SaveValue,
-        ScheduleChange, StepResult, StepSpec, Work,
+        Advance, Attach, Body, ClientCommand, Command, ExpireLeases, LeaderCommand, MoveRun,
+        OperationKind, RampVersion, RestartPoint, RestartRun, RetireVersion, ReturnLeases,
+        SaveValue, ScheduleChange, StepResult, StepSpec, Work,
     },
     ids::LimitName,
     reply::Reply,
@@ -49,7 +49,7 @@ pub fn describe_seed(seed: u64) -> String {
         let state = match (key, row) {
             (Key::Run(id), Row::Run(run)) => {
                 let (status, open) = (run.status(), run.open.len());
-                format!("run {id}: {status:?}, {open} open intents")
+                format!("run {id}: {status:?}, {open} open operations")
             }
             (Key::Finished(id), Row::Finished(run)) => {
                 format!("run {id}: {:?}", run.end.status())
@@ -163,11 +163,11 @@ fn describe_node_event(event: &NodeEvent) -> String {
 
 fn describe_saved_value(save: &SaveValue) -> String {
     format!(
-        "save {} as value {} of {} intent {} with fence {}",
+        "save {} as value {} of {} operation {} with fence {}",
         String::from_utf8_lossy(&save.value),
         save.number,
         save.run,
-        save.intent,
+        save.operation,
         save.fence
     )
 }
@@ -191,7 +191,7 @@ fn describe_client_command(command: &ClientCommand) -> String {
         ClientCommand::Signal(signal) => {
             format!("signal {} {} to {}", signal.name, signal.id, signal.run)
         }
-        ClientCommand::Resolve(resolve) => {
+        ClientCommand::AnswerWait(resolve) => {
             let answer = String::from_utf8_lossy(&resolve.payload);
             format!(
                 "answer {answer} to token {} of {}",
@@ -208,8 +208,8 @@ fn describe_client_command(command: &ClientCommand) -> String {
             format!("report {}, {}", report.run, describe_result(&report.result))
         }
         ClientCommand::Progress(progress) => format!(
-            "progress of {} intent {} with fence {}",
-            progress.run, progress.intent, progress.fence
+            "progress of {} operation {} with fence {}",
+            progress.run, progress.operation, progress.fence
         ),
         ClientCommand::SaveValue(save) => describe_saved_value(save),
         ClientCommand::StorePart(part) => format!("part {} of {}", part.number, part.run),
@@ -221,7 +221,7 @@ fn describe_client_command(command: &ClientCommand) -> String {
         ClientCommand::MoveRun(moved) => describe_move(moved),
         ClientCommand::RestartRun(restart) => describe_restart(restart),
         ClientCommand::SetLimit(set) => format!("set limit {} to {:?}", set.name, set.spec),
-        ClientCommand::SettleStep(settle) => {
+        ClientCommand::CompleteStep(settle) => {
             format!(
                 "settle {} of {} ({})",
                 settle.step, settle.run, settle.request
@@ -231,7 +231,7 @@ fn describe_client_command(command: &ClientCommand) -> String {
         ClientCommand::ChangeKeys(change) => format!("change keys: {change:?}"),
         ClientCommand::ChangeSchedule(command) => describe_schedule_change(&command.change),
         ClientCommand::RememberCall(call) => {
-            format!("remember {} ({})", call.operation, call.request)
+            format!("remember {} ({})", call.name, call.request)
         }
         ClientCommand::RecordChange(_) | ClientCommand::Noop(_) => "changes nothing".to_owned(),
     }
@@ -297,9 +297,9 @@ fn describe_advance(advance: &Advance) -> String {
     for result in &advance.results {
         let _ = write!(text, ", {}", describe_result(result));
     }
-    for intent in &advance.intents {
-        let kind = describe_intent(&intent.kind);
-        let _ = write!(text, ", intent {}: {kind}", intent.number);
+    for operation in &advance.operations {
+        let kind = describe_operation(&operation.kind);
+        let _ = write!(text, ", operation {}: {kind}", operation.number);
     }
     if let Some(trouble) = &advance.failure {
         let _ = write!(text, ", {trouble:?}");
@@ -367,32 +367,35 @@ fn describe_leader_command(command: &LeaderCommand) -> String {
 fn describe_work(work: &Work) -> String {
     match work {
         Work::Run(run) => format!("run {run}"),
-        Work::Step(run, intent) => format!("step {intent} of {run}"),
-        Work::Undo(run, intent) => format!("undo {intent} of {run}"),
+        Work::Step(run, operation) => format!("step {operation} of {run}"),
+        Work::Undo(run, operation) => format!("undo {operation} of {run}"),
     }
 }
 
 fn describe_result(result: &StepResult) -> String {
-    let (intent, outcome) = (result.intent, result.outcome.name());
-    format!("intent {intent} {outcome} with fence {}", result.fence)
+    let (operation, outcome) = (result.operation, result.outcome.name());
+    format!(
+        "operation {operation} {outcome} with fence {}",
+        result.fence
+    )
 }
 
-fn describe_intent(kind: &IntentKind) -> String {
+fn describe_operation(kind: &OperationKind) -> String {
     match kind {
-        IntentKind::Step(spec) => describe_step(spec),
-        IntentKind::Child(spec) => {
+        OperationKind::Step(spec) => describe_step(spec),
+        OperationKind::Child(spec) => {
             let detached = if spec.detached { ", detached" } else { "" };
             format!("child {} of {}{detached}", spec.run, spec.workflow)
         }
-        IntentKind::Map(spec) => format!(
+        OperationKind::Map(spec) => format!(
             "map over {} items, {} at a time, settle {}: {}",
             spec.items,
             spec.in_flight_max,
             spec.settle,
             describe_step(&spec.step)
         ),
-        IntentKind::Timer(timer) => format!("timer {timer:?}"),
-        IntentKind::Wait {
+        OperationKind::Timer(timer) => format!("timer {timer:?}"),
+        OperationKind::Wait {
             signal,
             timeout,
             token,
@@ -402,17 +405,20 @@ fn describe_intent(kind: &IntentKind) -> String {
             let token = token.unwrap_or_default();
             format!("wait for {signal}, timeout {timeout:?}{token}")
         }
-        IntentKind::Record(_) => "record".to_owned(),
-        IntentKind::Publish { .. } => "publish".to_owned(),
-        IntentKind::SetAttribute { name, value } => format!("set {name} to {value}"),
-        IntentKind::Withdraw(withdrawal) => {
-            let all: Vec<String> = withdrawal.all().map(|intent| intent.to_string()).collect();
+        OperationKind::Record(_) => "record".to_owned(),
+        OperationKind::Publish { .. } => "publish".to_owned(),
+        OperationKind::SetAttribute { name, value } => format!("set {name} to {value}"),
+        OperationKind::Withdraw(withdrawal) => {
+            let all: Vec<String> = withdrawal
+                .all()
+                .map(|operation| operation.to_string())
+                .collect();
             format!("withdraw {}", all.join(", "))
         }
-        IntentKind::UndoTo(mark) => format!("undo to {mark}"),
-        IntentKind::Fold(_) => "fold".to_owned(),
-        IntentKind::Complete(_) => "complete".to_owned(),
-        IntentKind::Fail { .. } => "fail".to_owned(),
+        OperationKind::UndoTo(mark) => format!("undo to {mark}"),
+        OperationKind::Fold(_) => "fold".to_owned(),
+        OperationKind::Complete(_) => "complete".to_owned(),
+        OperationKind::Fail { .. } => "fail".to_owned(),
     }
 }
 
@@ -435,7 +441,7 @@ fn describe_reply(reply: &Reply) -> String {
         Reply::Advanced(advanced) => {
             let grants = advanced.grants.iter();
             let grants: Vec<String> = grants
-                .map(|grant| format!("{} with fence {}", grant.intent, grant.fence))
+                .map(|grant| format!("{} with fence {}", grant.operation, grant.fence))
                 .collect();
             let (outcome, deliveries) = (&advanced.outcome, advanced.deliveries.len());
             format!("{outcome:?}, granted {grants:?}, {deliveries} deliveries")

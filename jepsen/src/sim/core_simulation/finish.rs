@@ -6,9 +6,9 @@ use holdfast_scheduler::{
     effect::Needs,
     entry::{
         AdmitWaiters, Advance, AttemptOutcome, ChangeRun, ClientCommand, Command, GrantLease,
-        IntentKind, LeaderCommand, Report, RunAction, Signal, StepResult, Work,
+        LeaderCommand, OperationKind, Report, RunAction, Signal, StepResult, Work,
     },
-    ids::{Fence, IntentNo, Name, Protocol, RequestId, SessionId, Version},
+    ids::{Fence, Name, OperationNo, Protocol, RequestId, SessionId, Version},
     large_payload,
     reply::Reply,
     time::Millis,
@@ -20,7 +20,7 @@ use super::{
     coverage::Milestone,
     generator::{
         Generator, LATE_WORKFLOW, attach, name, payload,
-        worker_commands::{next_advance, next_intents},
+        worker_commands::{next_advance, next_operations},
     },
     node_events::proposal_result,
 };
@@ -158,17 +158,18 @@ impl Generator {
     fn complete_work(&mut self, run: &Run) -> Result<(), Violation> {
         if let (Some(drive), Some(number)) = (run.drive, next_advance(run)) {
             let local = run.steps().filter(|(_, step)| step.is_local());
-            let results =
-                local.filter_map(|(intent, step)| Some(done(intent, step.attempts.lease()?.fence)));
+            let results = local.filter_map(|(operation, step)| {
+                Some(done(operation, step.attempts.lease()?.fence))
+            });
             let is_last = run.steps().next().is_none() && run.is_live();
-            let end = is_last.then(|| IntentKind::Complete(payload("done")));
+            let end = is_last.then(|| OperationKind::Complete(payload("done")));
             self.apply_client_command(ClientCommand::Advance(Advance {
                 run: run.id.clone(),
                 fence: drive.fence,
                 number,
                 seen: drive.delivery,
                 results: results.collect(),
-                intents: next_intents(run, end.into_iter().collect()),
+                operations: next_operations(run, end.into_iter().collect()),
                 free_slots: 10,
                 failure: None,
                 protocol: Protocol::FIRST,
@@ -178,8 +179,8 @@ impl Generator {
             }))?;
         }
         for (work, lease) in run.leases() {
-            if let Work::Step(run, intent) | Work::Undo(run, intent) = work {
-                let result = done(intent, lease.fence);
+            if let Work::Step(run, operation) | Work::Undo(run, operation) = work {
+                let result = done(operation, lease.fence);
                 self.apply_client_command(ClientCommand::Report(Report { run, result }))?;
             }
         }
@@ -201,9 +202,9 @@ impl Generator {
     }
 }
 
-fn done(intent: IntentNo, fence: Fence) -> StepResult {
+fn done(operation: OperationNo, fence: Fence) -> StepResult {
     StepResult {
-        intent,
+        operation,
         fence,
         outcome: AttemptOutcome::Done(payload("ok")),
     }

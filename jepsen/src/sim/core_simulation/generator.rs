@@ -29,7 +29,7 @@ use holdfast_scheduler::{
     reply::Reply,
     rows::{Key, Row, TypedRows},
     time::{Millis, Timestamp},
-    values::run::{Group as StoredGroup, Run},
+    values::run::{PartitionRow, Run},
 };
 
 use super::{
@@ -38,7 +38,7 @@ use super::{
     group::Group,
     node_events::{NodeSimulator, ProposalId, proposal_result},
     nodes::NodeEvent,
-    swarm::{Operation, Swarm},
+    swarm::{Action, Swarm},
     violation::Violation,
 };
 use crate::dice::Dice;
@@ -102,8 +102,8 @@ impl Generator {
     }
 
     /// What the replicas have agreed on.
-    fn stored_group(&self) -> StoredGroup {
-        let stored = self.group().rows().group().ok().flatten();
+    fn partition_row(&self) -> PartitionRow {
+        let stored = self.group().rows().partition().ok().flatten();
         stored.unwrap_or_default()
     }
 
@@ -148,7 +148,7 @@ impl Generator {
             entry: Arc::new(Entry { level, body }),
             panic_choice,
         })?;
-        self.now = self.now.max(self.stored_group().clock); // it may have jumped
+        self.now = self.now.max(self.partition_row().clock); // it may have jumped
         for effect in &applied.effects {
             match effect {
                 Effect::LimitWaits { limit, at } => {
@@ -369,40 +369,40 @@ impl Generator {
             let command = self.schedule_command();
             return self.sometimes_audited(command);
         }
-        let operation = self.swarm.next_operation(&mut self.dice);
+        let action = self.swarm.next_action(&mut self.dice);
         // If there is a leader, most of these commands come from its scheduling code.
         let is_allowed = !self.has_leaders() || self.dice.chance(10);
-        let command = match operation {
-            Operation::GrantLease if is_allowed => self.grant().map(Command::Leader),
-            Operation::Fire if is_allowed => Some(Command::Leader(self.fire_due())),
-            Operation::AdmitWaiters if is_allowed => Some(Command::Leader(self.admit())),
-            Operation::GrantLease | Operation::Fire | Operation::AdmitWaiters => None,
-            Operation::CollectExpiredRuns => Some(Command::Leader(self.collect())),
-            Operation::Repair if self.swarm.has_limit_families() => {
+        let command = match action {
+            Action::GrantLease if is_allowed => self.grant().map(Command::Leader),
+            Action::Fire if is_allowed => Some(Command::Leader(self.fire_due())),
+            Action::AdmitWaiters if is_allowed => Some(Command::Leader(self.admit())),
+            Action::GrantLease | Action::Fire | Action::AdmitWaiters => None,
+            Action::CollectExpiredRuns => Some(Command::Leader(self.collect())),
+            Action::Repair if self.swarm.has_limit_families() => {
                 Some(Command::Leader(self.tidy_limits()))
             }
-            Operation::Repair if self.now.0.is_multiple_of(3) => {
+            Action::Repair if self.now.0.is_multiple_of(3) => {
                 Some(Command::Leader(self.jump_clock()))
             }
-            Operation::Repair => Some(Command::Leader(LeaderCommand::Repair(self.random_run()))),
-            Operation::ExpireLease => self.expire_lease().map(Command::Leader),
-            Operation::ExpireSession => Some(Command::Leader(LeaderCommand::ExpireLeases(
+            Action::Repair => Some(Command::Leader(LeaderCommand::Repair(self.random_run()))),
+            Action::ExpireLease => self.expire_lease().map(Command::Leader),
+            Action::ExpireSession => Some(Command::Leader(LeaderCommand::ExpireLeases(
                 ExpireLeases::Session {
                     session: self.random_session(),
                     max_runs: 1 + self.dice.below_u32(3),
                 },
             ))),
-            Operation::Advance => {
+            Action::Advance => {
                 let advance = self.advance();
                 advance.map(|advance| Command::Client(ClientCommand::Advance(advance)))
             }
-            Operation::Report => {
+            Action::Report => {
                 let report = self.report();
                 report.map(|report| Command::Client(ClientCommand::Report(report)))
             }
-            Operation::Repeat => self.repeat().map(Command::Client),
-            Operation::OldFence => self.command_with_old_fence().map(Command::Client),
-            Operation::Invalid => Some(Command::Client(self.invalid_command())),
+            Action::Repeat => self.repeat().map(Command::Client),
+            Action::OldFence => self.command_with_old_fence().map(Command::Client),
+            Action::Invalid => Some(Command::Client(self.invalid_command())),
             other => Some(Command::Client(self.client_command(other))),
         };
         let command = command.unwrap_or_else(|| Command::Client(self.fallback_command()));
@@ -424,15 +424,15 @@ impl Generator {
         }
     }
 
-    /// A command that is always possible, for operations that find nothing to do.
+    /// A command that is always possible, for actions that find nothing to do.
     fn fallback_command(&mut self) -> ClientCommand {
-        let operation = match self.dice.below(10) {
-            0..5 => Operation::Start,
-            5..7 => Operation::Signal,
-            7..9 => Operation::Resume,
-            _ => Operation::Noop,
+        let action = match self.dice.below(10) {
+            0..5 => Action::Start,
+            5..7 => Action::Signal,
+            7..9 => Action::Resume,
+            _ => Action::Noop,
         };
-        self.client_command(operation)
+        self.client_command(action)
     }
 
     fn repeat(&mut self) -> Option<ClientCommand> {
@@ -514,7 +514,7 @@ impl Generator {
     /// Collects runs that ended a while ago, or sometimes all that have ended. The limits may also
     /// be in the future.
     fn collect(&mut self) -> LeaderCommand {
-        let now = self.stored_group().steady_clock();
+        let now = self.partition_row().steady_clock();
         let mut before = || {
             let ago_ms = [0, 5_000, 60_000, 600_000][self.dice.index(3)];
             let before = Timestamp(now.0.saturating_sub(ago_ms));

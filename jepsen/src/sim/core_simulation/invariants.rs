@@ -26,12 +26,12 @@ use bytes::Bytes;
 use holdfast_scheduler::{
     apply::Applied,
     entry::{
-        Body, ClientCommand, CollectExpiredRuns, Command, Entry, LeaderCommand, RunAction,
-        SettleStep, Start, StepSpec,
+        Body, ClientCommand, CollectExpiredRuns, Command, CompleteStep, Entry, LeaderCommand,
+        RunAction, Start, StepSpec,
     },
     ids::{
-        Digest, Epoch, Fence, Generation, IntentNo, LimitName, Name, PayloadId, RequestId, RunId,
-        SerialKey, SessionId, StepKey, Token,
+        Digest, Epoch, Fence, Generation, LimitName, Name, OperationNo, PayloadId, RequestId,
+        RunId, SerialKey, SessionId, StepKey, Token,
     },
     reply::{Advanced, JournalRow, Reply, Status},
     rows::{Key, Row},
@@ -187,7 +187,7 @@ pub struct InvariantChecker {
     /// The limits that were set, with the keys of the calls. Their repetitions change nothing either.
     acknowledged_limits: BTreeSet<(LimitName, RequestId)>,
     /// The outcomes that people have set in the current entry, with the numbers of the commands.
-    settled: Vec<(usize, SettleStep)>,
+    settled: Vec<(usize, CompleteStep)>,
     /// For each token the first accepted answer to the newest wait that has it.
     answers: BTreeMap<Token, Bytes>,
     limits: BTreeMap<LimitName, limits::ObservedLimit>,
@@ -202,9 +202,9 @@ pub struct InvariantChecker {
 enum LeaseKind {
     Drive,
     /// An attempt at a step itself.
-    Body(IntentNo),
-    Probe(IntentNo),
-    Undo(IntentNo),
+    Body(OperationNo),
+    Probe(OperationNo),
+    Undo(OperationNo),
 }
 
 /// The last generation of a run.
@@ -218,11 +218,11 @@ struct ObservedRun {
     is_cancelled: bool,
     last_advance: Option<(Fence, Advanced)>,
     next_seq: u32,
-    /// The intent with which it has folded its journal last.
-    last_fold: Option<IntentNo>,
-    next_intent: u32,
+    /// The operation with which it has folded its journal last.
+    last_fold: Option<OperationNo>,
+    next_operation: u32,
     step_keys: BTreeSet<StepKey>,
-    intents: BTreeMap<IntentNo, ObservedIntent>,
+    operations: BTreeMap<OperationNo, ObservedOperation>,
     /// The number of the last delivery in the newest drive.
     last_delivery: u32,
     drive: Option<Fence>,
@@ -236,10 +236,10 @@ struct ObservedRun {
     resumed_at: u64,
     /// The number of rows with which a restart has begun this generation.
     kept_rows: u32,
-    /// A restart has kept the intents before this one.
-    kept_below: IntentNo,
-    /// The intents of the earlier generation that the kept rows may contain.
-    earlier_intents: BTreeMap<IntentNo, ObservedIntent>,
+    /// A restart has kept the operations before this one.
+    kept_below: OperationNo,
+    /// The operations of the earlier generation that the kept rows may contain.
+    earlier_operations: BTreeMap<OperationNo, ObservedOperation>,
     /// The run that waits for it.
     parent: Option<(RunId, Generation)>,
     /// What its workflow function has returned.
@@ -253,10 +253,10 @@ struct ObservedRun {
 #[derive(Debug)]
 #[expect(
     clippy::struct_excessive_bools,
-    reason = "each is a fact of its own about the intent"
+    reason = "each is a fact of its own about the operation"
 )]
-struct ObservedIntent {
-    request: IntentRequest,
+struct ObservedOperation {
+    request: OperationRequest,
     /// The position of its outcome in the journal.
     outcome: Option<(u64, u32)>,
     is_done: bool,
@@ -266,8 +266,8 @@ struct ObservedIntent {
     /// Whether a lease was lost after the step may have begun, and its result is still unknown.
     may_have_happened: bool,
     needs_undo: bool,
-    /// The intent that has withdrawn this one, after a race or to undo it.
-    withdrawn_by: Option<IntentNo>,
+    /// The operation that has withdrawn this one, after a race or to undo it.
+    withdrawn_by: Option<OperationNo>,
     /// Whether its undo runs while the run continues.
     is_undo_requested: bool,
     undo_attempts: u32,
@@ -281,21 +281,21 @@ struct ObservedIntent {
     retry_at: Timestamp,
     /// The signal that a wait has received, with the number of signals before it.
     received: Option<(usize, Bytes)>,
-    /// Whether that signal was buffered again, because this intent has withdrawn the wait.
-    given_back_by: Option<IntentNo>,
+    /// Whether that signal was buffered again, because this operation has withdrawn the wait.
+    given_back_by: Option<OperationNo>,
 }
 
 /// What the workflow function requested.
 #[derive(Debug)]
-enum IntentRequest {
+enum OperationRequest {
     Step(Box<StepSpec>),
     /// A map with this number of items.
     Map(u32),
     Timer(Timestamp),
     Wait(Name, Option<Timestamp>, Option<Token>),
     Child(RunId),
-    /// The steps since this intent are to be undone.
-    UndoTo(IntentNo),
+    /// The steps since this operation are to be undone.
+    UndoTo(OperationNo),
     Other,
 }
 
@@ -364,7 +364,7 @@ impl InvariantChecker {
         let expected = jumps.fold(self.now.max(proposed), Timestamp::max);
         let mut clock = self.now;
         for write in entry.writes {
-            if let (Key::Group, Some(Row::Group(group))) = (&write.key, &write.after) {
+            if let (Key::Partition, Some(Row::Partition(group))) = (&write.key, &write.after) {
                 require!(
                     group.clock >= clock,
                     "S26",
@@ -386,7 +386,7 @@ impl InvariantChecker {
     /// Forgets what is only true during an entry.
     fn end_entry(&mut self, entry: &Observation<'_>) {
         for write in entry.writes {
-            if let Some(Row::Group(group)) = &write.after {
+            if let Some(Row::Partition(group)) = &write.after {
                 self.now = group.clock; // it may have jumped
             }
         }
@@ -450,7 +450,7 @@ fn check_savepoint(entry: &Observation<'_>) -> Result<(), Violation> {
                     after.id
                 );
             }
-            (Key::Group | Key::Version(..) | Key::ByClass(..), _, _) => {}
+            (Key::Partition | Key::Version(..) | Key::ByClass(..), _, _) => {}
             (Key::Limit(_), before, after) => {
                 require!(
                     use_of_limit(before.as_ref()) == use_of_limit(after.as_ref()),

@@ -570,8 +570,8 @@ impl Node {
 }
 
 fn group_clock(rows: &MemRows) -> Timestamp {
-    match rows.iter_from(&Key::Group).next() {
-        Some((_, Row::Group(group))) => group.clock,
+    match rows.iter_from(&Key::Partition).next() {
+        Some((_, Row::Partition(group))) => group.clock,
         _ => Timestamp::default(),
     }
 }

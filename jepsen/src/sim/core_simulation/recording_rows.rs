@@ -72,7 +72,7 @@ impl RecordingRows {
     }
 
     fn write(&mut self, key: Key, after: Option<Row>) {
-        if self.reads_before_first_write.is_none() && key != Key::Group {
+        if self.reads_before_first_write.is_none() && key != Key::Partition {
             self.reads_before_first_write = Some(self.reads.get());
         }
         let before = self.rows.get(&key).ok().flatten();
@@ -116,7 +116,7 @@ mod tests {
         let key = Key::Run(RunId::from_stored("r"));
         rows.begin_entry();
         for _ in 0..3 {
-            rows.get(&Key::Group).expect("memory can be read");
+            rows.get(&Key::Partition).expect("memory can be read");
         }
         rows.put(key, Row::Mark);
         assert_eq!(rows.reads_in_savepoint(), 2, "without the row of the group");
@@ -124,7 +124,7 @@ mod tests {
         rows.panic_at_read(0);
         let panics = |rows: &RecordingRows| {
             let rows = std::panic::AssertUnwindSafe(rows);
-            std::panic::catch_unwind(|| rows.get(&Key::Group)).is_err()
+            std::panic::catch_unwind(|| rows.get(&Key::Partition)).is_err()
         };
         assert!(!panics(&rows));
         assert!(panics(&rows));
@@ -134,8 +134,8 @@ mod tests {
     #[test]
     fn a_write_is_recorded_with_the_row_before_it() {
         let mut rows = RecordingRows::default();
-        rows.put(Key::Group, Row::Mark);
-        rows.delete(Key::Group);
+        rows.put(Key::Partition, Row::Mark);
+        rows.delete(Key::Partition);
         let existed: Vec<_> = rows
             .writes()
             .iter()

@@ -1,6 +1,6 @@
-//! The configuration of a seed: which operations and faults it has, and how large things are.
+//! The configuration of a seed: which actions and faults it has, and how large things are.
 //!
-//! Each seed leaves out some operations and makes others frequent, so that rare combinations occur
+//! Each seed leaves out some actions and makes others frequent, so that rare combinations occur
 //! more often than in a single mixture ("swarm testing").
 
 use super::generator::COMMANDS_MAX;
@@ -8,7 +8,7 @@ use crate::dice::Dice;
 
 /// What the generator may do next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Operation {
+pub enum Action {
     GrantLease,
     Advance,
     Report,
@@ -20,7 +20,7 @@ pub enum Operation {
     ExpireSession,
     Start,
     Signal,
-    Resolve,
+    AnswerWait,
     Cancel,
     Terminate,
     Pause,
@@ -41,35 +41,35 @@ pub enum Operation {
     Invalid,
 }
 
-/// Each operation with its usual weight, and whether a seed may leave it out.
-const OPERATIONS: [(Operation, u64, bool); 27] = [
-    (Operation::GrantLease, 330, false),
-    (Operation::Advance, 280, false),
-    (Operation::Report, 90, false),
-    (Operation::Fire, 50, true),
-    (Operation::AdmitWaiters, 40, false),
-    (Operation::Repair, 5, true),
-    (Operation::CollectExpiredRuns, 8, true),
-    (Operation::ExpireLease, 14, true),
-    (Operation::ExpireSession, 10, true),
-    (Operation::Start, 50, false),
-    (Operation::Signal, 30, true),
-    (Operation::Resolve, 25, true),
-    (Operation::Cancel, 10, true),
-    (Operation::Terminate, 5, true),
-    (Operation::Pause, 15, true),
-    (Operation::Resume, 30, false),
-    (Operation::RetryNow, 14, true),
-    (Operation::Attach, 12, false),
-    (Operation::ReturnLeases, 6, true),
-    (Operation::Detach, 5, true),
-    (Operation::Deploy, 5, true),
-    (Operation::SetLimit, 8, true),
-    (Operation::Progress, 8, true),
-    (Operation::Noop, 2, true),
-    (Operation::Repeat, 25, true),
-    (Operation::OldFence, 14, true),
-    (Operation::Invalid, 12, true),
+/// Each action with its usual weight, and whether a seed may leave it out.
+const ACTIONS: [(Action, u64, bool); 27] = [
+    (Action::GrantLease, 330, false),
+    (Action::Advance, 280, false),
+    (Action::Report, 90, false),
+    (Action::Fire, 50, true),
+    (Action::AdmitWaiters, 40, false),
+    (Action::Repair, 5, true),
+    (Action::CollectExpiredRuns, 8, true),
+    (Action::ExpireLease, 14, true),
+    (Action::ExpireSession, 10, true),
+    (Action::Start, 50, false),
+    (Action::Signal, 30, true),
+    (Action::AnswerWait, 25, true),
+    (Action::Cancel, 10, true),
+    (Action::Terminate, 5, true),
+    (Action::Pause, 15, true),
+    (Action::Resume, 30, false),
+    (Action::RetryNow, 14, true),
+    (Action::Attach, 12, false),
+    (Action::ReturnLeases, 6, true),
+    (Action::Detach, 5, true),
+    (Action::Deploy, 5, true),
+    (Action::SetLimit, 8, true),
+    (Action::Progress, 8, true),
+    (Action::Noop, 2, true),
+    (Action::Repeat, 25, true),
+    (Action::OldFence, 14, true),
+    (Action::Invalid, 12, true),
 ];
 
 #[derive(Debug, Clone)]
@@ -80,8 +80,8 @@ pub struct Swarm {
     pub commands_max: u32,
     /// The number of different run ids.
     pub run_ids: u64,
-    /// The number of intents in an Advance is smaller than this.
-    pub intents: u64,
+    /// The number of operations in an Advance is smaller than this.
+    pub operations: u64,
     /// The most by which the group clock usually moves between two entries.
     pub clock_step_ms: u64,
     /// The percentage of steps that run on a queue.
@@ -115,20 +115,20 @@ pub struct Swarm {
     pub finishes_all_runs: bool,
     /// Whether clients send more signals than a run may store.
     pub floods_signals: bool,
-    operations: Vec<Operation>,
+    actions: Vec<Action>,
     weights: Vec<u64>,
 }
 
 impl Swarm {
     pub fn draw(dice: &mut Dice) -> Self {
-        let (mut operations, mut weights) = (Vec::new(), Vec::new());
-        for (operation, usual_weight, is_optional) in OPERATIONS {
-            operations.push(operation);
+        let (mut actions, mut weights) = (Vec::new(), Vec::new());
+        for (action, usual_weight, is_optional) in ACTIONS {
+            actions.push(action);
             weights.push(draw_weight(dice, usual_weight, is_optional));
         }
         let floods_signals = dice.chance_per_mille(10);
         if floods_signals {
-            operations.push(Operation::Invalid);
+            actions.push(Action::Invalid);
             weights.push(400);
         }
         let has_large_entries = dice.chance_per_mille(15);
@@ -152,7 +152,7 @@ impl Swarm {
                 *dice.pick(&[1, 1, 2, 3, 3, 6, 12])
             },
             run_ids: *dice.pick(&[1, 2, 3, 5, 5, 8]),
-            intents: *dice.pick(&[2, 4, 4, 6]),
+            operations: *dice.pick(&[2, 4, 4, 6]),
             clock_step_ms: *dice.pick(&[100, 700, 700, 3_000]),
             queued_percent: *dice.pick(&[0, 30, 30, 70]),
             limited_percent: *dice.pick(&[0, 25, 25, 60]),
@@ -173,7 +173,7 @@ impl Swarm {
             },
             finishes_all_runs: dice.chance(if has_leaders { 30 } else { 10 }),
             floods_signals,
-            operations,
+            actions,
             weights,
         }
     }
@@ -210,8 +210,8 @@ impl Swarm {
         self.entries.is_multiple_of(4)
     }
 
-    pub fn next_operation(&self, dice: &mut Dice) -> Operation {
-        self.operations[dice.weighted(&self.weights)]
+    pub fn next_action(&self, dice: &mut Dice) -> Action {
+        self.actions[dice.weighted(&self.weights)]
     }
 }
 
@@ -231,9 +231,9 @@ mod tests {
     fn exactly_the_operations_with_a_weight_are_drawn() {
         let mut dice = Dice::new(7);
         let swarm = Swarm::draw(&mut dice);
-        for (operation, weight) in swarm.operations.iter().zip(&swarm.weights) {
-            let is_drawn = (0..50_000).any(|_| swarm.next_operation(&mut dice) == *operation);
-            assert_eq!(is_drawn, *weight > 0, "{operation:?}");
+        for (action, weight) in swarm.actions.iter().zip(&swarm.weights) {
+            let is_drawn = (0..50_000).any(|_| swarm.next_action(&mut dice) == *action);
+            assert_eq!(is_drawn, *weight > 0, "{action:?}");
         }
     }
 }

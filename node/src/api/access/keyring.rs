@@ -421,7 +421,7 @@ struct Stored {
 }
 
 fn stored_keys<R: ReadRows + ?Sized>(rows: &R) -> Result<Stored, Fault> {
-    let group = rows.group()?;
+    let group = rows.partition()?;
     Ok(Stored {
         has_rows: group.is_some(),
         clock: group.unwrap_or_default().clock,

@@ -101,7 +101,7 @@ async fn replace_address(
     if answers_at(cluster, *node, stored).await {
         return Ok(()); // the first check failed only because the node was slow
     }
-    let (groups, group) = (&cluster.0.groups, GroupId(partition.group));
+    let (groups, group) = (&cluster.0.groups, GroupId(partition.number));
     let changed = groups.set_address(group, *node, peer, None).await;
     changed.map_err(|error| {
         format!(
@@ -110,7 +110,7 @@ async fn replace_address(
         )
     })?;
     tracing::info!(
-        group = partition.group,
+        group = partition.number,
         "clients now reach node {id} at {announced}, no longer at {stored}"
     );
     Ok(())

@@ -58,7 +58,7 @@ impl ClusterApi {
 
     pub(super) fn leaders(&self) -> Vec<v1::PartitionLeader> {
         let leader = |partition: &Arc<Partition>| v1::PartitionLeader {
-            partition: partition.group,
+            partition: partition.number,
             node: partition.known_leader().map_or(0, |node| node.0),
             api: partition.leader_address().unwrap_or_default(),
             term: partition.replica.status().term,
@@ -111,7 +111,7 @@ impl ClusterApi {
             let workflows = views::workflows(rows)?;
             let versions = workflows.iter().flat_map(|workflow| &workflow.versions);
             let open_runs: u64 = versions.map(|(row, _)| WorkflowView::open_runs(row)).sum();
-            Ok((open_runs, rows.group()?.unwrap_or_default()))
+            Ok((open_runs, rows.partition()?.unwrap_or_default()))
         });
         let read = read.await;
         let status = partition.replica.status();
@@ -131,14 +131,14 @@ impl ClusterApi {
         let copies = partition.replica.state_copies();
         let (now, gap_ms) = (partition.approximate_now(), partition.clock.gap_ms());
         let joining = self.0.groups.joining();
-        let joining = joining.filter(|joining| joining.group.0 == partition.group);
+        let joining = joining.filter(|joining| joining.group.0 == partition.number);
         let silent_for = joining.map_or(Duration::ZERO, |joining| joining.silent_for());
         let replicas = status.members.keys().map(|id| v1::ReplicaStatus {
             copy: state_copy(*id, &copies),
             ..replica_status(*id, &status, &members)
         });
         Ok(v1::GroupStatus {
-            group: partition.group,
+            group: partition.number,
             leader: leader.map_or(0, |node| node.0),
             term: status.term,
             epoch: group.epoch,

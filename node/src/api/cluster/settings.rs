@@ -24,7 +24,7 @@ use crate::{
     api::{
         Call, Hop, audit,
         backups::error_code,
-        change_once::{Operation, Outcome},
+        change_once::{NodeChange, Outcome},
         forward::Method,
         status,
     },
@@ -118,9 +118,9 @@ impl ClusterApi {
         let message = &call.message;
         if message.name == LEVEL_HOLD {
             let what = format!("setting {LEVEL_HOLD}");
-            let operation = Operation::new(&call, &message.request_id, &what)?;
+            let node_change = NodeChange::new(&call, &message.request_id, &what)?;
             let holding = Box::pin(self.hold_level(call));
-            return self.0.change_once(operation, holding).await;
+            return self.0.change_once(node_change, holding).await;
         }
         if call.hop == Hop::First {
             self.try_backups(message).await?;
@@ -153,7 +153,7 @@ impl ClusterApi {
         let partitions = self.0.partitions_for(Hop::First)?;
         let first = partitions.first().ok_or_else(status::not_formed)?;
         if let Some(leader) = self.0.forward_address(first, call.hop, Freshness::Linear)? {
-            return self.0.forwarder.call(&leader, first.group, call).await;
+            return self.0.forwarder.call(&leader, first.number, call).await;
         }
         let read = self.0.read(first, Freshness::Linear, |rows| {
             Ok((

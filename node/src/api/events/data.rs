@@ -150,7 +150,7 @@ impl EventData {
                 at,
             },
             Change::Attempt {
-                intent,
+                operation,
                 step,
                 attempt,
                 state,
@@ -158,29 +158,29 @@ impl EventData {
             } => Self::Attempt {
                 run_id,
                 workflow,
-                entry: intent.0,
+                entry: operation.0,
                 step: step.to_string(),
                 attempt,
                 state: format::snake_case(state),
                 at,
             },
             Change::Wait {
-                intent,
+                operation,
                 signal,
                 due,
                 ..
             } => Self::Wait {
                 run_id,
                 workflow,
-                entry: intent.0,
+                entry: operation.0,
                 signal: signal.to_string(),
                 due: due.map(|due| format::time(due.0)),
                 at,
             },
-            Change::TimerFired { intent, .. } => Self::TimerFired {
+            Change::TimerFired { operation, .. } => Self::TimerFired {
                 run_id,
                 workflow,
-                entry: intent.0,
+                entry: operation.0,
                 at,
             },
             Change::LeaderChanged { node } => Self::LeaderChanged {

@@ -64,7 +64,7 @@ impl RunsApi {
     ) -> Result<v1::GetReply, Status> {
         let id = run_id(&request.run_id)?;
         let partition = self.0.partition_of(&id)?;
-        let freshness = freshness(partition.group, request.stale, request.at_least);
+        let freshness = freshness(partition.number, request.stale, request.at_least);
         let (run_id, memory) = (id.clone(), memory_for_payloads());
         let read = self.read_run(&partition, &id, freshness, move |rows, run| {
             let changes = audit_log::of_run(rows, &run_id, CHANGES_MAX)?;
@@ -94,7 +94,7 @@ impl RunsApi {
         let found = found.map_err(|fault| status::fault(&fault))?;
         let run = found.map_err(|missing| missing.into_status(id))?;
         let position = v1::Position {
-            group: partition.group,
+            group: partition.number,
             index,
             slot: 0,
         };
@@ -125,7 +125,7 @@ impl RunsApi {
 /// The time that durations are computed with:
 /// the node's, or the time of the newest entry if that is later.
 pub(super) fn latest_time(rows: &SnapshotRows<'_, '_>, now: Timestamp) -> Result<Timestamp, Fault> {
-    Ok(now.max(rows.group()?.unwrap_or_default().clock))
+    Ok(now.max(rows.partition()?.unwrap_or_default().clock))
 }
 
 /// `None` if the caller may not see payloads. Then they are not read.

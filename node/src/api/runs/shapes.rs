@@ -6,7 +6,9 @@
 
 use holdfast_codec::wire::payloads::{self, ExpectedOutput, PayloadReader, UnreadablePayload};
 use holdfast_raft::Freshness;
-use holdfast_scheduler::entry::{AttemptOutcome, Report, SettleStep, Signal, Start, StatedOutcome};
+use holdfast_scheduler::entry::{
+    AttemptOutcome, CompleteStep, Report, Signal, Start, StatedOutcome,
+};
 use tonic::Status;
 
 use crate::{
@@ -70,14 +72,14 @@ impl Api {
     pub(in crate::api) fn verify_output(
         &self,
         partition: &Partition,
-        settle: &SettleStep,
+        completion: &CompleteStep,
     ) -> Result<(), Status> {
-        let StatedOutcome::Done(output) = &settle.outcome else {
+        let StatedOutcome::Done(output) = &completion.outcome else {
             return Ok(());
         };
         let step = partition
             .replica
-            .look(|rows| payloads::settled_step(&SnapshotRows(rows), settle));
+            .look(|rows| payloads::settled_step(&SnapshotRows(rows), completion));
         let Some(step) = step.map_err(|fault| status::fault(&fault))? else {
             return Ok(());
         };

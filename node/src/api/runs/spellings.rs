@@ -3,7 +3,7 @@
 use tonic::Status;
 
 use holdfast_codec::wire::spellings;
-use holdfast_scheduler::entry::{SettleStep, Signal, Start};
+use holdfast_scheduler::entry::{CompleteStep, Signal, Start};
 
 use crate::{
     api::{Api, status},
@@ -44,11 +44,11 @@ impl Api {
     pub(in crate::api) fn use_first_output(
         &self,
         partition: &Partition,
-        settle: &mut SettleStep,
+        completion: &mut CompleteStep,
     ) -> Result<(), Status> {
         let used = partition
             .replica
-            .look(|rows| spellings::use_first_output(&SnapshotRows(rows), settle));
+            .look(|rows| spellings::use_first_output(&SnapshotRows(rows), completion));
         used.map_err(|fault| status::fault(&fault))
     }
 }

@@ -80,7 +80,7 @@ impl RunsApi {
     async fn verify_earlier_run(&self, partition: &Partition, start: &Start) -> Result<(), Status> {
         let new = start.clone();
         let read = self.0.read(partition, Freshness::Linear, move |rows| {
-            let level = rows.group()?.unwrap_or_default().level;
+            let level = rows.partition()?.unwrap_or_default().level;
             let earlier = rows.finished(&new.run)?;
             let replaced = earlier.filter(|earlier| begins_generation(&new, earlier, level));
             Ok(replaced.map(|run| run.workflow.clone()))
@@ -144,7 +144,7 @@ impl RunsApi {
             }
             None // the run has just started, so its end is still to come
         } else {
-            let freshness = freshness(partition.group, false, reply.position);
+            let freshness = freshness(partition.number, false, reply.position);
             Some(self.describe(partition, &id, freshness).await?)
         };
         let last_read = self
@@ -202,7 +202,7 @@ impl RunsApi {
         let mut response = proposed.await?;
         let reply = response.get_mut();
         if !(reply.created && is_ready) {
-            let freshness = freshness(partition.group, false, reply.position);
+            let freshness = freshness(partition.number, false, reply.position);
             let generation = Generation(reply.generation);
             let status = self.status_of_generation(partition, &id, generation, freshness);
             reply.status = status.await?.into();

@@ -14,7 +14,7 @@ use holdfast_proto::v1;
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
     entry::{ClientCommand, ReturnLeases, Work},
-    ids::{Fence, IntentNo, RunId, SessionId},
+    ids::{Fence, OperationNo, RunId, SessionId},
     reply::{Rejected, Reply},
     rows::TypedRows,
     values::{run::Run, step::AfterLostLease},
@@ -110,9 +110,9 @@ impl StepsApi {
         let others = other_leases(partition, session, named);
         let read = self.0.read(partition, Freshness::Stale, move |rows| {
             let mut steps = Vec::new();
-            for (run, intent, fence) in others {
-                if overdue.contains(&fence) && !may_pause(rows.run(&run)?.as_deref(), intent) {
-                    steps.push((run, intent, fence));
+            for (run, operation, fence) in others {
+                if overdue.contains(&fence) && !may_pause(rows.run(&run)?.as_deref(), operation) {
+                    steps.push((run, operation, fence));
                 }
             }
             Ok(steps)
@@ -180,12 +180,12 @@ impl StepsApi {
 
     /// Whether the workflow does not need the result of a step any more. Undos are always needed.
     async fn is_withdrawn(&self, partition: &Partition, work: Work) -> Result<bool, Status> {
-        let Work::Step(run, intent) = work else {
+        let Work::Step(run, operation) = work else {
             return Ok(false);
         };
         let read = self.0.read(partition, Freshness::Stale, move |rows| {
             let run = rows.run(&run)?;
-            Ok(run.is_some_and(|run| run.is_withdrawn(intent)))
+            Ok(run.is_some_and(|run| run.is_withdrawn(operation)))
         });
         let (is_withdrawn, _) = read.await?;
         Ok(is_withdrawn)
@@ -200,7 +200,7 @@ async fn renew(partition: &Partition, session: SessionId) -> Result<(), Status> 
         return Ok(());
     }
     // The node may have lost the leadership, or the session is about to end. The next heartbeat finds out.
-    Err(status::not_leader(partition.group, None))
+    Err(status::not_leader(partition.number, None))
 }
 
 fn leased_work(partition: &Partition, session: SessionId, fence: Fence) -> Option<Work> {
@@ -216,8 +216,8 @@ fn live_leases(partition: &Partition, session: SessionId) -> BTreeSet<Fence> {
 }
 
 /// Whether a run pauses if the lease on this step ends.
-fn may_pause(run: Option<&Run>, intent: IntentNo) -> bool {
-    let step = run.and_then(|run| run.step(intent));
+fn may_pause(run: Option<&Run>, operation: OperationNo) -> bool {
+    let step = run.and_then(|run| run.step(operation));
     step.is_some_and(|step| step.after_lost_lease() == AfterLostLease::PauseRun)
 }
 
@@ -259,12 +259,14 @@ fn other_leases(
     partition: &Partition,
     session: SessionId,
     held: &[Fence],
-) -> Vec<(RunId, IntentNo, Fence)> {
+) -> Vec<(RunId, OperationNo, Fence)> {
     let indexes = partition.indexes.read();
     let leases = indexes.leases.get(&session).into_iter().flatten();
     let others = leases.filter(|(fence, _)| !held.contains(fence));
     let steps = others.filter_map(|(fence, (work, _))| match work {
-        Work::Step(run, intent) | Work::Undo(run, intent) => Some((run.clone(), *intent, *fence)),
+        Work::Step(run, operation) | Work::Undo(run, operation) => {
+            Some((run.clone(), *operation, *fence))
+        }
         Work::Run(_) => None,
     });
     steps.collect()

@@ -133,7 +133,7 @@ impl OpenCall {
             return Ok(());
         }
         let leader = partition.other_leader_address();
-        Err(status::not_leader(partition.group, leader))
+        Err(status::not_leader(partition.number, leader))
     }
 
     /// Why the leader task sends nothing more to this call.

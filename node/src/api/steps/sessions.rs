@@ -8,7 +8,7 @@ use holdfast_codec::wire::steps::{LeaseName, SessionName};
 use holdfast_proto::codes;
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
-    ids::{IntentNo, Name, SessionId},
+    ids::{Name, OperationNo, SessionId},
     rows::TypedRows,
     values::run::{Run, Session},
 };
@@ -52,10 +52,10 @@ impl StepsApi {
         if !caller.has_queue_limits() && !caller.has_workflow_limits() {
             return Ok(());
         }
-        let (run, intent) = (lease.run.clone(), lease.intent);
+        let (run, operation) = (lease.run.clone(), lease.operation);
         let read = self.0.read(partition, Freshness::Linear, move |rows| {
             let run = rows.run(&run)?;
-            Ok(run.and_then(|run| Some((run.workflow.clone(), queue_of(&run, intent)?))))
+            Ok(run.and_then(|run| Some((run.workflow.clone(), queue_of(&run, operation)?))))
         });
         match read.await? {
             (Some((workflow, queue)), _) => {
@@ -83,11 +83,11 @@ impl StepsApi {
 }
 
 /// The queue whose workers execute a step, or else its undo. `None` if neither is open.
-fn queue_of(run: &Run, intent: IntentNo) -> Option<Name> {
-    let step = run.step(intent);
+fn queue_of(run: &Run, operation: OperationNo) -> Option<Name> {
+    let step = run.step(operation);
     // Without a queue of its own, the worker that drives the run executes it.
     let of_step = step.map(|step| step.queue.as_ref().unwrap_or(&run.queue));
-    let of_undo = || run.undo(intent).map(|undo| &undo.queue);
+    let of_undo = || run.undo(operation).map(|undo| &undo.queue);
     of_step.or_else(of_undo).cloned()
 }
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use holdfast_scheduler::{
-    entry::{Advance, ChildRefusal, ChildSpec, IntentKind},
-    ids::{IntentNo, Name, RunId},
+    entry::{Advance, ChildRefusal, ChildSpec, OperationKind},
+    ids::{Name, OperationNo, RunId},
     reply::{AdvanceOutcome, Advanced, Outcome},
 };
 
@@ -14,8 +14,8 @@ use crate::run_metrics::RunMetrics;
 impl StreamReader {
     /// Marks the children that may not start. Their parent sees a failure.
     pub(super) fn refuse_children(&self, advance: &mut Advance) {
-        for intent in &mut advance.intents {
-            if let IntentKind::Child(child) = &mut intent.kind {
+        for operation in &mut advance.operations {
+            if let OperationKind::Child(child) = &mut operation.kind {
                 child.refusal = self.refusal(&advance.run, child);
             }
         }
@@ -24,7 +24,7 @@ impl StreamReader {
     fn refusal(&self, parent: &RunId, child: &ChildSpec) -> Option<ChildRefusal> {
         let (id, workflow) = (&child.run, child.workflow.as_str());
         let owner = self.api.partitions.of(id);
-        if owner.is_some_and(|owner| owner.group != self.partition.group) {
+        if owner.is_some_and(|owner| owner.number != self.partition.number) {
             let root = parent.as_str().split('~').next().unwrap_or_default();
             let message = format!(
                 "run {id} would be in another partition than its parent; leave out the id, or let it begin with `{root}~`"
@@ -41,20 +41,20 @@ impl StreamReader {
 }
 
 /// The children that an Advance wants to start.
-fn children_of(advance: &Advance) -> impl Iterator<Item = (IntentNo, &ChildSpec)> {
-    advance.intents.iter().filter_map(|intent| {
-        let IntentKind::Child(child) = &intent.kind else {
+fn children_of(advance: &Advance) -> impl Iterator<Item = (OperationNo, &ChildSpec)> {
+    advance.operations.iter().filter_map(|operation| {
+        let OperationKind::Child(child) = &operation.kind else {
             return None;
         };
-        Some((intent.number, child))
+        Some((operation.number, child))
     })
 }
 
 /// The children that an Advance wants to start, with their workflows.
-pub(super) fn requested(advance: &Advance) -> Vec<(IntentNo, Name)> {
+pub(super) fn requested(advance: &Advance) -> Vec<(OperationNo, Name)> {
     let children = children_of(advance);
     children
-        .map(|(intent, child)| (intent, child.workflow.clone()))
+        .map(|(operation, child)| (operation, child.workflow.clone()))
         .collect()
 }
 
@@ -69,7 +69,7 @@ pub(super) fn starting(advance: &Advance) -> Vec<(RunId, Name)> {
 /// Counts the requested children that have started.
 pub(super) fn count_started(
     runs: &RunMetrics,
-    requested: &[(IntentNo, Name)],
+    requested: &[(OperationNo, Name)],
     advanced: &Advanced,
 ) {
     if let AdvanceOutcome::Interrupted | AdvanceOutcome::Superseded = advanced.outcome {
@@ -80,9 +80,9 @@ pub(super) fn count_started(
     }
     let outcomes = advanced.deliveries.iter().flat_map(|row| &row.outcomes);
     let failed = outcomes.filter(|(_, outcome)| matches!(outcome, Outcome::Failed { .. }));
-    let refused: BTreeSet<IntentNo> = failed.map(|(intent, _)| *intent).collect();
-    for (intent, workflow) in requested {
-        if !refused.contains(intent) {
+    let refused: BTreeSet<OperationNo> = failed.map(|(operation, _)| *operation).collect();
+    for (operation, workflow) in requested {
+        if !refused.contains(operation) {
             runs.count_started(workflow);
         }
     }

@@ -37,7 +37,7 @@ impl WorkflowsApi {
         let target = Target::new(&message.name, message.version)?;
         let (first, after) = pages::replays_start(&message.page_token)?;
         let mut partitions = self.0.partitions_for(Hop::First)?.into_iter();
-        let Some(partition) = partitions.find(|partition| partition.group >= first) else {
+        let Some(partition) = partitions.find(|partition| partition.number >= first) else {
             let problem = format!("there is no partition {first}");
             return Err(status::invalid("page_token", problem));
         };
@@ -45,7 +45,7 @@ impl WorkflowsApi {
             .0
             .forward_address(&partition, call.hop, Freshness::Linear)?;
         if let Some(leader) = leader {
-            let forwarded = self.0.forwarder.call_long(&leader, partition.group, call);
+            let forwarded = self.0.forwarder.call_long(&leader, partition.number, call);
             return forwarded.await;
         }
         let what = "checks of versions need";
@@ -65,7 +65,7 @@ impl WorkflowsApi {
         for replayed in join_all(replays).await {
             replayed?;
         }
-        let following = partitions.next().map(|partition| partition.group);
+        let following = partitions.next().map(|partition| partition.number);
         Ok(Response::new(page.into_reply(following)))
     }
 }
@@ -139,7 +139,7 @@ impl Page {
     fn into_reply(self, following: Option<u32>) -> v1::CheckVersionReply {
         let next_page_token = match (self.next.into_inner(), following) {
             (NextBatch::After(last), _) => {
-                pages::replays_token(self.partition.group, last.as_ref())
+                pages::replays_token(self.partition.number, last.as_ref())
             }
             (NextBatch::End, Some(following)) => pages::replays_token(following, None),
             (NextBatch::End, None) => String::new(),

@@ -69,7 +69,7 @@ impl WorkflowsApi {
             let id = run_id(id)?;
             let partition = self.0.partition_of(&id)?;
             let (_, ids) = by_partition
-                .entry(partition.group)
+                .entry(partition.number)
                 .or_insert_with(|| (partition, Vec::new()));
             ids.push(id);
         }
@@ -93,7 +93,7 @@ impl WorkflowsApi {
             let request = request.map_err(status::bad_request)?;
             return self.move_here(partition, target, request, ids, reply).await;
         };
-        let forwarded = self.0.forwarder.call_long(&leader, partition.group, call);
+        let forwarded = self.0.forwarder.call_long(&leader, partition.number, call);
         let part: v1::MoveRunsReply = forwarded.await?.into_inner();
         reply.positions.extend(part.positions);
         reply.runs.extend(part.runs);

@@ -69,7 +69,7 @@ impl WorkflowsApi {
             let what = "retiring a version needs";
             self.0.verify_level(partition, levels::SECOND, what).await?;
             if self.0.first_call(partition, &command).await?.is_some() {
-                registered.push(partition.group); // it was retired there, and may be in use again
+                registered.push(partition.number); // it was retired there, and may be in use again
                 continue;
             }
             let wanted = retire.clone();
@@ -80,7 +80,7 @@ impl WorkflowsApi {
             let (Some(open_here), _) = read.await? else {
                 continue;
             };
-            registered.push(partition.group);
+            registered.push(partition.number);
             open += open_here;
             if open_here > 0 && named.len() < NAMED_MAX {
                 named.extend(self.name_runs(partition, retire).await?);
@@ -92,7 +92,7 @@ impl WorkflowsApi {
         }
         // If no partition has the version, the first one refuses and lists those that exist.
         partitions
-            .retain(|partition| registered.is_empty() || registered.contains(&partition.group));
+            .retain(|partition| registered.is_empty() || registered.contains(&partition.number));
         Ok(partitions)
     }
 

@@ -7,9 +7,9 @@ use crate::{
     bounds,
     commands::store_part,
     entry::{
-        Advance, AttemptOutcome, Certainty, Intent, IntentKind, MapSpec, StepSpec, Withdrawal,
+        Advance, AttemptOutcome, Certainty, MapSpec, Operation, OperationKind, StepSpec, Withdrawal,
     },
-    ids::{FeatureLevel, IntentNo, Name, PayloadId, Seq},
+    ids::{FeatureLevel, Name, OperationNo, PayloadId, Seq},
     large_payload, levels,
     reply::Rejected,
     rows::{Fault, Rows, TypedRows},
@@ -65,22 +65,25 @@ fn check(
     }
     check_counts(run, advance)?;
     check_outputs(run, advance, level)?;
-    let mut next = run.next_intent;
-    for intent in &advance.intents {
-        if intent.number != next {
-            let number = intent.number;
+    let mut next = run.next_operation;
+    for operation in &advance.operations {
+        if operation.number != next {
+            let number = operation.number;
             return Err(Rejected::Invalid(format!(
                 "intent {next} comes next, not {number}"
             )));
         }
-        check_intent(intent)?;
-        if matches!(intent.kind, IntentKind::Fold(_)) {
+        check_operation(operation)?;
+        if matches!(operation.kind, OperationKind::Fold(_)) {
             check_fold(run)?;
         }
-        next = intent.next_number();
+        next = operation.next_number();
     }
-    let has_numbers = next < IntentNo(u32::MAX) && run.next_seq < LAST_ROW;
-    let continues = advance.intents.iter().any(|intent| !intent.is_ending());
+    let has_numbers = next < OperationNo(u32::MAX) && run.next_seq < LAST_ROW;
+    let continues = advance
+        .operations
+        .iter()
+        .any(|operation| !operation.is_ending());
     if continues && !has_numbers {
         let why = "the run has used the numbers of all operations; continue in another run";
         return Err(Rejected::Invalid(why.to_owned()));
@@ -88,8 +91,8 @@ fn check(
     if level < levels::SECOND {
         check_attributes(run, advance)?;
     }
-    let mut from_ending = advance.intents.iter().skip_while(|i| !i.is_ending());
-    if from_ending.any(|intent| !intent.is_ending()) {
+    let mut from_ending = advance.operations.iter().skip_while(|i| !i.is_ending());
+    if from_ending.any(|operation| !operation.is_ending()) {
         let why = "nothing may come after an ending".to_owned();
         return Err(Rejected::Invalid(why));
     }
@@ -97,20 +100,22 @@ fn check(
 }
 
 fn check_counts(run: &Run, advance: &Advance) -> Result<(), Rejected> {
-    let count = advance.intents.len();
-    if count > bounds::INTENTS_PER_ADVANCE_MAX {
-        let max = bounds::INTENTS_PER_ADVANCE_MAX;
+    let count = advance.operations.len();
+    if count > bounds::OPERATIONS_PER_ADVANCE_MAX {
+        let max = bounds::OPERATIONS_PER_ADVANCE_MAX;
         return Err(too_large("intents in one Advance", count, max));
     }
     // Children are not stored in the row of the run, and have a maximum of their own.
-    let is_in_row = |i: &&Intent| i.opens() && !matches!(i.kind, IntentKind::Child(_));
-    let opened = advance.intents.iter().filter(is_in_row).count();
+    let is_in_row = |i: &&Operation| i.opens() && !matches!(i.kind, OperationKind::Child(_));
+    let opened = advance.operations.iter().filter(is_in_row).count();
     let results = advance.results.iter();
-    let ended = results.filter(|result| !run.is_item(result.intent)).count();
+    let ended = results
+        .filter(|result| !run.is_item(result.operation))
+        .count();
     let open = run.open.len() - run.items_in_flight() + run.maps.len();
     let open = open.saturating_sub(ended) + opened;
-    if opened > 0 && open > bounds::OPEN_INTENTS_MAX {
-        let max = bounds::OPEN_INTENTS_MAX;
+    if opened > 0 && open > bounds::OPEN_OPERATIONS_MAX {
+        let max = bounds::OPEN_OPERATIONS_MAX;
         return Err(too_large("open operations", open, max));
     }
     Ok(())
@@ -122,7 +127,7 @@ fn check_outputs(run: &Run, advance: &Advance, level: FeatureLevel) -> Result<()
             check_payload("a step's output", output.len())?;
         }
         let large = large_payload::output_of(&result.outcome);
-        check_item(run, result.intent, large, level)?;
+        check_item(run, result.operation, large, level)?;
     }
     Ok(())
 }
@@ -130,12 +135,12 @@ fn check_outputs(run: &Run, advance: &Advance, level: FeatureLevel) -> Result<()
 /// Below level `THIRD`, the output of an item cannot be large.
 pub fn check_item(
     run: &Run,
-    intent: IntentNo,
+    operation: OperationNo,
     large_output: Option<PayloadId>,
     level: FeatureLevel,
 ) -> Result<(), Rejected> {
     match large_output {
-        Some(large) if level < levels::THIRD && run.is_item(intent) => {
+        Some(large) if level < levels::THIRD && run.is_item(operation) => {
             let max = bounds::INLINE_PAYLOAD_BYTES_MAX;
             Err(too_large("an item's output", large.bytes as usize, max))
         }
@@ -143,39 +148,39 @@ pub fn check_item(
     }
 }
 
-fn check_intent(intent: &Intent) -> Result<(), Rejected> {
-    match &intent.kind {
-        IntentKind::Step(spec) => check_step(spec),
-        IntentKind::Child(spec) => check_payload("a child's input", spec.input.len()),
-        IntentKind::Map(spec) => check_map(spec),
-        IntentKind::Record(value) => check_payload("a recorded value", value.len()),
-        IntentKind::Publish { value, .. } => check_payload("a view's value", value.len()),
-        IntentKind::Withdraw(withdrawal) => check_withdrawal(intent.number, withdrawal),
-        IntentKind::UndoTo(mark) => check_reference(intent.number, *mark),
-        IntentKind::Complete(output) => check_payload("the run's output", output.len()),
-        IntentKind::Fold(state) => check_payload("the state of a fold", state.len()),
-        IntentKind::Timer(_)
-        | IntentKind::Wait { .. }
-        | IntentKind::SetAttribute { .. }
-        | IntentKind::Fail { .. } => Ok(()),
+fn check_operation(operation: &Operation) -> Result<(), Rejected> {
+    match &operation.kind {
+        OperationKind::Step(spec) => check_step(spec),
+        OperationKind::Child(spec) => check_payload("a child's input", spec.input.len()),
+        OperationKind::Map(spec) => check_map(spec),
+        OperationKind::Record(value) => check_payload("a recorded value", value.len()),
+        OperationKind::Publish { value, .. } => check_payload("a view's value", value.len()),
+        OperationKind::Withdraw(withdrawal) => check_withdrawal(operation.number, withdrawal),
+        OperationKind::UndoTo(mark) => check_reference(operation.number, *mark),
+        OperationKind::Complete(output) => check_payload("the run's output", output.len()),
+        OperationKind::Fold(state) => check_payload("the state of a fold", state.len()),
+        OperationKind::Timer(_)
+        | OperationKind::Wait { .. }
+        | OperationKind::SetAttribute { .. }
+        | OperationKind::Fail { .. } => Ok(()),
     }
 }
 
-fn check_withdrawal(intent: IntentNo, withdrawal: &Withdrawal) -> Result<(), Rejected> {
+fn check_withdrawal(operation: OperationNo, withdrawal: &Withdrawal) -> Result<(), Rejected> {
     let count = withdrawal.all().count().max(withdrawal.children.len());
-    if count > bounds::OPEN_INTENTS_MAX {
-        let max = bounds::OPEN_INTENTS_MAX;
+    if count > bounds::OPEN_OPERATIONS_MAX {
+        let max = bounds::OPEN_OPERATIONS_MAX;
         return Err(too_large("operations of one withdrawal", count, max));
     }
     let mut operations = withdrawal.all();
-    operations.try_for_each(|operation| check_reference(intent, operation))
+    operations.try_for_each(|named| check_reference(operation, named))
 }
 
-/// An intent can name only earlier ones.
-fn check_reference(intent: IntentNo, named: IntentNo) -> Result<(), Rejected> {
-    if named >= intent {
+/// An operation can name only earlier ones.
+fn check_reference(operation: OperationNo, named: OperationNo) -> Result<(), Rejected> {
+    if named >= operation {
         return Err(Rejected::Invalid(format!(
-            "intent {intent} names {named}, which is not an earlier one"
+            "intent {operation} names {named}, which is not an earlier one"
         )));
     }
     Ok(())
@@ -237,8 +242,8 @@ fn check_fold(run: &Run) -> Result<(), Rejected> {
 
 /// Later levels leave out the attributes for which the run has no room.
 fn check_attributes(run: &Run, advance: &Advance) -> Result<(), Rejected> {
-    let names = advance.intents.iter().filter_map(|intent| {
-        let IntentKind::SetAttribute { name, .. } = &intent.kind else {
+    let names = advance.operations.iter().filter_map(|operation| {
+        let OperationKind::SetAttribute { name, .. } = &operation.kind else {
             return None;
         };
         Some(name)
@@ -275,18 +280,18 @@ fn find_reused_token<R: Rows>(
     context: &ApplyContext<'_, R>,
     advance: &Advance,
 ) -> Result<Option<Rejected>, Fault> {
-    if advance.intents.iter().all(|i| i.token().is_none()) {
+    if advance.operations.iter().all(|i| i.token().is_none()) {
         return Ok(None);
     }
     let mut tokens = BTreeSet::new();
-    for intent in &advance.intents {
-        let Some(token) = intent.token() else {
+    for operation in &advance.operations {
+        let Some(token) = operation.token() else {
             continue;
         };
         if !tokens.insert(token) || context.question(token)?.is_some() {
             return Ok(Some(Rejected::Invalid(format!(
                 "the token of intent {} has been used before; mint one of 128 random bits",
-                intent.number
+                operation.number
             ))));
         }
     }

@@ -63,7 +63,7 @@ fn reply_to_repeat(
     let last = last.filter(|last| (last.fence, last.number) == (advance.fence, advance.number))?;
     let mut reply = last.reply.clone();
     reply.grants.retain(|grant| {
-        let step = run.and_then(|run| run.step(grant.intent));
+        let step = run.and_then(|run| run.step(grant.operation));
         step.is_some_and(|step| step.attempts.is_leased_under(grant.fence))
     });
     Some(reply)

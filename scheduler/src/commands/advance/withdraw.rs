@@ -14,8 +14,8 @@ use crate::{
         signal::{put_back, serve_waits},
         undos::undo_child,
     },
-    entry::{Intent, IntentKind, Withdrawal},
-    ids::{IntentNo, Name, Token},
+    entry::{Operation, OperationKind, Withdrawal},
+    ids::{Name, OperationNo, Token},
     reply::Outcome,
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
     values::run::{OpenKind, Run},
@@ -29,25 +29,25 @@ pub(super) fn withdraw<R: Rows>(
     withdrawal: &Withdrawal,
     changes: &mut Changes,
 ) -> Result<(), Fault> {
-    for intent in &withdrawal.operations {
-        if let Some(map) = run.map_mut(*intent) {
+    for operation in &withdrawal.operations {
+        if let Some(map) = run.map_mut(*operation) {
             map.withdraw();
             continue;
         }
-        match run.open.get(intent).map(|open| &open.kind) {
-            Some(OpenKind::Step(_)) if run.is_item(*intent) => {} // only whole maps are withdrawn
-            Some(OpenKind::Step(_)) => withdraw_step(context, run, *intent)?,
+        match run.open.get(operation).map(|open| &open.kind) {
+            Some(OpenKind::Step(_)) if run.is_item(*operation) => {} // only whole maps are withdrawn
+            Some(OpenKind::Step(_)) => withdraw_step(context, run, *operation)?,
             Some(OpenKind::Timer { .. }) => {
-                run.open.remove(intent);
+                run.open.remove(operation);
             }
             // Undos that have begun are finished.
             Some(OpenKind::Wait { .. } | OpenKind::UndoTo(_)) | None => {}
         }
-        if let Some(undo) = run.undo_mut(*intent) {
+        if let Some(undo) = run.undo_mut(*operation) {
             undo.withdrawn = true;
         }
         if run.has_undoable_children
-            && let Some(child) = reopen(context, run, *intent)?
+            && let Some(child) = reopen(context, run, *operation)?
         {
             undo_child(context, child)?;
         }
@@ -56,12 +56,12 @@ pub(super) fn withdraw<R: Rows>(
         // If the id was in use, the withdrawn operation has started no child, and the id may be that of another one.
         let child = context.run(id)?;
         let link = child.as_ref().and_then(|child| child.parent_run.as_ref());
-        if link.is_some_and(|link| withdrawal.operations.contains(&link.intent)) {
+        if link.is_some_and(|link| withdrawal.operations.contains(&link.operation)) {
             withdraw_child(context, run, id)?;
         }
     }
     let waits = withdrawal.waits.iter().copied();
-    let (open, answered): (BTreeSet<IntentNo>, BTreeSet<IntentNo>) =
+    let (open, answered): (BTreeSet<OperationNo>, BTreeSet<OperationNo>) =
         waits.partition(|wait| is_open_wait(run, *wait));
     for wait in open {
         run.open.remove(&wait);
@@ -82,15 +82,15 @@ pub(super) fn close_waits<R: Rows>(
     run.open
         .retain(|_, open| !matches!(open.kind, OpenKind::Wait { .. }));
     let undelivered = changes.undelivered_outcomes.iter();
-    let unread: BTreeSet<IntentNo> = undelivered.map(|(intent, _)| *intent).collect();
+    let unread: BTreeSet<OperationNo> = undelivered.map(|(operation, _)| *operation).collect();
     if !unread.is_empty() {
         return_signals(context, run, unread, changes)?;
     }
     Ok(())
 }
 
-fn is_open_wait(run: &Run, intent: IntentNo) -> bool {
-    let open = run.open.get(&intent);
+fn is_open_wait(run: &Run, operation: OperationNo) -> bool {
+    let open = run.open.get(&operation);
     open.is_some_and(|open| matches!(open.kind, OpenKind::Wait { .. }))
 }
 
@@ -99,7 +99,7 @@ fn is_open_wait(run: &Run, intent: IntentNo) -> bool {
 fn return_signals<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    waits: BTreeSet<IntentNo>,
+    waits: BTreeSet<OperationNo>,
     changes: &mut Changes,
 ) -> Result<(), Fault> {
     let mut received = ReceivedSignals::of(waits);
@@ -107,16 +107,17 @@ fn return_signals<R: Rows>(
     let journal = KeyRange::starting_at(first, PrefixDepth::Two);
     context.scan(&journal, &mut |_, row| {
         let Row::Journal(row) = row else { return false };
-        received.add(&row.intents, &row.outcomes);
+        received.add(&row.operations, &row.outcomes);
         true
     })?;
-    if let Some((_, earlier)) = changes.accepted_intents.split_last() {
+    if let Some((_, earlier)) = changes.accepted_operations.split_last() {
         received.add(earlier, &changes.undelivered_outcomes);
     }
-    let is_received = |intent: &IntentNo| received.signals.iter().any(|(wait, ..)| wait == intent);
+    let is_received =
+        |operation: &OperationNo| received.signals.iter().any(|(wait, ..)| wait == operation);
     changes
         .undelivered_outcomes
-        .retain(|(intent, _)| !is_received(intent));
+        .retain(|(operation, _)| !is_received(operation));
 
     let mut signals = Vec::new();
     for (_, signal, payload) in received.signals {
@@ -150,9 +151,9 @@ fn is_answered<R: Rows>(
 /// Finds the signals that some waits have received, in the order of their arrival.
 struct ReceivedSignals {
     /// The waits whose signals are returned. An earlier `Withdraw` has returned those of all others.
-    waits: BTreeSet<IntentNo>,
-    expected: BTreeMap<IntentNo, ExpectedSignal>,
-    signals: Vec<(IntentNo, ExpectedSignal, Bytes)>,
+    waits: BTreeSet<OperationNo>,
+    expected: BTreeMap<OperationNo, ExpectedSignal>,
+    signals: Vec<(OperationNo, ExpectedSignal, Bytes)>,
 }
 
 #[derive(Clone)]
@@ -162,7 +163,7 @@ struct ExpectedSignal {
 }
 
 impl ReceivedSignals {
-    fn of(waits: BTreeSet<IntentNo>) -> Self {
+    fn of(waits: BTreeSet<OperationNo>) -> Self {
         Self {
             waits,
             expected: BTreeMap::new(),
@@ -170,33 +171,33 @@ impl ReceivedSignals {
         }
     }
 
-    fn add(&mut self, intents: &[Intent], outcomes: &[(IntentNo, Outcome)]) {
-        for intent in intents {
-            if let IntentKind::Fold(_) = &intent.kind {
+    fn add(&mut self, operations: &[Operation], outcomes: &[(OperationNo, Outcome)]) {
+        for operation in operations {
+            if let OperationKind::Fold(_) = &operation.kind {
                 // The workflow function had given up all earlier waits.
                 self.expected.clear();
                 self.signals.clear();
             }
-            if let IntentKind::Withdraw(earlier) = &intent.kind {
+            if let OperationKind::Withdraw(earlier) = &operation.kind {
                 self.signals
                     .retain(|(wait, ..)| !earlier.waits.contains(wait));
                 self.waits.retain(|wait| !earlier.waits.contains(wait));
             }
-            if let IntentKind::Wait { signal, token, .. } = &intent.kind
-                && self.waits.contains(&intent.number)
+            if let OperationKind::Wait { signal, token, .. } = &operation.kind
+                && self.waits.contains(&operation.number)
             {
                 let (name, token) = (signal.clone(), *token);
                 let expected = ExpectedSignal { name, token };
-                self.expected.insert(intent.number, expected);
+                self.expected.insert(operation.number, expected);
             }
         }
-        for (intent, outcome) in outcomes {
-            let Some(expected) = self.expected.get(intent) else {
+        for (operation, outcome) in outcomes {
+            let Some(expected) = self.expected.get(operation) else {
                 continue;
             };
-            self.signals.retain(|(wait, ..)| wait != intent); // the workflow could not read it
+            self.signals.retain(|(wait, ..)| wait != operation); // the workflow could not read it
             if let Outcome::Done(payload) = outcome {
-                let signal = (*intent, expected.clone(), payload.clone());
+                let signal = (*operation, expected.clone(), payload.clone());
                 self.signals.push(signal);
             }
         }

@@ -7,8 +7,8 @@ use std::{collections::BTreeSet, sync::Arc};
 use crate::{
     bounds,
     commands::{completed_children::refuse_if_undoable, start::version_for},
-    entry::{Intent, IntentKind, RestartPoint, StepSelector},
-    ids::{IntentNo, Name, RunId, Seq, Version},
+    entry::{Operation, OperationKind, RestartPoint, StepSelector},
+    ids::{Name, OperationNo, RunId, Seq, Version},
     reply::{End, JournalRow, Rejected, Status},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, TypedRows},
     values::{
@@ -39,7 +39,7 @@ pub struct Repair {
     /// Maps that go on.
     pub maps: Vec<Map>,
     /// The items among them that were refused for good.
-    pub refused_items: Vec<IntentNo>,
+    pub refused_items: Vec<OperationNo>,
     pub unanswered: Vec<UnansweredStep>,
 }
 
@@ -68,7 +68,7 @@ pub fn preview_restart<R: ReadRows>(
     let first = plan
         .kept
         .as_ref()
-        .map_or(IntentNo(0), |kept| kept.journal.first);
+        .map_or(OperationNo(0), |kept| kept.journal.first);
     let lost = match from {
         RestartPoint::Failure => operations.lost_before(first),
         RestartPoint::Beginning | RestartPoint::Step(_) => BTreeSet::new(),
@@ -170,8 +170,8 @@ fn keep_despite_failure<R: ReadRows>(
     let mut lost = operations.lost_before(first);
     let has_failed = !lost.is_empty();
     let maps = operations.open_maps(first);
-    let open_maps: BTreeSet<IntentNo> = maps.iter().map(|map| map.intent).collect();
-    lost.retain(|intent| !open_maps.contains(intent));
+    let open_maps: BTreeSet<OperationNo> = maps.iter().map(|map| map.operation).collect();
+    lost.retain(|operation| !open_maps.contains(operation));
     let repair = Repair {
         refused_items: operations.refused_items(first).collect(),
         unanswered: unanswered_steps(earlier, &data, &operations, first),
@@ -209,15 +209,16 @@ fn unanswered_steps(
     earlier: &FinishedRun,
     data: &RestartData,
     operations: &EndedOperations,
-    first: IntentNo,
+    first: OperationNo,
 ) -> Vec<UnansweredStep> {
     let not_requested = data.unanswered.iter().filter(|step| step.again.is_none());
-    let source = |intent| KeySource::find(earlier.generation, &data.kept, &data.unanswered, intent);
+    let source =
+        |operation| KeySource::find(earlier.generation, &data.kept, &data.unanswered, operation);
     let unanswered = operations.unanswered(first).into_iter();
-    let unanswered = unanswered.map(|(intent, key, digest)| UnansweredStep {
+    let unanswered = unanswered.map(|(operation, key, digest)| UnansweredStep {
         key,
         digest,
-        source: source(intent),
+        source: source(operation),
         again: None,
     });
     unanswered.chain(not_requested.cloned()).collect()
@@ -233,11 +234,11 @@ fn check_sizes(repair: &Repair) -> Option<Rejected> {
             items,
             bounds::ITEMS_REPEATED_MAX,
         )
-    } else if steps > bounds::OPEN_INTENTS_MAX {
+    } else if steps > bounds::OPEN_OPERATIONS_MAX {
         (
             "steps without a clear answer",
             steps,
-            bounds::OPEN_INTENTS_MAX,
+            bounds::OPEN_OPERATIONS_MAX,
         )
     } else {
         return None;
@@ -257,14 +258,14 @@ fn read_operations<R: ReadRows>(rows: &R, run: &FinishedRun) -> Result<EndedOper
         true
     })?;
     let mut children = BTreeSet::new();
-    for (intent, child) in operations.completed_children() {
-        if is_undone_child(rows, &run.id, (intent, child))? {
-            children.insert(intent);
+    for (operation, child) in operations.completed_children() {
+        if is_undone_child(rows, &run.id, (operation, child))? {
+            children.insert(operation);
         }
     }
     let undos = run.restart.iter().flat_map(|restart| &restart.undos);
     let pending = undos.filter(|undo| undo.attempts.is_none());
-    let pending = pending.map(|undo| undo.intent).collect();
+    let pending = pending.map(|undo| undo.operation).collect();
     operations.note_undone(&pending, &children);
     Ok(operations)
 }
@@ -315,20 +316,24 @@ fn find_step<R: ReadRows>(
     rows: &R,
     run: &FinishedRun,
     selector: &StepSelector,
-) -> Result<Result<(IntentNo, Seq), String>, Fault> {
-    let is_selected = |intent: &Intent| match (&intent.kind, selector) {
-        (_, StepSelector::Entry(entry)) => intent.number == *entry,
-        (IntentKind::Step(spec), StepSelector::Name(name)) => spec.step == *name,
-        (IntentKind::Child(spec), StepSelector::Name(name)) => spec.workflow == *name,
-        (IntentKind::Map(spec), StepSelector::Name(name)) => spec.step.step == *name,
+) -> Result<Result<(OperationNo, Seq), String>, Fault> {
+    let is_selected = |operation: &Operation| match (&operation.kind, selector) {
+        (_, StepSelector::Entry(entry)) => operation.number == *entry,
+        (OperationKind::Step(spec), StepSelector::Name(name)) => spec.step == *name,
+        (OperationKind::Child(spec), StepSelector::Name(name)) => spec.workflow == *name,
+        (OperationKind::Map(spec), StepSelector::Name(name)) => spec.step.step == *name,
         _ => false,
     };
     let (mut steps, mut found) = (Vec::new(), Vec::new());
     scan_journal(rows, run, &mut |row| {
-        for intent in row.intents.iter().filter(|intent| can_run_again(intent)) {
-            steps.push(intent.number);
-            if is_selected(intent) {
-                found.push((intent.number, row.seq));
+        for operation in row
+            .operations
+            .iter()
+            .filter(|operation| can_run_again(operation))
+        {
+            steps.push(operation.number);
+            if is_selected(operation) {
+                found.push((operation.number, row.seq));
             }
         }
         true
@@ -344,13 +349,13 @@ fn find_step<R: ReadRows>(
 }
 
 /// Whether a restart can begin with this operation.
-fn can_run_again(intent: &Intent) -> bool {
-    use IntentKind::{Child, Map, Step};
-    matches!(intent.kind, Step(_) | Child(_) | Map(_))
+fn can_run_again(operation: &Operation) -> bool {
+    use OperationKind::{Child, Map, Step};
+    matches!(operation.kind, Step(_) | Child(_) | Map(_))
 }
 
 /// If the selected entry of the journal is something else, such as a wait, this names the steps before and after it.
-fn no_such_step(run: &RunId, selector: &StepSelector, steps: &[IntentNo]) -> String {
+fn no_such_step(run: &RunId, selector: &StepSelector, steps: &[OperationNo]) -> String {
     if let StepSelector::Entry(entry) = selector
         && !steps.is_empty()
     {
@@ -370,26 +375,27 @@ fn why_not_kept(journal: &KeptJournal, data: &RestartData) -> Option<String> {
     if let Some((entry, why)) = journal.open.values().find_map(without_result) {
         return Some(format!("{why}; restart from #{entry} to run it again"));
     }
-    let is_undo_to = |intent: &&Intent| matches!(intent.kind, IntentKind::UndoTo(_));
+    let is_undo_to = |operation: &&Operation| matches!(operation.kind, OperationKind::UndoTo(_));
     if let Some(undo_to) = journal.open.values().find(is_undo_to) {
         let entry = undo_to.number;
         return Some(format!(
             "the undos that entry #{entry} requested were not finished; restart from an earlier step"
         ));
     }
-    let why = |entry: &IntentNo, step: &Name, undo: &Name| {
+    let why = |entry: &OperationNo, step: &Name, undo: &Name| {
         Some(format!(
             "the result of step {step} cannot be kept, because its undo {undo} is not pending any more; restart from #{entry} to run it again"
         ))
     };
     let mut undos = data.undos.iter();
-    let begun = undos.find(|undo| undo.attempts.is_some() && journal.keeps(undo.intent));
+    let begun = undos.find(|undo| undo.attempts.is_some() && journal.keeps(undo.operation));
     if let Some(begun) = begun {
-        return why(&begun.intent, &begun.step, &begun.undo);
+        return why(&begun.operation, &begun.step, &begun.undo);
     }
-    let is_pending = |intent: &IntentNo| data.undos.iter().any(|undo| undo.intent == *intent);
+    let is_pending =
+        |operation: &OperationNo| data.undos.iter().any(|undo| undo.operation == *operation);
     let mut undoable = journal.undoable.iter();
-    let (entry, (step, undo)) = undoable.find(|(intent, _)| !is_pending(intent))?;
+    let (entry, (step, undo)) = undoable.find(|(operation, _)| !is_pending(operation))?;
     why(entry, step, undo)
 }
 
@@ -412,34 +418,34 @@ fn find_undone_child<R: ReadRows>(
 fn is_undone_child<R: ReadRows>(
     rows: &R,
     parent: &RunId,
-    (entry, id): (IntentNo, &RunId),
+    (entry, id): (OperationNo, &RunId),
 ) -> Result<bool, Fault> {
     let child = rows.finished(id)?;
     let link = child.as_ref().and_then(|child| child.parent_run.as_ref());
     let is_same =
-        link.is_some_and(|link| link.run == *parent && link.intent == entry && !link.detached);
+        link.is_some_and(|link| link.run == *parent && link.operation == entry && !link.detached);
     Ok(is_same && child.is_some_and(|child| matches!(child.end, End::Cancelled(_))))
 }
 
 /// Describes a step, a child run or a map without a result that is kept. Timers and waits begin again.
-fn without_result(intent: &Intent) -> Option<(IntentNo, String)> {
-    let name = &intent.key.name;
-    let why = match &intent.kind {
-        IntentKind::Step(_) => format!("step {name} began earlier and has no result"),
-        IntentKind::Child(spec) => {
+fn without_result(operation: &Operation) -> Option<(OperationNo, String)> {
+    let name = &operation.key.name;
+    let why = match &operation.kind {
+        OperationKind::Step(_) => format!("step {name} began earlier and has no result"),
+        OperationKind::Child(spec) => {
             format!("child run {} began earlier and has no result", spec.run)
         }
-        IntentKind::Map(_) => format!("the map over step {name} was still in progress"),
-        IntentKind::Timer(_)
-        | IntentKind::Wait { .. }
-        | IntentKind::Record(_)
-        | IntentKind::Publish { .. }
-        | IntentKind::SetAttribute { .. }
-        | IntentKind::Withdraw(_)
-        | IntentKind::UndoTo(_)
-        | IntentKind::Fold(_)
-        | IntentKind::Complete(_)
-        | IntentKind::Fail { .. } => return None,
+        OperationKind::Map(_) => format!("the map over step {name} was still in progress"),
+        OperationKind::Timer(_)
+        | OperationKind::Wait { .. }
+        | OperationKind::Record(_)
+        | OperationKind::Publish { .. }
+        | OperationKind::SetAttribute { .. }
+        | OperationKind::Withdraw(_)
+        | OperationKind::UndoTo(_)
+        | OperationKind::Fold(_)
+        | OperationKind::Complete(_)
+        | OperationKind::Fail { .. } => return None,
     };
-    Some((intent.number, why))
+    Some((operation.number, why))
 }

@@ -64,7 +64,7 @@ fn a_long_queue_does_not_delay_the_others() {
         queue: Name::from_stored("q"),
         step: Name::from_stored("mail"),
     };
-    let mail = ready(Work::Step(RunId::from_stored("mail"), IntentNo(0)), mail);
+    let mail = ready(Work::Step(RunId::from_stored("mail"), OperationNo(0)), mail);
     let effects = waiting.chain([mail]).collect();
     let grants = granted(&step(&mut core, Input::Effects(effects), 5));
     assert!(grants.iter().all(|(_, run)| run != "mail"));
@@ -99,7 +99,7 @@ fn only_steps_outside_of_drives_use_credit_for_steps() {
     for (needs, count) in [(Needs::Session(SESSION), 5), (elsewhere, 4)] {
         let mut core = leader_with_worker(4);
         step(&mut core, attached_with(4, Protocol::FIRST), 4);
-        let steps = (0..5).map(|intent| Work::Step(run(), IntentNo(intent)));
+        let steps = (0..5).map(|operation| Work::Step(run(), OperationNo(operation)));
         let steps = steps.map(|work| ready(work, needs.clone()));
         let outputs = step(&mut core, Input::Effects(steps.collect()), 5);
         assert_eq!(granted(&outputs).len(), count, "{needs:?}");
@@ -108,12 +108,12 @@ fn only_steps_outside_of_drives_use_credit_for_steps() {
 
 #[test]
 fn a_worker_gets_only_steps_of_workflows_that_its_api_key_permits() {
-    let mail = |workflow: &str, intent| {
+    let mail = |workflow: &str, operation| {
         let needs = Needs::Step {
             queue: Name::from_stored("q"),
             step: Name::from_stored("mail"),
         };
-        let step = Work::Step(RunId::from_stored(workflow), IntentNo(intent));
+        let step = Work::Step(RunId::from_stored(workflow), OperationNo(operation));
         ready_for(workflow, step, needs)
     };
     let runs = |outputs: &[Output]| {
@@ -147,8 +147,11 @@ fn a_worker_that_is_drained_gets_only_the_steps_of_its_own_runs() {
     step(&mut core, Input::Draining(SESSION), 5);
     let effects = vec![
         ready_run("order-2", false),
-        ready(Work::Step(RunId::from_stored("order-3"), IntentNo(0)), mail),
-        ready(Work::Step(run(), IntentNo(0)), Needs::Session(SESSION)),
+        ready(
+            Work::Step(RunId::from_stored("order-3"), OperationNo(0)),
+            mail,
+        ),
+        ready(Work::Step(run(), OperationNo(0)), Needs::Session(SESSION)),
     ];
     let grants = granted(&step(&mut core, Input::Effects(effects), 6));
     let runs: Vec<&str> = grants.iter().map(|(_, run)| run.as_str()).collect();

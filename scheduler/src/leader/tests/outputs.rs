@@ -12,7 +12,7 @@ fn fence(number: u64) -> Fence {
 
 fn grant() -> StepGrant {
     StepGrant {
-        intent: IntentNo(0),
+        operation: OperationNo(0),
         fence: fence(9),
         attempt: 1,
         timeout: None,
@@ -51,9 +51,9 @@ fn a_granted_lease_is_sent_to_its_worker_in_the_form_that_the_work_needs() {
         rows: vec![],
         grants,
     };
-    let work = Work::Step(run(), IntentNo(0));
+    let work = Work::Step(run(), OperationNo(0));
     assert_eq!(sent(granted_effect(work.clone(), Some(fence(5)))), [news]);
-    for work in [work, Work::Undo(run(), IntentNo(0))] {
+    for work in [work, Work::Undo(run(), OperationNo(0))] {
         let execute = Output::Execute {
             session,
             work: work.clone(),
@@ -73,7 +73,7 @@ fn events_of_a_run_that_follow_each_other_are_sent_to_its_driver_together() {
         seen: None,
         outcomes: Vec::new(),
         items: None,
-        intents: Vec::new(),
+        operations: Vec::new(),
         cancel: None,
         note: None,
     };
@@ -224,7 +224,10 @@ fn work_of_a_higher_priority_gets_a_worker_before_work_that_waits_longer() {
 #[test]
 fn steps_with_different_names_get_workers_in_one_order() {
     let ready = |step: &str, priority, since| Effect::Ready {
-        work: Work::Step(RunId::from_stored(&format!("{step}-{since}")), IntentNo(0)),
+        work: Work::Step(
+            RunId::from_stored(&format!("{step}-{since}")),
+            OperationNo(0),
+        ),
         workflow: Name::from_stored("order"),
         needs: Needs::Step {
             queue: Name::from_stored("q"),

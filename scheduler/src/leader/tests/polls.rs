@@ -19,24 +19,24 @@ fn leader_with_steps(steps: u32) -> LeaderCore {
     core
 }
 
-fn ready(intent: u32) -> Effect {
+fn ready(operation: u32) -> Effect {
     Effect::Ready {
-        work: resize(intent),
+        work: resize(operation),
         workflow: Name::from_stored("album"),
         needs: Needs::Step {
             queue: Name::from_stored("images"),
             step: Name::from_stored("resize"),
         },
         priority: Priority::default(),
-        since: Timestamp(intent.into()),
+        since: Timestamp(operation.into()),
         preferred_session: None,
         exclusive: false,
         refused_by: vec![],
     }
 }
 
-fn resize(intent: u32) -> Work {
-    Work::Step(run(), IntentNo(intent))
+fn resize(operation: u32) -> Work {
+    Work::Step(run(), OperationNo(operation))
 }
 
 fn poll(held: &[u64], steps: u64) -> Input {
@@ -48,11 +48,11 @@ fn poll(held: &[u64], steps: u64) -> Input {
 }
 
 /// The effects of the lease on a step, whose fence is 100 more than its number.
-fn leased(intent: u32) -> Input {
-    let fence = 100 + u64::from(intent);
+fn leased(operation: u32) -> Input {
+    let fence = 100 + u64::from(operation);
     Input::Effects(vec![
-        Effect::NotReady(resize(intent)),
-        lease_began(resize(intent), fence),
+        Effect::NotReady(resize(operation)),
+        lease_began(resize(operation), fence),
     ])
 }
 
@@ -63,8 +63,8 @@ fn a_worker_that_polls_gets_as_many_steps_as_it_wants() {
     assert_eq!(grants.len(), 2);
     let outputs = step(&mut core, poll(&[], 2), 3);
     assert_eq!(granted(&outputs), [], "both are proposed already");
-    for (intent, (id, _)) in (0..).zip(&grants) {
-        step(&mut core, leased(intent), 4);
+    for (operation, (id, _)) in (0..).zip(&grants) {
+        step(&mut core, leased(operation), 4);
         let outputs = step(&mut core, done(*id, CommandOutcome::Done), 4);
         assert_eq!(granted(&outputs), []);
     }

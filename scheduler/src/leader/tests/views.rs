@@ -5,7 +5,7 @@ use super::*;
 #[test]
 fn the_overview_counts_waiting_work_and_names_some_leases_of_each_worker() {
     let steps = (10..111).map(|number| {
-        let work = Work::Step(run(), IntentNo(number));
+        let work = Work::Step(run(), OperationNo(number));
         lease_began(work, number.into())
     });
     let mut effects: Vec<Effect> = steps.collect();
@@ -35,7 +35,7 @@ fn the_overview_counts_waiting_work_and_names_some_leases_of_each_worker() {
 
 #[test]
 fn two_views_are_equal_if_they_know_the_same_whenever_they_learned_it() {
-    let leased = |intent| lease_began(Work::Step(run(), IntentNo(intent)), 9);
+    let leased = |operation| lease_began(Work::Step(run(), OperationNo(operation)), 9);
     let limit = |at| Effect::LimitWaits {
         limit: LimitName::from_stored("api"),
         at: Timestamp(at),

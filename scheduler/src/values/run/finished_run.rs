@@ -3,7 +3,7 @@
 use super::{Answer, LastAdvance};
 use crate::{
     ids::{
-        Digest, Fence, Generation, IntentNo, Name, ParentSpan, Protocol, RunId, Seq, StepKey,
+        Digest, Fence, Generation, Name, OperationNo, ParentSpan, Protocol, RunId, Seq, StepKey,
         Version,
     },
     reply::End,
@@ -73,17 +73,17 @@ pub struct RestartData {
     /// The undos that were not done when the run ended. Some may have begun if it was terminated.
     pub undos: Vec<PendingUndo>,
     /// As in `Run`, like the next fields.
-    pub kept: Vec<KeptIntents>,
+    pub kept: Vec<KeptOperations>,
     pub unanswered: Vec<UnansweredStep>,
     pub protocol: Protocol,
 }
 
-/// Intents that a restart has kept from an earlier generation. Those of the next element in the list
+/// Operations that a restart has kept from an earlier generation. Those of the next element in the list
 /// follow them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct KeptIntents {
+pub struct KeptOperations {
     /// The number after the last of them.
-    pub below: IntentNo,
+    pub below: OperationNo,
     /// The generation that executed them. Their idempotency keys contain it.
     pub generation: Generation,
 }
@@ -96,38 +96,42 @@ pub struct UnansweredStep {
     /// The digest of its arguments. With others, it is another effect.
     pub digest: Digest,
     pub source: KeySource,
-    /// The intent with which this generation has requested it.
-    pub again: Option<IntentNo>,
+    /// The operation with which this generation has requested it.
+    pub again: Option<OperationNo>,
 }
 
 /// What the idempotency key of a step is made of: where it was requested first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KeySource {
     pub generation: Generation,
-    pub intent: IntentNo,
+    pub operation: OperationNo,
 }
 
 impl KeySource {
-    /// Finds the source of the key that an intent of this generation has.
+    /// Finds the source of the key that an operation of this generation has.
     pub fn find(
         own: Generation,
-        kept: &[KeptIntents],
+        kept: &[KeptOperations],
         unanswered: &[UnansweredStep],
-        intent: IntentNo,
+        operation: OperationNo,
     ) -> Self {
-        let repeated = unanswered.iter().find(|step| step.again == Some(intent));
+        let repeated = unanswered.iter().find(|step| step.again == Some(operation));
         repeated.map_or_else(
             || Self {
-                generation: generation_of(own, kept, intent),
-                intent,
+                generation: generation_of(own, kept, operation),
+                operation,
             },
             |step| step.source,
         )
     }
 }
 
-/// The generation that executes an intent. `own` is that of the run.
-pub fn generation_of(own: Generation, kept: &[KeptIntents], intent: IntentNo) -> Generation {
-    let kept = kept.get(kept.partition_point(|kept| kept.below <= intent));
+/// The generation that executes an operation. `own` is that of the run.
+pub fn generation_of(
+    own: Generation,
+    kept: &[KeptOperations],
+    operation: OperationNo,
+) -> Generation {
+    let kept = kept.get(kept.partition_point(|kept| kept.below <= operation));
     kept.map_or(own, |kept| kept.generation)
 }

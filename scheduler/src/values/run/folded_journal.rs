@@ -49,11 +49,11 @@ fn rows_of(undos: &[PendingUndo]) -> BTreeSet<Seq> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{IntentNo, Name};
+    use crate::ids::{Name, OperationNo};
 
     fn undo(input_seq: u32, output_seq: Option<u32>) -> PendingUndo {
         PendingUndo {
-            intent: IntentNo(input_seq),
+            operation: OperationNo(input_seq),
             step: Name::from_stored("charge"),
             undo: Name::from_stored("refund"),
             queue: Name::from_stored("q"),

@@ -2,35 +2,35 @@
 
 use super::Run;
 use crate::{
-    ids::IntentNo,
+    ids::OperationNo,
     reply::Outcome,
     values::{map::Map, step::Step},
 };
 
 impl Run {
-    pub fn map(&self, intent: IntentNo) -> Option<&Map> {
-        self.maps.iter().find(|map| map.intent == intent)
+    pub fn map(&self, operation: OperationNo) -> Option<&Map> {
+        self.maps.iter().find(|map| map.operation == operation)
     }
 
-    pub fn map_mut(&mut self, intent: IntentNo) -> Option<&mut Map> {
-        self.maps.iter_mut().find(|map| map.intent == intent)
+    pub fn map_mut(&mut self, operation: OperationNo) -> Option<&mut Map> {
+        self.maps.iter_mut().find(|map| map.operation == operation)
     }
 
     /// Whether an open step is an item of a map.
-    pub fn is_item(&self, intent: IntentNo) -> bool {
-        self.maps.iter().any(|map| map.has_item(intent))
+    pub fn is_item(&self, operation: OperationNo) -> bool {
+        self.maps.iter().any(|map| map.has_item(operation))
     }
 
     /// The position of an open step among the items of its map, from 0. `None` if it is no item.
-    pub fn item_position(&self, intent: IntentNo) -> Option<u32> {
-        let map = self.maps.iter().find(|map| map.has_item(intent))?;
-        Some(map.position_of(intent))
+    pub fn item_position(&self, operation: OperationNo) -> Option<u32> {
+        let map = self.maps.iter().find(|map| map.has_item(operation))?;
+        Some(map.position_of(operation))
     }
 
     /// The items of a map that are in progress.
-    pub fn items_of(&self, map: &Map) -> impl Iterator<Item = (IntentNo, &Step)> {
+    pub fn items_of(&self, map: &Map) -> impl Iterator<Item = (OperationNo, &Step)> {
         self.steps()
-            .filter(move |(intent, _)| map.has_item(*intent))
+            .filter(move |(operation, _)| map.has_item(*operation))
     }
 
     /// The items in progress of all maps.
@@ -48,10 +48,14 @@ impl Run {
 
     /// Passes the outcome of an item to its map. Returns the outcome of any other step, which the
     /// workflow sees as it is.
-    pub fn take_item_outcome(&mut self, intent: IntentNo, outcome: Outcome) -> Option<Outcome> {
-        match self.maps.iter_mut().find(|map| map.has_item(intent)) {
+    pub fn take_item_outcome(
+        &mut self,
+        operation: OperationNo,
+        outcome: Outcome,
+    ) -> Option<Outcome> {
+        match self.maps.iter_mut().find(|map| map.has_item(operation)) {
             Some(map) => {
-                map.end_item(intent, outcome);
+                map.end_item(operation, outcome);
                 None
             }
             None => Some(outcome),

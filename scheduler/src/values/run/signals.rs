@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::Answer;
-use crate::ids::{Generation, IntentNo, RequestId, RunId};
+use crate::ids::{Generation, OperationNo, RequestId, RunId};
 
 /// Leads from a token to its wait. Kept as long as the journal, so that a late answer gets a
 /// helpful reply. After a fold, it is kept as long as the row of the run has the answer.
@@ -11,7 +11,7 @@ use crate::ids::{Generation, IntentNo, RequestId, RunId};
 pub struct Question {
     pub run: RunId,
     pub generation: Generation,
-    pub intent: IntentNo,
+    pub operation: OperationNo,
     /// The first answer is the one that counts.
     pub answer: Option<Answer>,
 }

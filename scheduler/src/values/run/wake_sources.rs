@@ -1,10 +1,10 @@
 //! What a run waits for: its live leases, its ready work, its limits and its deadlines.
 
-use super::{Mode, OpenIntent, OpenKind, Run};
+use super::{Mode, OpenKind, OpenOperation, Run};
 use crate::{
     effect::Needs,
     entry::Work,
-    ids::{Fence, IntentNo, LimitName, Name, Priority, RunId, SessionId},
+    ids::{Fence, LimitName, Name, OperationNo, Priority, RunId, SessionId},
     reply::AdvanceOutcome,
     time::{Millis, Timestamp},
     values::{
@@ -28,16 +28,16 @@ pub enum LeaseTarget {
     /// Driving the run.
     Run,
     /// A step or its probe.
-    Step(IntentNo),
-    Undo(IntentNo),
+    Step(OperationNo),
+    Undo(OperationNo),
 }
 
 impl LeaseTarget {
     pub fn work_of(self, run: &RunId) -> Work {
         match self {
             Self::Run => Work::Run(run.clone()),
-            Self::Step(intent) => Work::Step(run.clone(), intent),
-            Self::Undo(intent) => Work::Undo(run.clone(), intent),
+            Self::Step(operation) => Work::Step(run.clone(), operation),
+            Self::Undo(operation) => Work::Undo(run.clone(), operation),
         }
     }
 }
@@ -102,14 +102,14 @@ impl Run {
             };
             (LeaseTarget::Run, lease)
         });
-        let steps = self.steps().filter_map(|(intent, step)| {
+        let steps = self.steps().filter_map(|(operation, step)| {
             let lease = live_lease(step.attempts.lease()?, step.timeout, step.heartbeat);
-            Some((LeaseTarget::Step(intent), lease))
+            Some((LeaseTarget::Step(operation), lease))
         });
         let undos = self.undos.iter().filter_map(|undo| {
             let lease = undo.attempts.as_ref().and_then(Attempts::lease)?;
             Some((
-                LeaseTarget::Undo(undo.intent),
+                LeaseTarget::Undo(undo.operation),
                 live_lease(lease, None, None),
             ))
         });
@@ -120,8 +120,10 @@ impl Run {
     pub fn has_lease(&self, target: LeaseTarget, fence: Fence) -> bool {
         let attempts = match target {
             LeaseTarget::Run => return self.drive.is_some_and(|drive| drive.fence == fence),
-            LeaseTarget::Step(intent) => self.step(intent).map(|step| &step.attempts),
-            LeaseTarget::Undo(intent) => self.undo(intent).and_then(|undo| undo.attempts.as_ref()),
+            LeaseTarget::Step(operation) => self.step(operation).map(|step| &step.attempts),
+            LeaseTarget::Undo(operation) => {
+                self.undo(operation).and_then(|undo| undo.attempts.as_ref())
+            }
         };
         let lease = attempts.and_then(Attempts::lease);
         lease.is_some_and(|lease| lease.fence == fence)
@@ -198,7 +200,7 @@ impl Run {
     }
 
     fn add_ready_steps(&self, work: &mut Vec<(Work, ReadyWork)>) {
-        for (intent, step) in self.steps() {
+        for (operation, step) in self.steps() {
             let AttemptState::Scheduled { since } = step.attempts.state else {
                 continue;
             };
@@ -216,7 +218,7 @@ impl Run {
                 exclusive,
                 refused_by: Vec::new(),
             };
-            work.push((Work::Step(self.id.clone(), intent), ready));
+            work.push((Work::Step(self.id.clone(), operation), ready));
         }
     }
 
@@ -237,18 +239,18 @@ impl Run {
             exclusive: false,
             refused_by: Vec::new(),
         };
-        Some((Work::Undo(self.id.clone(), undo.intent), ready))
+        Some((Work::Undo(self.id.clone(), undo.operation), ready))
     }
 
     /// The steps that wait for limits, each with its place in the queues of all its limits.
-    pub fn steps_at_limits(&self) -> impl Iterator<Item = (IntentNo, &Step, QueuePlace)> {
+    pub fn steps_at_limits(&self) -> impl Iterator<Item = (OperationNo, &Step, QueuePlace)> {
         let steps = self.steps().filter(move |_| self.is_live());
-        steps.filter_map(move |(intent, step)| {
+        steps.filter_map(move |(operation, step)| {
             let AttemptState::WaitingForLimit { ticket, .. } = step.attempts.state else {
                 return None;
             };
             let place = QueuePlace::new(self.order.priority, ticket);
-            Some((intent, step, place))
+            Some((operation, step, place))
         })
     }
 
@@ -265,12 +267,12 @@ impl Run {
     pub fn limit_waiters(&self) -> Vec<(LimitName, QueuePlace, LimitWaiter)> {
         let mut waiters = Vec::new();
         let is_interrupted = self.is_drive_interrupted();
-        for (intent, step, place) in self.steps_at_limits() {
+        for (operation, step, place) in self.steps_at_limits() {
             let must_wait = is_interrupted && step.is_local();
             for limit in &step.limits {
                 let other_limits = step.limits.iter().filter(|other| *other != limit);
                 let waiter = LimitWaiter {
-                    work: Work::Step(self.id.clone(), intent),
+                    work: Work::Step(self.id.clone(), operation),
                     needs: (!must_wait).then(|| self.worker_needs(step)),
                     other_limits: other_limits.cloned().collect(),
                 };
@@ -282,10 +284,10 @@ impl Run {
 
     /// When a step began to wait for its limits. `None` if it does not wait for them.
     pub fn limit_wait_since(&self, work: &Work) -> Option<Timestamp> {
-        let Work::Step(_, intent) = work else {
+        let Work::Step(_, operation) = work else {
             return None;
         };
-        match self.step(*intent)?.attempts.state {
+        match self.step(*operation)?.attempts.state {
             AttemptState::WaitingForLimit { since, .. } => Some(since),
             AttemptState::Scheduled { .. }
             | AttemptState::Leased(_)
@@ -304,7 +306,7 @@ impl Run {
         match &self.mode {
             Mode::Scheduled { at } => Some(*at),
             Mode::Live => {
-                let open = self.open.values().filter_map(OpenIntent::next_due);
+                let open = self.open.values().filter_map(OpenOperation::next_due);
                 let other = [self.due, children, self.next_undo_retry()];
                 open.chain(other.into_iter().flatten()).min()
             }
@@ -347,13 +349,13 @@ impl Run {
         if self.open_children > 0 {
             return Some(WakeSource::Child);
         }
-        let is_wait = |open: &OpenIntent| matches!(open.kind, OpenKind::Wait { .. });
+        let is_wait = |open: &OpenOperation| matches!(open.kind, OpenKind::Wait { .. });
         let waits = self.is_live() && self.open.values().any(is_wait);
         waits.then_some(WakeSource::Subscription)
     }
 }
 
-impl OpenIntent {
+impl OpenOperation {
     pub fn next_due(&self) -> Option<Timestamp> {
         match &self.kind {
             OpenKind::Timer { due } => Some(*due),

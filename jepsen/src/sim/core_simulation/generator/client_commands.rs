@@ -3,14 +3,14 @@
 use bytes::Bytes;
 use holdfast_scheduler::{
     entry::{
-        Advance, ChangeRun, ClientCommand, Deploy, IfEnded, KeyChange, KeyHash, LimitSpec, MoveRun,
-        NewKey, NodeSecret, Progress, RampVersion, RememberCall, Report, Resolve, RestartPoint,
-        RestartRun, RetireVersion, RetryNow, ReturnLeases, Role, RunAction, RunOrder, SaveValue,
-        SetLimit, SetSetting, SettleStep, Signal, Start, StatedOutcome, StepResult, StepSelector,
-        Warning, Work,
+        Advance, AnswerWait, ChangeRun, ClientCommand, CompleteStep, Deploy, IfEnded, KeyChange,
+        KeyHash, LimitSpec, MoveRun, NewKey, NodeSecret, Progress, RampVersion, RememberCall,
+        Report, RestartPoint, RestartRun, RetireVersion, RetryNow, ReturnLeases, Role, RunAction,
+        RunOrder, SaveValue, SetLimit, SetSetting, Signal, Start, StatedOutcome, StepResult,
+        StepSelector, Warning, Work,
     },
     ids::{
-        AdvanceNo, DeliveryNo, Digest, IntentNo, Name, Priority, Protocol, RequestId, SerialKey,
+        AdvanceNo, DeliveryNo, Digest, Name, OperationNo, Priority, Protocol, RequestId, SerialKey,
         Token, Version,
     },
     rows::{Key, Row},
@@ -19,35 +19,35 @@ use holdfast_scheduler::{
 };
 
 use super::{
-    super::{coverage::Milestone, swarm::Operation},
+    super::{coverage::Milestone, swarm::Action},
     Generator, LATE_WORKFLOW, LIMITS, SIGNALS, attach, name, payload, sessions,
 };
 
 impl Generator {
-    pub(super) fn client_command(&mut self, operation: Operation) -> ClientCommand {
-        match operation {
-            Operation::Start => self.start_or_restart(),
-            Operation::Signal if self.swarm.has_large_payloads() && self.dice.chance(60) => {
+    pub(super) fn client_command(&mut self, action: Action) -> ClientCommand {
+        match action {
+            Action::Start => self.start_or_restart(),
+            Action::Signal if self.swarm.has_large_payloads() && self.dice.chance(60) => {
                 self.store_part()
             }
-            Operation::Signal => ClientCommand::Signal(self.signal()),
-            Operation::Resolve => ClientCommand::Resolve(self.resolve()),
-            Operation::Cancel => RunAction::Cancel.command(self.change()),
-            Operation::Terminate => RunAction::Terminate.command(self.change()),
-            Operation::Pause => RunAction::Pause.command(self.change()),
-            Operation::Resume => RunAction::Resume.command(self.change()),
-            Operation::RetryNow if self.dice.chance(20) => ClientCommand::SettleStep(self.settle()),
-            Operation::RetryNow => ClientCommand::RetryNow(RetryNow {
+            Action::Signal => ClientCommand::Signal(self.signal()),
+            Action::AnswerWait => ClientCommand::AnswerWait(self.resolve()),
+            Action::Cancel => RunAction::Cancel.command(self.change()),
+            Action::Terminate => RunAction::Terminate.command(self.change()),
+            Action::Pause => RunAction::Pause.command(self.change()),
+            Action::Resume => RunAction::Resume.command(self.change()),
+            Action::RetryNow if self.dice.chance(20) => ClientCommand::CompleteStep(self.settle()),
+            Action::RetryNow => ClientCommand::RetryNow(RetryNow {
                 run: self.random_run(),
                 step: self.dice.chance(50).then(|| name("charge")),
                 request: self.request(),
             }),
-            Operation::Attach => self.attach(),
-            Operation::ReturnLeases => self.return_leases(),
-            Operation::Detach => ClientCommand::Detach(self.random_session()),
-            Operation::Deploy => self.deploy(),
-            Operation::SetLimit if self.dice.chance(15) => self.cluster_change(),
-            Operation::SetLimit => {
+            Action::Attach => self.attach(),
+            Action::ReturnLeases => self.return_leases(),
+            Action::Detach => ClientCommand::Detach(self.random_session()),
+            Action::Deploy => self.deploy(),
+            Action::SetLimit if self.dice.chance(15) => self.cluster_change(),
+            Action::SetLimit => {
                 let limit = self.dice.pick_text(&LIMITS);
                 ClientCommand::SetLimit(SetLimit {
                     name: self.set_limit_name(limit),
@@ -55,7 +55,7 @@ impl Generator {
                     request: self.request(),
                 })
             }
-            Operation::Progress => self.progress(),
+            Action::Progress => self.progress(),
             _ => ClientCommand::Noop(Bytes::new()),
         }
     }
@@ -71,7 +71,7 @@ impl Generator {
         self.requests += 1;
         let from = match index / 4 % 4 {
             0 => StepSelector::Name(name("charge")),
-            entry => StepSelector::Entry(IntentNo(u32::try_from(entry).unwrap_or(0))),
+            entry => StepSelector::Entry(OperationNo(u32::try_from(entry).unwrap_or(0))),
         };
         let is_whole = index.is_multiple_of(7);
         ClientCommand::RestartRun(RestartRun {
@@ -140,7 +140,7 @@ impl Generator {
             return ClientCommand::RecordChange("a new member".to_owned());
         }
         ClientCommand::RememberCall(RememberCall {
-            operation: name("a new member"),
+            name: name("a new member"),
             request: RequestId::from_stored(&format!("q{}", self.requests)),
             digest: Digest(index / 2 % 2),
             reply: Bytes::new(),
@@ -174,21 +174,21 @@ impl Generator {
     fn progress(&mut self) -> ClientCommand {
         let index = self.group().next_index().0;
         match self.random_lease() {
-            Some((Work::Step(run, intent) | Work::Undo(run, intent), fence))
+            Some((Work::Step(run, operation) | Work::Undo(run, operation), fence))
                 if index.is_multiple_of(2) =>
             {
                 ClientCommand::SaveValue(SaveValue {
                     run,
-                    intent,
+                    operation,
                     fence,
                     number: if index.is_multiple_of(4) { 1 } else { 2 },
                     value: payload(&format!("job {index}")),
                 })
             }
-            Some((Work::Step(run, intent) | Work::Undo(run, intent), fence)) => {
+            Some((Work::Step(run, operation) | Work::Undo(run, operation), fence)) => {
                 ClientCommand::Progress(Progress {
                     run,
-                    intent,
+                    operation,
                     fence,
                     progress: payload("half"),
                 })
@@ -207,15 +207,15 @@ impl Generator {
 
     /// Sets the outcome of a step or an undo. All runs use the same names for both. Some numbers come without an
     /// output, because with one they never select an undo.
-    fn settle(&mut self) -> SettleStep {
+    fn settle(&mut self) -> CompleteStep {
         let run = self.random_run();
         let step = match self.dice.below(3) {
             0 => StepSelector::Name(name("charge")),
             1 => StepSelector::Name(name("refund")),
-            _ => StepSelector::Entry(IntentNo(self.dice.below_u32(4))),
+            _ => StepSelector::Entry(OperationNo(self.dice.below_u32(4))),
         };
-        let has_output = !matches!(step, StepSelector::Entry(IntentNo(1 | 3)));
-        SettleStep {
+        let has_output = !matches!(step, StepSelector::Entry(OperationNo(1 | 3)));
+        CompleteStep {
             run,
             step,
             outcome: if self.dice.chance(70) {
@@ -250,7 +250,7 @@ impl Generator {
 
     /// Answers a wait that has a token and may be over. Sometimes token and run do not belong
     /// together, or no wait has the token.
-    fn resolve(&mut self) -> Resolve {
+    fn resolve(&mut self) -> AnswerWait {
         let first = Key::Token(Token::new(0));
         let rows = self.group().rows().iter_from(&first);
         let tokens = rows.map_while(|(key, row)| match (key, row) {
@@ -262,7 +262,7 @@ impl Generator {
         let (run, token) = existing.unwrap_or_else(|| (self.random_run(), Token::new(0)));
         let request = self.request();
         let payload = self.run_payload(request.as_str());
-        Resolve {
+        AnswerWait {
             run: if self.dice.chance(95) {
                 run
             } else {
@@ -381,8 +381,8 @@ impl Generator {
         for _ in 0..=self.dice.below(2) {
             match self.random_lease() {
                 Some((Work::Run(run), fence)) => runs.push((run, fence)),
-                Some((Work::Step(run, intent) | Work::Undo(run, intent), fence)) => {
-                    steps.push((run, intent, fence));
+                Some((Work::Step(run, operation) | Work::Undo(run, operation), fence)) => {
+                    steps.push((run, operation, fence));
                 }
                 None => {}
             }
@@ -406,7 +406,7 @@ impl Generator {
                 number: AdvanceNo(1),
                 seen: DeliveryNo(0),
                 results: Vec::new(),
-                intents: Vec::new(),
+                operations: Vec::new(),
                 free_slots: 1,
                 failure: None,
                 protocol: Protocol::FIRST,
@@ -414,14 +414,16 @@ impl Generator {
                 warnings: Vec::new(),
                 more: false,
             }),
-            Work::Step(run, intent) | Work::Undo(run, intent) => ClientCommand::Report(Report {
-                run,
-                result: StepResult {
-                    intent,
-                    fence,
-                    outcome: self.random_outcome(),
-                },
-            }),
+            Work::Step(run, operation) | Work::Undo(run, operation) => {
+                ClientCommand::Report(Report {
+                    run,
+                    result: StepResult {
+                        operation,
+                        fence,
+                        outcome: self.random_outcome(),
+                    },
+                })
+            }
         })
     }
 }

@@ -4,16 +4,16 @@ use bytes::Bytes;
 use holdfast_scheduler::{
     bounds,
     entry::{
-        Advance, AttemptOutcome, ChangeRun, ClientCommand, Deploy, IntentKind, LimitSpec, Progress,
-        RunAction, SaveValue, SetLimit, Signal, Start, StepResult, Work,
+        Advance, AttemptOutcome, ChangeRun, ClientCommand, Deploy, LimitSpec, OperationKind,
+        Progress, RunAction, SaveValue, SetLimit, Signal, Start, StepResult, Work,
     },
-    ids::{AdvanceNo, DeliveryNo, IntentNo, LimitName, Protocol, Version},
+    ids::{AdvanceNo, DeliveryNo, LimitName, OperationNo, Protocol, Version},
     time::Millis,
 };
 
 use super::{
     Generator, LARGE_PAYLOAD, attach, limit_name, name, payload, run_id,
-    worker_commands::{next_advance, next_intents},
+    worker_commands::{next_advance, next_operations},
 };
 
 fn large_payload() -> Bytes {
@@ -92,13 +92,13 @@ impl Generator {
     }
 
     fn large_progress(&mut self) -> ClientCommand {
-        let Some((Work::Step(run, intent), fence)) = self.random_lease() else {
+        let Some((Work::Step(run, operation), fence)) = self.random_lease() else {
             return ClientCommand::Noop(Bytes::new());
         };
         if self.group().next_index().0.is_multiple_of(2) {
             return ClientCommand::SaveValue(SaveValue {
                 run,
-                intent,
+                operation,
                 fence,
                 number: 1,
                 value: large_payload(),
@@ -106,7 +106,7 @@ impl Generator {
         }
         ClientCommand::Progress(Progress {
             run,
-            intent,
+            operation,
             fence,
             progress: large_payload(),
         })
@@ -124,7 +124,7 @@ impl Generator {
             number: next_advance(run)?,
             seen: drive.delivery,
             results: Vec::new(),
-            intents: Vec::new(),
+            operations: Vec::new(),
             free_slots: 1,
             failure: None,
             protocol: Protocol::FIRST,
@@ -132,47 +132,47 @@ impl Generator {
             warnings: Vec::new(),
             more: false,
         };
-        let mut intents = Vec::new();
+        let mut operations = Vec::new();
         match self.dice.below(8) {
             0 => {
-                let count = bounds::INTENTS_PER_ADVANCE_MAX + 1;
-                intents = vec![IntentKind::Record(payload("1")); count];
+                let count = bounds::OPERATIONS_PER_ADVANCE_MAX + 1;
+                operations = vec![OperationKind::Record(payload("1")); count];
             }
-            1 => intents.push(IntentKind::Record(large_payload())),
-            2 => intents.push(IntentKind::Complete(large_payload())),
+            1 => operations.push(OperationKind::Record(large_payload())),
+            2 => operations.push(OperationKind::Complete(large_payload())),
             3 if run.next_seq.0.is_multiple_of(2) => {
-                intents.push(IntentKind::UndoTo(run.next_intent)); // names itself
+                operations.push(OperationKind::UndoTo(run.next_operation)); // names itself
             }
             3 => {
-                intents.push(if self.swarm.has_folds() {
-                    IntentKind::Fold(payload("1"))
+                operations.push(if self.swarm.has_folds() {
+                    OperationKind::Fold(payload("1"))
                 } else {
-                    IntentKind::Complete(payload("1"))
+                    OperationKind::Complete(payload("1"))
                 });
-                intents.push(IntentKind::Record(payload("1")));
+                operations.push(OperationKind::Record(payload("1")));
             }
             4 => advance.number = AdvanceNo(advance.number.0 + 1),
             5 => advance.seen = DeliveryNo(advance.seen.0 + 1),
             6 => advance.results.push(StepResult {
-                intent: IntentNo(0),
+                operation: OperationNo(0),
                 fence: drive.fence,
                 outcome: AttemptOutcome::Done(large_payload()),
             }),
-            _ if self.swarm.has_maps() => intents.push(self.invalid_map()),
+            _ if self.swarm.has_maps() => operations.push(self.invalid_map()),
             _ => {
                 let mut spec = self.step_spec();
                 let limits = 0..=bounds::LIMITS_PER_STEP_MAX;
                 spec.limits = limits
                     .map(|number| LimitName::from_stored(&format!("l{number}")))
                     .collect();
-                intents.push(IntentKind::Step(spec));
+                operations.push(OperationKind::Step(spec));
             }
         }
-        advance.intents = next_intents(run, intents);
+        advance.operations = next_operations(run, operations);
         if self.dice.chance(20)
-            && let Some(first) = advance.intents.first_mut()
+            && let Some(first) = advance.operations.first_mut()
         {
-            first.number = IntentNo(first.number.0 + 1);
+            first.number = OperationNo(first.number.0 + 1);
         }
         Some(advance)
     }

@@ -3,19 +3,19 @@
 use bytes::Bytes;
 use holdfast_scheduler::{
     bounds,
-    entry::{AttemptOutcome, Certainty, IntentKind, MapSpec, StepSpec},
+    entry::{AttemptOutcome, Certainty, MapSpec, OperationKind, StepSpec},
 };
 
 use super::{Generator, LARGE_PAYLOAD};
 
 impl Generator {
     /// A step, or a map in those seeds that have maps.
-    pub(super) fn step_or_map(&mut self) -> IntentKind {
+    pub(super) fn step_or_map(&mut self) -> OperationKind {
         let step = self.step_spec();
         if !self.swarm.has_maps() || self.dice.chance(50) {
-            return IntentKind::Step(step);
+            return OperationKind::Step(step);
         }
-        IntentKind::Map(self.map_spec(step))
+        OperationKind::Map(self.map_spec(step))
     }
 
     fn map_spec(&mut self, step: StepSpec) -> MapSpec {
@@ -44,7 +44,7 @@ impl Generator {
     }
 
     /// A map with one mistake.
-    pub(super) fn invalid_map(&mut self) -> IntentKind {
+    pub(super) fn invalid_map(&mut self) -> OperationKind {
         let step = self.step_spec();
         let mut map = self.map_spec(step);
         match self.dice.below(3) {
@@ -52,6 +52,6 @@ impl Generator {
             1 => map.in_flight_max = bounds::ITEMS_IN_FLIGHT_MAX + 1,
             _ => map.in_flight_max = 0,
         }
-        IntentKind::Map(map)
+        OperationKind::Map(map)
     }
 }

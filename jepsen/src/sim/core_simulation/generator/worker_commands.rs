@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use holdfast_scheduler::{
     entry::{
-        Advance, AttemptOutcome, Certainty, ChildRefusal, ChildSpec, GiveUp, Intent, IntentKind,
-        Report, RetryPolicy, StepResult, StepSpec, TimerSpec, Warning, Withdrawal, WorkflowFailure,
+        Advance, AttemptOutcome, Certainty, ChildRefusal, ChildSpec, GiveUp, Operation,
+        OperationKind, Report, RetryPolicy, StepResult, StepSpec, TimerSpec, Warning, Withdrawal,
+        WorkflowFailure,
     },
-    ids::{AdvanceNo, Digest, Fence, IntentNo, Protocol, Token},
+    ids::{AdvanceNo, Digest, Fence, OperationNo, Protocol, Token},
     time::Millis,
     values::{
         run::{OpenKind, Run},
@@ -39,14 +40,14 @@ impl Generator {
             drive.seen
         };
         let mut results = Vec::new();
-        for (intent, step) in run.steps().filter(|(_, step)| step.is_local()) {
+        for (operation, step) in run.steps().filter(|(_, step)| step.is_local()) {
             if let Some(lease) = step.attempts.lease()
                 && self.dice.chance(60)
             {
                 results.push(StepResult {
-                    intent,
+                    operation,
                     fence: lease.fence,
-                    outcome: if run.is_item(intent) {
+                    outcome: if run.is_item(operation) {
                         self.outcome_of_item()
                     } else {
                         self.random_outcome()
@@ -54,13 +55,13 @@ impl Generator {
                 });
             }
         }
-        let count = self.dice.below(self.swarm.intents);
-        let mut intents = withdrawals_and_undos(run, runs);
-        intents.extend((0..count).map(|_| self.intent()));
+        let count = self.dice.below(self.swarm.operations);
+        let mut operations = withdrawals_and_undos(run, runs);
+        operations.extend((0..count).map(|_| self.operation()));
         if self.dice.chance(self.swarm.ending_percent) {
-            intents.push(self.end());
+            operations.push(self.end());
         } else if self.swarm.has_folds() && self.dice.chance(20) {
-            intents.push(IntentKind::Fold(payload("9")));
+            operations.push(OperationKind::Fold(payload("9")));
         }
         let trouble = self.dice.chance(2).then(|| self.trouble());
         // Sometimes the journal gets something that old workers cannot replay.
@@ -71,7 +72,7 @@ impl Generator {
             number,
             seen,
             results,
-            intents: next_intents(run, intents),
+            operations: next_operations(run, operations),
             free_slots: self.dice.below_u32(4),
             failure: trouble,
             protocol,
@@ -92,24 +93,24 @@ impl Generator {
         }
     }
 
-    fn intent(&mut self) -> IntentKind {
+    fn operation(&mut self) -> OperationKind {
         if self.swarm.has_children() && self.dice.chance(25) {
-            return IntentKind::Child(self.child_spec());
+            return OperationKind::Child(self.child_spec());
         }
         match self.dice.below(20) {
             0..12 => self.step_or_map(),
-            12..14 => IntentKind::Timer(TimerSpec::After(Millis(self.dice.below(2_000)))),
+            12..14 => OperationKind::Timer(TimerSpec::After(Millis(self.dice.below(2_000)))),
             14 => {
                 let delay = Millis(self.dice.below(2_000));
-                IntentKind::Timer(TimerSpec::At(self.now.after(delay)))
+                OperationKind::Timer(TimerSpec::At(self.now.after(delay)))
             }
             15..18 => self.wait(),
             18 if self.dice.chance(50) => {
                 let (name, value) = self.attribute();
-                IntentKind::SetAttribute { name, value }
+                OperationKind::SetAttribute { name, value }
             }
-            18 => IntentKind::Record(payload("7")),
-            _ => IntentKind::Publish {
+            18 => OperationKind::Record(payload("7")),
+            _ => OperationKind::Publish {
                 view: name("v"),
                 value: payload("8"),
             },
@@ -133,13 +134,13 @@ impl Generator {
     }
 
     /// Half of the waits have a token. Few tokens are used twice.
-    fn wait(&mut self) -> IntentKind {
+    fn wait(&mut self) -> OperationKind {
         let has_token = self.dice.chance(50);
         let token = has_token.then(|| {
             self.tokens += u128::from(!self.dice.chance(2));
             Token::new(self.tokens)
         });
-        IntentKind::Wait {
+        OperationKind::Wait {
             signal: self.signal_name(),
             timeout: self.dice.chance(50).then_some(Millis(1_000)),
             ask: has_token.then(|| "?".to_owned()),
@@ -149,12 +150,12 @@ impl Generator {
         }
     }
 
-    fn end(&mut self) -> IntentKind {
+    fn end(&mut self) -> OperationKind {
         if self.dice.chance(60) {
             let output = format!("done {}", self.group().next_index());
-            return IntentKind::Complete(self.run_payload(&output));
+            return OperationKind::Complete(self.run_payload(&output));
         }
-        IntentKind::Fail {
+        OperationKind::Fail {
             code: "NO".to_owned(),
             message: "no".to_owned(),
         }
@@ -235,20 +236,20 @@ impl Generator {
     pub(super) fn report(&mut self) -> Option<Report> {
         let mut leased = Vec::new();
         for run in self.open_runs() {
-            for (intent, step) in run.steps().filter(|(_, step)| !step.is_local()) {
+            for (operation, step) in run.steps().filter(|(_, step)| !step.is_local()) {
                 let fence = last_fence(&step.attempts);
-                leased.extend(fence.map(|fence| (run.id.clone(), intent, fence)));
+                leased.extend(fence.map(|fence| (run.id.clone(), operation, fence)));
             }
             for undo in &run.undos {
                 let fence = undo.attempts.as_ref().and_then(last_fence);
-                leased.extend(fence.map(|fence| (run.id.clone(), undo.intent, fence)));
+                leased.extend(fence.map(|fence| (run.id.clone(), undo.operation, fence)));
             }
         }
-        let (run, intent, fence) = self.dice.choose(&leased).cloned()?;
+        let (run, operation, fence) = self.dice.choose(&leased).cloned()?;
         Some(Report {
             run,
             result: StepResult {
-                intent,
+                operation,
                 fence,
                 outcome: self.random_outcome(),
             },
@@ -264,7 +265,7 @@ fn last_fence(attempts: &Attempts) -> Option<Fence> {
 
 /// Many runs leave out more views than they can have warnings, and some of them twice.
 fn warnings(run: &Run, number: AdvanceNo) -> Vec<Warning> {
-    let view = run.next_intent.0 / 2;
+    let view = run.next_operation.0 / 2;
     let has_warning = number.0 % 4 == 2;
     let warning = has_warning.then(|| Warning::new(&format!("view v{view}"), "it is too large"));
     warning.into_iter().collect()
@@ -272,24 +273,26 @@ fn warnings(run: &Run, number: AdvanceNo) -> Vec<Warning> {
 
 /// What a workflow function does not await any more, or undoes. The dice do not decide this, so that
 /// they choose the other commands as before.
-fn withdrawals_and_undos(run: &Run, runs: &[Arc<Run>]) -> Vec<IntentKind> {
-    let (next, seq) = (run.next_intent.0, run.next_seq.0);
-    let kind_of = |intent: &IntentNo| run.open.get(intent).map(|open| &open.kind);
+fn withdrawals_and_undos(run: &Run, runs: &[Arc<Run>]) -> Vec<OperationKind> {
+    let (next, seq) = (run.next_operation.0, run.next_seq.0);
+    let kind_of = |operation: &OperationNo| run.open.get(operation).map(|open| &open.kind);
     match seq % 9 {
         _ if next == 0 => Vec::new(),
         3 => {
             let recent = (next.saturating_sub(12)..next).filter(|number| number % 3 == seq % 2);
-            let recent: Vec<IntentNo> = recent.map(IntentNo).collect();
-            let is_open_wait =
-                |intent: &&IntentNo| matches!(kind_of(intent), Some(OpenKind::Wait { .. }));
+            let recent: Vec<OperationNo> = recent.map(OperationNo).collect();
+            let is_open_wait = |operation: &&OperationNo| {
+                matches!(kind_of(operation), Some(OpenKind::Wait { .. }))
+            };
             let may_be_wait =
-                |intent: &&IntentNo| is_open_wait(intent) || kind_of(intent).is_none();
+                |operation: &&OperationNo| is_open_wait(operation) || kind_of(operation).is_none();
             // Some belong to an earlier generation, or are detached.
             let children = runs.iter().filter(|child| {
                 let parent = child.parent_run.as_ref();
-                parent.is_some_and(|parent| parent.run == run.id && parent.intent.0 % 3 == seq % 2)
+                parent
+                    .is_some_and(|parent| parent.run == run.id && parent.operation.0 % 3 == seq % 2)
             });
-            vec![IntentKind::Withdraw(Withdrawal {
+            vec![OperationKind::Withdraw(Withdrawal {
                 children: children.map(|child| child.id.clone()).collect(),
                 operations: recent
                     .iter()
@@ -299,7 +302,7 @@ fn withdrawals_and_undos(run: &Run, runs: &[Arc<Run>]) -> Vec<IntentKind> {
                 waits: recent.iter().filter(may_be_wait).copied().collect(),
             })]
         }
-        7 => vec![IntentKind::UndoTo(IntentNo(next.saturating_sub(6)))],
+        7 => vec![OperationKind::UndoTo(OperationNo(next.saturating_sub(6)))],
         _ => Vec::new(),
     }
 }
@@ -311,21 +314,21 @@ pub(in crate::sim::core_simulation) fn next_advance(run: &Run) -> Option<Advance
     Some(AdvanceNo(last.map_or(1, |last| last.number.0 + 1)))
 }
 
-/// Numbers intents as the next ones of the run.
-pub(in crate::sim::core_simulation) fn next_intents(
+/// Numbers operations as the next ones of the run.
+pub(in crate::sim::core_simulation) fn next_operations(
     run: &Run,
-    kinds: Vec<IntentKind>,
-) -> Vec<Intent> {
-    let mut next = run.next_intent;
-    let intents = kinds.into_iter().map(|kind| {
-        let intent = Intent {
+    kinds: Vec<OperationKind>,
+) -> Vec<Operation> {
+    let mut next = run.next_operation;
+    let operations = kinds.into_iter().map(|kind| {
+        let operation = Operation {
             number: next,
             key: step_key(next.0),
             digest: Digest(0),
             kind,
         };
-        next = intent.next_number();
-        intent
+        next = operation.next_number();
+        operation
     });
-    intents.collect()
+    operations.collect()
 }

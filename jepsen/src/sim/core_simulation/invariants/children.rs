@@ -26,7 +26,7 @@ impl Observation<'_> {
         })
     }
 
-    /// The command whose journal row has the intent of the child.
+    /// The command whose journal row has the operation of the child.
     fn command_that_started(&self, parent: &ParentRun) -> Option<u32> {
         self.writes.iter().find_map(|write| {
             let (Key::Journal(id, generation, _), Some(Row::Journal(row))) =
@@ -35,9 +35,10 @@ impl Observation<'_> {
                 return None;
             };
             let is_of_parent = (id, *generation) == (&parent.run, parent.generation);
-            let mut intents = row.intents.iter();
-            let has_intent = is_of_parent && intents.any(|intent| intent.number == parent.intent);
-            has_intent.then_some(row.position.1)
+            let mut operations = row.operations.iter();
+            let has_operation =
+                is_of_parent && operations.any(|operation| operation.number == parent.operation);
+            has_operation.then_some(row.position.1)
         })
     }
 

@@ -6,10 +6,10 @@ use bytes::Bytes;
 
 use holdfast_scheduler::{
     entry::{
-        Audited, Body, ClientCommand, Command, Intent, IntentKind, LeaderCommand, TimerSpec,
+        Audited, Body, ClientCommand, Command, LeaderCommand, Operation, OperationKind, TimerSpec,
         Withdrawal,
     },
-    ids::{Fence, Generation, IntentNo, RunId, Token},
+    ids::{Fence, Generation, OperationNo, RunId, Token},
     reply::{End, JournalRow, Outcome},
     rows::{Key, Row},
     time::Timestamp,
@@ -21,7 +21,7 @@ use super::{
         recording_rows::Write,
         violation::{Violation, require},
     },
-    IntentRequest, InvariantChecker, Observation, ObservedIntent, ObservedRun,
+    InvariantChecker, Observation, ObservedOperation, ObservedRun, OperationRequest,
     maps::{check_end_of_map, check_items, end_of_map_with},
     results::{check_cause, check_source},
 };
@@ -87,26 +87,26 @@ impl InvariantChecker {
         if let Some(items) = &row.items {
             check_items(run, id, items, row)?;
         }
-        for (intent, outcome) in &row.outcomes {
-            check_end_of_map(run, id, (*intent, outcome))?;
-            check_source(run, id, (*intent, outcome), outputs)?;
-            check_outcome(run, answers, id, (*intent, outcome), row)?;
+        for (operation, outcome) in &row.outcomes {
+            check_end_of_map(run, id, (*operation, outcome))?;
+            check_source(run, id, (*operation, outcome), outputs)?;
+            check_outcome(run, answers, id, (*operation, outcome), row)?;
             if !is_settled {
-                check_undone(run, id, *intent)?;
+                check_undone(run, id, *operation)?;
             }
         }
-        for intent in &row.intents {
-            check_intent(run, id, intent, row)?;
+        for operation in &row.operations {
+            check_operation(run, id, operation, row)?;
         }
         Ok(())
     }
 
     /// Whether a run has dropped a part of its journal. Rows that undos need stay until the run ends.
     fn has_folded(&self, id: &RunId, entry: &Observation<'_>) -> bool {
-        let is_fold = |intent: &Intent| matches!(intent.kind, IntentKind::Fold(_));
+        let is_fold = |operation: &Operation| matches!(operation.kind, OperationKind::Fold(_));
         let folds = |command: &ClientCommand| match command {
             ClientCommand::Advance(advance) => {
-                advance.run == *id && advance.intents.iter().any(is_fold)
+                advance.run == *id && advance.operations.iter().any(is_fold)
             }
             _ => false,
         };
@@ -177,15 +177,18 @@ impl InvariantChecker {
         );
         let is_completed = matches!(finished.end, End::Completed(_));
         let ending = run.ending;
-        let needs_undo = |intent: &ObservedIntent| {
-            intent.needs_undo && (!is_completed || intent.was_withdrawn(ending))
+        let needs_undo = |operation: &ObservedOperation| {
+            operation.needs_undo && (!is_completed || operation.was_withdrawn(ending))
         };
-        let not_undone = run.intents.iter().find(|(_, intent)| needs_undo(intent));
-        if let Some((intent, _)) = not_undone {
+        let not_undone = run
+            .operations
+            .iter()
+            .find(|(_, operation)| needs_undo(operation));
+        if let Some((operation, _)) = not_undone {
             require!(
                 false,
                 "S23",
-                "run {id} ended as {status:?}, but intent {intent} was not undone"
+                "run {id} ended as {status:?}, but operation {operation} was not undone"
             );
         }
         Ok(())
@@ -210,8 +213,8 @@ impl InvariantChecker {
             return false;
         };
         let is_of_step = |fence: &Fence| {
-            let mut intents = run.intents.values();
-            intents.any(|intent| intent.newest_fence == *fence)
+            let mut operations = run.operations.values();
+            operations.any(|operation| operation.newest_fence == *fence)
         };
         let ended = self.ended_leases.iter();
         let mut unreported = ended.filter(|fence| !self.reported_attempts.contains(fence));
@@ -262,14 +265,14 @@ fn check_deliveries(run: &mut ObservedRun, id: &RunId, row: &JournalRow) -> Resu
         );
         run.last_delivery = number.0;
     }
-    let is_end = |intent: &Intent| {
+    let is_end = |operation: &Operation| {
         matches!(
-            intent.kind,
-            IntentKind::Complete(_) | IntentKind::Fail { .. }
+            operation.kind,
+            OperationKind::Complete(_) | OperationKind::Fail { .. }
         )
     };
     if let Some(seen) = row.seen
-        && row.intents.iter().any(is_end)
+        && row.operations.iter().any(is_end)
     {
         require!(
             run.last_delivery <= seen.0,
@@ -282,33 +285,34 @@ fn check_deliveries(run: &mut ObservedRun, id: &RunId, row: &JournalRow) -> Resu
     Ok(())
 }
 
-/// Each intent has one outcome, no timer and no timeout is early, and a wait gets the first signal
+/// Each operation has one outcome, no timer and no timeout is early, and a wait gets the first signal
 /// or the answer to its token.
 fn check_outcome(
     run: &mut ObservedRun,
     answers: &BTreeMap<Token, Bytes>,
     id: &RunId,
-    (number, outcome): (IntentNo, &Outcome),
+    (number, outcome): (OperationNo, &Outcome),
     row: &JournalRow,
 ) -> Result<(), Violation> {
-    let Some(intent) = run.intents.get_mut(&number) else {
+    use OperationRequest::{Child, Map, Other, Step, Timer, UndoTo, Wait};
+    let Some(operation) = run.operations.get_mut(&number) else {
         require!(
             false,
             "S4",
-            "run {id} got an outcome of intent {number}, which does not exist"
+            "run {id} got an outcome of operation {number}, which does not exist"
         );
         return Ok(());
     };
     require!(
-        intent.outcome.is_none(),
+        operation.outcome.is_none(),
         "S5a",
-        "run {id} got a second outcome of intent {number}"
+        "run {id} got a second outcome of operation {number}"
     );
-    intent.outcome = Some(row.position);
-    intent.is_done |= matches!(outcome, Outcome::Done(_));
+    operation.outcome = Some(row.position);
+    operation.is_done |= matches!(outcome, Outcome::Done(_));
     let is_early = |due: Timestamp| row.at < due;
-    match (&intent.request, outcome) {
-        (IntentRequest::Timer(due), Outcome::Fired) => {
+    match (&operation.request, outcome) {
+        (Timer(due), Outcome::Fired) => {
             require!(
                 !is_early(*due),
                 "S13",
@@ -316,7 +320,7 @@ fn check_outcome(
                 row.at
             );
         }
-        (IntentRequest::Wait(_, Some(due), _), Outcome::TimedOut) => {
+        (Wait(_, Some(due), _), Outcome::TimedOut) => {
             require!(
                 !is_early(*due),
                 "S13",
@@ -324,16 +328,14 @@ fn check_outcome(
                 row.at
             );
         }
-        (IntentRequest::Wait(_, _, Some(token)), Outcome::Done(payload))
-            if answers.contains_key(token) =>
-        {
+        (Wait(_, _, Some(token)), Outcome::Done(payload)) if answers.contains_key(token) => {
             require!(
                 answers[token] == *payload,
                 "S12",
                 "wait {number} of run {id} got another answer than its token"
             );
         }
-        (IntentRequest::Wait(name, ..), Outcome::Done(payload)) => {
+        (Wait(name, ..), Outcome::Done(payload)) => {
             let signals = run.buffered_signals.get_mut(name);
             let first = signals.and_then(VecDeque::pop_front);
             require!(
@@ -341,22 +343,15 @@ fn check_outcome(
                 "S12",
                 "run {id} did not get the oldest signal {name}"
             );
-            intent.received = Some((run.signals_taken, payload.clone()));
+            operation.received = Some((run.signals_taken, payload.clone()));
             run.signals_taken += 1;
         }
-        (
-            IntentRequest::Step(_)
-            | IntentRequest::Child(_)
-            | IntentRequest::Map(_)
-            | IntentRequest::Wait(..),
-            _,
-        )
-        | (IntentRequest::UndoTo(_), Outcome::Done(_)) => {}
-        (IntentRequest::Timer(_) | IntentRequest::UndoTo(_) | IntentRequest::Other, other) => {
+        (Step(_) | Child(_) | Map(_) | Wait(..), _) | (UndoTo(_), Outcome::Done(_)) => {}
+        (Timer(_) | UndoTo(_) | Other, other) => {
             require!(
                 false,
                 "S4",
-                "intent {number} of run {id} has the impossible outcome {other:?}"
+                "operation {number} of run {id} has the impossible outcome {other:?}"
             );
         }
     }
@@ -364,13 +359,14 @@ fn check_outcome(
 }
 
 /// A function that undoes steps continues only after the last undo.
-fn check_undone(run: &ObservedRun, id: &RunId, number: IntentNo) -> Result<(), Violation> {
-    let Some(IntentRequest::UndoTo(mark)) = run.intents.get(&number).map(|undo| &undo.request)
+fn check_undone(run: &ObservedRun, id: &RunId, number: OperationNo) -> Result<(), Violation> {
+    let Some(OperationRequest::UndoTo(mark)) =
+        run.operations.get(&number).map(|undo| &undo.request)
     else {
         return Ok(());
     };
-    let mut undone = run.intents.range(*mark..number);
-    let left = undone.find(|(_, intent)| intent.needs_undo);
+    let mut undone = run.operations.range(*mark..number);
+    let left = undone.find(|(_, operation)| operation.needs_undo);
     require!(
         left.is_none(),
         "S23",
@@ -382,20 +378,20 @@ fn check_undone(run: &ObservedRun, id: &RunId, number: IntentNo) -> Result<(), V
 /// Takes over a row with which a restart has begun the generation. No undo of its steps may have
 /// begun, because the workflow function will use their results.
 fn keep_row(run: &mut ObservedRun, id: &RunId, row: &JournalRow) -> Result<(), Violation> {
-    for intent in &row.intents {
-        let number = intent.number;
-        let earlier = run.earlier_intents.remove(&number);
-        let has_begun_undo = |earlier: &ObservedIntent| {
+    for operation in &row.operations {
+        let number = operation.number;
+        let earlier = run.earlier_operations.remove(&number);
+        let has_begun_undo = |earlier: &ObservedOperation| {
             let is_unused = earlier.withdrawn_by.is_some_and(|by| by < run.kept_below);
             earlier.undo_attempts > 0 && (earlier.needs_undo || !is_unused)
         };
         require!(
             !earlier.as_ref().is_some_and(has_begun_undo),
             "S23",
-            "a restart of run {id} has kept intent {number}, whose undo has begun"
+            "a restart of run {id} has kept operation {number}, whose undo has begun"
         );
-        check_intent(run, id, intent, row)?;
-        if let (Some(earlier), Some(kept)) = (earlier, run.intents.get_mut(&number)) {
+        check_operation(run, id, operation, row)?;
+        if let (Some(earlier), Some(kept)) = (earlier, run.operations.get_mut(&number)) {
             (kept.attempts, kept.needs_undo) = (earlier.attempts, earlier.needs_undo);
             kept.newest_fence = earlier.newest_fence;
             kept.received = earlier.received;
@@ -404,9 +400,9 @@ fn keep_row(run: &mut ObservedRun, id: &RunId, row: &JournalRow) -> Result<(), V
         }
     }
     for (number, outcome) in &row.outcomes {
-        if let Some(intent) = run.intents.get_mut(number) {
-            intent.outcome = Some(row.position);
-            intent.is_done |= matches!(outcome, Outcome::Done(_));
+        if let Some(operation) = run.operations.get_mut(number) {
+            operation.outcome = Some(row.position);
+            operation.is_done |= matches!(outcome, Outcome::Done(_));
         }
     }
     Ok(())
@@ -414,20 +410,21 @@ fn keep_row(run: &mut ObservedRun, id: &RunId, row: &JournalRow) -> Result<(), V
 
 /// Notes what a function has withdrawn. Signals that the waits had received are buffered again,
 /// except in a row that a restart has kept.
-fn withdraw(run: &mut ObservedRun, by: IntentNo, withdrawal: &Withdrawal, row: &JournalRow) {
+fn withdraw(run: &mut ObservedRun, by: OperationNo, withdrawal: &Withdrawal, row: &JournalRow) {
     for number in &withdrawal.operations {
         let is_item = end_of_map_with(run, *number).is_some(); // only whole maps are withdrawn
-        if let Some(intent) = run.intents.get_mut(number).filter(|_| !is_item) {
-            intent.withdrawn_by.get_or_insert(by);
+        if let Some(operation) = run.operations.get_mut(number).filter(|_| !is_item) {
+            operation.withdrawn_by.get_or_insert(by);
         }
     }
     let mut given_back = Vec::new();
     let last_fold = run.last_fold;
-    let since_fold = |wait: &&IntentNo| last_fold.is_none_or(|fold| **wait > fold);
+    let since_fold = |wait: &&OperationNo| last_fold.is_none_or(|fold| **wait > fold);
     for number in withdrawal.waits.iter().filter(since_fold) {
-        let wait = run.intents.get_mut(number);
+        let wait = run.operations.get_mut(number);
         if let Some(wait) = wait.filter(|wait| wait.given_back_by.is_none())
-            && let (Some(received), IntentRequest::Wait(name, ..)) = (&wait.received, &wait.request)
+            && let (Some(received), OperationRequest::Wait(name, ..)) =
+                (&wait.received, &wait.request)
         {
             given_back.push((received.clone(), name.clone()));
             wait.given_back_by = Some(by);
@@ -443,74 +440,76 @@ fn withdraw(run: &mut ObservedRun, by: IntentNo, withdrawal: &Withdrawal, row: &
     }
 }
 
-/// Intents are numbered without gaps, except for the items of maps, and each has its own key.
-fn check_intent(
+/// Operations are numbered without gaps, except for the items of maps, and each has its own key.
+fn check_operation(
     run: &mut ObservedRun,
     id: &RunId,
-    intent: &Intent,
+    operation: &Operation,
     row: &JournalRow,
 ) -> Result<(), Violation> {
     require!(
-        intent.number.0 == run.next_intent,
+        operation.number.0 == run.next_operation,
         "S25",
-        "run {id} has intent {} in place of intent {}",
-        intent.number,
-        run.next_intent
+        "run {id} has operation {} in place of operation {}",
+        operation.number,
+        run.next_operation
     );
-    run.next_intent += 1;
-    if let IntentKind::Fold(_) = &intent.kind {
-        run.last_fold = Some(intent.number);
+    run.next_operation += 1;
+    if let OperationKind::Fold(_) = &operation.kind {
+        run.last_fold = Some(operation.number);
     }
-    if let IntentKind::Complete(output) = &intent.kind {
+    if let OperationKind::Complete(output) = &operation.kind {
         run.output = Some(output.clone());
     }
-    if let IntentKind::Map(spec) = &intent.kind {
-        run.next_intent += spec.items;
+    if let OperationKind::Map(spec) = &operation.kind {
+        run.next_operation += spec.items;
     }
     require!(
-        run.step_keys.insert(intent.key.clone()),
+        run.step_keys.insert(operation.key.clone()),
         "S25",
         "run {id} uses key {} twice",
-        intent.key
+        operation.key
     );
-    let request = match &intent.kind {
-        IntentKind::Step(spec) => IntentRequest::Step(Box::new(spec.clone())),
-        IntentKind::Child(spec) => IntentRequest::Child(spec.run.clone()),
-        IntentKind::Map(spec) => IntentRequest::Map(spec.items),
-        IntentKind::Timer(TimerSpec::After(delay)) => IntentRequest::Timer(row.at.after(*delay)),
-        IntentKind::Timer(TimerSpec::At(at)) => IntentRequest::Timer(*at),
-        IntentKind::Wait {
+    let request = match &operation.kind {
+        OperationKind::Step(spec) => OperationRequest::Step(Box::new(spec.clone())),
+        OperationKind::Child(spec) => OperationRequest::Child(spec.run.clone()),
+        OperationKind::Map(spec) => OperationRequest::Map(spec.items),
+        OperationKind::Timer(TimerSpec::After(delay)) => {
+            OperationRequest::Timer(row.at.after(*delay))
+        }
+        OperationKind::Timer(TimerSpec::At(at)) => OperationRequest::Timer(*at),
+        OperationKind::Wait {
             signal,
             timeout,
             token,
             ..
         } => {
             let due = timeout.map(|timeout| row.at.after(timeout));
-            IntentRequest::Wait(signal.clone(), due, *token)
+            OperationRequest::Wait(signal.clone(), due, *token)
         }
-        IntentKind::Record(_)
-        | IntentKind::Publish { .. }
-        | IntentKind::SetAttribute { .. }
-        | IntentKind::Withdraw(_)
-        | IntentKind::Fold(_)
-        | IntentKind::Complete(_)
-        | IntentKind::Fail { .. } => IntentRequest::Other,
-        IntentKind::UndoTo(mark) => {
+        OperationKind::Record(_)
+        | OperationKind::Publish { .. }
+        | OperationKind::SetAttribute { .. }
+        | OperationKind::Withdraw(_)
+        | OperationKind::Fold(_)
+        | OperationKind::Complete(_)
+        | OperationKind::Fail { .. } => OperationRequest::Other,
+        OperationKind::UndoTo(mark) => {
             // The items of a map that began before the mark continue.
             let first = end_of_map_with(run, *mark).unwrap_or(*mark);
-            for (_, undone) in run.intents.range_mut(first..intent.number) {
-                undone.withdrawn_by.get_or_insert(intent.number);
+            for (_, undone) in run.operations.range_mut(first..operation.number) {
+                undone.withdrawn_by.get_or_insert(operation.number);
                 undone.is_undo_requested = true;
             }
-            IntentRequest::UndoTo(*mark)
+            OperationRequest::UndoTo(*mark)
         }
     };
-    if let IntentKind::Withdraw(withdrawal) = &intent.kind {
-        withdraw(run, intent.number, withdrawal, row);
+    if let OperationKind::Withdraw(withdrawal) = &operation.kind {
+        withdraw(run, operation.number, withdrawal, row);
     }
-    let observed = run.intents.entry(intent.number);
+    let observed = run.operations.entry(operation.number);
     observed
-        .or_insert_with(|| ObservedIntent::new(IntentRequest::Other))
+        .or_insert_with(|| ObservedOperation::new(OperationRequest::Other))
         .set_request(request);
     Ok(())
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use holdfast_scheduler::{
     entry::{Certainty, ClientCommand, StepSpec, Work},
-    ids::{Fence, IntentNo, RunId},
+    ids::{Fence, OperationNo, RunId},
     reply::End,
     rows::Row,
     time::Timestamp,
@@ -19,7 +19,7 @@ use super::{
         recording_rows::Write,
         violation::{Violation, require},
     },
-    IntentRequest, InvariantChecker, LeaseKind, Observation, ObservedIntent, ObservedRun,
+    InvariantChecker, LeaseKind, Observation, ObservedOperation, ObservedRun, OperationRequest,
 };
 
 pub(super) fn run_in(row: Option<&Row>) -> Option<&Arc<Run>> {
@@ -132,13 +132,13 @@ impl InvariantChecker {
         };
         match work {
             Work::Run(_) => run.drive = None,
-            Work::Step(_, intent) => {
-                if let Some(intent) = run.intents.get_mut(intent) {
-                    intent.lease = None;
+            Work::Step(_, operation) => {
+                if let Some(operation) = run.operations.get_mut(operation) {
+                    operation.lease = None;
                     let was_body = matches!(kind, Some(LeaseKind::Body(_)));
-                    let is_forgiven = run.resumed_at == entry.index && !intent.has_probe();
+                    let is_forgiven = run.resumed_at == entry.index && !operation.has_probe();
                     let may_have_begun = was_body && !is_unbegun(before, fence, entry);
-                    intent.may_have_happened |= !has_result && may_have_begun && !is_forgiven;
+                    operation.may_have_happened |= !has_result && may_have_begun && !is_forgiven;
                 }
             }
             Work::Undo(..) => {}
@@ -175,8 +175,8 @@ impl InvariantChecker {
                 (observed.drive, observed.last_delivery) = (Some(fence), 0);
                 LeaseKind::Drive
             }
-            Work::Step(_, intent) => begin_step(observed, run, *intent, fence, now)?,
-            Work::Undo(_, intent) => begin_undo(observed, run, *intent)?,
+            Work::Step(_, operation) => begin_step(observed, run, *operation, fence, now)?,
+            Work::Undo(_, operation) => begin_undo(observed, run, *operation)?,
         };
         self.leases.insert(fence, kind);
         Ok(())
@@ -200,7 +200,7 @@ fn check_retries(run: &Run) -> Result<(), Violation> {
 fn begin_step(
     observed: &mut ObservedRun,
     run: &Run,
-    number: IntentNo,
+    number: OperationNo,
     fence: Fence,
     now: Timestamp,
 ) -> Result<LeaseKind, Violation> {
@@ -213,36 +213,36 @@ fn begin_step(
     let Some(step) = run.step(number) else {
         return Ok(LeaseKind::Body(number));
     };
-    let Some(intent) = observed.intents.get_mut(&number) else {
-        // The command writes the journal row with the intent after this row.
-        let mut intent = ObservedIntent::new(IntentRequest::Other);
-        intent.begin_attempt(step.phase, fence, step.attempts.count);
-        observed.intents.insert(number, intent);
+    let Some(operation) = observed.operations.get_mut(&number) else {
+        // The command writes the journal row with the operation after this row.
+        let mut operation = ObservedOperation::new(OperationRequest::Other);
+        operation.begin_attempt(step.phase, fence, step.attempts.count);
+        observed.operations.insert(number, operation);
         return Ok(LeaseKind::Body(number));
     };
     require!(
-        !intent.is_done,
+        !operation.is_done,
         "S5a",
         "step {number} of run {id} was granted after it had completed"
     );
     require!(
-        intent.withdrawn_by.is_none(),
+        operation.withdrawn_by.is_none(),
         "S5a",
         "step {number} of run {id} was granted after its function had withdrawn it"
     );
     require!(
-        intent.lease.is_none(),
+        operation.lease.is_none(),
         "S6",
         "step {number} of run {id} has two leases"
     );
     require!(
-        fence > intent.newest_fence,
+        fence > operation.newest_fence,
         "S7",
         "step {number} of run {id} was granted with fence {fence} after {}",
-        intent.newest_fence
+        operation.newest_fence
     );
-    check_attempt(intent, step, (id, number), now)?;
-    intent.begin_attempt(step.phase, fence, step.attempts.count);
+    check_attempt(operation, step, (id, number), now)?;
+    operation.begin_attempt(step.phase, fence, step.attempts.count);
     Ok(match step.phase {
         Phase::Body => LeaseKind::Body(number),
         Phase::Probe => LeaseKind::Probe(number),
@@ -251,45 +251,45 @@ fn begin_step(
 
 /// An attempt follows the last one, has what that has stored, and comes only if and when the step may be tried again.
 fn check_attempt(
-    intent: &ObservedIntent,
+    operation: &ObservedOperation,
     step: &Step,
-    (id, number): (&RunId, IntentNo),
+    (id, number): (&RunId, OperationNo),
     now: Timestamp,
 ) -> Result<(), Violation> {
-    let (attempt, last) = (step.attempts.count, intent.attempts);
+    let (attempt, last) = (step.attempts.count, operation.attempts);
     require!(
         attempt == last + 1,
         "S9",
         "attempt {attempt} at step {number} of run {id} comes after attempt {last}"
     );
     require!(
-        step.attempts.saved == intent.saved,
+        step.attempts.saved == operation.saved,
         "S28",
         "attempt {attempt} at step {number} of run {id} got the saved value {:?} instead of {:?}",
         step.attempts.saved,
-        intent.saved
+        operation.saved
     );
     require!(
-        step.attempts.progress == intent.progress,
+        step.attempts.progress == operation.progress,
         "S28",
         "attempt {attempt} at step {number} of run {id} got the progress {:?} instead of {:?}",
         step.attempts.progress,
-        intent.progress
+        operation.progress
     );
     require!(
-        now >= intent.retry_at,
+        now >= operation.retry_at,
         "S13",
         "step {number} of run {id} was tried again at {now}, but has to wait until {}",
-        intent.retry_at
+        operation.retry_at
     );
-    if step.phase == Phase::Body && intent.may_have_happened {
+    if step.phase == Phase::Body && operation.may_have_happened {
         require!(
-            intent.certainty() != Some(&Certainty::AtMostOnce),
+            operation.certainty() != Some(&Certainty::AtMostOnce),
             "S9",
             "at-most-once step {number} of run {id} may have happened, and was granted again"
         );
         require!(
-            !intent.has_probe(),
+            !operation.has_probe(),
             "S9",
             "step {number} of run {id} was granted again before its probe"
         );
@@ -301,47 +301,47 @@ fn check_attempt(
 fn begin_undo(
     observed: &mut ObservedRun,
     run: &Run,
-    number: IntentNo,
+    number: OperationNo,
 ) -> Result<LeaseKind, Violation> {
     let id = &run.id;
     let ending = observed.ending;
-    let is_due = |intent: &ObservedIntent| match run.resume_state() {
+    let is_due = |operation: &ObservedOperation| match run.resume_state() {
         ResumeState::Undoing {
             end: End::Completed(_),
-        } => intent.was_withdrawn(ending),
+        } => operation.was_withdrawn(ending),
         ResumeState::Undoing { .. } => true,
-        ResumeState::Live | ResumeState::Scheduled { .. } => intent.is_undo_requested,
+        ResumeState::Live | ResumeState::Scheduled { .. } => operation.is_undo_requested,
     };
-    for (newer, intent) in observed.intents.range(number..).skip(1) {
+    for (newer, operation) in observed.operations.range(number..).skip(1) {
         require!(
-            !(intent.needs_undo && is_due(intent)),
+            !(operation.needs_undo && is_due(operation)),
             "S23",
-            "intent {number} of run {id} is undone before the newer intent {newer}"
+            "operation {number} of run {id} is undone before the newer operation {newer}"
         );
     }
-    let Some(intent) = observed.intents.get_mut(&number) else {
+    let Some(operation) = observed.operations.get_mut(&number) else {
         return Ok(LeaseKind::Undo(number));
     };
     require!(
-        intent.lease.is_none(),
+        operation.lease.is_none(),
         "S23",
         "the undo of step {number} of run {id} was granted while the step was running"
     );
-    let undo = run.undos.iter().find(|undo| undo.intent == number);
+    let undo = run.undos.iter().find(|undo| undo.operation == number);
     let attempts = undo.and_then(|undo| undo.attempts.as_ref());
     let attempt = attempts.map_or(0, |attempts| attempts.count);
-    let last = intent.undo_attempts;
+    let last = operation.undo_attempts;
     require!(
         attempt == last + 1,
         "S9",
-        "attempt {attempt} at undoing intent {number} of run {id} comes after attempt {last}"
+        "attempt {attempt} at undoing operation {number} of run {id} comes after attempt {last}"
     );
-    intent.undo_attempts = attempt;
+    operation.undo_attempts = attempt;
     Ok(LeaseKind::Undo(number))
 }
 
-impl ObservedIntent {
-    pub(super) fn new(request: IntentRequest) -> Self {
+impl ObservedOperation {
+    pub(super) fn new(request: OperationRequest) -> Self {
         Self {
             request,
             outcome: None,
@@ -368,7 +368,7 @@ impl ObservedIntent {
         self.needs_undo |= self.has_undo() && phase == Phase::Body;
     }
 
-    pub(super) fn set_request(&mut self, request: IntentRequest) {
+    pub(super) fn set_request(&mut self, request: OperationRequest) {
         self.request = request;
         self.needs_undo |= self.has_undo() && self.attempts > 0;
     }
@@ -379,13 +379,13 @@ impl ObservedIntent {
 
     pub(super) fn step(&self) -> Option<&StepSpec> {
         match &self.request {
-            IntentRequest::Step(spec) => Some(spec),
-            IntentRequest::Child(_)
-            | IntentRequest::Map(_)
-            | IntentRequest::Timer(_)
-            | IntentRequest::Wait(..)
-            | IntentRequest::UndoTo(_)
-            | IntentRequest::Other => None,
+            OperationRequest::Step(spec) => Some(spec),
+            OperationRequest::Child(_)
+            | OperationRequest::Map(_)
+            | OperationRequest::Timer(_)
+            | OperationRequest::Wait(..)
+            | OperationRequest::UndoTo(_)
+            | OperationRequest::Other => None,
         }
     }
 

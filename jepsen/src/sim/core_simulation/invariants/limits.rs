@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use holdfast_scheduler::{
     entry::LimitSpec,
-    ids::{IntentNo, LimitName},
+    ids::{LimitName, OperationNo},
     rows::Row,
     time::Timestamp,
     values::run::Run,
@@ -101,8 +101,8 @@ impl InvariantChecker {
         entry: &Observation<'_>,
     ) -> Result<(), Violation> {
         let (old, new) = (admitted_steps(before), admitted_steps(after));
-        for (intent, limits) in &old {
-            if !new.contains_key(intent) {
+        for (operation, limits) in &old {
+            if !new.contains_key(operation) {
                 for name in *limits {
                     let limit = self.limits.entry(name.clone()).or_default();
                     limit.held = limit.held.saturating_sub(1);
@@ -110,8 +110,8 @@ impl InvariantChecker {
             }
         }
         let now = self.now;
-        for (intent, limits) in &new {
-            if old.contains_key(intent) {
+        for (operation, limits) in &new {
+            if old.contains_key(operation) {
                 continue;
             }
             for name in *limits {
@@ -130,11 +130,11 @@ impl InvariantChecker {
 }
 
 /// The steps that count at limits, with the names of these limits.
-fn admitted_steps(run: Option<&Run>) -> BTreeMap<IntentNo, &[LimitName]> {
+fn admitted_steps(run: Option<&Run>) -> BTreeMap<OperationNo, &[LimitName]> {
     let mut admitted = BTreeMap::new();
     if let Some(run) = run {
         let steps = run.steps().filter(|(_, step)| step.admitted);
-        admitted.extend(steps.map(|(intent, step)| (intent, step.limits.as_slice())));
+        admitted.extend(steps.map(|(operation, step)| (operation, step.limits.as_slice())));
     }
     admitted
 }

@@ -1,32 +1,32 @@
 //! Invariants of maps: each item ends once, and the map ends after its items.
 
 use holdfast_scheduler::{
-    ids::{IntentNo, RunId},
+    ids::{OperationNo, RunId},
     reply::{ItemOutcomes, JournalRow, Outcome},
 };
 
 use super::{
     super::violation::{Violation, require},
-    IntentRequest, ObservedIntent, ObservedRun,
+    ObservedOperation, ObservedRun, OperationRequest,
 };
 
 /// Returns how many items a map has that has not ended yet.
-fn items_of(run: &ObservedRun, map: IntentNo) -> Option<u32> {
-    let intent = run.intents.get(&map)?;
-    match intent.request {
-        IntentRequest::Map(items) if intent.outcome.is_none() => Some(items),
+fn items_of(run: &ObservedRun, map: OperationNo) -> Option<u32> {
+    let operation = run.operations.get(&map)?;
+    match operation.request {
+        OperationRequest::Map(items) if operation.outcome.is_none() => Some(items),
         _ => None,
     }
 }
 
 /// Returns the first number after the map that has this item. `None` if it is no item.
-pub(super) fn end_of_map_with(run: &ObservedRun, item: IntentNo) -> Option<IntentNo> {
-    let mut earlier = run.intents.range(..item).rev();
-    let (map, items) = earlier.find_map(|(map, intent)| match intent.request {
-        IntentRequest::Map(items) => Some((map.0, items)),
+pub(super) fn end_of_map_with(run: &ObservedRun, item: OperationNo) -> Option<OperationNo> {
+    let mut earlier = run.operations.range(..item).rev();
+    let (map, items) = earlier.find_map(|(map, operation)| match operation.request {
+        OperationRequest::Map(items) => Some((map.0, items)),
         _ => None,
     })?;
-    (item.0 - map <= items).then_some(IntentNo(map + items + 1))
+    (item.0 - map <= items).then_some(OperationNo(map + items + 1))
 }
 
 /// Checks the outcomes of items that a row of the journal has.
@@ -59,8 +59,8 @@ pub(super) fn check_items(
                 "run {id} got an output of item {item} that was never returned"
             );
         }
-        let observed = run.intents.entry(*item);
-        let observed = observed.or_insert_with(|| ObservedIntent::new(IntentRequest::Other));
+        let observed = run.operations.entry(*item);
+        let observed = observed.or_insert_with(|| ObservedOperation::new(OperationRequest::Other));
         require!(
             observed.outcome.is_none(),
             "S32",
@@ -76,13 +76,13 @@ pub(super) fn check_items(
 pub(super) fn check_end_of_map(
     run: &ObservedRun,
     id: &RunId,
-    (map, outcome): (IntentNo, &Outcome),
+    (map, outcome): (OperationNo, &Outcome),
 ) -> Result<(), Violation> {
     let Some(count) = items_of(run, map) else {
         return Ok(());
     };
-    let numbers = IntentNo(map.0 + 1)..IntentNo(map.0 + 1 + count);
-    let items = run.intents.range(numbers).map(|(_, item)| item);
+    let numbers = OperationNo(map.0 + 1)..OperationNo(map.0 + 1 + count);
+    let items = run.operations.range(numbers).map(|(_, item)| item);
     let (mut ended, mut leased) = (0, 0);
     for item in items {
         ended += u32::from(item.outcome.is_some());

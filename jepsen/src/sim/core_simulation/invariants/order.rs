@@ -35,8 +35,8 @@ impl InvariantChecker {
         }
         for (_, before, after) in changes.clone() {
             let Some(run) = after else { continue };
-            for (intent, step) in run.steps().filter(|(_, step)| step.admitted) {
-                let earlier = before.and_then(|run| run.step(intent));
+            for (operation, step) in run.steps().filter(|(_, step)| step.admitted) {
+                let earlier = before.and_then(|run| run.step(operation));
                 if earlier.is_some_and(|step| step.admitted) {
                     continue;
                 }

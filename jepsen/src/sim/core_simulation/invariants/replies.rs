@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use holdfast_scheduler::{
     entry::{
-        Advance, AttemptOutcome, Audited, Body, ChangeRun, ClientCommand, Command, IfEnded, Intent,
-        Resolve, RetryNow, RunAction, SaveValue, SettleStep, Start, StatedOutcome, StepResult,
-        StepSelector,
+        Advance, AnswerWait, AttemptOutcome, Audited, Body, ChangeRun, ClientCommand, Command,
+        CompleteStep, IfEnded, Operation, RetryNow, RunAction, SaveValue, Start, StatedOutcome,
+        StepResult, StepSelector,
     },
-    ids::{Digest, Fence, Generation, IntentNo, Name, RequestId, RunId, SessionId},
+    ids::{Digest, Fence, Generation, Name, OperationNo, RequestId, RunId, SessionId},
     reply::{Advanced, Rejected, Reply, Reported, Status},
     rows::Row,
     time::Timestamp,
@@ -18,7 +18,7 @@ use holdfast_scheduler::{
 
 use super::{
     super::violation::{Violation, require},
-    IntentRequest, InvariantChecker, LeaseKind, Observation, ObservedIntent, ObservedRun,
+    InvariantChecker, LeaseKind, Observation, ObservedOperation, ObservedRun, OperationRequest,
     results::check_accepted,
 };
 
@@ -48,7 +48,7 @@ impl InvariantChecker {
         Ok(())
     }
 
-    fn check_answer(&mut self, resolve: &Resolve) -> Result<(), Violation> {
+    fn check_answer(&mut self, resolve: &AnswerWait) -> Result<(), Violation> {
         let first = self.answers.entry(resolve.token);
         let first = first.or_insert_with(|| resolve.payload.clone());
         require!(
@@ -92,7 +92,9 @@ impl InvariantChecker {
                 let (name, id) = (&signal.name, &signal.id);
                 self.record_signal(&signal.run, name, id, &signal.payload);
             }
-            (ClientCommand::Resolve(resolve), Reply::Changed(_)) => self.check_answer(resolve)?,
+            (ClientCommand::AnswerWait(resolve), Reply::Changed(_)) => {
+                self.check_answer(resolve)?;
+            }
             (
                 ClientCommand::ChangeRun(
                     RunAction::Cancel | RunAction::Terminate | RunAction::Pause,
@@ -105,7 +107,7 @@ impl InvariantChecker {
                 | ClientCommand::RetryNow(RetryNow { run, .. }),
                 Reply::Changed(_),
             ) => self.resume(run, entry.index),
-            (ClientCommand::SettleStep(settle), Reply::Changed(_)) => {
+            (ClientCommand::CompleteStep(settle), Reply::Changed(_)) => {
                 self.settled.push((number, settle.clone()));
                 self.record_stated_output(settle);
             }
@@ -151,10 +153,10 @@ impl InvariantChecker {
                     "progress with fence {} was accepted after the end of its lease",
                     progress.fence
                 );
-                if let Some(intent) =
-                    self.leased_step(&progress.run, progress.intent, progress.fence)
+                if let Some(operation) =
+                    self.leased_step(&progress.run, progress.operation, progress.fence)
                 {
-                    intent.progress = Some(progress.progress.clone());
+                    operation.progress = Some(progress.progress.clone());
                 }
             }
             (ClientCommand::SaveValue(save), Reply::Done) => self.record_saved_value(save)?,
@@ -187,7 +189,7 @@ impl InvariantChecker {
     /// Applies the outcomes that people have set. An undo with an outcome is no longer necessary;
     /// the outcome of a step is in the journal.
     ///
-    /// This comes after the journal rows of the entry, because they may contain the intent.
+    /// This comes after the journal rows of the entry, because they may contain the operation.
     pub(super) fn apply_settled(&mut self, index: u64) {
         for (number, settle) in std::mem::take(&mut self.settled) {
             let id = (settle.run.clone(), settle.request.clone());
@@ -199,24 +201,26 @@ impl InvariantChecker {
 
     /// The number of a step selects its undo once the step has ended. An undo has no output. `position` is that of the
     /// command in the log.
-    fn settle_undo(&mut self, settle: &SettleStep, position: (u64, usize)) {
+    fn settle_undo(&mut self, settle: &CompleteStep, position: (u64, usize)) {
         let Some(run) = self.runs.get_mut(&settle.run) else {
             return;
         };
         let has_no_output =
             matches!(&settle.outcome, StatedOutcome::Done(output) if output.is_empty());
-        for (number, intent) in &mut run.intents {
-            let is_settled = match (&settle.step, &intent.request) {
+        for (number, operation) in &mut run.operations {
+            let is_settled = match (&settle.step, &operation.request) {
                 (StepSelector::Entry(entry), _) => {
-                    let ended_at = intent.outcome.map(|(index, slot)| (index, slot as usize));
+                    let ended_at = operation
+                        .outcome
+                        .map(|(index, slot)| (index, slot as usize));
                     entry == number && has_no_output && ended_at != Some(position)
                 }
-                (StepSelector::Name(name), IntentRequest::Step(spec)) => {
+                (StepSelector::Name(name), OperationRequest::Step(spec)) => {
                     spec.undo.as_ref() == Some(name)
                 }
                 (StepSelector::Name(_), _) => false,
             };
-            intent.needs_undo &= !is_settled;
+            operation.needs_undo &= !is_settled;
         }
     }
 
@@ -225,9 +229,9 @@ impl InvariantChecker {
     fn resume(&mut self, run: &RunId, index: u64) {
         if let Some(run) = self.runs.get_mut(run) {
             run.resumed_at = index;
-            for intent in run.intents.values_mut() {
-                intent.may_have_happened &= intent.has_probe();
-                intent.retry_at = Timestamp(0);
+            for operation in run.operations.values_mut() {
+                operation.may_have_happened &= operation.has_probe();
+                operation.retry_at = Timestamp(0);
             }
         }
     }
@@ -302,7 +306,7 @@ impl InvariantChecker {
         let mut writes = entry.writes.iter();
         let kept = writes.find_map(|write| match &write.after {
             Some(Row::Run(run)) if run.id == *id && run.generation == generation => {
-                Some((run.next_seq.0, run.next_intent))
+                Some((run.next_seq.0, run.next_operation))
             }
             _ => None,
         });
@@ -311,7 +315,7 @@ impl InvariantChecker {
             kept_rows,
             kept_below,
             signals_taken: earlier.signals_taken,
-            earlier_intents: earlier.intents,
+            earlier_operations: earlier.operations,
             ..ObservedRun::new(earlier.digest, earlier.workflow, generation)
         };
         self.runs.insert(id.clone(), restarted);
@@ -425,7 +429,7 @@ impl InvariantChecker {
         }
         run.last_advance = Some((advance.fence, advanced.clone()));
         // A token is only accepted again if the wait that had it is deleted.
-        for token in advance.intents.iter().filter_map(Intent::token) {
+        for token in advance.operations.iter().filter_map(Operation::token) {
             self.answers.remove(&token);
         }
         for result in &advance.results {
@@ -447,12 +451,15 @@ impl InvariantChecker {
             "a value with fence {} was saved after the end of its lease",
             save.fence
         );
-        let Some(intent) = self.leased_step(&save.run, save.intent, save.fence) else {
+        let Some(operation) = self.leased_step(&save.run, save.operation, save.fence) else {
             return Ok(());
         };
-        let newest = intent.saved.as_ref().map(|last| (last.fence, last.number));
+        let newest = operation
+            .saved
+            .as_ref()
+            .map(|last| (last.fence, last.number));
         if newest < Some((save.fence, save.number)) {
-            intent.saved = Some(SavedValue {
+            operation.saved = Some(SavedValue {
                 value: save.value.clone(),
                 fence: save.fence,
                 number: save.number,
@@ -465,13 +472,13 @@ impl InvariantChecker {
     pub(super) fn leased_step(
         &mut self,
         run: &RunId,
-        intent: IntentNo,
+        operation: OperationNo,
         fence: Fence,
-    ) -> Option<&mut ObservedIntent> {
+    ) -> Option<&mut ObservedOperation> {
         let kind = self.leases.get(&fence)?;
         let is_of_step = matches!(kind, LeaseKind::Body(_) | LeaseKind::Probe(_));
         let run = self.runs.get_mut(run).filter(|_| is_of_step);
-        run?.intents.get_mut(&intent)
+        run?.operations.get_mut(&operation)
     }
 
     /// Whether the lease existed at any time during the current entry.
@@ -482,10 +489,10 @@ impl InvariantChecker {
     /// Whether the worker of this attempt was lost, and no other attempt has begun since.
     fn is_last_attempt(&self, run: &RunId, result: &StepResult) -> bool {
         let run = self.runs.get(run);
-        let intent = run.and_then(|run| run.intents.get(&result.intent));
+        let operation = run.and_then(|run| run.operations.get(&result.operation));
         match self.lost_leases.get(&result.fence) {
             Some(LeaseKind::Body(_) | LeaseKind::Probe(_)) => {
-                intent.is_some_and(|intent| intent.newest_fence == result.fence)
+                operation.is_some_and(|operation| operation.newest_fence == result.fence)
             }
             Some(LeaseKind::Undo(_)) => true,
             Some(LeaseKind::Drive) | None => false,
@@ -494,7 +501,7 @@ impl InvariantChecker {
 
     fn record_result(&mut self, run: &RunId, result: &StepResult) {
         let StepResult {
-            intent,
+            operation,
             fence,
             outcome,
         } = result;
@@ -505,18 +512,18 @@ impl InvariantChecker {
         let late = self.lost_leases.remove(fence);
         let kind = self.leases.get(fence).copied().or(late);
         let run = self.runs.get_mut(run);
-        let Some(intent) = run.and_then(|run| run.intents.get_mut(intent)) else {
+        let Some(operation) = run.and_then(|run| run.operations.get_mut(operation)) else {
             return;
         };
-        intent.may_have_happened &= !matches!(late, Some(LeaseKind::Body(_)));
+        operation.may_have_happened &= !matches!(late, Some(LeaseKind::Body(_)));
         if let AttemptOutcome::Done(output) = outcome {
-            intent.outputs.push(output.clone());
+            operation.outputs.push(output.clone());
         }
         match (kind, outcome) {
             (Some(LeaseKind::Probe(_)), AttemptOutcome::Absent) => {
-                (intent.may_have_happened, intent.needs_undo) = (false, false);
+                (operation.may_have_happened, operation.needs_undo) = (false, false);
             }
-            (Some(LeaseKind::Undo(_)), AttemptOutcome::Done(_)) => intent.needs_undo = false,
+            (Some(LeaseKind::Undo(_)), AttemptOutcome::Done(_)) => operation.needs_undo = false,
             _ => {}
         }
     }
@@ -533,9 +540,9 @@ impl ObservedRun {
             last_advance: None,
             next_seq: 0,
             last_fold: None,
-            next_intent: 0,
+            next_operation: 0,
             step_keys: BTreeSet::new(),
-            intents: BTreeMap::new(),
+            operations: BTreeMap::new(),
             last_delivery: 0,
             drive: None,
             ending: None,
@@ -544,8 +551,8 @@ impl ObservedRun {
             signals_taken: 0,
             resumed_at: 0,
             kept_rows: 0,
-            kept_below: IntentNo(0),
-            earlier_intents: BTreeMap::new(),
+            kept_below: OperationNo(0),
+            earlier_operations: BTreeMap::new(),
             parent: None,
             output: None,
             stated_outputs: Vec::new(),

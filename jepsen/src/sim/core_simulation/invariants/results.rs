@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use holdfast_scheduler::{
     entry::{
-        Advance, AttemptOutcome, ClientCommand, IntentKind, Report, RunAction, SettleStep,
+        Advance, AttemptOutcome, ClientCommand, CompleteStep, OperationKind, Report, RunAction,
         StatedOutcome, StepResult,
     },
-    ids::{IntentNo, RunId},
+    ids::{OperationNo, RunId},
     reply::{AdvanceOutcome, Advanced, End, JournalRow, Outcome, Reply, Status},
     rows::{Key, Row},
     time::Millis,
@@ -17,7 +17,7 @@ use holdfast_scheduler::{
 
 use super::{
     super::violation::{Violation, require},
-    IntentRequest, InvariantChecker, LeaseKind, Observation, ObservedRun,
+    InvariantChecker, LeaseKind, Observation, ObservedRun, OperationRequest,
 };
 
 impl InvariantChecker {
@@ -32,8 +32,8 @@ impl InvariantChecker {
                     }
                 }
                 (Key::Journal(id, ..), Some(Row::Journal(row))) => {
-                    for intent in &row.intents {
-                        if let IntentKind::Complete(output) = &intent.kind {
+                    for operation in &row.operations {
+                        if let OperationKind::Complete(output) = &operation.kind {
                             self.outputs_of_runs.insert((id.clone(), output.clone()));
                         }
                     }
@@ -43,7 +43,7 @@ impl InvariantChecker {
         }
     }
 
-    pub(super) fn record_stated_output(&mut self, settle: &SettleStep) {
+    pub(super) fn record_stated_output(&mut self, settle: &CompleteStep) {
         if let StatedOutcome::Done(output) = &settle.outcome
             && let Some(run) = self.runs.get_mut(&settle.run)
         {
@@ -64,7 +64,7 @@ impl InvariantChecker {
     /// Notes when a step may be tried again after a failure that was accepted.
     pub(super) fn record_failure(&mut self, run: &RunId, result: &StepResult) {
         let now = self.now;
-        let Some(intent) = self.leased_step(run, result.intent, result.fence) else {
+        let Some(operation) = self.leased_step(run, result.operation, result.fence) else {
             return;
         };
         let requested = match &result.outcome {
@@ -73,9 +73,11 @@ impl InvariantChecker {
             _ => return,
         };
         // The jitter takes at most half of the delay.
-        let shortest = intent.step().map(|spec| Millis(spec.retry.initial.0 / 2));
+        let shortest = operation
+            .step()
+            .map(|spec| Millis(spec.retry.initial.0 / 2));
         let delay = requested.or(shortest).unwrap_or_default();
-        intent.retry_at = now.after(delay);
+        operation.retry_at = now.after(delay);
     }
 
     /// `rows` are those that the command has written.
@@ -135,9 +137,9 @@ impl InvariantChecker {
 
 impl ObservedRun {
     /// Whether an attempt at this step, or a person, has returned this output.
-    pub(super) fn has_returned(&self, step: IntentNo, output: &Bytes) -> bool {
-        let intent = self.intents.get(&step);
-        intent.is_some_and(|intent| intent.outputs.contains(output))
+    pub(super) fn has_returned(&self, step: OperationNo, output: &Bytes) -> bool {
+        let operation = self.operations.get(&step);
+        operation.is_some_and(|operation| operation.outputs.contains(output))
             || self.stated_outputs.contains(output)
     }
 }
@@ -157,8 +159,11 @@ pub(super) fn check_accepted(
             return Ok(());
         }
     }
-    let requested = advance.intents.iter().filter(|intent| !intent.is_ending());
-    let stored = rows.iter().flat_map(|row| &row.intents);
+    let requested = advance
+        .operations
+        .iter()
+        .filter(|operation| !operation.is_ending());
+    let stored = rows.iter().flat_map(|row| &row.operations);
     require!(
         stored.eq(requested),
         "S1",
@@ -191,15 +196,15 @@ fn check_stored(
     result: &StepResult,
     rows: &[&JournalRow],
 ) -> Result<(), Violation> {
-    let number = result.intent;
-    let intent = run.intents.get(&number);
+    let number = result.operation;
+    let operation = run.operations.get(&number);
     let AttemptOutcome::Done(output) = &result.outcome else {
         return Ok(());
     };
     let outcome = (number, Outcome::Done(output.clone()));
     let is_stored = rows.iter().any(|row| row.outcomes.contains(&outcome));
     require!(
-        is_stored || intent.is_none_or(|intent| intent.step().is_none()),
+        is_stored || operation.is_none_or(|operation| operation.step().is_none()),
         "S1",
         "the output of step {number} was accepted, but is not in the journal of {id}"
     );
@@ -210,28 +215,28 @@ fn check_stored(
 pub(super) fn check_source(
     run: &ObservedRun,
     id: &RunId,
-    (number, outcome): (IntentNo, &Outcome),
+    (number, outcome): (OperationNo, &Outcome),
     outputs_of_runs: &BTreeSet<(RunId, Bytes)>,
 ) -> Result<(), Violation> {
-    let (Some(intent), Outcome::Done(output)) = (run.intents.get(&number), outcome) else {
+    let (Some(operation), Outcome::Done(output)) = (run.operations.get(&number), outcome) else {
         return Ok(());
     };
-    let is_known = match &intent.request {
-        IntentRequest::Step(_) => run.has_returned(number, output),
+    let is_known = match &operation.request {
+        OperationRequest::Step(_) => run.has_returned(number, output),
         // A detached child has no output for its parent.
-        IntentRequest::Child(child) => {
+        OperationRequest::Child(child) => {
             output.is_empty() || outputs_of_runs.contains(&(child.clone(), output.clone()))
         }
-        IntentRequest::Map(_)
-        | IntentRequest::Timer(_)
-        | IntentRequest::Wait(..)
-        | IntentRequest::UndoTo(_)
-        | IntentRequest::Other => true,
+        OperationRequest::Map(_)
+        | OperationRequest::Timer(_)
+        | OperationRequest::Wait(..)
+        | OperationRequest::UndoTo(_)
+        | OperationRequest::Other => true,
     };
     require!(
         is_known,
         "S4",
-        "run {id} got an output of intent {number} that was never returned"
+        "run {id} got an output of operation {number} that was never returned"
     );
     Ok(())
 }

@@ -42,7 +42,7 @@ impl InvariantChecker {
                 let version = (run.workflow.clone(), run.version);
                 session.workflows.contains(&version) && session.protocol >= run.protocol
             }
-            Work::Step(_, intent) => run.step(*intent).is_none_or(|step| {
+            Work::Step(_, operation) => run.step(*operation).is_none_or(|step| {
                 if step.is_local() {
                     run.drive.is_some_and(|drive| drive.session == session.id)
                 } else {
@@ -50,8 +50,8 @@ impl InvariantChecker {
                     has_step(queue, step.handler_name())
                 }
             }),
-            Work::Undo(_, intent) => {
-                let undo = run.undo(*intent);
+            Work::Undo(_, operation) => {
+                let undo = run.undo(*operation);
                 undo.is_none_or(|undo| has_step(&undo.queue, &undo.undo))
             }
         };

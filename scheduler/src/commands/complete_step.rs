@@ -1,4 +1,4 @@
-//! `SettleStep`: an operator states the outcome of a step or undo that cannot finish by itself.
+//! `CompleteStep`: an operator states the outcome of a step or undo that cannot finish by itself.
 //!
 //! The journal records who stated it, when and why.
 
@@ -18,8 +18,8 @@ use crate::{
         idempotency::{CallIdentity, CallLookup},
         run_status, store_part,
     },
-    entry::{AttemptOutcome, SettleStep, StatedOutcome, StepSelector},
-    ids::{FeatureLevel, IntentNo, Name, PayloadId},
+    entry::{AttemptOutcome, CompleteStep, StatedOutcome, StepSelector},
+    ids::{FeatureLevel, Name, OperationNo, PayloadId},
     journal::Delivery,
     levels,
     reply::{Rejected, Reply},
@@ -35,13 +35,13 @@ const NAMED_MAX: usize = 5;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Selected {
-    Step(IntentNo),
-    Undo(IntentNo),
+    Step(OperationNo),
+    Undo(OperationNo),
 }
 
 pub fn apply<R: Rows>(
     context: &mut ApplyContext<'_, R>,
-    command: &SettleStep,
+    command: &CompleteStep,
     call: CallIdentity,
 ) -> Result<Reply, Fault> {
     if let StatedOutcome::Done(output) = &command.outcome
@@ -61,9 +61,9 @@ pub fn apply<R: Rows>(
         Ok(selected) => selected,
         Err(rejected) => return Ok(rejected.into()),
     };
-    if let (Selected::Step(intent), StatedOutcome::Done(output)) = (selected, &command.outcome) {
+    if let (Selected::Step(operation), StatedOutcome::Done(output)) = (selected, &command.outcome) {
         let large = PayloadId::parse(output);
-        if let Err(rejected) = check_item(&run, intent, large, context.level) {
+        if let Err(rejected) = check_item(&run, operation, large, context.level) {
             return Ok(rejected.into());
         }
         if let Some(rejected) = store_part::find_incomplete(context, &command.run, large)? {
@@ -73,9 +73,9 @@ pub fn apply<R: Rows>(
     let mut run = Arc::unwrap_or_clone(run);
     call.remember(context, (run.generation, run.version))?;
     match selected {
-        Selected::Step(intent) => settle_step(context, &mut run, intent, command)?,
-        Selected::Undo(intent) => {
-            run.remove_undo(intent);
+        Selected::Step(operation) => settle_step(context, &mut run, operation, command)?,
+        Selected::Undo(operation) => {
+            run.remove_undo(operation);
             context.deliver(&mut run, Delivery::note(note(command)));
         }
     }
@@ -90,16 +90,16 @@ pub fn apply<R: Rows>(
 fn settle_step<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
-    intent: IntentNo,
-    command: &SettleStep,
+    operation: OperationNo,
+    command: &CompleteStep,
 ) -> Result<(), Fault> {
-    if let Some(step) = run.step_mut(intent) {
+    if let Some(step) = run.step_mut(operation) {
         step.phase = Phase::Body;
     }
     let outcome = match &command.outcome {
         StatedOutcome::Done(output) => {
             store_part::require_protocol(run, output, context.level);
-            remember_undo(run, intent); // the person may have done the step before any worker got it
+            remember_undo(run, operation); // the person may have done the step before any worker got it
             AttemptOutcome::Done(if output.is_empty() {
                 Bytes::from_static(b"null")
             } else {
@@ -111,10 +111,10 @@ fn settle_step<R: Rows>(
             message: message.clone(),
         },
     };
-    let outcome = finish_attempt(context, run, intent, &outcome)?;
+    let outcome = finish_attempt(context, run, operation, &outcome)?;
     let delivery = Delivery {
         outcomes: outcome
-            .map(|outcome| (intent, outcome))
+            .map(|outcome| (operation, outcome))
             .into_iter()
             .collect(),
         note: Some(note(command)),
@@ -124,7 +124,7 @@ fn settle_step<R: Rows>(
     Ok(())
 }
 
-fn note(command: &SettleStep) -> String {
+fn note(command: &CompleteStep) -> String {
     let what = match &command.outcome {
         StatedOutcome::Done(_) => "completed".to_owned(),
         StatedOutcome::Failed { code, .. } => format!("failed with {code}"),
@@ -146,7 +146,7 @@ fn note(command: &SettleStep) -> String {
 ///
 /// The step may have ended while the person found out what had happened. Its effect must still be undone. An output of
 /// `null` is one, too: the step returns nothing.
-fn is_about_step(command: &SettleStep) -> bool {
+fn is_about_step(command: &CompleteStep) -> bool {
     match (&command.step, &command.outcome) {
         (StepSelector::Entry(_), StatedOutcome::Done(output)) => !output.is_empty(),
         (StepSelector::Name(_), _) | (_, StatedOutcome::Failed { .. }) => false,
@@ -154,21 +154,21 @@ fn is_about_step(command: &SettleStep) -> bool {
 }
 
 /// Finds the one open step or undo that the command selects and that no worker executes.
-fn select(run: &Run, command: &SettleStep, level: FeatureLevel) -> Result<Selected, Rejected> {
-    let matches_selector = |intent: IntentNo, name: &Name| match &command.step {
-        StepSelector::Entry(entry) => *entry == intent,
+fn select(run: &Run, command: &CompleteStep, level: FeatureLevel) -> Result<Selected, Rejected> {
+    let matches_selector = |operation: OperationNo, name: &Name| match &command.step {
+        StepSelector::Entry(entry) => *entry == operation,
         StepSelector::Name(wanted) => wanted == name,
     };
     let steps = run
         .steps()
-        .filter(|(intent, step)| matches_selector(*intent, &step.step))
-        .map(|(intent, step)| (Selected::Step(intent), Some(&step.attempts)));
+        .filter(|(operation, step)| matches_selector(*operation, &step.step))
+        .map(|(operation, step)| (Selected::Step(operation), Some(&step.attempts)));
     let undos = run
         .undos
         .iter()
-        .filter(|undo| run.must_undo(undo) && run.step(undo.intent).is_none())
-        .filter(|undo| matches_selector(undo.intent, &undo.undo))
-        .map(|undo| (Selected::Undo(undo.intent), undo.attempts.as_ref()));
+        .filter(|undo| run.must_undo(undo) && run.step(undo.operation).is_none())
+        .filter(|undo| matches_selector(undo.operation, &undo.undo))
+        .map(|undo| (Selected::Undo(undo.operation), undo.attempts.as_ref()));
     let found: Vec<(Selected, Option<&Attempts>)> = steps.chain(undos).collect();
     let why = match found.as_slice() {
         [] => {
@@ -181,8 +181,8 @@ fn select(run: &Run, command: &SettleStep, level: FeatureLevel) -> Result<Select
             let step = &command.step;
             format!("it has no open step {step}; `{lists_them}` lists the open ones")
         }
-        [(Selected::Undo(intent), _)] if level >= levels::SECOND && is_about_step(command) => {
-            let undo = run.undo(*intent).map_or("", |undo| undo.undo.as_str());
+        [(Selected::Undo(operation), _)] if level >= levels::SECOND && is_about_step(command) => {
+            let undo = run.undo(*operation).map_or("", |undo| undo.undo.as_str());
             format!(
                 "step {} is not open any more; to mark its undo {undo} as completed, name it, or leave out the output",
                 command.step
@@ -197,7 +197,7 @@ fn select(run: &Run, command: &SettleStep, level: FeatureLevel) -> Result<Select
         [(selected, _)] => return Ok(*selected),
         several => {
             let found = several.iter().map(|(selected, _)| match selected {
-                Selected::Step(intent) | Selected::Undo(intent) => *intent,
+                Selected::Step(operation) | Selected::Undo(operation) => *operation,
             });
             ask_for_number(run, &command.step, &found.collect::<Vec<_>>())
         }
@@ -210,14 +210,14 @@ fn select(run: &Run, command: &SettleStep, level: FeatureLevel) -> Result<Select
 }
 
 /// Asks for the number of one of several open steps with the same name.
-fn ask_for_number(run: &Run, step: &StepSelector, open: &[IntentNo]) -> String {
-    if let Some(item) = open.iter().find(|intent| run.is_item(**intent)) {
+fn ask_for_number(run: &Run, step: &StepSelector, open: &[OperationNo]) -> String {
+    if let Some(item) = open.iter().find(|operation| run.is_item(**operation)) {
         return format!(
             "{step} is open for several items; name one by its number in `holdfast step list`, such as #{item}"
         );
     }
     let named = open.iter().take(NAMED_MAX);
-    let named: Vec<String> = named.map(|intent| format!("#{intent}")).collect();
+    let named: Vec<String> = named.map(|operation| format!("#{operation}")).collect();
     let more = if open.len() > NAMED_MAX { ", …" } else { "" };
     let named = named.join(", ");
     format!("{step} is open several times; name one of {named}{more}")

@@ -1,4 +1,4 @@
-//! `Group`: the clock, the feature level and the leader on which all replicas of a partition agree.
+//! `PartitionRow`: the clock, the feature level and the leader on which all replicas of a partition agree.
 
 use crate::{
     ids::{FeatureLevel, Name},
@@ -8,7 +8,7 @@ use crate::{
 
 /// What all replicas of a partition have agreed on.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Group {
+pub struct PartitionRow {
     /// Never goes back.
     pub level: FeatureLevel,
     /// Never goes back.
@@ -23,7 +23,7 @@ pub struct Group {
     pub incarnation: u8,
 }
 
-impl Default for Group {
+impl Default for PartitionRow {
     fn default() -> Self {
         Self {
             level: levels::FIRST,
@@ -36,8 +36,8 @@ impl Default for Group {
     }
 }
 
-impl Group {
-    /// The group after its clock has jumped forward to this time.
+impl PartitionRow {
+    /// The partition after its clock has jumped forward to this time.
     #[must_use]
     pub fn after_jump(self, to: Timestamp) -> Self {
         let by = to.since(self.clock);

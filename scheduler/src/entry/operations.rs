@@ -1,11 +1,11 @@
-//! Intents: the operations of workflow code that a run records.
+//! Operations: the operations of workflow code that a run records.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use crate::{
-    ids::{Digest, IntentNo, LimitName, Name, ParentSpan, Protocol, RunId, StepKey, Token},
+    ids::{Digest, LimitName, Name, OperationNo, ParentSpan, Protocol, RunId, StepKey, Token},
     time::{Millis, Timestamp},
     values::{
         attribute::Attribute, child::ChildRefusal, retry_policy::RetryPolicy, step::Certainty,
@@ -18,70 +18,70 @@ const COMPOSES_OPERATIONS: Protocol = Protocol(3);
 
 /// One operation of workflow code.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Intent {
+pub struct Operation {
     /// Must be the run's next number.
-    pub number: IntentNo,
+    pub number: OperationNo,
     pub key: StepKey,
     /// The digest of the arguments.
     pub digest: Digest,
-    pub kind: IntentKind,
+    pub kind: OperationKind,
 }
 
-impl Intent {
+impl Operation {
     pub fn token(&self) -> Option<Token> {
         match &self.kind {
-            IntentKind::Wait { token, .. } => *token,
-            IntentKind::Step(_)
-            | IntentKind::Child(_)
-            | IntentKind::Map(_)
-            | IntentKind::Timer(_)
-            | IntentKind::Record(_)
-            | IntentKind::Publish { .. }
-            | IntentKind::SetAttribute { .. }
-            | IntentKind::Withdraw(_)
-            | IntentKind::UndoTo(_)
-            | IntentKind::Fold(_)
-            | IntentKind::Complete(_)
-            | IntentKind::Fail { .. } => None,
+            OperationKind::Wait { token, .. } => *token,
+            OperationKind::Step(_)
+            | OperationKind::Child(_)
+            | OperationKind::Map(_)
+            | OperationKind::Timer(_)
+            | OperationKind::Record(_)
+            | OperationKind::Publish { .. }
+            | OperationKind::SetAttribute { .. }
+            | OperationKind::Withdraw(_)
+            | OperationKind::UndoTo(_)
+            | OperationKind::Fold(_)
+            | OperationKind::Complete(_)
+            | OperationKind::Fail { .. } => None,
         }
     }
 
-    /// The number of the next intent. The items of a map have the numbers in between.
-    pub fn next_number(&self) -> IntentNo {
+    /// The number of the next operation. The items of a map have the numbers in between.
+    pub fn next_number(&self) -> OperationNo {
         let items = match &self.kind {
-            IntentKind::Map(map) => map.items,
-            IntentKind::Step(_)
-            | IntentKind::Child(_)
-            | IntentKind::Timer(_)
-            | IntentKind::Wait { .. }
-            | IntentKind::Record(_)
-            | IntentKind::Publish { .. }
-            | IntentKind::SetAttribute { .. }
-            | IntentKind::Withdraw(_)
-            | IntentKind::UndoTo(_)
-            | IntentKind::Fold(_)
-            | IntentKind::Complete(_)
-            | IntentKind::Fail { .. } => 0,
+            OperationKind::Map(map) => map.items,
+            OperationKind::Step(_)
+            | OperationKind::Child(_)
+            | OperationKind::Timer(_)
+            | OperationKind::Wait { .. }
+            | OperationKind::Record(_)
+            | OperationKind::Publish { .. }
+            | OperationKind::SetAttribute { .. }
+            | OperationKind::Withdraw(_)
+            | OperationKind::UndoTo(_)
+            | OperationKind::Fold(_)
+            | OperationKind::Complete(_)
+            | OperationKind::Fail { .. } => 0,
         };
-        IntentNo(self.number.0.saturating_add(items).saturating_add(1))
+        OperationNo(self.number.0.saturating_add(items).saturating_add(1))
     }
 
     /// What the workflow has passed to the operation, or has recorded with it.
     pub fn payload(&self) -> Option<&Bytes> {
         match &self.kind {
-            IntentKind::Step(spec) => Some(&spec.input),
-            IntentKind::Child(spec) => Some(&spec.input),
-            IntentKind::Map(spec) => Some(&spec.step.input),
-            IntentKind::Record(value)
-            | IntentKind::Publish { value, .. }
-            | IntentKind::Complete(value)
-            | IntentKind::Fold(value) => Some(value),
-            IntentKind::Timer(_)
-            | IntentKind::Wait { .. }
-            | IntentKind::SetAttribute { .. }
-            | IntentKind::Withdraw(_)
-            | IntentKind::UndoTo(_)
-            | IntentKind::Fail { .. } => None,
+            OperationKind::Step(spec) => Some(&spec.input),
+            OperationKind::Child(spec) => Some(&spec.input),
+            OperationKind::Map(spec) => Some(&spec.step.input),
+            OperationKind::Record(value)
+            | OperationKind::Publish { value, .. }
+            | OperationKind::Complete(value)
+            | OperationKind::Fold(value) => Some(value),
+            OperationKind::Timer(_)
+            | OperationKind::Wait { .. }
+            | OperationKind::SetAttribute { .. }
+            | OperationKind::Withdraw(_)
+            | OperationKind::UndoTo(_)
+            | OperationKind::Fail { .. } => None,
         }
     }
 
@@ -89,31 +89,31 @@ impl Intent {
     pub fn opens(&self) -> bool {
         matches!(
             self.kind,
-            IntentKind::Step(_)
-                | IntentKind::Child(_)
-                | IntentKind::Map(_)
-                | IntentKind::Timer(_)
-                | IntentKind::Wait { .. }
-                | IntentKind::UndoTo(_)
+            OperationKind::Step(_)
+                | OperationKind::Child(_)
+                | OperationKind::Map(_)
+                | OperationKind::Timer(_)
+                | OperationKind::Wait { .. }
+                | OperationKind::UndoTo(_)
         )
     }
 
     /// The protocol that a worker needs to replay the operation.
     pub fn protocol(&self) -> Protocol {
         match self.kind {
-            IntentKind::Child(_)
-            | IntentKind::Map(_)
-            | IntentKind::Withdraw(_)
-            | IntentKind::UndoTo(_)
-            | IntentKind::Fold(_) => COMPOSES_OPERATIONS,
-            IntentKind::Step(_)
-            | IntentKind::Timer(_)
-            | IntentKind::Wait { .. }
-            | IntentKind::Record(_)
-            | IntentKind::Publish { .. }
-            | IntentKind::SetAttribute { .. }
-            | IntentKind::Complete(_)
-            | IntentKind::Fail { .. } => Protocol::FIRST,
+            OperationKind::Child(_)
+            | OperationKind::Map(_)
+            | OperationKind::Withdraw(_)
+            | OperationKind::UndoTo(_)
+            | OperationKind::Fold(_) => COMPOSES_OPERATIONS,
+            OperationKind::Step(_)
+            | OperationKind::Timer(_)
+            | OperationKind::Wait { .. }
+            | OperationKind::Record(_)
+            | OperationKind::Publish { .. }
+            | OperationKind::SetAttribute { .. }
+            | OperationKind::Complete(_)
+            | OperationKind::Fail { .. } => Protocol::FIRST,
         }
     }
 
@@ -121,13 +121,13 @@ impl Intent {
     pub fn is_ending(&self) -> bool {
         matches!(
             self.kind,
-            IntentKind::Fold(_) | IntentKind::Complete(_) | IntentKind::Fail { .. }
+            OperationKind::Fold(_) | OperationKind::Complete(_) | OperationKind::Fail { .. }
         )
     }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum IntentKind {
+pub enum OperationKind {
     Step(StepSpec),
     /// Starts another run.
     Child(ChildSpec),
@@ -156,9 +156,9 @@ pub enum IntentKind {
         value: Attribute,
     },
     Withdraw(Withdrawal),
-    /// Undoes the steps since this intent while the run goes on. Its outcome comes after the last
+    /// Undoes the steps since this operation while the run goes on. Its outcome comes after the last
     /// undo.
-    UndoTo(IntentNo),
+    UndoTo(OperationNo),
     /// Drops the journal before this row. The workflow function begins again with this state.
     Fold(Bytes),
     Complete(Bytes),
@@ -173,16 +173,16 @@ pub enum IntentKind {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Withdrawal {
     /// All of them except the waits.
-    pub operations: Vec<IntentNo>,
+    pub operations: Vec<OperationNo>,
     /// A signal that one of these has received is kept for the next wait.
-    pub waits: Vec<IntentNo>,
+    pub waits: Vec<OperationNo>,
     /// The child runs among the operations. They are cancelled.
     pub children: Vec<RunId>,
 }
 
 impl Withdrawal {
     /// The numbers of all operations.
-    pub fn all(&self) -> impl Iterator<Item = IntentNo> {
+    pub fn all(&self) -> impl Iterator<Item = OperationNo> {
         self.operations.iter().chain(&self.waits).copied()
     }
 }
@@ -218,7 +218,7 @@ pub struct StepSpec {
     pub output_shape: Option<Arc<str>>,
 }
 
-/// A child run as workflow code describes it. The digest of its input is that of the intent.
+/// A child run as workflow code describes it. The digest of its input is that of the operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChildSpec {
     pub run: RunId,
@@ -238,7 +238,7 @@ pub struct MapSpec {
     /// The step of each item, which only the driver executes. It has the input of the first item,
     /// for people: the driver knows all of them.
     pub step: StepSpec,
-    /// The number of items. They have the numbers after that of the intent.
+    /// The number of items. They have the numbers after that of the operation.
     pub items: u32,
     /// How many items may be in progress at the same time.
     pub in_flight_max: u32,

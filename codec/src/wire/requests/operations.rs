@@ -1,13 +1,13 @@
-//! Checks the operations that workflow functions request, and turns them into intents.
+//! Checks the operations that workflow functions request, and turns them into operations.
 
 use holdfast_proto::v1;
 use holdfast_scheduler::{
     bounds,
     entry::{
-        Certainty, GiveUp, Intent, IntentKind, MapSpec, RetryPolicy, StepSpec, TimerSpec,
+        Certainty, GiveUp, MapSpec, Operation, OperationKind, RetryPolicy, StepSpec, TimerSpec,
         Withdrawal,
     },
-    ids::{Digest, IntentNo, Name, StepKey},
+    ids::{Digest, Name, OperationNo, StepKey},
     time::{Millis, Timestamp},
     values::step::truncated_to,
 };
@@ -29,22 +29,22 @@ pub(super) fn step_key(key: v1::StepKey) -> StepKey {
     }
 }
 
-pub(super) fn intent(intent: v1::Intent) -> Checked<Intent> {
+pub(super) fn operation(operation: v1::Intent) -> Checked<Operation> {
     use v1::intent::Kind;
-    let kind = match required("intent", intent.kind)? {
-        Kind::Step(step) => IntentKind::Step(step_spec(step)?),
-        Kind::Child(child) => IntentKind::Child(child_spec(child)?),
-        Kind::Map(map) => IntentKind::Map(MapSpec {
+    let kind = match required("intent", operation.kind)? {
+        Kind::Step(step) => OperationKind::Step(step_spec(step)?),
+        Kind::Child(child) => OperationKind::Child(child_spec(child)?),
+        Kind::Map(map) => OperationKind::Map(MapSpec {
             step: step_spec(required("map.step", map.step)?)?,
             items: map.items,
             in_flight_max: map.max_in_flight,
             settle: map.settle,
         }),
         Kind::Timer(timer) if timer.at_unix_ms != 0 => {
-            IntentKind::Timer(TimerSpec::At(Timestamp(timer.at_unix_ms)))
+            OperationKind::Timer(TimerSpec::At(Timestamp(timer.at_unix_ms)))
         }
-        Kind::Timer(timer) => IntentKind::Timer(TimerSpec::After(Millis(timer.delay_ms))),
-        Kind::Wait(wait) => IntentKind::Wait {
+        Kind::Timer(timer) => OperationKind::Timer(TimerSpec::After(Millis(timer.delay_ms))),
+        Kind::Wait(wait) => OperationKind::Wait {
             signal: name("wait.signal", &wait.signal)?,
             timeout: optional_span(wait.timeout_ms),
             ask: (!wait.ask.is_empty()).then(|| question(&wait.ask)),
@@ -54,35 +54,37 @@ pub(super) fn intent(intent: v1::Intent) -> Checked<Intent> {
             yes_or_no: wait.yes_or_no,
             shape: (!wait.shape.is_empty()).then(|| wait.shape.into()),
         },
-        Kind::Record(value) => IntentKind::Record(payload("a recorded value", value)?),
-        Kind::Publish(publish) => IntentKind::Publish {
+        Kind::Record(value) => OperationKind::Record(payload("a recorded value", value)?),
+        Kind::Publish(publish) => OperationKind::Publish {
             view: name("publish.view", &publish.view)?,
             value: payload("a view's value", publish.value)?,
         },
         Kind::SetAttribute(change) => {
             let (name, value) = attribute(change)?;
-            IntentKind::SetAttribute { name, value }
+            OperationKind::SetAttribute { name, value }
         }
         Kind::Withdraw(withdrawal) => {
             let children = withdrawal.child_runs.iter().map(|id| run_id(id));
-            IntentKind::Withdraw(Withdrawal {
-                operations: withdrawal.operations.into_iter().map(IntentNo).collect(),
-                waits: withdrawal.waits.into_iter().map(IntentNo).collect(),
+            OperationKind::Withdraw(Withdrawal {
+                operations: withdrawal.operations.into_iter().map(OperationNo).collect(),
+                waits: withdrawal.waits.into_iter().map(OperationNo).collect(),
                 children: children.collect::<Checked<_>>()?,
             })
         }
-        Kind::UndoTo(mark) => IntentKind::UndoTo(IntentNo(mark)),
-        Kind::Fold(state) => IntentKind::Fold(large_payload("the state of a fold", state)?),
-        Kind::Complete(output) => IntentKind::Complete(large_payload("the run's output", output)?),
-        Kind::Fail(failure) => IntentKind::Fail {
+        Kind::UndoTo(mark) => OperationKind::UndoTo(OperationNo(mark)),
+        Kind::Fold(state) => OperationKind::Fold(large_payload("the state of a fold", state)?),
+        Kind::Complete(output) => {
+            OperationKind::Complete(large_payload("the run's output", output)?)
+        }
+        Kind::Fail(failure) => OperationKind::Fail {
             code: failure.code,
             message: failure.message,
         },
     };
-    Ok(Intent {
-        number: IntentNo(intent.entry),
-        key: step_key(required("intent.key", intent.key)?),
-        digest: Digest(intent.digest),
+    Ok(Operation {
+        number: OperationNo(operation.entry),
+        key: step_key(required("intent.key", operation.key)?),
+        digest: Digest(operation.digest),
         kind,
     })
 }

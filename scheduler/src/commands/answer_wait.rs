@@ -1,4 +1,4 @@
-//! `Resolve`: answers a wait by its token; the first answer counts, and a repeat of it succeeds too.
+//! `AnswerWait`: answers a wait by its token; the first answer counts, and a repeat of it succeeds too.
 //!
 //! A signal with the name of the wait (`signal`) answers it as well, and its token is spent with
 //! that.
@@ -11,8 +11,8 @@ use crate::{
     apply_context::ApplyContext,
     bounds,
     commands::{ending::store_or_finish, run_status, store_part},
-    entry::Resolve,
-    ids::{Digest, IntentNo, Name, PayloadId, RunId, Token},
+    entry::AnswerWait,
+    ids::{Digest, Name, OperationNo, PayloadId, RunId, Token},
     journal::Delivery,
     reply::{Outcome, Rejected, Reply},
     rows::{Fault, Key, Row, Rows, TypedRows},
@@ -21,7 +21,7 @@ use crate::{
 
 pub fn apply<R: Rows>(
     context: &mut ApplyContext<'_, R>,
-    command: &Resolve,
+    command: &AnswerWait,
 ) -> Result<Reply, Fault> {
     if command.payload.len() > bounds::INLINE_PAYLOAD_BYTES_MAX {
         return Ok(Rejected::payload_too_large("the answer", command.payload.len()).into());
@@ -41,7 +41,7 @@ pub fn apply<R: Rows>(
     }
     let run = context.run(&command.run)?;
     let open = run.and_then(|run| open_wait(&run, &question).map(|wait| (run, wait)));
-    let Some((run, (intent, signal))) = open else {
+    let Some((run, (operation, signal))) = open else {
         let why = "is not waiting for this answer any more".to_owned();
         return Ok(token_spent(&command.run, why));
     };
@@ -58,9 +58,9 @@ pub fn apply<R: Rows>(
     };
     let mut run = Arc::unwrap_or_clone(run);
     store_part::require_protocol(&mut run, &command.payload, context.level);
-    run.open.remove(&intent);
+    run.open.remove(&operation);
     let delivery = Delivery {
-        outcomes: vec![(intent, Outcome::Done(command.payload.clone()))],
+        outcomes: vec![(operation, Outcome::Done(command.payload.clone()))],
         note: Some(format!("{} was answered{}", answer.signal, by(&answer))),
         ..Delivery::default()
     };
@@ -84,13 +84,13 @@ pub fn apply<R: Rows>(
 pub fn register_token<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &Run,
-    intent: IntentNo,
+    operation: OperationNo,
     token: Token,
 ) {
     let question = Question {
         run: run.id.clone(),
         generation: run.generation,
-        intent,
+        operation,
         answer: None,
     };
     context.put(Key::Token(token), Row::Question(Arc::new(question)));
@@ -104,11 +104,11 @@ pub fn delete_folded_tokens<R: Rows>(context: &mut ApplyContext<'_, R>, answers:
 }
 
 /// The wait of a question and the signal that it expects, if it is still open.
-fn open_wait(run: &Run, question: &Question) -> Option<(IntentNo, Name)> {
-    let intent = question.intent;
+fn open_wait(run: &Run, question: &Question) -> Option<(OperationNo, Name)> {
+    let operation = question.operation;
     let same_generation = run.generation == question.generation;
-    match &run.open.get(&intent)?.kind {
-        OpenKind::Wait { signal, .. } if same_generation => Some((intent, signal.clone())),
+    match &run.open.get(&operation)?.kind {
+        OpenKind::Wait { signal, .. } if same_generation => Some((operation, signal.clone())),
         OpenKind::Wait { .. }
         | OpenKind::Step(_)
         | OpenKind::Timer { .. }

@@ -1,0 +1,188 @@
+//! Accepts the operations of an Advance: opens steps, maps, timers and waits, and records the others.
+
+use std::sync::Arc;
+
+use super::{
+    Changes,
+    withdraw::{close_waits, withdraw},
+};
+use crate::{
+    apply_context::ApplyContext,
+    commands::{
+        answer_wait::register_token, children::start_child, grant_lease::remember_undo,
+        limit_queue::schedule_step, signal, undos,
+    },
+    entry::{Advance, Certainty, Operation, OperationKind, StepSpec, TimerSpec},
+    ids::FeatureLevel,
+    levels,
+    reply::{End, Outcome},
+    rows::{Fault, Key, Row, Rows},
+    values::{
+        map::Map,
+        run::{OpenKind, Run},
+        step::{Phase, Step, truncated},
+    },
+};
+
+/// While the driver has unseen deliveries, the run cannot end: the workflow may react to them.
+pub(super) fn accept<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    advance: &Advance,
+    has_unseen_deliveries: bool,
+    changes: &mut Changes,
+) -> Result<(), Fault> {
+    if context.level >= levels::SECOND {
+        run.add_warnings(&advance.warnings);
+    }
+    let accepted = &mut changes.accepted_operations;
+    accepted.reserve_exact(advance.operations.len());
+    for operation in &advance.operations {
+        let must_wait = match operation.kind {
+            OperationKind::Fold(_) => has_unseen_deliveries || run.has_unfinished_steps(),
+            _ => operation.is_ending() && has_unseen_deliveries,
+        };
+        if !run.is_live() || must_wait {
+            break;
+        }
+        run.next_operation = operation.next_number();
+        let recorded = recorded(operation.clone(), context.level);
+        changes.accepted_operations.push(recorded);
+        match &operation.kind {
+            OperationKind::Step(spec) => open_step(context, run, operation, spec)?,
+            OperationKind::Child(spec) => {
+                let outcome = start_child(context, run, operation, spec)?;
+                changes
+                    .undelivered_outcomes
+                    .extend(outcome.map(|outcome| (operation.number, outcome)));
+            }
+            OperationKind::Map(spec) => {
+                let map = Map::new(operation.number, operation.key.clone(), spec.clone());
+                run.maps.push(map);
+            }
+            OperationKind::Timer(spec) => {
+                let outcome = open_timer(context, run, operation, *spec);
+                changes
+                    .undelivered_outcomes
+                    .extend(outcome.map(|outcome| (operation.number, outcome)));
+            }
+            OperationKind::Wait { .. } => {
+                let outcome = open_wait(context, run, operation)?;
+                changes
+                    .undelivered_outcomes
+                    .extend(outcome.map(|outcome| (operation.number, outcome)));
+            }
+            OperationKind::Record(_) => {}
+            OperationKind::Publish { view, value } => {
+                let key = Key::View(run.id.clone(), view.clone());
+                context.put(key, Row::Bytes(value.clone()));
+            }
+            OperationKind::SetAttribute { name, value } => run.set_attribute(name, value),
+            OperationKind::Withdraw(withdrawal) => withdraw(context, run, withdrawal, changes)?,
+            OperationKind::UndoTo(mark) => undos::undo_to(context, run, operation, *mark)?,
+            OperationKind::Fold(_) => {
+                close_waits(context, run, changes)?;
+                changes.is_folded = true;
+            }
+            OperationKind::Complete(output) => changes.end = Some(End::Completed(output.clone())),
+            OperationKind::Fail { code, message } => {
+                let (code, message) = (code.clone(), truncated(message));
+                changes.end = Some(End::Failed { code, message });
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The operation as the journal has it. Earlier releases do not know which payloads are expected.
+fn recorded(mut operation: Operation, level: FeatureLevel) -> Operation {
+    if level < levels::SECOND {
+        match &mut operation.kind {
+            OperationKind::Wait { shape, .. } => *shape = None,
+            OperationKind::Step(spec) => spec.output_shape = None,
+            _ => {}
+        }
+    }
+    operation
+}
+
+fn open_step<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    operation: &Operation,
+    spec: &StepSpec,
+) -> Result<(), Fault> {
+    let input_seq = run.next_seq; // the journal row of this Advance
+    let step = Step::new(spec, input_seq, context.now);
+    let kind = OpenKind::Step(Arc::new(step));
+    run.add_open_operation(operation.number, operation.key.clone(), kind);
+    if run.keep_key(operation) && matches!(spec.certainty, Certainty::Reconcile(_)) {
+        // It may have happened before the restart.
+        remember_undo(run, operation.number);
+        if let Some(step) = run.step_mut(operation.number) {
+            step.phase = Phase::Probe;
+        }
+    }
+    if !spec.limits.is_empty() {
+        schedule_step(context, run, operation.number)?;
+    }
+    Ok(())
+}
+
+/// Returns the outcome of a timer that is due already.
+fn open_timer<R: Rows>(
+    context: &ApplyContext<'_, R>,
+    run: &mut Run,
+    operation: &Operation,
+    spec: TimerSpec,
+) -> Option<Outcome> {
+    let due = match spec {
+        TimerSpec::After(span) => context.now.after(span),
+        TimerSpec::At(at) => at,
+    };
+    if due <= context.now {
+        return Some(Outcome::Fired);
+    }
+    run.add_open_operation(
+        operation.number,
+        operation.key.clone(),
+        OpenKind::Timer { due },
+    );
+    None
+}
+
+/// Returns the outcome of a wait whose signal has arrived before.
+fn open_wait<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    operation: &Operation,
+) -> Result<Option<Outcome>, Fault> {
+    let OperationKind::Wait {
+        signal,
+        timeout,
+        ask,
+        token,
+        yes_or_no,
+        shape,
+    } = &operation.kind
+    else {
+        return Ok(None);
+    };
+    if let Some(token) = token {
+        register_token(context, run, operation.number, *token);
+    }
+    if let Some(payload) = signal::take_buffered(context, run, signal)? {
+        return Ok(Some(Outcome::Done(payload)));
+    }
+    let kind = OpenKind::Wait {
+        signal: signal.clone(),
+        due: timeout.map(|timeout| context.now.after(timeout)),
+        ask: ask.clone(),
+        token: *token,
+        yes_or_no: *yes_or_no,
+        shape: shape.clone().filter(|_| context.level >= levels::SECOND),
+        since: context.now,
+    };
+    run.add_open_operation(operation.number, operation.key.clone(), kind);
+    Ok(None)
+}
