@@ -296,3 +296,51 @@ fn the_image_runs_a_node_without_root_and_checks_its_health() {
     // With --help the program only checks the words before it.
     call_args(&[&command[1..], &["--help"]].concat()).exits_with(0, &[]);
 }
+
+/// The arguments with which the timer in this file verifies backups.
+fn arguments_of_timer(file: &str) -> Vec<String> {
+    let text = std::fs::read_to_string(root().join(file)).unwrap();
+    let is_command = |line: &&str| line.replace(',', "").contains("backup verify ");
+    let line = text.lines().find(is_command).unwrap();
+    let (_, arguments) = line.split_once('[').or(line.split_once(' ')).unwrap();
+    let arguments = arguments.split([' ', ',', ']', '"']);
+    let arguments = arguments.filter(|argument| !argument.is_empty());
+    arguments.map(str::to_owned).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_timer_of_each_package_verifies_the_newest_backup() {
+    let test = TestCluster::one_node().await;
+    let path = |name: &str| test.folder().join(name).display().to_string();
+    let (backups, copy, address) = (path("backups"), path("copy"), &test.endpoints()[0]);
+    std::fs::create_dir(&copy).unwrap();
+    test.call(&format!("cluster set backup.to={backups}"))
+        .exits_with(0, &[]);
+    // With `--every`, a program repeats its work by itself.
+    for (file, times) in [
+        ("docker/compose.yaml", 2),
+        ("deploy/debian/holdfast-verify.service", 1),
+        ("deploy/kubernetes/verify.yaml", 1),
+    ] {
+        let arguments = arguments_of_timer(file);
+        let arguments = arguments.iter().map(|argument| match argument.as_str() {
+            "/backups" => &backups,
+            "/copy" | "/var/cache/holdfast" => &copy,
+            "holdfast:7100" => address,
+            "1d" => "200ms",
+            other => other,
+        });
+        let timer = ProcessSpec::new("timer", PROGRAM, path(&file.replace('/', "-")))
+            .args(arguments)
+            .env("HOLDFAST_ENDPOINTS", address);
+        let timer = Process::start(timer).unwrap();
+        test.wait_until(&format!("{file} has verified a backup"), async |_| {
+            (timer.log_tail(200).matches("is intact").count() >= times).then_some(())
+        })
+        .await;
+        if times == 1 {
+            assert!(timer.wait_exit(TIMEOUT).await.unwrap().success());
+        }
+    }
+    assert_eq!(std::fs::read_dir(&copy).unwrap().count(), 0);
+}
