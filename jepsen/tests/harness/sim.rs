@@ -43,9 +43,9 @@ fn seeds_that_failed_before_are_valid() {
 
 #[test]
 fn random_histories_violate_no_invariant_and_reach_every_state() {
-    // Twice as many as reach every state. `make chaos` plays thousands, with an optimized program.
+    // The rarest state comes once in several hundred seeds. `make chaos` plays thousands, with an optimized program.
     let campaign = Campaign {
-        seeds: chosen_seeds().unwrap_or(0..250),
+        seeds: chosen_seeds().unwrap_or(0..700),
         time_limit: None,
         threads: 2,
     };

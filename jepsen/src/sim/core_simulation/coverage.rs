@@ -42,6 +42,7 @@ milestones! {
 
     Start "command start", Signal "command signal", Cancel "command cancel",
     Terminate "command terminate", Pause "command pause", Resume "command resume",
+    Delete "command delete",
     Retry "command retry", Attach "command attach", Advance "command advance",
     Report "command report", Progress "command progress", SaveValue "command save value",
     StorePart "command store part", Return "command return",
@@ -407,8 +408,8 @@ fn kind_of_client_command(command: &ClientCommand) -> Milestone {
         ClientCommand::MoveRun(_) => Milestone::MoveRun,
         ClientCommand::RestartRun(_) => Milestone::RestartRun,
         ClientCommand::SetLimit(_) => Milestone::SetLimit,
-        // The generator deletes no runs. `scheduler/tests/table` tries that in every state.
-        ClientCommand::Noop(_) | ClientCommand::ChangeRun(RunAction::Delete, _) => Milestone::Noop,
+        ClientCommand::ChangeRun(RunAction::Delete, _) => Milestone::Delete,
+        ClientCommand::Noop(_) => Milestone::Noop,
         ClientCommand::AnswerWait(_) => Milestone::AnswerWait,
         ClientCommand::CompleteStep(_) => Milestone::Settle,
         ClientCommand::SetSetting(_) => Milestone::SetSetting,

@@ -348,8 +348,12 @@ fn describe_leader_command(command: &LeaderCommand) -> String {
             format!("fire what is due until {up_to}, at most {at_most} runs")
         }
         LeaderCommand::CollectExpiredRuns(collect) => format!(
-            "collect runs that completed before {}, ended otherwise before {}, and ids before {}, at most {} runs",
-            collect.completed_before, collect.failed_before, collect.ids_before, collect.max_runs
+            "collect runs that completed before {}, ended otherwise before {}, and ids before {}, at most {} runs; exceptions: {:?}",
+            collect.completed_before,
+            collect.failed_before,
+            collect.ids_before,
+            collect.max_runs,
+            collect.of_workflows
         ),
         LeaderCommand::Repair(run) => format!("repair {run}"),
         LeaderCommand::RunSchedule(run) => match run.passed {

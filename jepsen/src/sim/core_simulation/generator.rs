@@ -19,7 +19,7 @@ use holdfast_scheduler::{
     effect::{Effect, Needs},
     entry::{
         Advance, Attach, Audited, BecomeLeader, Body, ClientCommand, CollectExpiredRuns, Command,
-        Entry, ExpireLeases, GrantLease, LeaderCommand, Requester, Work,
+        Entry, ExpireLeases, GrantLease, LeaderCommand, Requester, RunAction, Work, WorkflowCutoff,
     },
     ids::{
         Epoch, Fence, LimitName, Name, NodeId, ProcessId, Protocol, RequestId, RunId, SessionId,
@@ -27,7 +27,7 @@ use holdfast_scheduler::{
     },
     large_payload, levels,
     reply::Reply,
-    rows::{Key, Row, TypedRows},
+    rows::{Key, RetentionClass, Row, TypedRows},
     time::{Millis, Timestamp},
     values::run::{PartitionRow, Run},
 };
@@ -218,6 +218,12 @@ impl Generator {
             .chance_per_mille(self.swarm.leader_changes_per_mille)
         {
             return self.change_leader();
+        }
+        if self.swarm.has_deletions() && self.dice.chance(4) {
+            // Alone in its entry, because the invariants see only what an entry leaves behind.
+            let delete = Command::Client(RunAction::Delete.command(self.change()));
+            let delete = self.sometimes_audited(delete);
+            return self.apply_commands(vec![delete]).map(drop);
         }
         let count = self.next_command_count();
         let mut proposed = Vec::new();
@@ -515,18 +521,30 @@ impl Generator {
     /// be in the future.
     fn collect(&mut self) -> LeaderCommand {
         let now = self.partition_row().steady_clock();
+        let has_own_retention = self.swarm.has_deletions();
         let mut before = || {
             let ago_ms = [0, 5_000, 60_000, 600_000][self.dice.index(3)];
             let before = Timestamp(now.0.saturating_sub(ago_ms));
             before.after(Millis(if self.dice.chance(5) { 5_000 } else { 0 }))
         };
         let (completed, failed, ids) = (before(), before(), before());
+        let classes = [
+            RetentionClass::Completed,
+            RetentionClass::Failed,
+            RetentionClass::Id,
+        ];
+        let classes = classes.into_iter().filter(|_| has_own_retention);
+        let of_workflows = classes.map(|class| WorkflowCutoff {
+            class,
+            workflow: name("order"),
+            before: before(),
+        });
         LeaderCommand::CollectExpiredRuns(CollectExpiredRuns {
             completed_before: completed,
             failed_before: failed,
             ids_before: ids,
+            of_workflows: of_workflows.collect(),
             max_runs: 1 + self.dice.below_u32(3),
-            of_workflows: Vec::new(),
         })
     }
 

@@ -25,6 +25,7 @@ use std::{
 use bytes::Bytes;
 use holdfast_scheduler::{
     apply::Applied,
+    commands::change_run::delete::digest_of,
     entry::{
         Body, ClientCommand, CollectExpiredRuns, Command, CompleteStep, Entry, LeaderCommand,
         RunAction, Start, StepSpec,
@@ -34,7 +35,7 @@ use holdfast_scheduler::{
         RunId, SerialKey, SessionId, StepKey, Token,
     },
     reply::{Advanced, JournalRow, Reply, Status},
-    rows::{Key, Row},
+    rows::{Key, RetentionClass, Row},
     time::Timestamp,
     values::{
         run::{Run, Session},
@@ -113,13 +114,26 @@ impl Observation<'_> {
         else {
             return false;
         };
+        if self.deletes_by_hand(id) {
+            return true;
+        }
         let mut new_generations = self.new_generations().filter(|(run, _)| *run == id);
         let continues = new_generations
             .next()
             .is_some_and(|(_, generation)| generation.0 > 1);
-        let is_expired =
-            |collect: &CollectExpiredRuns| finished.ended_steadily() < collect.ids_before;
+        let is_expired = |collect: &CollectExpiredRuns| {
+            finished.ended_steadily() < collect.cutoff(RetentionClass::Id, &finished.workflow)
+        };
         finished.forgotten && !continues && self.has_collect(is_expired)
+    }
+
+    /// Whether a person deletes this run or one above it, and the digest of its id stays.
+    fn deletes_by_hand(&self, id: &RunId) -> bool {
+        let is_requested = self
+            .client_commands()
+            .any(|(command, _)| matches!(command, ClientCommand::ChangeRun(RunAction::Delete, _)));
+        let digest = || Key::Deleted(digest_of(id.as_str()));
+        is_requested && self.writes.iter().any(|write| write.key == digest())
     }
 
     /// Whether the entry deletes everything about a run except its final status.
@@ -194,6 +208,8 @@ pub struct InvariantChecker {
     /// The parts of large payloads that are stored.
     parts: BTreeSet<(RunId, PayloadId, u32)>,
     sessions: BTreeMap<SessionId, Arc<Session>>,
+    /// The digests of the ids that people have deleted.
+    deleted: BTreeSet<RunId>,
     /// What completed runs have returned.
     outputs_of_runs: BTreeSet<(RunId, Bytes)>,
 }
@@ -302,6 +318,7 @@ enum OperationRequest {
 impl InvariantChecker {
     pub fn check(&mut self, entry: &Observation<'_>) -> Result<(), Violation> {
         self.check_clock(entry)?;
+        self.check_deleted_ids(entry)?;
         self.check_schedules(entry)?;
         self.check_turns(entry)?;
         self.check_order(entry)?;
@@ -407,6 +424,22 @@ impl InvariantChecker {
         self.record_cancels(entry);
         self.attempts_with_result.clear();
         self.reported_attempts.clear();
+    }
+
+    /// No run begins with the id of one that a person has deleted, until that id has expired.
+    fn check_deleted_ids(&mut self, entry: &Observation<'_>) -> Result<(), Violation> {
+        for write in entry.writes {
+            match (&write.key, &write.after) {
+                (Key::Deleted(digest), Some(_)) => self.deleted.insert(digest.clone()),
+                (Key::Deleted(digest), None) => self.deleted.remove(digest),
+                _ => continue,
+            };
+        }
+        for (id, _) in entry.new_generations().filter(|_| !self.deleted.is_empty()) {
+            let is_deleted = self.deleted.contains(&digest_of(id.as_str()));
+            require!(!is_deleted, "S3", "run {id} was deleted, and began again");
+        }
+        Ok(())
     }
 
     /// Records acknowledged cancels. From the next entry on, these runs get no new work.

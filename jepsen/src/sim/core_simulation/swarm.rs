@@ -210,6 +210,12 @@ impl Swarm {
         self.entries.is_multiple_of(4)
     }
 
+    /// Whether people delete runs, and a workflow has a retention of its own. As with schedules, the dice do not decide
+    /// this.
+    pub fn has_deletions(&self) -> bool {
+        self.entries % 11 == 2
+    }
+
     pub fn next_action(&self, dice: &mut Dice) -> Action {
         self.actions[dice.weighted(&self.weights)]
     }

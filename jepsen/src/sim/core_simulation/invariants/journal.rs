@@ -6,12 +6,12 @@ use bytes::Bytes;
 
 use holdfast_scheduler::{
     entry::{
-        Audited, Body, ClientCommand, Command, LeaderCommand, Operation, OperationKind, TimerSpec,
-        Withdrawal,
+        Audited, Body, ClientCommand, CollectExpiredRuns, Command, LeaderCommand, Operation,
+        OperationKind, TimerSpec, Withdrawal,
     },
     ids::{Fence, Generation, OperationNo, RunId, Token},
     reply::{End, JournalRow, Outcome},
-    rows::{Key, Row},
+    rows::{Key, RetentionClass, Row},
     time::Timestamp,
     values::run::{FinishedRun, Run},
 };
@@ -138,12 +138,7 @@ impl InvariantChecker {
             if is_same_end(before, finished) {
                 return Ok(());
             }
-            let is_expired = match before.end {
-                End::Completed(_) => {
-                    entry.has_collect(|collect| before.ended_steadily() < collect.completed_before)
-                }
-                _ => entry.has_collect(|collect| before.ended_steadily() < collect.failed_before),
-            };
+            let is_expired = entry.has_collect(|collect| has_expired(before, collect));
             let is_same = before.end.status() == finished.end.status()
                 && (before.generation, before.digest) == (finished.generation, finished.digest)
                 && before.ended == finished.ended;
@@ -512,6 +507,14 @@ fn check_operation(
         .or_insert_with(|| ObservedOperation::new(OperationRequest::Other))
         .set_request(request);
     Ok(())
+}
+
+fn has_expired(run: &FinishedRun, collect: &CollectExpiredRuns) -> bool {
+    let class = match run.end {
+        End::Completed(_) => RetentionClass::Completed,
+        _ => RetentionClass::Failed,
+    };
+    run.ended_steadily() < collect.cutoff(class, &run.workflow)
 }
 
 /// Whether an ended run differs only as it may: the data of its parent was deleted, or its function has requested
