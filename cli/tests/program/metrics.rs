@@ -536,7 +536,7 @@ async fn prometheus_has_data_for_the_whole_dashboard_and_raises_the_expected_ale
         })
         .await;
     }
-    // There is an open run, and its worker has been stopped.
+    // The worker of an open run has been stopped, nobody registers `shipment`, and the cluster makes no backups.
     test.wait_until("the alerts", async |_| {
         let response = prometheus.get("rules", &[]).await?;
         let groups = response["data"]["groups"].as_array()?.iter();
@@ -546,7 +546,12 @@ async fn prometheus_has_data_for_the_whole_dashboard_and_raises_the_expected_ale
         assert!(invalid.is_empty(), "{invalid:?}");
         let raised = rules.iter().filter(|rule| rule["state"] != "inactive");
         let raised: BTreeSet<_> = raised.filter_map(|rule| rule["name"].as_str()).collect();
-        let expected = BTreeSet::from(["HoldfastQueueWithoutWorker", "HoldfastRunsStranded"]);
+        let expected = BTreeSet::from([
+            "HoldfastNoBackup",
+            "HoldfastQueueWithoutWorker",
+            "HoldfastRunsStranded",
+            "HoldfastWorkflowMissing",
+        ]);
         (raised == expected).then_some(())
     })
     .await;
