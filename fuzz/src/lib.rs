@@ -35,7 +35,7 @@ fn field(number: u32, body: &[u8]) -> Vec<u8> {
 /// `kind` selects the type of the message.
 pub fn check_message(kind: u8, bytes: &[u8]) {
     macro_rules! check {
-        ($($message:ty => $translate:expr, $command:path;)*) => {{
+        ($($message:ty => $translate:expr, $command:expr;)*) => {{
             const KINDS: u8 = [$(stringify!($message)),*].len() as u8;
             let mut kind = kind % KINDS;
             $(

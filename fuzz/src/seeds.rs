@@ -380,7 +380,7 @@ fn client_messages() -> Vec<Vec<u8>> {
         fence: 9,
         number: 1,
         results: vec![result],
-        operations: vec![
+        intents: vec![
             operation(v1::intent::Kind::Step(step)),
             operation(v1::intent::Kind::Complete(b"1".to_vec().into())),
         ],
