@@ -536,7 +536,7 @@ async fn prometheus_has_data_for_the_whole_dashboard_and_raises_the_expected_ale
         })
         .await;
     }
-    // The worker of an open run has been stopped, nobody registers `shipment`, and the cluster makes no backups.
+    // The worker of an open run has stopped, no worker registers `shipment`, and the cluster makes no backups.
     test.wait_until("the alerts", async |_| {
         let response = prometheus.get("rules", &[]).await?;
         let groups = response["data"]["groups"].as_array()?.iter();

@@ -23,7 +23,7 @@ impl LeaderTask {
     pub(super) fn note_missed_cancel(&mut self, run: &Arc<Run>) {
         let streams = &self.partition.streams;
         let cached = run.cached.and_then(|cached| streams.of(cached.session));
-        // A worker that has the function continues it when it is told to stop.
+        // A worker that has the function in memory continues it when the cancellation arrives.
         let is_in_memory = cached.is_some_and(|stream| stream.worker().leases.may_remember(run));
         if self.core.epoch().is_some() && !is_in_memory && self.missed_cancels.len() < WAITING_MAX {
             self.missed_cancels.push_back(Arc::clone(run));
