@@ -108,6 +108,19 @@ impl ChildFailed {
     }
 }
 
+/// A [fallible](crate::Wait::fallible) wait has ended without a value. The workflow function decides what happens next.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("the wait for {signal} failed [{code}]: {message}")]
+#[non_exhaustive]
+pub struct WaitFailed {
+    /// The name of the signal.
+    pub signal: String,
+    /// The code of the answer, or `REJECTED`, `TIMED_OUT`, `HEARTBEAT_MISSED` or `CANCELLED`.
+    pub code: String,
+    /// A description for people.
+    pub message: String,
+}
+
 /// The run was cancelled. The text is the reason.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("cancelled: {0}")]
@@ -115,8 +128,8 @@ pub struct Cancelled(pub String);
 
 /// The error with which a workflow function ends its run as failed. The completed steps of the run are undone first.
 ///
-/// The operator `?` turns [`StepFailed`], [`ChildFailed`] and [`Cancelled`] into a `Fail`, and no other error; see
-/// [`EndsRun`].
+/// The operator `?` turns [`StepFailed`], [`ChildFailed`], [`WaitFailed`] and [`Cancelled`] into a `Fail`, and no other
+/// error; see [`EndsRun`].
 ///
 /// ```
 /// # use holdfast::{Cx, Fail, Step};
@@ -177,6 +190,15 @@ impl EndsRun for ChildFailed {
     }
 }
 
+impl EndsRun for WaitFailed {
+    fn fail(self) -> Fail {
+        Fail {
+            code: self.code,
+            message: format!("wait for {}: {}", self.signal, self.message),
+        }
+    }
+}
+
 impl EndsRun for Cancelled {
     fn fail(self) -> Fail {
         Fail::new("CANCELLED", self.0)
@@ -232,6 +254,11 @@ pub enum StepError {
         /// A description for people.
         message: String,
     },
+    /// Nothing has failed: the step polls a condition that is not met yet. See [`StepError::not_yet`].
+    NotYet {
+        /// The delay until the next attempt.
+        after: Duration,
+    },
     /// The attempt was stopped, because its lease was lost or the run was cancelled. It does not count as a failure.
     Stopped,
     /// Created by the SDK alone: the step has succeeded, but its output cannot be recorded.
@@ -265,6 +292,23 @@ impl StepError {
         }
     }
 
+    /// Says that a condition is not met yet, so that the step is executed again after this delay.
+    ///
+    /// This is no failure: it is not logged, the journal does not grow by it, and the retry policy starts from its
+    /// beginning. So a step can poll without end. To limit the time, let it [race](crate::Cx::race) a sleep.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # use holdfast::{StepCx, StepError, StepResult};
+    /// # async fn link_of(_: &str) -> std::io::Result<Option<String>> { Ok(None) }
+    /// async fn await_export(_cx: StepCx, job: String) -> StepResult<String> {
+    ///     link_of(&job).await?.ok_or(StepError::not_yet(Duration::from_secs(30)))
+    /// }
+    /// ```
+    pub fn not_yet(after: Duration) -> Self {
+        Self::NotYet { after }
+    }
+
     /// An error that closes a limit for all runs.
     pub fn throttled(limit: impl Into<String>, after: Duration) -> Self {
         Self::Throttled {
@@ -290,6 +334,7 @@ impl Display for StepError {
             Self::Retryable { message, .. }
             | Self::Terminal { message, .. }
             | Self::Throttled { message, .. } => message,
+            Self::NotYet { .. } => "not yet",
             Self::Stopped => "the attempt was stopped",
             Self::Unrecorded(output) => &output.why,
         })

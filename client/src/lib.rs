@@ -118,11 +118,12 @@ pub use client::{
 };
 pub use codec::Codec;
 pub use cx::{
-    Call, Child, Cx, DetachedChild, Either, GiveUp, MapCall, Mark, Op, Retry, SettledMapCall, Wait,
+    Call, Child, Cx, DetachedChild, Either, FallibleWait, GiveUp, MapCall, Mark, Op, Retry,
+    SettledMapCall, Wait,
 };
 pub use error::{
     Cancelled, ChildFailed, ClientError, EndsRun, Fail, HasCauses, ResultExt, RunError, StepError,
-    StepFailed, StepResult,
+    StepFailed, StepResult, WaitFailed,
 };
 pub use names::{Data, Found, Probe, Signal, Step, Undo, View, Workflow};
 pub use profile::{Profile, Setting};

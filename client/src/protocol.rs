@@ -27,7 +27,8 @@ pub(crate) const ACCEPTS_LARGE_VALUES: u32 = 3;
 /// From this version on, runs have warnings about attributes and views that were left out.
 pub(crate) const REPORTS_WARNINGS: u32 = 3;
 
-/// From this version on, journals can withdraw what a function has dropped after a race.
+/// From this version on, journals can withdraw what a function has dropped after a race. They can also have
+/// fallible waits, maps that end early, children with a time limit, and retries without jitter.
 pub(crate) const WITHDRAWS_DROPPED: u32 = 4;
 
 /// The versions that this SDK supports. The node chooses one of them for each work stream.

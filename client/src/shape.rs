@@ -96,7 +96,30 @@ fn test_places(read: Read<'_>, root: &mut Place, requests: &Cell<usize>) {
             place.offers_wrong_value = false;
             place.accepts_anything |= !is_refused;
         }
+        test_variants(read, root, nth, &testing);
     }
+}
+
+/// Offers an unknown name to an enum. If it refuses that, offers the name of each variant.
+fn test_variants(
+    read: Read<'_>,
+    root: &mut Place,
+    nth: usize,
+    testing: &Context<'_>,
+) -> Option<()> {
+    let names = Some(root.nth(nth)?.names).filter(|names| !names.is_empty())?;
+    let mut offer = |name| {
+        root.nth(nth)?.offered_name = Some(name);
+        let refusal = read(root, testing).err();
+        root.nth(nth)?.offered_name = None;
+        refusal.map(|refusal| refusal.reason)
+    };
+    offer("no such variant").filter(|reason| *reason == Reason::UnknownVariant)?;
+    let is_clear =
+        |reason: &Reason| matches!(reason, Reason::UnitVariant | Reason::VariantWithValue);
+    let answers = names.iter().map(|name| offer(name).filter(is_clear));
+    root.nth(nth)?.answers = answers.collect::<Option<_>>()?;
+    Some(())
 }
 
 #[cfg(test)]

@@ -67,7 +67,7 @@ impl Client {
         self.answer(token, check_large_text("the answer", value))
     }
 
-    /// Approves a wait that accepts a plain yes or no ([`OpenWait::yes_or_no`]).
+    /// Approves a wait that accepts a plain yes or no ([`OpenWait::yes_or_no`]), or whose signal has the type `()`.
     ///
     /// ```no_run
     /// # use holdfast::{Client, ClientError};
@@ -80,7 +80,8 @@ impl Client {
     }
 
     /// Rejects a wait that accepts a plain yes or no. The workflow function gets the rejection as its answer, and
-    /// decides what happens next.
+    /// decides what happens next. A [fallible](crate::Wait::fallible) wait for another type fails with the code
+    /// `REJECTED`.
     ///
     /// ```no_run
     /// # use holdfast::{Client, ClientError};
@@ -90,6 +91,21 @@ impl Client {
     /// ```
     pub fn reject(&self, token: &str, reason: &str) -> Resolve {
         self.decide(token, false, reason)
+    }
+
+    /// Answers a [fallible](crate::Wait::fallible) wait with a failure. The workflow function gets a
+    /// [`WaitFailed`](crate::WaitFailed) with this code and this message.
+    pub fn reject_with_code(&self, token: &str, code: &str, message: &str) -> Resolve {
+        let (code, message) = (code.to_owned(), message.to_owned());
+        let failure = resolve_request::Answer::Failure(v1::Failure { code, message });
+        Resolve::new(self.caller(), token, Ok(failure))
+    }
+
+    /// Shows that the side that will answer a wait is alive, see [`FallibleWait::heartbeat`](crate::FallibleWait::heartbeat).
+    /// The call is refused once the wait has ended, so that this side can stop its work.
+    pub fn heartbeat(&self, token: &str) -> Resolve {
+        let heartbeat = resolve_request::Answer::Heartbeat(v1::Empty {});
+        Resolve::new(self.caller(), token, Ok(heartbeat))
     }
 
     fn decide(&self, token: &str, approved: bool, reason: &str) -> Resolve {
@@ -140,6 +156,8 @@ pub struct OpenWait {
     pub due: Option<SystemTime>,
     /// Whether [`Client::approve`] and [`Client::reject`] can answer the wait.
     pub yes_or_no: bool,
+    /// Whether [`Client::reject_with_code`] can answer the wait.
+    pub fallible: bool,
     /// A JSON Schema that every answer has to match. Empty: none is known.
     pub shape: String,
 }
@@ -197,6 +215,7 @@ fn open_wait(wait: v1::OpenWait) -> OpenWait {
         since: time(wait.since_unix_ms),
         due: (wait.due_unix_ms != 0).then(|| time(wait.due_unix_ms)),
         yes_or_no: wait.yes_or_no,
+        fallible: wait.fallible,
         shape: wait.shape,
     }
 }

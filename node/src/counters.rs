@@ -87,16 +87,18 @@ enum Outcome {
     Retried,
     Held,
     Returned,
+    NotYet,
 }
 
 /// The labels of the outcomes, in the order of [`Outcome`].
-const OUTCOMES: [&str; 6] = [
+const OUTCOMES: [&str; 7] = [
     "completed",
     "failed",
     "withdrawn",
     "retried",
     "held",
     "returned",
+    "not_yet",
 ];
 
 impl Outcome {
@@ -106,6 +108,7 @@ impl Outcome {
             (Some(Ending::Failed), _) => Self::Failed,
             (Some(Ending::Withdrawn), _) => Self::Withdrawn,
             (None, "backoff") => Self::Retried,
+            (None, "polling") => Self::NotYet,
             (None, "held") => Self::Held,
             (None, _) => Self::Returned,
         }
@@ -115,12 +118,12 @@ impl Outcome {
 struct EventCounters {
     steps: MetricHandles<Name, Arc<StepMetrics>>,
     queue_waits: MetricHandles<Name, Histogram>,
-    undos: [Counter; 6],
+    undos: [Counter; OUTCOMES.len()],
     timer_lateness: Histogram,
 }
 
 struct StepMetrics {
-    attempts: [Counter; 6],
+    attempts: [Counter; OUTCOMES.len()],
     duration: Histogram,
 }
 

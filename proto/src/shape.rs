@@ -69,6 +69,12 @@ pub struct Shape {
     pub minimum: Option<i64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub maximum: Option<u64>,
+    /// The variants of an enum that have no value, such as `"approve"`, and those that have one, such as `{"Ok": 7}`. If
+    /// both are empty, all names are allowed. Older nodes ignore them.
+    #[serde(rename = "x-words", default, skip_serializing_if = "Vec::is_empty")]
+    pub words: Vec<String>,
+    #[serde(rename = "x-variants", default, skip_serializing_if = "Vec::is_empty")]
+    pub variants: Vec<String>,
 }
 
 /// The reason why a value does not fit a shape.
@@ -115,7 +121,7 @@ impl Shape {
             return schema;
         }
         let mut shorter = self.clone();
-        shorter.remove_ranges();
+        shorter.remove_details();
         let schema = write(&shorter);
         if schema.len() <= TEXT_BYTES_MAX {
             return schema;
@@ -123,11 +129,12 @@ impl Shape {
         write(&Self::of(self.kinds.clone()))
     }
 
-    fn remove_ranges(&mut self) {
+    fn remove_details(&mut self) {
         (self.minimum, self.maximum) = (None, None);
-        self.properties.values_mut().for_each(Self::remove_ranges);
+        (self.words, self.variants) = (Vec::new(), Vec::new());
+        self.properties.values_mut().for_each(Self::remove_details);
         if let Some(items) = &mut self.items {
-            items.remove_ranges();
+            items.remove_details();
         }
     }
 
@@ -168,6 +175,9 @@ impl Shape {
         {
             return Some(here(why));
         }
+        if found != Kind::Null && self.is_enum() && !self.has_variant(value) {
+            return Some(here(format!("expected {}", self.expected())));
+        }
         match found {
             Kind::Integer | Kind::Number if self.is_float() && is_too_large(value.get()) => Some(
                 here("this number is too large; at most 1.79e308 can be read".to_owned()),
@@ -193,6 +203,21 @@ impl Shape {
             }
             _ => None,
         }
+    }
+
+    fn is_enum(&self) -> bool {
+        !(self.words.is_empty() && self.variants.is_empty())
+    }
+
+    fn has_variant(&self, value: &RawValue) -> bool {
+        if let Ok(word) = serde_json::from_str::<String>(value.get()) {
+            return self.words.contains(&word);
+        }
+        let is_known = |name| self.words.contains(name) || self.variants.contains(name);
+        let fields = serde_json::from_str::<Fields<'_>>(value.get());
+        fields
+            .as_ref()
+            .is_ok_and(|fields| fields.values.len() == 1 && fields.values.keys().all(is_known))
     }
 
     fn why_out_of_range(&self, number: &str) -> Option<String> {
@@ -247,6 +272,16 @@ impl Shape {
     }
 
     fn expected(&self) -> String {
+        if self.is_enum() {
+            let words = self.words.iter().map(|word| format!("\"{word}\""));
+            let variants = self
+                .variants
+                .iter()
+                .map(|name| format!("{{\"{name}\": …}}"));
+            let null = self.kinds.contains(&Kind::Null).then(|| "null".to_owned());
+            let allowed: Vec<String> = words.chain(variants).chain(null).collect();
+            return allowed.join(" or ");
+        }
         // Serde also reads a struct from an array, but the message names only the object.
         let has_object = self.kinds.contains(&Kind::Object);
         let kinds = self

@@ -8,8 +8,9 @@ use std::borrow::Cow;
 use crate::{
     commands::{idempotency::digest, start},
     entry::{
-        CallKind, ChangeRun, ChangeSchedule, ClientCommand, CompleteStep, KeyChange, LimitSpec,
-        RampVersion, RestartRun, RetryNow, ScheduleChange, SetLimit, StatedOutcome, Timing,
+        AnswerKind, CallKind, ChangeRun, ChangeSchedule, ClientCommand, CompleteStep, KeyChange,
+        LimitSpec, RampVersion, RestartRun, RetryNow, ScheduleChange, SetLimit, StatedOutcome,
+        Timing,
     },
     ids::{Digest, FeatureLevel, Name, RequestId, RunId, Version},
     levels,
@@ -26,6 +27,7 @@ impl ClientCommand {
             // Clients start and change runs. The key of a start depends on the feature level: see `commands/start.rs`.
             Self::Start(start) => of_run("start", &start.run).recorded(start.workflow.as_str()).starts_runs(),
             Self::Signal(signal) => of_run("signal", &signal.run).recorded(signal.name.as_str()),
+            Self::AnswerWait(beat) if beat.kind == Some(AnswerKind::Heartbeat) => of_run("heartbeat", &beat.run),
             Self::AnswerWait(answer) => of_run("answer", &answer.run).recorded(answer.by.as_str()),
             Self::ChangeRun(action, change) => of_change(*action, change),
             Self::RetryNow(retry) => of_retry(retry),

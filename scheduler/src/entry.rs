@@ -17,7 +17,9 @@ pub use self::{
     leader_commands::{
         AdmitWaiters, CollectExpiredRuns, ExpireLeases, GrantLease, Work, WorkflowCutoff,
     },
-    operations::{ChildSpec, MapSpec, Operation, OperationKind, StepSpec, TimerSpec, Withdrawal},
+    operations::{
+        ChildSpec, Fallible, MapSpec, Operation, OperationKind, StepSpec, TimerSpec, Withdrawal,
+    },
     schedules::{ChangeSchedule, NewSchedule, PassedTime, RunSchedule, ScheduleChange},
     worker_commands::{
         Advance, Attach, AttemptOutcome, Progress, Report, ReturnLeases, SaveValue, StepResult,
@@ -353,6 +355,19 @@ pub struct AnswerWait {
     /// The name that the caller gave. May be empty.
     pub by: String,
     pub payload: Bytes,
+    /// `None` if the payload is the answer.
+    pub kind: Option<AnswerKind>,
+}
+
+/// What a wait gets instead of a payload.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum AnswerKind {
+    Failure {
+        code: String,
+        message: String,
+    },
+    /// The side that will answer is alive. The wait stays open.
+    Heartbeat,
 }
 
 /// The arguments of each `RunAction`.

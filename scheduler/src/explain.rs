@@ -321,13 +321,15 @@ fn explain_waiting<R: ReadRows + ?Sized>(
         Some(OpenKind::Timer { due }) => {
             format!("sleeping, wakes in {}", format_span(due.since(now)))
         }
-        Some(OpenKind::Wait {
-            signal,
-            due,
-            ask,
-            since,
-            ..
-        }) => {
+        Some(
+            wait @ OpenKind::Wait {
+                signal,
+                due,
+                ask,
+                since,
+                ..
+            },
+        ) => {
             let awaited = match ask {
                 _ if signal.as_str() == "approval" => "approval".to_owned(),
                 Some(_) => format!("an answer to {signal}"),
@@ -337,7 +339,13 @@ fn explain_waiting<R: ReadRows + ?Sized>(
             let expiry = due.map_or(String::new(), |due| {
                 format!(" · expires in {}", format_span(due.since(now)))
             });
-            format!("waiting for {awaited} for {waited}{expiry}")
+            let heartbeat = wait.heartbeat_due().map_or(String::new(), |due| {
+                format!(
+                    " · needs a heartbeat within {}",
+                    format_span(due.since(now))
+                )
+            });
+            format!("waiting for {awaited} for {waited}{expiry}{heartbeat}")
         }
         Some(OpenKind::Step(_) | OpenKind::UndoTo(_)) | None => {
             "nothing will wake this run, which is a bug in Holdfast; please report it".to_owned()
@@ -375,6 +383,10 @@ fn explain_step<R: ReadRows + ?Sized>(
     let waited = step.attempts.state.since();
     let waited = format_span(waited.map_or(Millis(0), |since| now.since(since)));
     Ok(match &step.attempts.state {
+        AttemptState::Backoff { until, .. } if step.attempts.is_polling() => {
+            let next = format_span(until.since(now));
+            format!("step {name} is polling: not yet at attempt {attempt}, the next one in {next}")
+        }
         AttemptState::Backoff { until, .. } => {
             let retry = format_span(until.since(now));
             let failed = format!("attempt {attempt} failed {waited} ago, retrying in {retry}");
@@ -507,6 +519,7 @@ fn describe_state(open: &OpenView, now: Timestamp) -> String {
     let due = open.due.map(|due| format_span(due.since(now)));
     match (open.state, due) {
         ("backoff", Some(due)) => format!("attempt {} failed, retrying in {due}", open.attempt),
+        ("polling", Some(due)) => format!("polling, the next attempt in {due}"),
         ("leased", _) => format!("attempt {} running", open.attempt),
         ("timer", Some(due)) => format!("wakes in {due}"),
         ("wait", Some(due)) => format!("waiting, expires in {due}"),

@@ -84,7 +84,10 @@ pub const SECOND: FeatureLevel = FeatureLevel(4);
 /// - the outputs of the items of maps can be large;
 /// - runs have warnings about what their functions request after a cancellation;
 /// - a run restarts from what has failed, and keeps its other results;
-/// - workflows can have retention periods of their own, and people can delete runs.
+/// - workflows can have retention periods of their own, and people can delete runs;
+/// - an attempt whose condition is not met yet is no failure, and retry delays can be without jitter;
+/// - maps end with enough outputs or too many failures, and child runs have time limits;
+/// - waits accept failures as answers, and fail without heartbeats.
 pub const THIRD: FeatureLevel = FeatureLevel(5);
 /// The newest level that this release supports.
 pub const NEWEST: FeatureLevel = THIRD;

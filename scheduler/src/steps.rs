@@ -51,6 +51,7 @@ pub fn time_without_progress(attempts: &Attempts, now: Timestamp) -> Option<Mill
         AttemptState::WaitingForLimit { since, .. } | AttemptState::Scheduled { since } => {
             Some(now.since(*since))
         }
+        AttemptState::Backoff { .. } if attempts.is_polling() => Some(Millis(0)),
         AttemptState::Backoff { since, .. } => Some(with_earlier_attempts(*since)),
         AttemptState::Leased(lease) if attempts.failures > 0 => {
             Some(with_earlier_attempts(lease.since))

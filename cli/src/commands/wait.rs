@@ -41,7 +41,7 @@ pub enum Wait {
     },
     /// Reject; the workflow decides what happens next
     #[command(
-        after_help = "Examples:\n  holdfast wait reject 3f0c…\n  holdfast wait reject 3f0c… --reason 'out of stock'"
+        after_help = "Examples:\n  holdfast wait reject 3f0c…\n  holdfast wait reject 3f0c… --reason 'out of stock'\n  holdfast wait reject 3f0c… --code OUT_OF_STOCK"
     )]
     Reject {
         /// Token from `wait list`
@@ -50,8 +50,18 @@ pub enum Wait {
         /// Passed to the workflow
         #[arg(long, default_value = "", hide_default_value = true)]
         reason: String,
+        /// Answer with a failure that has this code, if the wait accepts failures
+        #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+        code: Option<String>,
         #[command(flatten)]
         actor: Actor,
+    },
+    /// Show that the side that will answer is alive
+    #[command(after_help = "Examples:\n  holdfast wait heartbeat 3f0c…")]
+    Heartbeat {
+        /// Token of the wait
+        #[arg(value_parser = NonEmptyStringValueParser::new())]
+        token: String,
     },
 }
 
@@ -80,8 +90,20 @@ impl Wait {
             Self::Reject {
                 token,
                 reason,
+                code,
                 actor,
-            } => send(client.reject(&token, &reason), &actor.name()).await,
+            } => {
+                let rejection = match code {
+                    Some(code) => client.reject_with_code(&token, &code, &reason),
+                    None => client.reject(&token, &reason),
+                };
+                send(rejection, &actor.name()).await
+            }
+            Self::Heartbeat { token } => {
+                let (run, _) = client.heartbeat(&token).send().await?;
+                output::eprint(format!("Run {run} keeps waiting"));
+                Ok(())
+            }
         }
     }
 }

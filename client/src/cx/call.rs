@@ -100,6 +100,29 @@ impl<I: Data, O: Data> Call<I, O> {
         }
     }
 
+    /// Makes the step an inline one.
+    pub(super) fn with_closure<F, Fut>(mut self, body: F) -> Self
+    where
+        F: Fn(StepCx) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = StepResult<O>> + Send + 'static,
+    {
+        let name = self.operation.key.name.as_str();
+        assert!(
+            names::is_valid_name(name),
+            "cx.run cannot name a step {name:?}: {}",
+            names::NAME_RULE
+        );
+        self.operation.step_body = Some(StepBody::new(name, move |cx| {
+            let body = body(cx);
+            async move { encode_output(&body.await?) }.boxed()
+        }));
+        self.change(|step| {
+            step.inline = true;
+            step.queue.clear();
+            step.output_shape.clear();
+        })
+    }
+
     /// Describes the output of another worker, which may have another type. Nodes refuse what this function cannot
     /// read.
     fn with_output_shape(self) -> Self {
@@ -200,26 +223,16 @@ impl<O: Data> Call<(), O> {
         F: Fn(StepCx) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = StepResult<O>> + Send + 'static,
     {
-        assert!(
-            names::is_valid_name(name),
-            "cx.run cannot name a step {name:?}: {}",
-            names::NAME_RULE
-        );
         let step = v1::StepIntent {
             step: name.to_owned(),
             input: Bytes::from_static(b"null"),
-            inline: true,
             ..Default::default()
         };
-        let mut operation = Operation::new(state, name, intent::Kind::Step(step));
-        operation.step_body = Some(StepBody::new(name, move |cx| {
-            let body = body(cx);
-            async move { encode_output(&body.await?) }.boxed()
-        }));
-        Self {
-            operation,
+        let call = Self {
+            operation: Operation::new(state, name, intent::Kind::Step(step)),
             types: PhantomData,
-        }
+        };
+        call.with_closure(body)
     }
 }
 

@@ -1,22 +1,25 @@
 //! `Child`: a run that the workflow function starts, attached or detached.
 
 use std::{
+    future::poll_fn,
     marker::PhantomData,
     pin::Pin,
     rc::Rc,
     task::{Context, Poll, Waker},
+    time::Duration,
 };
 
 use holdfast_proto::v1::{self, intent, outcome};
 use twox_hash::XxHash3_64;
 
-use super::{operation::Operation, state::WorkflowState};
+use super::{operation::Operation, retry::Retry, state::WorkflowState, timer};
 use crate::{
     debug::show_fields,
     digest,
-    error::ChildFailed,
+    error::{Cancelled, ChildFailed},
     journal::{Digests, OperationKey},
     names::{Data, Workflow},
+    time::millis,
 };
 
 /// The size of the longest id. Nodes have the same limit.
@@ -66,7 +69,6 @@ impl<O: Data> Child<O> {
     ) -> Self {
         let workflow = workflow.name();
         let key = state.next_key(&format!("child.{workflow}"));
-        let recorded = recorded_id(&state, &key);
         let what = format_args!("the input of a child run of workflow {workflow}");
         let input = state
             .convert(|| digest::encode_argument(input))
@@ -75,23 +77,16 @@ impl<O: Data> Child<O> {
         if let Err(why) = state.check_recordable(what, &input, max) {
             panic!("{why}");
         }
-        let is_recorded = recorded.is_some();
-        let id = recorded.unwrap_or_else(|| default_id(&state.run, workflow, &key));
+        let id = default_id(&state.run, workflow, &key);
         let digests = Digests::from(&input);
         let child = v1::ChildIntent {
-            run_id: id.clone(),
             workflow: workflow.to_owned(),
             input: input.json,
             ..Default::default()
         };
         let mut operation = Operation::with_key(state, key, intent::Kind::Child(child));
         operation.digests = digests;
-        let run = NewRun {
-            operation,
-            id,
-            is_recorded,
-            is_refused: false,
-        };
+        let run = NewRun::new(operation, id);
         let types = PhantomData;
         Self { run, types }
     }
@@ -107,6 +102,76 @@ impl<O: Data> Child<O> {
     pub fn id(mut self, id: impl Into<String>) -> Self {
         self.run.set_id(id.into());
         self
+    }
+
+    /// Limits the time of the child. After it, the child undoes its steps, and fails with the code `CHILD_TIMED_OUT`.
+    pub fn timeout(mut self, d: Duration) -> Self {
+        self.run.change(|child| child.timeout_ms = millis(d).max(1));
+        self
+    }
+
+    /// Starts the child again if it fails or times out. Returns its output, or its last failure.
+    ///
+    /// Each attempt is a run of its own, such as `order-1~shipment+try2`, and has the whole [timeout](Self::timeout). A
+    /// child that a person has cancelled or terminated is not repeated, and neither is one that could not start. The
+    /// time limit of the policy counts from the first failure.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # use holdfast::{Cx, Fail, Retry, Workflow};
+    /// # const SHIPMENT: Workflow<String, String> = Workflow::new("shipment");
+    /// async fn order(cx: Cx, address: String) -> Result<String, Fail> {
+    ///     let hour = Duration::from_secs(3_600);
+    ///     let shipment = cx.child(SHIPMENT, address).timeout(hour);
+    ///     Ok(shipment.retry(Retry::fixed(hour).max_attempts(3)).await?)
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    /// Returns the failure of the last attempt.
+    ///
+    /// # Panics
+    /// The policy ends with `GiveUp::Pause` or `GiveUp::Compensate`, which only steps have.
+    pub async fn retry(self, policy: Retry) -> Result<O, ChildFailed> {
+        assert!(
+            !policy.pauses_or_compensates(),
+            "the function gets the last failure of a child run; remove `.then(…)` from its retry policy"
+        );
+        let (mut run, mut first_failure_ms) = (self.run, None);
+        let Operation {
+            state,
+            key,
+            kind,
+            digests,
+            ..
+        } = &run.operation;
+        let (state, kind, digests) = (Rc::clone(state), kind.clone(), *digests);
+        let kind = kind.expect("set the retry policy of a child before you await it");
+        // The further operations have names of their own, so that they do not depend on the order in which several
+        // children fail.
+        let (name, first_id) = (format!("{}#{}", key.name, key.occurrence), run.id.clone());
+        let mut failures = 0;
+        loop {
+            let outcome = poll_fn(|cx| run.poll(cx.waker())).await;
+            if !is_worth_a_retry(&outcome) {
+                return read_output(&state, &run.id, outcome);
+            }
+            failures += 1;
+            let now_ms = state.record_time(&format!("{name}.failed"));
+            let elapsed_ms = now_ms.saturating_sub(*first_failure_ms.get_or_insert(now_ms));
+            let Some(delay_ms) = policy.delay_ms(failures, elapsed_ms, &first_id) else {
+                return Err(failure(&run.id, outcome));
+            };
+            let delay = timer::named(Rc::clone(&state), &format!("{name}.delay"), delay_ms);
+            let cancelled = |Cancelled(reason)| ChildFailed::new(&run.id, "CANCELLED", reason);
+            delay.await.map_err(cancelled)?;
+            let mut operation = Operation::new(Rc::clone(&state), &name, kind.clone());
+            operation.digests = digests;
+            run = NewRun::new(
+                operation,
+                shorten(format!("{first_id}+try{}", failures + 1)),
+            );
+        }
     }
 
     /// Lets the child continue when its parent ends or is cancelled. The parent gets the id of the child, and not its
@@ -135,6 +200,20 @@ impl DetachedChild {
 }
 
 impl NewRun {
+    /// A child that the journal has keeps its id.
+    fn new(operation: Operation, id: String) -> Self {
+        let recorded = recorded_id(&operation.state, &operation.key);
+        let mut run = Self {
+            operation,
+            id: String::new(),
+            is_recorded: false,
+            is_refused: false,
+        };
+        run.set_id(recorded.clone().unwrap_or(id));
+        run.is_recorded = recorded.is_some();
+        run
+    }
+
     fn change(&mut self, change: impl FnOnce(&mut v1::ChildIntent)) {
         if let Some(intent::Kind::Child(child)) = &mut self.operation.kind {
             change(child);
@@ -185,6 +264,12 @@ impl Future for DetachedChild {
             other => Err(failure(&self.run.id, other)),
         })
     }
+}
+
+/// Whether a child has started and has failed by itself. One that could not start has no attempt.
+fn is_worth_a_retry(outcome: &outcome::Kind) -> bool {
+    let is_stopped = |code: &str| ["CHILD_CANCELLED", "CHILD_TERMINATED"].contains(&code);
+    matches!(outcome, outcome::Kind::Failed(failed) if failed.attempts > 0 && !is_stopped(&failed.code))
 }
 
 fn recorded_id(state: &WorkflowState, key: &OperationKey) -> Option<String> {

@@ -126,7 +126,7 @@ impl<I: Data, O: Data> MapCall<I, O> {
             step: Some(step),
             items,
             max_in_flight: IN_FLIGHT,
-            settle: false,
+            ..Default::default()
         };
         let mut operation = Operation::with_key(state, key, intent::Kind::Map(map));
         operation.digests = digests;
@@ -170,7 +170,31 @@ impl<I: Data, O: Data> MapCall<I, O> {
         self.change_step(|step| step.limits.push(name.into()))
     }
 
-    /// Continues after an item has failed, and returns the outcomes of all items.
+    /// Ends the map once this many items are done, and returns their outputs. Items in progress are then asked to stop,
+    /// and those that complete anyway add their outputs. If there are fewer items, all of them have to succeed.
+    ///
+    /// The map fails once so many items have failed that this number is out of reach.
+    ///
+    /// ```
+    /// # use holdfast::{Cx, Fail, Step};
+    /// # const QUOTE: Step<String, u64> = Step::new("quote");
+    /// async fn cheapest(cx: Cx, carriers: Vec<String>) -> Result<Option<u64>, Fail> {
+    ///     let quotes = cx.map(QUOTE, carriers).max_in_flight(5).enough(3).await?;
+    ///     Ok(quotes.into_iter().min())
+    /// }
+    /// ```
+    pub fn enough(self, n: u32) -> Self {
+        let spare = self.items.saturating_sub(n);
+        self.change(|map| map.enough = Some(n)).tolerate(spare)
+    }
+
+    /// Goes on until more than this many items have failed. Returns the outputs of the others.
+    pub fn tolerate(self, n: u32) -> Self {
+        self.change(|map| map.tolerated = Some(n.min(map.tolerated.unwrap_or(n))))
+    }
+
+    /// Continues after an item has failed, and returns the outcomes of all items. If [`enough`](Self::enough) or
+    /// [`tolerate`](Self::tolerate) ends the map early, the items without an outcome have the code `STOPPED`.
     ///
     /// ```
     /// # use holdfast::{Cx, Fail, GiveUp, Retry, Step};
@@ -241,8 +265,10 @@ impl<I, O: Data> Future for MapCall<I, O> {
                 |kind: &Option<outcome::Kind>| matches!(kind, Some(outcome::Kind::Failed(_)));
             Poll::Ready(match (kind, items.iter().position(is_failure)) {
                 (outcome::Kind::Done(_), _) => {
+                    // Others are there only if the map has tolerated or stopped them.
                     let items = items.into_iter().enumerate();
                     items
+                        .filter(|(_, kind)| matches!(kind, Some(outcome::Kind::Done(_))))
                         .map(|(position, kind)| self.read_item(position, kind))
                         .collect()
                 }

@@ -40,7 +40,7 @@ pub use retry::{GiveUp, Retry};
 pub(crate) use state::{Clock, Stopwatch, WorkflowState};
 pub(crate) use step_body::StepBody;
 pub use undo::Mark;
-pub use wait::Wait;
+pub use wait::{FallibleWait, Wait};
 
 use crate::{
     attribute::Attribute,
@@ -98,8 +98,9 @@ impl Cx {
     /// Runs a registered step for many items, several at the same time, and returns their outputs in the order of the
     /// items.
     ///
-    /// The first failure stops the map and names the item, unless the map [settles](MapCall::settle). A map has at most
-    /// 100,000 items, and costs far less than as many steps.
+    /// The first failure stops the map and names the item, unless the map [settles](MapCall::settle) or
+    /// [tolerates](MapCall::tolerate) it. A map has at most 100,000 items, and costs far less than as many
+    /// steps.
     ///
     /// ```
     /// # use holdfast::{Cx, Fail, Step};
@@ -140,6 +141,33 @@ impl Cx {
         Fut: Future<Output = StepResult<O>> + Send + 'static,
     {
         Call::inline(self.0.clone(), name, body)
+    }
+
+    /// Runs a closure as a step, like [`run`](Self::run), and passes it an input. Each attempt gets a copy.
+    ///
+    /// The journal has the input, so people see it, an [undo](Call::undo) gets it, and a replay notices if it changes.
+    ///
+    /// ```
+    /// # use holdfast::{Cx, Fail};
+    /// async fn import(cx: Cx, path: String) -> Result<usize, Fail> {
+    ///     let count = cx.run_with("count-lines", path, |_, path| async move {
+    ///         Ok(tokio::fs::read_to_string(path).await?.lines().count())
+    ///     });
+    ///     Ok(count.await?)
+    /// }
+    /// ```
+    ///
+    /// # Panics
+    /// No node accepts the name, or the input cannot be recorded. The node then quarantines the run with the text of the
+    /// panic.
+    pub fn run_with<I, O: Data, F, Fut>(&self, name: &'static str, input: I, body: F) -> Call<I, O>
+    where
+        I: Data + Clone + Send + Sync,
+        F: Fn(StepCx, I) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = StepResult<O>> + Send + 'static,
+    {
+        let call = Call::step(self.0.clone(), name, &input);
+        call.with_closure(move |cx| body(cx, input.clone()))
     }
 
     /// Starts another run as a child of this one, and waits for its output.
@@ -477,11 +505,7 @@ impl Cx {
 
     /// The current time. It is recorded, so that every replay gets the same time.
     pub fn now(&self) -> SystemTime {
-        let unix_ms: u64 = self.0.record("now", || {
-            let now = self.0.now().duration_since(UNIX_EPOCH);
-            now.map_or(0, millis)
-        });
-        UNIX_EPOCH + Duration::from_millis(unix_ms)
+        UNIX_EPOCH + Duration::from_millis(self.0.record_time("now"))
     }
 
     /// A random number. It is recorded, so that every replay gets the same number.

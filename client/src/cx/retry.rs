@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use holdfast_proto::v1;
+use twox_hash::XxHash3_64;
 
 use crate::time::millis;
 
@@ -16,6 +17,7 @@ const NEVER_MS: u64 = u64::MAX / 2;
 ///
 /// Delays vary, so that runs which fail together are not retried together. [`Retry::fixed`] waits at least as long as
 /// stated, and up to 10 % longer. [`Retry::exponential`] waits between half and all of the delay.
+/// [`Retry::without_jitter`] turns this off.
 ///
 /// If the policy limits the number of attempts, the 24 h do not apply: `Retry::fixed(a_day).max_attempts(7)` tries for
 /// a week. With [`Retry::give_up_after`] both limits apply.
@@ -71,6 +73,26 @@ impl Retry {
         .then(GiveUp::Fail)
     }
 
+    /// Makes each delay this many times as long as the one before it, instead of twice as long. A factor below 1 counts
+    /// as 1.
+    #[must_use]
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "the cast saturates"
+    )]
+    pub fn factor(mut self, factor: f64) -> Self {
+        self.0.factor_percent = ((factor * 100.0).round() as u32).max(100);
+        self
+    }
+
+    /// Waits exactly as long as the policy says. Runs that fail together are then retried together.
+    #[must_use]
+    pub fn without_jitter(mut self) -> Self {
+        self.0.without_jitter = true;
+        self
+    }
+
     /// Limits the delay between two attempts.
     #[must_use]
     pub fn cap(mut self, d: Duration) -> Self {
@@ -105,6 +127,39 @@ impl Retry {
         self
     }
 
+    /// The delay after a child run has failed this often, `elapsed_ms` after its first failure. `None` if the policy is
+    /// exhausted. Nodes compute the delays of steps by the same rules.
+    ///
+    /// The result must not change, so that a replay requests the same timer.
+    pub(super) fn delay_ms(&self, failures: u32, elapsed_ms: u64, child: &str) -> Option<u64> {
+        let policy = self.clone().into_policy();
+        let or = |value: u64, default: u64| if value == 0 { default } else { value };
+        let has_no_attempts = policy.never || (1..=failures).contains(&policy.max_attempts);
+        if has_no_attempts
+            || (elapsed_ms >= or(policy.give_up_after_ms, 86_400_000) && failures >= 3)
+        {
+            return None;
+        }
+        let (first, percent) = (
+            or(policy.initial_ms, 200),
+            or(policy.factor_percent.into(), 200),
+        );
+        let cap = or(policy.cap_ms, first.max(60_000));
+        let grow = |delay: u64, _| (delay.saturating_mul(percent) / 100).min(cap);
+        let delay = (1..failures.min(64)).fold(first.min(cap), grow);
+        let random = XxHash3_64::oneshot_with_seed(failures.into(), child.as_bytes());
+        Some(match percent {
+            _ if policy.without_jitter => delay,
+            100 => delay.saturating_add(random % (delay / 10 + 1)),
+            _ => delay - random % (delay / 2 + 1),
+        })
+    }
+
+    /// Whether the policy says that something else than a failure follows the last attempt.
+    pub(super) fn pauses_or_compensates(&self) -> bool {
+        matches!(self.0.give_up(), v1::GiveUp::Pause | v1::GiveUp::Compensate)
+    }
+
     pub(super) fn into_policy(self) -> v1::RetryPolicy {
         let mut policy = self.0;
         if policy.max_attempts > 0 && policy.give_up_after_ms == 0 {
@@ -123,6 +178,22 @@ mod tests {
         let hourly = Retry::fixed(Duration::from_secs(3_600)).into_policy();
         assert_eq!(hourly.factor_percent, 100, "nodes never shorten it then");
         assert_eq!((hourly.initial_ms, hourly.cap_ms), (3_600_000, 3_600_000));
+    }
+
+    #[test]
+    fn the_delays_between_the_attempts_of_a_child_follow_the_policy() {
+        let delays =
+            |policy: Retry| [1, 2, 3, 4].map(|failures| policy.delay_ms(failures, 0, "a~b"));
+        let tripled = Retry::exponential(Duration::from_secs(10)).factor(3.0);
+        let exact = tripled.clone().without_jitter().max_attempts(4);
+        assert_eq!(
+            delays(exact),
+            [Some(10_000), Some(30_000), Some(60_000), None]
+        );
+        let varied = tripled.delay_ms(2, 0, "a~b").unwrap();
+        assert!((15_000..30_000).contains(&varied), "{varied}");
+        assert_eq!(delays(Retry::never()), [None; 4]);
+        assert_eq!(Retry::default().delay_ms(3, 86_400_000, "a~b"), None);
     }
 
     #[test]

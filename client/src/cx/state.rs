@@ -12,7 +12,7 @@ use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
     task::Waker,
-    time::SystemTime,
+    time::{SystemTime, UNIX_EPOCH},
 };
 
 use bytes::Bytes;
@@ -28,6 +28,7 @@ use crate::{
     codec::Payloads,
     journal::{self, Digests, Divergence, Journal, OperationKey},
     protocol,
+    time::millis,
 };
 
 /// The number of operations that a function may start without waiting for any. A run can have 1,000 steps, timers and
@@ -243,6 +244,13 @@ impl WorkflowState {
         self.clock
             .as_ref()
             .map_or_else(SystemTime::now, |clock| clock())
+    }
+
+    /// Records the current time under this name, in milliseconds since 1970.
+    pub(super) fn record_time(&self, name: &str) -> u64 {
+        self.record(name, || {
+            self.now().duration_since(UNIX_EPOCH).map_or(0, millis)
+        })
     }
 
     /// The protocol version of the partition that the run belongs to.

@@ -12,12 +12,19 @@ use crate::error::Cancelled;
 
 pub(super) type Timer = Op<Result<(), Cancelled>>;
 
+const NAME: &str = "cx.sleep";
+
 pub(super) fn after(state: Rc<WorkflowState>, delay_ms: u64) -> Timer {
+    named(state, NAME, delay_ms)
+}
+
+/// A timer that is not counted together with those of `cx.sleep`.
+pub(super) fn named(state: Rc<WorkflowState>, name: &str, delay_ms: u64) -> Timer {
     let timer = TimerIntent {
         delay_ms,
         ..Default::default()
     };
-    create(state, timer, delay_ms)
+    create(state, name, timer, delay_ms)
 }
 
 pub(super) fn at(state: Rc<WorkflowState>, at_unix_ms: u64) -> Timer {
@@ -25,11 +32,11 @@ pub(super) fn at(state: Rc<WorkflowState>, at_unix_ms: u64) -> Timer {
         at_unix_ms,
         ..Default::default()
     };
-    create(state, timer, at_unix_ms)
+    create(state, NAME, timer, at_unix_ms)
 }
 
-fn create(state: Rc<WorkflowState>, timer: TimerIntent, digest: u64) -> Timer {
-    let mut operation = Operation::new(state, "cx.sleep", intent::Kind::Timer(timer));
+fn create(state: Rc<WorkflowState>, name: &str, timer: TimerIntent, digest: u64) -> Timer {
+    let mut operation = Operation::new(state, name, intent::Kind::Timer(timer));
     operation.digests = digest.into();
     Op {
         operation,

@@ -17,7 +17,14 @@ use super::{
     operation::{Op, Operation, Readable},
     state::WorkflowState,
 };
-use crate::{codec, debug::show_fields, error::Cancelled, names::Data, shape, time::millis};
+use crate::{
+    codec,
+    debug::show_fields,
+    error::{Cancelled, WaitFailed},
+    names::Data,
+    shape,
+    time::millis,
+};
 
 /// A wait for a signal. Await it to get the payload.
 ///
@@ -115,6 +122,27 @@ impl<T: Data> Wait<T> {
         (token, Op { operation, read })
     }
 
+    /// Lets the wait end with a failure: an answer [with a code](crate::Client::reject_with_code), a timeout, or a missing
+    /// heartbeat. Use this if another system does the work and reports back.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// # use holdfast::{Cx, Fail, Signal, Step};
+    /// # const RENDERED: Signal<String> = Signal::new("rendered");
+    /// # const SUBMIT: Step<String, ()> = Step::new("submit");
+    /// async fn video(cx: Cx, (): ()) -> Result<String, Fail> {
+    ///     let wait = cx.wait(RENDERED).fallible().heartbeat(Duration::from_secs(600));
+    ///     let (token, link) = wait.token();
+    ///     cx.step(SUBMIT, token).await?;
+    ///     Ok(link.await?)
+    /// }
+    /// ```
+    pub fn fallible(self) -> FallibleWait<T> {
+        let mut wait = self.change(|wait| wait.fallible = true);
+        wait.operation.digests = FALLIBLE.into();
+        FallibleWait(wait)
+    }
+
     /// Limits the time of the wait. The result is `None` if no signal arrives in this time.
     pub fn timeout(self, d: Duration) -> Op<Result<Option<T>, Cancelled>> {
         let mut wait = self.change(|wait| wait.timeout_ms = millis(d).max(1));
@@ -140,6 +168,46 @@ impl<T: Data> Op<Result<Option<T>, Cancelled>> {
     /// The operation has been awaited before.
     pub fn token(mut self) -> (String, Self) {
         (take_token(&mut self.operation), self)
+    }
+}
+
+/// A [`Wait`] that can end with a failure. Await it to get the payload.
+#[must_use = "a durable operation does nothing until it is awaited"]
+pub struct FallibleWait<T>(Wait<T>);
+
+show_fields!(FallibleWait<T>, |wait| signal: wait.0.operation.key.name);
+
+/// Marks the digest of a fallible wait, so that a replay with code that cannot read its failure is noticed.
+const FALLIBLE: u64 = 1 << 63;
+
+impl<T: Data> FallibleWait<T> {
+    /// Fails with the code `TIMED_OUT` if there is no answer in this time.
+    pub fn timeout(self, d: Duration) -> Self {
+        let mut wait = self.0.change(|wait| wait.timeout_ms = millis(d).max(1));
+        wait.operation.digests = (FALLIBLE | millis(d).max(1)).into();
+        Self(wait)
+    }
+
+    /// Fails with the code `HEARTBEAT_MISSED` if no [heartbeat](crate::Client::heartbeat) arrives for this long. The first
+    /// one is due this long after the wait has begun.
+    pub fn heartbeat(self, d: Duration) -> Self {
+        Self(self.0.change(|wait| wait.heartbeat_ms = millis(d).max(1)))
+    }
+
+    /// Creates a one-time token for this wait, as [`Wait::token`] does. Failures and heartbeats need it.
+    pub fn token(mut self) -> (String, Op<Result<T, WaitFailed>>) {
+        let token = take_token(&mut self.0.operation);
+        let (operation, read) = (self.0.operation, read_signal_or_failure);
+        (token, Op { operation, read })
+    }
+}
+
+impl<T: Data> Future for FallibleWait<T> {
+    type Output = Result<T, WaitFailed>;
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        self.0
+            .operation
+            .poll_readable(cx.waker(), read_signal_or_failure)
     }
 }
 
@@ -227,6 +295,29 @@ fn read_signal_or_timeout<T: Data>(
         outcome::Kind::Cancelled(reason) => Err(Cancelled(reason.message)),
         outcome::Kind::TimedOut(_) | outcome::Kind::Failed(_) | outcome::Kind::Fired(_) => Ok(None),
     })
+}
+
+fn read_signal_or_failure<T: Data>(
+    signal: &str,
+    kind: outcome::Kind,
+) -> Readable<Result<T, WaitFailed>> {
+    let (code, message) = match kind {
+        outcome::Kind::Failed(failed) => (failed.code, failed.message),
+        other => match read_signal_or_timeout(signal, other)? {
+            Ok(Some(payload)) => return Ok(Ok(payload)),
+            Ok(None) => (
+                "TIMED_OUT".to_owned(),
+                "no answer has come in time".to_owned(),
+            ),
+            Err(Cancelled(reason)) => ("CANCELLED".to_owned(), reason),
+        },
+    };
+    let signal = signal.to_owned();
+    Ok(Err(WaitFailed {
+        signal,
+        code,
+        message,
+    }))
 }
 
 #[cfg(test)]

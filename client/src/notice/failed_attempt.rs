@@ -122,6 +122,7 @@ fn failure_of(outcome: &Kind) -> Option<(String, String)> {
     let by_policy =
         || "retrying if its policy allows it; `holdfast run explain` shows when".to_owned();
     Some(match outcome {
+        Kind::Retryable(attempt) if attempt.not_yet => return None,
         Kind::Retryable(error) if error.after_ms > 0 => {
             let after = Duration::from_millis(error.after_ms);
             let next = format!("retrying in {after:?} if its policy allows it");
@@ -181,7 +182,12 @@ mod tests {
     fn a_failed_attempt_is_announced_without_a_promise_that_its_retry_policy_may_break() {
         let retryable = |after_ms| {
             let message = "connection refused".to_owned();
-            failure_of(&Kind::Retryable(v1::Retryable { message, after_ms })).unwrap()
+            failure_of(&Kind::Retryable(v1::Retryable {
+                message,
+                after_ms,
+                not_yet: false,
+            }))
+            .unwrap()
         };
         let (error, next) = retryable(30_000);
         assert_eq!(error, "connection refused");

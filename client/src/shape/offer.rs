@@ -282,7 +282,11 @@ impl<'de> Deserializer<'de> for Offer<'_> {
     ) -> Result<V::Value, Refusal> {
         let context = self.context.enter(name, variants)?;
         self.note(Requested::Enum(variants.len()))?;
-        let Some(name) = variants.get(self.place.sample).copied() else {
+        if is_derived_enum(&visitor) {
+            self.place.names = variants;
+        }
+        let sample = variants.get(self.place.sample).copied();
+        let Some(name) = self.place.offered_name.or(sample) else {
             return Err(Reason::Other.into());
         };
         visitor.visit_enum(Variant {
@@ -299,6 +303,13 @@ impl<'de> Deserializer<'de> for Offer<'_> {
 fn is_derived<'de, V: Visitor<'de>>(visitor: &V) -> bool {
     let expected: &dyn Expected = visitor;
     type_name::<V>().contains("__Visitor") && expected.to_string().starts_with("struct ")
+}
+
+/// Whether derived code reads an enum, or that of `serde` for `Result`. Other code may accept any spelling of a name.
+fn is_derived_enum<'de, V: Visitor<'de>>(visitor: &V) -> bool {
+    let (expected, name): (&dyn Expected, _) = (visitor, type_name::<V>());
+    let is_of_serde = name.contains("__Visitor") || name.contains("::de::impls::");
+    is_of_serde && expected.to_string().starts_with("enum ")
 }
 
 /// The range of an integer of at most 64 bits, judged by the text with which `serde` describes its own visitors, such as
@@ -435,6 +446,13 @@ struct Variant<'a> {
 }
 
 impl<'a> Variant<'a> {
+    /// Ends the reading if only the name was offered.
+    fn answer(&self, reason: Reason) -> Result<(), Refusal> {
+        self.place
+            .offered_name
+            .map_or(Ok(()), |_| Err(reason.into()))
+    }
+
     fn items(self, left: usize) -> Items<'a> {
         Items {
             place: self.place,
@@ -460,13 +478,15 @@ impl<'de> VariantAccess<'de> for Variant<'_> {
     type Error = Refusal;
 
     fn unit_variant(self) -> Result<(), Refusal> {
-        Ok(())
+        self.answer(Reason::UnitVariant)
     }
     fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value, Refusal> {
+        self.answer(Reason::VariantWithValue)?;
         let value = self.items(1).next_element_seed(seed)?;
         value.ok_or_else(|| Reason::Other.into())
     }
     fn tuple_variant<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, Refusal> {
+        self.answer(Reason::VariantWithValue)?;
         visitor.visit_seq(self.items(len))
     }
     fn struct_variant<V: Visitor<'de>>(
@@ -474,6 +494,7 @@ impl<'de> VariantAccess<'de> for Variant<'_> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Refusal> {
+        self.answer(Reason::VariantWithValue)?;
         let place = &mut self.place.part(0).place;
         offer_fields(place, self.context, fields, visitor)
     }

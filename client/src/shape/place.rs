@@ -42,6 +42,10 @@ pub(super) enum Reason {
     /// The value was wrong on purpose.
     WrongValue,
     WrongType,
+    UnknownVariant,
+    /// The type has accepted the name of a variant, which has no value.
+    UnitVariant,
+    VariantWithValue,
     Other,
 }
 
@@ -87,6 +91,9 @@ impl de::Error for Refusal {
     fn invalid_type(_: Unexpected<'_>, _: &dyn Expected) -> Self {
         Reason::WrongType.into()
     }
+    fn unknown_variant(_: &str, _: &'static [&'static str]) -> Self {
+        Reason::UnknownVariant.into()
+    }
     fn missing_field(field: &'static str) -> Self {
         Reason::MissingField(field).into()
     }
@@ -129,6 +136,12 @@ pub(super) struct Place {
     /// All fields of the struct are among the parts, also the optional ones.
     has_all_fields: bool,
     pub(super) parts: Vec<Part>,
+    /// The names of the variants, if derived code reads an enum here.
+    pub(super) names: &'static [&'static str],
+    /// The name of a variant that is offered instead of the sample.
+    pub(super) offered_name: Option<&'static str>,
+    /// What the type has answered to each of `names`. Empty if it also accepts other names.
+    pub(super) answers: Vec<Reason>,
 }
 
 /// A field, an item of a list, or the value of an option or an enum variant.
@@ -291,8 +304,18 @@ impl Place {
             Requested::DerivedStruct => self.shape_of_fields(),
             // `serde` also reads a struct from an array of its fields.
             Requested::CustomStruct => Shape::of([Kind::Object, Kind::Array]),
-            Requested::Enum(_) => Shape::of([Kind::String, Kind::Object]),
+            Requested::Enum(_) => Shape {
+                words: self.names_with(Reason::UnitVariant),
+                variants: self.names_with(Reason::VariantWithValue),
+                ..Shape::of([Kind::String, Kind::Object])
+            },
         }
+    }
+
+    fn names_with(&self, answer: Reason) -> Vec<String> {
+        let names = self.names.iter().zip(&self.answers);
+        let names = names.filter(|(_, given)| **given == answer);
+        names.map(|(&name, _)| name.to_owned()).collect()
     }
 
     fn shape_of_first_part(&self) -> Shape {

@@ -184,6 +184,42 @@ fn every_variant_of_an_enum_is_accepted_however_it_is_tagged() {
 }
 
 #[derive(Debug, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Decision {
+    #[serde(alias = "ok")]
+    Approve,
+    Reject,
+}
+
+#[derive(Debug, Deserialize)]
+enum Country {
+    Peru,
+    #[serde(other)]
+    Other,
+}
+
+#[test]
+fn an_enum_accepts_only_the_names_of_its_variants_unless_it_reads_others() {
+    accepts::<Decision>(&["\"approve\"", "\"ok\"", r#"{"reject":null}"#]);
+    refuses::<Decision>(&[
+        "\"aprove\"",
+        "\"Approve\"",
+        "{}",
+        r#"{"ok":null,"reject":null}"#,
+    ]);
+    accepts::<Vec<Option<Decision>>>(&[r#"[null,"reject"]"#]);
+    refuses::<Vec<Option<Decision>>>(&[r#"["ok","no"]"#]);
+    accepts::<Result<u32, String>>(&[r#"{"Ok":7}"#, r#"{"Err":"no"}"#]);
+    refuses::<Result<u32, String>>(&[r#"{"ok":7}"#, "\"Ok\""]);
+    accepts::<Country>(&["\"Peru\"", "\"Chile\""]);
+    let why = of::<Payment>().check(b"\"cheque\"").unwrap_err().why;
+    assert_eq!(
+        why,
+        r#"expected "cash" or {"card": …} or {"transfer": …} or {"pair": …}"#
+    );
+}
+
+#[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct Order {
     order_id: Id,

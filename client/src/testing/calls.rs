@@ -246,11 +246,18 @@ impl State {
         let token = wire::token("token", &request.token).map_err(bad_request)?;
         let found = waits::find_question(&self.rows, token).expect(READABLE);
         let found = found.ok_or_else(|| refused_by_core(&Rejected::NoSuchToken))?;
-        let payload = found.payload_for(request);
-        let payload = payload.map_err(|error| unreadable(&error))?;
+        let answer = found.interpret(request);
+        let answer = Some(answer.map_err(|error| unreadable(&error))?);
         let run = found.question.run.clone();
         let run_id = run.to_string();
-        let answer = wire::answer_wait(run, token, request.by.clone(), payload);
+        let answer = wire::answer_wait(
+            run,
+            token,
+            v1::ResolveRequest {
+                answer,
+                ..request.clone()
+            },
+        );
         let command = ClientCommand::AnswerWait(answer.map_err(bad_request)?);
         let v1::ChangeReply { position, status } = self.change(command)?;
         Ok(v1::ResolveReply {

@@ -492,17 +492,18 @@ async fn run_body(
         }
     };
     tokio::select! {
-        biased;
-        ended = body => match ended {
-            Ok(result) => outcome_of(result, &attempt, assignment.read_output, protocol),
-            Err(panic) => panicked(&*panic),
-        },
-        () = stopped => Kind::Stopped(v1::Empty {}),
-        () = timed_out => Kind::Retryable(v1::Retryable {
-            message: format!("timed out after {:?}", timeout.unwrap_or_default()),
-            after_ms: 0,
-        }),
-    }
+            biased;
+            ended = body => match ended {
+                Ok(result) => outcome_of(result, &attempt, assignment.read_output, protocol),
+                Err(panic) => panicked(&*panic),
+            },
+            () = stopped => Kind::Stopped(v1::Empty {}),
+            () = timed_out => Kind::Retryable(v1::Retryable {
+                message: format!("timed out after {:?}", timeout.unwrap_or_default()),
+                after_ms: 0,
+    not_yet: false,
+    }),
+        }
 }
 
 fn panicked(panic: &(dyn Any + Send)) -> Kind {
@@ -531,6 +532,12 @@ fn outcome_of(
         Err(StepError::Retryable { message, after }) => Kind::Retryable(v1::Retryable {
             message,
             after_ms: after.map_or(0, millis),
+            not_yet: false,
+        }),
+        Err(error @ StepError::NotYet { after }) => Kind::Retryable(v1::Retryable {
+            message: error.to_string(),
+            after_ms: millis(after).max(1),
+            not_yet: true,
         }),
         Err(StepError::Terminal { code, message }) => Kind::Terminal(v1::Failure { code, message }),
         Err(StepError::Throttled {

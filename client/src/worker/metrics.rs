@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 pub(crate) fn outcome_name(kind: &Kind) -> &'static str {
     match kind {
         Kind::Done(_) => "done",
+        Kind::Retryable(attempt) if attempt.not_yet => "not_yet",
         Kind::Retryable(_) => "retryable",
         Kind::Terminal(_) => "terminal",
         Kind::Throttled(_) => "throttled",

@@ -1,5 +1,6 @@
 //! Test clusters: their clock, their faults, and what they refuse.
 
+mod answers;
 mod calls;
 mod children;
 mod crashes;
@@ -9,6 +10,7 @@ mod maps;
 mod payloads;
 mod races;
 mod replays;
+mod retries;
 mod time;
 
 use std::{sync::Arc, time::Duration};

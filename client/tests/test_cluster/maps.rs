@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use holdfast::{ResultExt, RunError, StepError};
+use holdfast::{MapCall, ResultExt, RunError, StepError};
 
 use super::*;
 
@@ -116,4 +116,51 @@ async fn too_many_items_are_refused_by_name() {
         reason.contains("map over step resize has more than 100000 items"),
         "{reason}"
     );
+}
+
+type Rules = fn(MapCall<u32, u32>) -> MapCall<u32, u32>;
+
+/// Resizes ten photos, one after the other. The odd ones fail. Returns the result, and how many photos have begun.
+async fn with_rules(rules: Rules) -> (Result<Vec<u32>, String>, usize) {
+    const SOME: Workflow<(), Vec<u32>> = Workflow::new("some");
+    let (cluster, progress) = (TestCluster::new(), Arc::<Progress>::default());
+    let client = cluster.client();
+    let some =
+        move |cx: Cx, ()| async move { Ok(rules(cx.map(RESIZE, 0..10).max_in_flight(1)).await?) };
+    let even = async |cx, photo: u32| match resize(cx, photo).await? % 2 {
+        0 => Ok(photo),
+        _ => Err("too dark").terminal("DARK"),
+    };
+    let worker = Worker::new(&client, "photos").app(Arc::clone(&progress));
+    cluster
+        .spawn(worker.workflow(SOME, some).step(RESIZE, even))
+        .await;
+    let result = client.start(SOME, "some-1", ()).result().await;
+    (
+        result.map_err(|error| error.to_string()),
+        progress.calls.load(Ordering::SeqCst),
+    )
+}
+
+#[tokio::test]
+async fn a_map_ends_once_it_has_enough_outputs_or_cannot_get_them() {
+    assert_eq!(
+        with_rules(|map| map.enough(3)).await,
+        (Ok(vec![0, 2, 4]), 5)
+    );
+    assert_eq!(with_rules(|map| map.enough(0)).await, (Ok(vec![]), 0));
+    let (out_of_reach, begun) = with_rules(|map| map.enough(8)).await;
+    assert_eq!((out_of_reach.is_err(), begun), (true, 6));
+}
+
+#[tokio::test]
+async fn a_map_goes_on_until_more_items_have_failed_than_it_tolerates() {
+    assert_eq!(
+        with_rules(|map| map.tolerate(5)).await,
+        (Ok(vec![0, 2, 4, 6, 8]), 10)
+    );
+    let failure = "failed [DARK]: resize: 2 items have failed, the last one is item 3: too dark";
+    let too_many = (Err(failure.to_owned()), 4);
+    assert_eq!(with_rules(|map| map.tolerate(1)).await, too_many);
+    assert_eq!(with_rules(|map| map.tolerate(1).enough(3)).await, too_many);
 }

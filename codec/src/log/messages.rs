@@ -2,13 +2,14 @@
 
 use holdfast_scheduler::{
     entry::{
-        AdmitWaiters, Advance, AnswerWait, Attach, AttemptOutcome, BecomeLeader, Certainty,
-        ChangeRun, ChildSpec, ClientCommand, CollectExpiredRuns, CompleteStep, Deploy,
-        ExpireLeases, GiveUp, GrantLease, IfEnded, LeaderCommand, LimitSpec, MapSpec, MoveRun,
-        Operation, OperationKind, Progress, RampVersion, RememberCall, Report, RestartPoint,
-        RestartRun, RetireVersion, RetryNow, RetryPolicy, ReturnLeases, RunAction, RunOrder,
-        SaveValue, SetLimit, SetSetting, Signal, Start, StatedOutcome, StepResult, StepSelector,
-        StepSpec, StorePart, TimerSpec, Warning, Withdrawal, Work, WorkflowCutoff, WorkflowFailure,
+        AdmitWaiters, Advance, AnswerKind, AnswerWait, Attach, AttemptOutcome, BecomeLeader,
+        Certainty, ChangeRun, ChildSpec, ClientCommand, CollectExpiredRuns, CompleteStep, Deploy,
+        ExpireLeases, Fallible, GiveUp, GrantLease, IfEnded, LeaderCommand, LimitSpec, MapSpec,
+        MoveRun, Operation, OperationKind, Progress, RampVersion, RememberCall, Report,
+        RestartPoint, RestartRun, RetireVersion, RetryNow, RetryPolicy, ReturnLeases, RunAction,
+        RunOrder, SaveValue, SetLimit, SetSetting, Signal, Start, StatedOutcome, StepResult,
+        StepSelector, StepSpec, StorePart, TimerSpec, Warning, Withdrawal, Work, WorkflowCutoff,
+        WorkflowFailure,
     },
     ids::{Fence, LimitName, Name, OperationNo, RequestId, RunId, StepKey, Version},
     values::{attribute::Attribute, child::ChildRefusal},
@@ -98,7 +99,7 @@ message! {
     }
     Warning { 1 => left_out, 2 => reason }
     Signal { 1 => run, 2 => name, 3 => id, 4 => payload }
-    AnswerWait { 1 => run, 2 => token, 3 => by, 4 => payload }
+    AnswerWait { 1 => run, 2 => token, 3 => by, 4 => payload, _ => kind }
     ChangeRun { 1 => run, 2 => reason, 3 => request }
     RetryNow { 1 => run, 2 => step, 3 => request }
     CompleteStep {
@@ -124,6 +125,7 @@ numbered! {
 }
 
 one_of! {
+    AnswerKind { 5 => Failure { 1 => code, 2 => message }, 6 => Heartbeat {} }
     StepSelector { 2 => Name(name), 3 => Entry(entry) }
     StatedOutcome { 4 => Done(output), 5 => Failed { 1 => code, 2 => message } }
 }
@@ -161,7 +163,7 @@ one_of! {
 
     AttemptOutcome {
         1 => Done(output),
-        2 => Retryable { 1 => message, 2 => after },
+        2 => Retryable { 1 => message, 2 => after, 3 => not_yet },
         3 => Terminal { 1 => code, 2 => message },
         4 => Throttled { 1 => limit, 2 => after, 3 => message },
         5 => Panicked(text),
@@ -174,9 +176,18 @@ one_of! {
 message! {
     Operation { 1 => number, 2 => key, 3 => digest, _ => kind }
     Withdrawal { 1 => operations, 2 => waits, 3 => children }
-    ChildSpec { 1 => run, 2 => workflow, 3 => input, 4 => detached, 5 => parent, 6 => refusal }
+    ChildSpec {
+        1 => run,
+        2 => workflow,
+        3 => input,
+        4 => detached,
+        5 => parent,
+        6 => refusal,
+        7 => timeout,
+    }
     ChildRefusal { 1 => code, 2 => message }
-    MapSpec { 1 => step, 2 => items, 3 => in_flight_max, 4 => settle }
+    MapSpec { 1 => step, 2 => items, 3 => in_flight_max, 4 => settle, 5 => enough, 6 => tolerated }
+    Fallible { 1 => heartbeat }
     StepSpec {
         1 => step,
         2 => queue,
@@ -197,6 +208,7 @@ message! {
         4 => max_attempts,
         5 => give_up_after,
         6 => give_up,
+        7 => without_jitter,
     }
 }
 
@@ -211,6 +223,7 @@ one_of! {
             4 => token,
             5 => yes_or_no,
             6 => shape,
+            7 => fallible,
         },
         8 => Record(value),
         9 => Publish { 1 => view, 2 => value },

@@ -172,6 +172,8 @@ one_of! {
             5 => token,
             6 => yes_or_no,
             7 => shape,
+            8 => fallible,
+            9 => last_heartbeat,
         },
         60 => UndoTo(mark),
     }

@@ -116,7 +116,7 @@ pub fn failed_attempts(results: &[StepResult]) -> Vec<v1::NextTry> {
     let failed = results.iter().filter(|result| {
         matches!(
             result.outcome,
-            AttemptOutcome::Retryable { .. } | AttemptOutcome::Panicked(_)
+            AttemptOutcome::Retryable { not_yet: false, .. } | AttemptOutcome::Panicked(_)
         )
     });
     let failed = failed.map(|result| v1::NextTry {

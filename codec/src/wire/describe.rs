@@ -211,6 +211,7 @@ pub fn question(wait: QuestionView) -> v1::OpenWait {
         since_unix_ms: wait.since.0,
         due_unix_ms: wait.due.map_or(0, |due| due.0),
         yes_or_no: wait.yes_or_no,
+        fallible: wait.fallible,
         shape: wait.shape.as_deref().unwrap_or_default().to_owned(),
     }
 }

@@ -4,7 +4,9 @@ use bytes::Bytes;
 
 use holdfast_scheduler::{
     commands::restart_run::plan::RestartPreview,
-    entry::{Certainty, LimitSpec, MapSpec, Operation, OperationKind, StepSpec, TimerSpec},
+    entry::{
+        Certainty, ChildSpec, LimitSpec, MapSpec, Operation, OperationKind, StepSpec, TimerSpec,
+    },
     ids::{Generation, LimitName, Name, OperationNo, ParentSpan, RunId, Token},
     reply::{AdvanceOutcome, ItemOutcomes, JournalRow, Outcome, Status, StepGrant},
     values::{attribute::Attribute, ended_operations::EffectState, run::KeySource},
@@ -208,13 +210,7 @@ fn operation_to_wire(operation: &Operation, payloads: bool) -> v1::Intent {
     use v1::intent::Kind;
     let kind = match &operation.kind {
         OperationKind::Step(spec) => Kind::Step(step_spec_to_wire(spec, payloads)),
-        OperationKind::Child(spec) => Kind::Child(v1::ChildIntent {
-            run_id: spec.run.to_string(),
-            workflow: spec.workflow.to_string(),
-            input: payload_if(payloads, &spec.input),
-            detached: spec.detached,
-            traceparent: String::new(), // only the child needs it
-        }),
+        OperationKind::Child(spec) => Kind::Child(child_spec_to_wire(spec, payloads)),
         OperationKind::Map(spec) => Kind::Map(map_spec_to_wire(spec, payloads)),
         OperationKind::Timer(TimerSpec::After(span)) => Kind::Timer(v1::TimerIntent {
             delay_ms: span.0,
@@ -230,6 +226,7 @@ fn operation_to_wire(operation: &Operation, payloads: bool) -> v1::Intent {
             ask,
             token,
             yes_or_no,
+            fallible,
             shape: _, // the worker knows it from the workflow's code
         } => Kind::Wait(v1::WaitIntent {
             signal: signal.to_string(),
@@ -238,6 +235,10 @@ fn operation_to_wire(operation: &Operation, payloads: bool) -> v1::Intent {
             token: token.as_ref().map(Token::to_string).unwrap_or_default(),
             yes_or_no: *yes_or_no,
             shape: String::new(),
+            fallible: fallible.is_some(),
+            heartbeat_ms: fallible
+                .and_then(|wait| wait.heartbeat)
+                .map_or(0, |span| span.0),
         }),
         OperationKind::Record(value) => Kind::Record(payload_if(payloads, value)),
         OperationKind::Publish { view, value } => Kind::Publish(v1::PublishIntent {
@@ -295,12 +296,25 @@ fn step_spec_to_wire(spec: &StepSpec, payloads: bool) -> v1::StepIntent {
     }
 }
 
+fn child_spec_to_wire(spec: &ChildSpec, payloads: bool) -> v1::ChildIntent {
+    v1::ChildIntent {
+        run_id: spec.run.to_string(),
+        workflow: spec.workflow.to_string(),
+        input: payload_if(payloads, &spec.input),
+        detached: spec.detached,
+        traceparent: String::new(), // only the child needs it
+        timeout_ms: spec.timeout.map_or(0, |timeout| timeout.0),
+    }
+}
+
 fn map_spec_to_wire(spec: &MapSpec, payloads: bool) -> v1::MapIntent {
     v1::MapIntent {
         step: Some(step_spec_to_wire(&spec.step, payloads)),
         items: spec.items,
         max_in_flight: spec.in_flight_max,
         settle: spec.settle,
+        enough: spec.enough,
+        tolerated: spec.tolerated,
     }
 }
 

@@ -13,16 +13,17 @@ use twox_hash::XxHash3_64;
 use holdfast_scheduler::{
     bounds,
     entry::{
-        Advance, AnswerWait, Attach, ChangeRun, CompleteStep, Deploy, IfEnded, LimitSpec,
-        Operation, Progress, RampVersion, RestartPoint, RestartRun, RetireVersion, RetryNow,
-        ReturnLeases, SaveValue, SetLimit, Signal, Start, StatedOutcome, StepSelector, Warning,
-        WorkflowFailure,
+        Advance, AnswerKind, AnswerWait, Attach, ChangeRun, CompleteStep, Deploy, IfEnded,
+        LimitSpec, Operation, Progress, RampVersion, RestartPoint, RestartRun, RetireVersion,
+        RetryNow, ReturnLeases, SaveValue, SetLimit, Signal, Start, StatedOutcome, StepSelector,
+        Warning, WorkflowFailure,
     },
     ids::{
         AdvanceNo, BadName, DeliveryNo, Digest, Fence, LimitName, Name, OperationNo, ParentSpan,
         ProcessId, Protocol, RequestId, RunId, SessionId, Token, Version,
     },
     time::{Millis, Timestamp},
+    values::step::truncated,
     values::step::truncated_to,
 };
 
@@ -167,13 +168,32 @@ pub fn token(field: &'static str, text: &str) -> Checked<Token> {
     Token::parse(text).ok_or_else(|| invalid(field, why))
 }
 
-pub fn answer_wait(run: RunId, token: Token, by: String, answer: Bytes) -> Checked<AnswerWait> {
+/// `request` has an answer that `FoundQuestion::interpret` has returned.
+pub fn answer_wait(run: RunId, token: Token, request: v1::ResolveRequest) -> Checked<AnswerWait> {
+    use v1::resolve_request::Answer;
+    let by = request.by;
     check_size("by", by.len(), bounds::ANSWERED_BY_BYTES_MAX)?;
+    let (payload, kind) = match required("answer", request.answer)? {
+        Answer::Payload(payload) => (given_payload("the answer", payload)?, None),
+        Answer::Verdict(_) => return Err(invalid("verdict", "it belongs to no wait")),
+        Answer::Heartbeat(_) => (Bytes::new(), Some(AnswerKind::Heartbeat)),
+        Answer::Failure(v1::Failure { code, .. }) if code.trim().is_empty() => {
+            return Err(invalid(
+                "code",
+                "a failure needs a code, such as OUT_OF_STOCK",
+            ));
+        }
+        Answer::Failure(v1::Failure { code, message }) => {
+            let (code, message) = (truncated(&code), truncated(&message));
+            (Bytes::new(), Some(AnswerKind::Failure { code, message }))
+        }
+    };
     Ok(AnswerWait {
         run,
         token,
         by,
-        payload: given_payload("the answer", answer)?,
+        payload,
+        kind,
     })
 }
 

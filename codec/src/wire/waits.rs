@@ -7,18 +7,20 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use serde_json::value::RawValue;
-use twox_hash::XxHash3_64;
 
 use holdfast_proto::{
     flag::flag,
-    shape::Shape,
+    shape::{Kind, Shape},
     v1::{self, resolve_request::Answer as GivenAnswer},
 };
 use holdfast_scheduler::{
-    ids::{Digest, Token},
+    commands::answer_wait::{NOT_FALLIBLE, digest_of},
+    entry::AnswerKind,
+    ids::Token,
     repeated_payload,
     rows::{Fault, ReadRows, TypedRows},
     values::run::Question,
+    values::step::truncated,
     views,
 };
 
@@ -33,10 +35,54 @@ pub struct FoundQuestion {
     first_payload: Option<Bytes>,
 }
 
+/// The code of the failure that a plain no becomes if the workflow function cannot read it as a value.
+const REJECTED: &str = "REJECTED";
+/// What a plain yes becomes if the signal has no value.
+const NO_VALUE: Bytes = Bytes::from_static(b"null");
+
 impl FoundQuestion {
+    /// The answer as the workflow function gets it: a payload or a failure. A heartbeat stays what it is.
+    pub fn interpret(
+        &self,
+        request: &v1::ResolveRequest,
+    ) -> Result<GivenAnswer, UnreadablePayload> {
+        let is_fallible = self.open_wait.as_ref().is_none_or(|wait| wait.fallible);
+        match &request.answer {
+            Some(GivenAnswer::Failure(_)) if !is_fallible => Err(invalid("code", NOT_FALLIBLE)),
+            Some(answer @ (GivenAnswer::Failure(_) | GivenAnswer::Heartbeat(_))) => {
+                Ok(answer.clone())
+            }
+            Some(GivenAnswer::Verdict(no)) if self.is_failure(no) => {
+                Ok(GivenAnswer::Failure(v1::Failure {
+                    code: REJECTED.to_owned(),
+                    message: no.reason.clone(),
+                }))
+            }
+            Some(GivenAnswer::Verdict(_) | GivenAnswer::Payload(_)) | None => {
+                self.payload_for(request).map(GivenAnswer::Payload)
+            }
+        }
+    }
+
+    /// Whether a verdict is a no that becomes a failure, or that repeats one.
+    fn is_failure(&self, verdict: &v1::Verdict) -> bool {
+        let (code, message) = (REJECTED.to_owned(), truncated(&verdict.reason));
+        let digest = digest_of(Some(&AnswerKind::Failure { code, message }), b"");
+        let is_repeat = self
+            .question
+            .answer
+            .as_ref()
+            .is_some_and(|first| first.digest == digest);
+        let needs_failure = self
+            .open_wait
+            .as_ref()
+            .is_some_and(|wait| wait.fallible && !wait.yes_or_no);
+        !verdict.approved && (needs_failure || is_repeat)
+    }
+
     /// The payload that the workflow function gets as the answer. A repeat of the first answer yields
     /// the first payload, even if its JSON is written in another way.
-    pub fn payload_for(&self, request: &v1::ResolveRequest) -> Result<Bytes, UnreadablePayload> {
+    fn payload_for(&self, request: &v1::ResolveRequest) -> Result<Bytes, UnreadablePayload> {
         if let Some(wait) = &self.open_wait {
             return payload_for(request, wait);
         }
@@ -70,10 +116,18 @@ fn payload_for(
     request: &v1::ResolveRequest,
     wait: &v1::OpenWait,
 ) -> Result<Bytes, UnreadablePayload> {
+    let shape = Shape::parse(&wait.shape);
     let payload = match &request.answer {
         Some(GivenAnswer::Payload(payload)) => payload,
         Some(GivenAnswer::Verdict(verdict)) if wait.yes_or_no => {
             return Ok(verdict_payload(verdict, &request.by));
+        }
+        Some(GivenAnswer::Verdict(verdict)) if verdict.approved && shape.kinds == [Kind::Null] => {
+            return Ok(NO_VALUE);
+        }
+        Some(GivenAnswer::Verdict(_)) if shape.kinds == [Kind::Null] => {
+            let why = "this wait accepts only a yes; to refuse, cancel its run";
+            return Err(invalid("verdict", why));
         }
         Some(GivenAnswer::Verdict(_)) => {
             return Err(invalid(
@@ -81,9 +135,10 @@ fn payload_for(
                 "this wait needs more than yes or no; answer with JSON of the signal's type",
             ));
         }
-        None => return Err(invalid("answer", "required")),
+        Some(GivenAnswer::Failure(_) | GivenAnswer::Heartbeat(_)) | None => {
+            return Err(invalid("answer", "required"));
+        }
     };
-    let shape = Shape::parse(&wait.shape);
     let checked = shape.check(payload);
     if wait.yes_or_no
         && let Some(scalar) = json_scalar(payload)
@@ -112,15 +167,20 @@ fn repeated_answer(
     request: &v1::ResolveRequest,
     question: &Question,
 ) -> Result<Bytes, UnreadablePayload> {
+    let first_digest = question.answer.as_ref().map(|answer| answer.digest);
+    let is_first = |payload: &Bytes| first_digest == Some(digest_of(None, payload));
     let payload = match &request.answer {
         Some(GivenAnswer::Payload(payload)) => payload,
+        Some(GivenAnswer::Verdict(yes)) if yes.approved && is_first(&NO_VALUE) => {
+            return Ok(NO_VALUE);
+        }
         Some(GivenAnswer::Verdict(verdict)) => return Ok(verdict_payload(verdict, &request.by)),
-        None => return Err(invalid("answer", "required")),
+        Some(GivenAnswer::Failure(_) | GivenAnswer::Heartbeat(_)) | None => {
+            return Err(invalid("answer", "required"));
+        }
     };
     let verdict = json_scalar(payload).and_then(parse_verdict);
     let as_verdict = verdict.map(|verdict| verdict_payload(&verdict, &request.by));
-    let first_digest = question.answer.as_ref().map(|answer| answer.digest);
-    let is_first = |payload: &Bytes| first_digest == Some(Digest(XxHash3_64::oneshot(payload)));
     Ok(as_verdict
         .filter(is_first)
         .unwrap_or_else(|| payload.clone()))
@@ -163,7 +223,6 @@ fn parse_verdict(scalar: &str) -> Option<v1::Verdict> {
 
 #[cfg(test)]
 mod tests {
-    use holdfast_proto::shape::Kind;
     use holdfast_scheduler::{
         ids::{Generation, Name, OperationNo, RunId},
         time::Timestamp,
@@ -259,7 +318,7 @@ mod tests {
                 signal: Name::new("approval").unwrap(),
                 by: "ada".to_owned(),
                 at: Timestamp(1),
-                digest: Digest(XxHash3_64::oneshot(payload)),
+                digest: digest_of(None, payload),
                 folded_token: None,
             }),
         }

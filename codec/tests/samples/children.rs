@@ -33,6 +33,7 @@ fn operations() -> Vec<Operation> {
         detached: false,
         parent: Some(parent()),
         refusal: None,
+        timeout: None,
     };
     let detached = ChildSpec {
         detached: true,

@@ -60,6 +60,7 @@ pub fn operations() -> Vec<Operation> {
             token: None,
             yes_or_no: false,
             shape: None,
+            fallible: None,
         },
         OperationKind::Wait {
             signal: name("go"),
@@ -68,6 +69,7 @@ pub fn operations() -> Vec<Operation> {
             token: None,
             yes_or_no: false,
             shape: None,
+            fallible: None,
         },
         OperationKind::Record(bytes("42")),
         OperationKind::Publish {
@@ -98,10 +100,12 @@ fn results() -> Vec<StepResult> {
         AttemptOutcome::Retryable {
             message: message.clone(),
             after: Some(Millis(50)),
+            not_yet: false,
         },
         AttemptOutcome::Retryable {
             message: message.clone(),
             after: None,
+            not_yet: false,
         },
         AttemptOutcome::Terminal {
             code: "CARD".into(),
@@ -340,6 +344,7 @@ fn later_commands() -> Vec<Command> {
             token: Some(token()),
             yes_or_no: true,
             shape: None,
+            fallible: None,
         },
     };
     let resolve = AnswerWait {
@@ -347,6 +352,7 @@ fn later_commands() -> Vec<Command> {
         token: token(),
         by: "ada".into(),
         payload: bytes("true"),
+        kind: None,
     };
     let commands = [
         advance(vec![], vec![approval], None),
@@ -392,6 +398,7 @@ fn later_commands() -> Vec<Command> {
         .chain([super::deploys::restart_from_a_failure()])
         .chain([collect_by_workflow()])
         .chain([Command::Client(RunAction::Delete.command(change()))])
+        .chain(super::outside::commands())
         .collect()
 }
 
@@ -423,6 +430,7 @@ fn second_level_commands() -> [ClientCommand; 7] {
             token: None,
             yes_or_no: false,
             shape: Some(shape().into()),
+            fallible: None,
         },
     };
     let settle = |step, outcome| {

@@ -42,6 +42,8 @@ pub fn map_spec() -> MapSpec {
         items: 500,
         in_flight_max: 20,
         settle: true,
+        enough: None,
+        tolerated: None,
     }
 }
 

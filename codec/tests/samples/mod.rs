@@ -8,6 +8,7 @@ mod deploys;
 mod limit_families;
 mod log_names;
 mod maps;
+mod outside;
 mod payloads;
 mod races;
 mod random;
@@ -89,6 +90,7 @@ pub fn retry_policy(give_up: GiveUp) -> RetryPolicy {
         max_attempts: Some(7),
         give_up_after: Millis(86_400_000),
         give_up,
+        without_jitter: false,
     }
 }
 

@@ -204,6 +204,7 @@ pub fn rows() -> Vec<(Key, Row)> {
     let kept_longer = Key::ByWorkflowEnd(RetentionClass::Failed, name("order"), AT, run());
     rows.push((kept_longer, Row::Mark));
     rows.push((Key::Deleted(run()), Row::Deleted(Status::Cancelled)));
+    rows.push(super::outside::row());
     rows
 }
 
@@ -283,6 +284,8 @@ fn second_level_rows() -> [(Key, Row); 8] {
         yes_or_no: false,
         shape: Some(super::commands::shape().into()),
         since: AT,
+        fallible: None,
+        last_heartbeat: None,
     };
     let open = OpenOperation {
         key: step_key(),
@@ -504,6 +507,8 @@ fn questions() -> Vec<(Key, Row)> {
         yes_or_no: true,
         shape: None,
         since: AT,
+        fallible: None,
+        last_heartbeat: None,
     };
     let open = OpenOperation {
         key: step_key(),

@@ -92,6 +92,8 @@ fn opens() -> OpenOperations {
         yes_or_no: false,
         shape: None,
         since: AT,
+        fallible: None,
+        last_heartbeat: None,
     });
     kinds.push(OpenKind::Wait {
         signal: name("go"),
@@ -101,6 +103,8 @@ fn opens() -> OpenOperations {
         yes_or_no: false,
         shape: None,
         since: AT,
+        fallible: None,
+        last_heartbeat: None,
     });
     let open = |kind| OpenOperation {
         key: step_key(),

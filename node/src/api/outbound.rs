@@ -207,6 +207,7 @@ async fn end_lease(partition: &Partition, message: &ToWorker, why: &str) {
                 outcome: AttemptOutcome::Retryable {
                     message: why.to_owned(),
                     after: None,
+                    not_yet: false,
                 },
             },
         }),

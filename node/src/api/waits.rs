@@ -10,10 +10,11 @@ use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
 use holdfast_codec::wire::{self, waits::find_question};
-use holdfast_proto::v1::{self, resolve_request::Answer as GivenAnswer};
+use holdfast_proto::v1;
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
     entry::ClientCommand,
+    levels,
     reply::{Rejected, Reply},
     views,
 };
@@ -89,14 +90,18 @@ impl WaitsApi {
                 continue;
             };
             self.0.verify_run(&partition, &found.question.run).await?;
-            let payload = found.payload_for(&call.message);
-            let payload = payload.map_err(status::unreadable)?;
-            // If the call is forwarded, the leader gets the payload as it was interpreted here.
-            call.message.answer = Some(GivenAnswer::Payload(payload.clone()));
+            let answer = found.interpret(&call.message);
+            // If the call is forwarded, the leader gets the answer as it was interpreted here.
+            call.message.answer = Some(answer.map_err(status::unreadable)?);
             let run = found.question.run.clone();
             let run_id = run.to_string();
-            let answer = wire::answer_wait(run, token, call.message.by.clone(), payload);
-            let command = ClientCommand::AnswerWait(answer.map_err(status::bad_request)?);
+            let answer = wire::answer_wait(run, token, call.message.clone());
+            let answer = answer.map_err(status::bad_request)?;
+            if answer.kind.is_some() {
+                let what = "a failure or a heartbeat for a wait";
+                self.0.verify_level(&partition, levels::THIRD, what).await?;
+            }
+            let command = ClientCommand::AnswerWait(answer);
             let convert = move |reply, position| match reply {
                 Reply::Changed(status) => Ok(v1::ResolveReply {
                     position: Some(position),

@@ -261,7 +261,7 @@ pub static SECTIONS: [(&str, &[Metric]); 6] = [
         &[
             counter(
                 "holdfast_step_attempts_total",
-                "by `step` and `outcome`: attempts that have ended. `completed`; `failed`: not retried; `retried`: failed, and tried again; `held`: a person has to decide; `withdrawn`: the run has ended; `returned`: no failure, because the worker was lost or left, or a limit was throttled",
+                "by `step` and `outcome`: attempts that have ended. `completed`; `failed`: not retried; `retried`: failed, and tried again; `held`: a person has to decide; `withdrawn`: the run has ended; `returned`: no failure, because the worker was lost or left, or a limit was throttled; `not_yet`: the step polls",
             ),
             histogram(
                 "holdfast_step_duration_seconds",

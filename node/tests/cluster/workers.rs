@@ -385,6 +385,7 @@ async fn a_worker_learns_when_a_failed_step_is_tried_again() {
     let overloaded = v1::attempt_outcome::Kind::Retryable(v1::Retryable {
         message: "503".into(),
         after_ms: 12_000,
+        not_yet: false,
     });
     let outcome = Some(v1::AttemptOutcome {
         kind: Some(overloaded),

@@ -347,6 +347,7 @@ async fn start_failing_step(api: &TestApi, worker: &mut Worker, run: &str) {
     let no_connection = Outcome::Retryable(v1::Retryable {
         message: "no connection".into(),
         after_ms: 3_600_000,
+        not_yet: false,
     });
     let failed = v1::StepResult {
         entry: grant.entry,
@@ -429,6 +430,15 @@ pub(super) async fn a_refused_answer_does_not_use_up_its_token(api: &TestApi) {
         let refused = api.post(1, path, answer).await.has_problem(422, "HF3002");
         assert_eq!(refused.body["errors"][0]["field"], "payload");
     }
+    let alive = api.post(1, &format!("{path}/heartbeat"), json!({})).await;
+    assert_eq!(alive.has_status(200).body["status"], "waiting");
+    let failure = api
+        .post(1, &format!("{path}/reject"), json!({ "code": "NO" }))
+        .await;
+    assert_eq!(
+        failure.has_problem(422, "HF3002").body["errors"][0]["field"],
+        "code"
+    );
     let in_the_query = format!("{path}?payload=false");
     let ignored = api.post(1, &in_the_query, json!({ "by": "ada" })).await;
     ignored.has_problem(422, "HF3002");

@@ -227,7 +227,7 @@ pub struct OpenStep {
     entry: u32,
     /// Name of the step or signal. `sleep` for a timer.
     name: String,
-    /// `scheduled`, `leased`, `backoff`, `waits_for_limit` or `held` for a step, `timer`, `wait`, or `map`.
+    /// `scheduled`, `leased`, `backoff`, `polling`, `waits_for_limit` or `held` for a step, `timer`, `wait`, or `map`.
     state: String,
     /// Attempts so far.
     attempt: u32,
@@ -302,7 +302,7 @@ pub struct OwedUndo {
     step: String,
     /// Name of the undo.
     undo: String,
-    /// `owed` (not started), `withdrawn` (runs whenever the run ends), `waits_for_step`, `scheduled`, `leased`, `backoff`, `waits_for_limit` or `held`.
+    /// `owed` (not started), `withdrawn` (runs whenever the run ends), `waits_for_step`, `scheduled`, `leased`, `backoff`, `polling`, `waits_for_limit` or `held`.
     state: String,
     /// Attempts so far.
     attempt: u32,
@@ -380,6 +380,8 @@ pub struct Wait {
     token: Option<String>,
     /// Whether a plain yes or no is enough.
     yes_or_no: bool,
+    /// Whether a failure with a code is a valid answer.
+    fallible: bool,
     /// JSON Schema of the answer. `null` if unknown.
     #[schema(value_type = Value)]
     schema: Payload,
@@ -396,6 +398,7 @@ impl From<v1::OpenWait> for Wait {
             due: format::optional_time(wait.due_unix_ms),
             token: format::optional_text(wait.token),
             yes_or_no: wait.yes_or_no,
+            fallible: wait.fallible,
             schema: Payload::from_stored(wait.shape.as_bytes()),
         }
     }

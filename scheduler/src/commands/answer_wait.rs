@@ -1,7 +1,7 @@
 //! `AnswerWait`: answers a wait by its token; the first answer counts, and a repeat of it succeeds too.
 //!
 //! A signal with the name of the wait (`signal`) answers it as well, and its token is spent with
-//! that.
+//! that. A heartbeat for the token keeps the wait open.
 
 use std::sync::Arc;
 
@@ -10,14 +10,17 @@ use twox_hash::XxHash3_64;
 use crate::{
     apply_context::ApplyContext,
     bounds,
-    commands::{ending::store_or_finish, run_status, store_part},
-    entry::AnswerWait,
+    commands::{ending::store_or_finish, idempotency, run_status, store_part},
+    entry::{AnswerKind, AnswerWait},
     ids::{Digest, Name, OperationNo, PayloadId, RunId, Token},
     journal::Delivery,
     reply::{Outcome, Rejected, Reply},
     rows::{Fault, Key, Row, Rows, TypedRows},
     values::run::{Answer, OpenKind, Question, Run},
 };
+
+pub const NOT_FALLIBLE: &str =
+    "this wait accepts no failure; answer without a code, or let its workflow call `.fallible()`";
 
 pub fn apply<R: Rows>(
     context: &mut ApplyContext<'_, R>,
@@ -30,7 +33,7 @@ pub fn apply<R: Rows>(
     let Some(question) = question.filter(|question| question.run == command.run) else {
         return Ok(Rejected::NoSuchToken.into());
     };
-    let digest = Digest(XxHash3_64::oneshot(&command.payload));
+    let digest = digest_of(command.kind.as_ref(), &command.payload);
     if let Some(first) = &question.answer {
         return if first.digest == digest {
             run_status::current(context, &command.run)
@@ -44,6 +47,24 @@ pub fn apply<R: Rows>(
     let Some((run, (operation, signal))) = open else {
         let why = "is not waiting for this answer any more".to_owned();
         return Ok(token_spent(&command.run, why));
+    };
+    let (outcome, verb) = match command.kind.clone() {
+        None => (Outcome::Done(command.payload.clone()), "answered"),
+        Some(AnswerKind::Heartbeat) => return Ok(keep_open(context, run, operation)),
+        Some(AnswerKind::Failure { .. }) if !is_fallible(&run, operation) => {
+            return Ok(Rejected::Invalid(NOT_FALLIBLE.to_owned()).into());
+        }
+        Some(AnswerKind::Failure { code, message }) => {
+            let attempts = 0;
+            (
+                Outcome::Failed {
+                    code,
+                    message,
+                    attempts,
+                },
+                "rejected",
+            )
+        }
     };
     let large = PayloadId::parse(&command.payload);
     if let Some(rejected) = store_part::find_incomplete(context, &command.run, large)? {
@@ -60,16 +81,12 @@ pub fn apply<R: Rows>(
     store_part::require_protocol(&mut run, &command.payload, context.level);
     run.open.remove(&operation);
     let delivery = Delivery {
-        outcomes: vec![(operation, Outcome::Done(command.payload.clone()))],
-        note: Some(format!("{} was answered{}", answer.signal, by(&answer))),
+        outcomes: vec![(operation, outcome)],
+        note: Some(format!("{} was {verb}{}", answer.signal, by(&answer))),
         ..Delivery::default()
     };
     context.deliver(&mut run, delivery);
-    if run.answers.len() == bounds::ANSWERS_SHOWN_MAX {
-        let oldest = run.answers.remove(0);
-        delete_folded_tokens(context, &[oldest]);
-    }
-    run.answers.push(answer.clone());
+    show_answer(context, &mut run, answer.clone());
     let question = Question {
         answer: Some(answer),
         ..Arc::unwrap_or_clone(question)
@@ -78,6 +95,53 @@ pub fn apply<R: Rows>(
     let status = run.status();
     store_or_finish(context, run)?;
     Ok(Reply::Changed(status))
+}
+
+/// A run shows its newest answers.
+fn show_answer<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run, answer: Answer) {
+    if run.answers.len() == bounds::ANSWERS_SHOWN_MAX {
+        let oldest = run.answers.remove(0);
+        delete_folded_tokens(context, &[oldest]);
+    }
+    run.answers.push(answer);
+}
+
+/// Recognizes the repeat of an answer.
+pub fn digest_of(kind: Option<&AnswerKind>, payload: &[u8]) -> Digest {
+    match kind {
+        None => Digest(XxHash3_64::oneshot(payload)),
+        Some(AnswerKind::Failure { code, message }) => {
+            idempotency::digest(&[b"failure", code.as_bytes(), message.as_bytes()])
+        }
+        Some(AnswerKind::Heartbeat) => idempotency::digest(&[b"heartbeat", b""]),
+    }
+}
+
+fn is_fallible(run: &Run, operation: OperationNo) -> bool {
+    let kind = run.open.get(&operation).map(|open| &open.kind);
+    matches!(
+        kind,
+        Some(OpenKind::Wait {
+            fallible: Some(_),
+            ..
+        })
+    )
+}
+
+/// Records a heartbeat. The journal does not grow by it.
+fn keep_open<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: Arc<Run>,
+    operation: OperationNo,
+) -> Reply {
+    let mut run = Arc::unwrap_or_clone(run);
+    let kind = run.open.get_mut(&operation).map(|open| &mut open.kind);
+    if let Some(OpenKind::Wait { last_heartbeat, .. }) = kind {
+        *last_heartbeat = Some(context.now);
+    }
+    let status = run.status();
+    context.store_run(run);
+    Reply::Changed(status)
 }
 
 /// Lets clients answer a wait by its token.

@@ -22,7 +22,7 @@ use crate::{
         limit::Limit,
         retry_policy::{DelayInputs, GiveUp, Jitter, RetryDecision},
         run::{Mode, Run},
-        step::{Phase, failure_of, truncated},
+        step::{Phase, failure_of, poll_delay, truncated},
     },
 };
 
@@ -42,6 +42,12 @@ pub fn finish_attempt<R: Rows>(
         // While the run goes on, only the undo of the step needs the outcome.
         let is_needed = run.is_ending() || matches!(seen, Outcome::Done(_));
         Some(seen).filter(|_| is_needed)
+    } else if let Some(after) = poll_delay(outcome, context.level) {
+        release_limits(context, run, operation)?;
+        if let Some(step) = run.step_mut(operation) {
+            step.attempts.poll_again(after, context.now);
+        }
+        None
     } else {
         match phase {
             Phase::Body => finish_body_attempt(context, run, operation, outcome)?,
@@ -67,7 +73,7 @@ fn finish_body_attempt<R: Rows>(
             close_step(context, run, operation)?;
             Ok(Some(failed))
         }
-        AttemptOutcome::Retryable { message, after } => {
+        AttemptOutcome::Retryable { message, after, .. } => {
             retry_or_give_up(context, run, operation, message, *after)
         }
         AttemptOutcome::Panicked(message) => retry_or_give_up(
@@ -110,7 +116,7 @@ fn finish_probe_attempt<R: Rows>(
         AttemptOutcome::Stopped => {
             decide_lost_step(context, run, operation, "its attempt was stopped")
         }
-        AttemptOutcome::Retryable { message, after } => {
+        AttemptOutcome::Retryable { message, after, .. } => {
             retry_or_give_up(context, run, operation, message, *after)
         }
         AttemptOutcome::Throttled { message, after, .. } => {

@@ -73,6 +73,8 @@ pub fn start_child<R: Rows>(
     let mut child = Run {
         digest: operation.digest,
         parent: spec.parent,
+        timeout: spec.timeout,
+        due: spec.timeout.map(|timeout| context.now.after(timeout)),
         parent_run: Some(ParentRun::new(parent, operation.number, spec.detached)),
         order: RunOrder {
             serial_key: None, // with that of its parent, both would wait for each other

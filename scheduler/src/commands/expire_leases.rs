@@ -196,6 +196,7 @@ fn expire_attempt<R: Rows>(
     let timed_out = AttemptOutcome::Retryable {
         message: why.to_owned(),
         after: None,
+        not_yet: false,
     };
     if context.level >= levels::THIRD {
         remember_failed_lease(&mut run, work);

@@ -135,10 +135,15 @@ fn fire_operations<R: Rows>(
         .collect();
     due.sort_unstable();
     let mut outcomes = Vec::new();
-    for (_, operation) in due {
+    for (at, operation) in due {
         let outcome = match run.open.get(&operation).map(|open| &open.kind) {
             Some(OpenKind::Timer { .. }) => Outcome::Fired,
-            Some(OpenKind::Wait { .. }) => Outcome::TimedOut,
+            Some(OpenKind::Wait { due, .. }) if *due == Some(at) => Outcome::TimedOut,
+            Some(OpenKind::Wait { .. }) => Outcome::Failed {
+                code: "HEARTBEAT_MISSED".to_owned(),
+                message: "the side that has to answer has sent no heartbeat in time".to_owned(),
+                attempts: 0,
+            },
             Some(OpenKind::Step(_)) => {
                 schedule_step(context, run, operation)?;
                 continue;

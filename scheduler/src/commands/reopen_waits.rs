@@ -56,11 +56,9 @@ fn reopen_wait<R: Rows>(
     let OperationKind::Wait {
         signal,
         timeout,
-        ask,
         token,
-        yes_or_no,
-        shape,
-    } = operation.kind
+        ..
+    } = operation.kind.clone()
     else {
         return Ok(());
     };
@@ -81,17 +79,18 @@ fn reopen_wait<R: Rows>(
     // A signal that came while the wait was closed counts, although its deadline may have passed since.
     let received = take_buffered(context, run, &signal)?.map(Outcome::Done);
     let outcome = received.or(is_over.then_some(Outcome::TimedOut));
-    if outcome.is_none() {
-        let kind = OpenKind::Wait {
-            signal,
-            due,
-            ask,
-            token,
-            yes_or_no,
-            shape,
-            since,
-        };
-        run.add_open_operation(number, operation.key, kind);
+    if outcome.is_none()
+        && let Some(mut wait) = OpenKind::wait(&operation.kind, since)
+    {
+        if let OpenKind::Wait {
+            fallible: Some(_),
+            last_heartbeat,
+            ..
+        } = &mut wait
+        {
+            *last_heartbeat = Some(context.now); // the side that has answered is alive
+        }
+        run.add_open_operation(number, operation.key, wait);
     }
     let delivery = Delivery {
         outcomes: outcome

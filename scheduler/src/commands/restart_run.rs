@@ -231,26 +231,11 @@ fn reopen<R: Rows>(
         OperationKind::Timer(TimerSpec::After(span)) => OpenKind::Timer {
             due: now.after(span),
         },
-        OperationKind::Wait {
-            signal,
-            timeout,
-            ask,
-            token,
-            yes_or_no,
-            shape,
-        } => {
+        OperationKind::Wait { token, .. } => {
             if let Some(token) = token {
                 register_token(context, run, number, token);
             }
-            OpenKind::Wait {
-                signal,
-                due: timeout.map(|timeout| now.after(timeout)),
-                ask,
-                token,
-                yes_or_no,
-                shape,
-                since: now,
-            }
+            OpenKind::wait(&operation.kind, now)?
         }
         OperationKind::Step(_)
         | OperationKind::Child(_)

@@ -24,7 +24,7 @@ use crate::{
     values::{
         retry_policy::{DelayInputs, Jitter, RetryDecision, RetryPolicy},
         run::{OpenKind, OpenOperation, Run},
-        step::{AttemptState, Attempts, Phase, failure_of},
+        step::{AttemptState, Attempts, Phase, failure_of, poll_delay},
     },
 };
 
@@ -162,6 +162,9 @@ pub fn finish_undo_attempt<R: Rows>(
     let Some(attempts) = &mut undo.attempts else {
         return;
     };
+    if let Some(after) = poll_delay(outcome, context.level) {
+        return attempts.poll_again(after, now);
+    }
     let requested = match outcome {
         AttemptOutcome::Done(_) => return complete_undo(context, run, operation),
         AttemptOutcome::Stopped => {

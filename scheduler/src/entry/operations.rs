@@ -100,6 +100,9 @@ impl Operation {
 
     /// The protocol that a worker needs to replay the operation.
     pub fn protocol(&self) -> Protocol {
+        if self.has_options_of_protocol_4() {
+            return Protocol::WITHDRAWS_DROPPED;
+        }
         match self.kind {
             OperationKind::Child(_)
             | OperationKind::Map(_)
@@ -114,6 +117,26 @@ impl Operation {
             | OperationKind::SetAttribute { .. }
             | OperationKind::Complete(_)
             | OperationKind::Fail { .. } => Protocol::FIRST,
+        }
+    }
+
+    fn has_options_of_protocol_4(&self) -> bool {
+        match &self.kind {
+            OperationKind::Step(step) => step.retry.without_jitter,
+            OperationKind::Child(child) => child.timeout.is_some(),
+            OperationKind::Map(map) => {
+                map.step.retry.without_jitter || map.enough.or(map.tolerated).is_some()
+            }
+            OperationKind::Wait { fallible, .. } => fallible.is_some(),
+            OperationKind::Timer(_)
+            | OperationKind::Record(_)
+            | OperationKind::Publish { .. }
+            | OperationKind::SetAttribute { .. }
+            | OperationKind::Withdraw(_)
+            | OperationKind::UndoTo(_)
+            | OperationKind::Fold(_)
+            | OperationKind::Complete(_)
+            | OperationKind::Fail { .. } => false,
         }
     }
 
@@ -144,6 +167,8 @@ pub enum OperationKind {
         yes_or_no: bool,
         /// A description of the expected answer.
         shape: Option<Arc<str>>,
+        /// `None` if the workflow accepts no failure as the outcome.
+        fallible: Option<Fallible>,
     },
     /// A value that replay must not compute again: a time, a random number, a UUID.
     Record(Bytes),
@@ -167,6 +192,13 @@ pub enum OperationKind {
         code: String,
         message: String,
     },
+}
+
+/// How a wait can fail, besides by an answer that is a failure.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Fallible {
+    /// The longest time without a heartbeat of the side that will answer.
+    pub heartbeat: Option<Millis>,
 }
 
 /// Operations that have lost a race. The workflow does not await them any more.
@@ -230,6 +262,8 @@ pub struct ChildSpec {
     pub parent: Option<ParentSpan>,
     /// Set by the node that received the Advance, because only nodes know partitions and API keys.
     pub refusal: Option<ChildRefusal>,
+    /// The time limit of the child.
+    pub timeout: Option<Millis>,
 }
 
 /// The same step for many items, as one operation of the workflow.
@@ -244,4 +278,8 @@ pub struct MapSpec {
     pub in_flight_max: u32,
     /// Whether the map continues after an item has failed.
     pub settle: bool,
+    /// The map ends once this many items are done.
+    pub enough: Option<u32>,
+    /// The map stops once more than this many items have failed. It replaces `settle`.
+    pub tolerated: Option<u32>,
 }

@@ -87,6 +87,8 @@ pub enum AttemptOutcome {
         message: String,
         /// The delay that the called service requested. It replaces the delay of the retry policy.
         after: Option<Millis>,
+        /// Nothing has failed: the step polls a condition that is not met yet. Earlier releases ignore this.
+        not_yet: bool,
     },
     /// The step fails without a retry.
     Terminal {

@@ -75,6 +75,11 @@ fn explain_undo<R: ReadRows + ?Sized>(
     if let Some(attempts) = &next.attempts {
         if let Some(at) = attempts.retry_at() {
             let retry = format_span(at.since(now));
+            if attempts.is_polling() {
+                return Ok(format!(
+                    "{undoing}: {undo} is polling, the next attempt in {retry}"
+                ));
+            }
             let failed = format!("{undoing}: {undo} failed, retrying in {retry}");
             return Ok(with_reason(failed, &attempts.last_error));
         }

@@ -297,6 +297,7 @@ mod tests {
             detached,
             parent: None,
             refusal: None,
+            timeout: None,
         };
         let operation = Operation {
             number: OperationNo(0),

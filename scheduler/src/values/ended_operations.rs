@@ -363,6 +363,8 @@ impl EndedOperations {
 impl EndedOperation {
     fn is_done(&self) -> bool {
         let is_item_done = match &self.kind {
+            // The function has said that it does not need all items.
+            Kind::Map { spec, .. } if spec.enough.or(spec.tolerated).is_some() => true,
             Kind::Map { items, .. } => items.iter().all(|item| *item == EffectState::Done),
             Kind::Step { .. } | Kind::Child { .. } => true,
         };
@@ -380,7 +382,7 @@ impl EndedOperation {
         };
         let (done, failed) = (count(EffectState::Done), count(EffectState::Failed));
         // The others have not begun.
-        let begun = if self.result == EffectState::Done {
+        let begun = if self.result == EffectState::Done && spec.enough.is_none() {
             spec.items
         } else {
             spec.items.min(done + failed + spec.in_flight_max)

@@ -303,6 +303,7 @@ mod tests {
                 token: None,
                 yes_or_no: false,
                 shape: None,
+                fallible: None,
             };
             let mut kept = KeptJournal::new(OperationNo(1), Seq(2));
             kept.add(&asked);

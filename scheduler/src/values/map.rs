@@ -35,8 +35,8 @@ pub struct Map {
     pub failed: u32,
     /// The outcomes of items that the journal does not have yet, in the order in which they came.
     pub outcomes: Vec<(OperationNo, Outcome)>,
-    /// How the map ends once no item is in progress. Set by the first item that fails, unless the
-    /// map continues after failures, and when the workflow does not need the map any more.
+    /// How the map ends once no item is in progress. Set by the first failure that the map does not
+    /// tolerate, and when the workflow does not need the map any more.
     pub failure: Option<Outcome>,
 }
 
@@ -96,7 +96,7 @@ impl Map {
     }
 
     /// Records how an item ended. No item may fail after the one that stops the map, so that the
-    /// journal has only one failure then.
+    /// journal has no failures that the stop has caused.
     pub fn end_item(&mut self, item: OperationNo, outcome: Outcome) {
         match &outcome {
             Outcome::Done(_) => self.done += 1,
@@ -104,13 +104,17 @@ impl Map {
                 code,
                 message,
                 attempts,
-            } if self.failure.is_none() => {
+            } if self.early_end().is_none() => {
                 self.failed += 1;
-                if !self.spec.settle {
+                if self.failed > self.tolerated() {
                     let position = self.position_of(item);
+                    let others = match self.failed {
+                        1 => String::new(),
+                        failed => format!("{failed} items have failed, the last one is "),
+                    };
                     self.failure = Some(Outcome::Failed {
                         code: code.clone(),
-                        message: truncated(&format!("item {position}: {message}")),
+                        message: truncated(&format!("{others}item {position}: {message}")),
                         attempts: *attempts,
                     });
                 }
@@ -123,6 +127,25 @@ impl Map {
         self.outcomes.push((item, outcome));
     }
 
+    /// The number of failures after which the map continues.
+    fn tolerated(&self) -> u32 {
+        let by_default = if self.spec.settle { u32::MAX } else { 0 };
+        self.spec.tolerated.unwrap_or(by_default)
+    }
+
+    /// How the map ends if it needs no further items.
+    fn early_end(&self) -> Option<Outcome> {
+        let has_enough = self.spec.enough.is_some_and(|enough| self.done >= enough);
+        self.failure
+            .clone()
+            .or_else(|| has_enough.then(|| self.counts()))
+    }
+
+    fn counts(&self) -> Outcome {
+        let (done, failed) = (self.done, self.failed);
+        Outcome::Done(format!(r#"{{"done":{done},"failed":{failed}}}"#).into())
+    }
+
     /// Stops the map, because the workflow does not need it any more.
     pub fn withdraw(&mut self) {
         let cancelled = || Outcome::Cancelled("its result is not needed any more".to_owned());
@@ -131,16 +154,13 @@ impl Map {
 
     /// `in_flight` of its items are in progress, and the run has room for `room` more.
     pub fn decide_next(&self, in_flight: u32, room: u32) -> MapAction {
-        match &self.failure {
-            Some(failure) if in_flight == 0 => return MapAction::End(failure.clone()),
+        match self.early_end() {
+            Some(end) if in_flight == 0 => return MapAction::End(end),
             Some(_) => return MapAction::Stop,
             None => {}
         }
-        let items = self.spec.items;
-        if self.done + self.failed == items {
-            let (done, failed) = (self.done, self.failed);
-            let counts = format!(r#"{{"done":{done},"failed":{failed}}}"#);
-            return MapAction::End(Outcome::Done(Bytes::from(counts)));
+        if self.done + self.failed == self.spec.items {
+            return MapAction::End(self.counts());
         }
         let free = self.spec.in_flight_max.saturating_sub(in_flight);
         match self.items_left().min(free).min(room) {
@@ -213,6 +233,8 @@ mod tests {
             items: 5,
             in_flight_max: 2,
             settle,
+            enough: None,
+            tolerated: None,
         };
         Map::new(OperationNo(4), key, spec)
     }

@@ -28,6 +28,8 @@ pub struct RetryPolicy {
     /// Counts the time in attempts and in backoff, but not the time in queues or while paused.
     pub give_up_after: Millis,
     pub give_up: GiveUp,
+    /// Whether the delays are exactly the computed ones.
+    pub without_jitter: bool,
 }
 
 /// What happens to a step once its retry policy is exhausted.
@@ -88,6 +90,7 @@ impl Default for RetryPolicy {
             max_attempts: None,
             give_up_after: Millis::from_secs(24 * 3600),
             give_up: GiveUp::Pause,
+            without_jitter: false,
         }
     }
 }
@@ -126,8 +129,8 @@ impl RetryPolicy {
 
     fn jittered_delay(&self, failures: u32, inputs: DelayInputs<'_>) -> Millis {
         let base = self.base_delay(failures).0;
-        if base == 0 {
-            return Millis(0);
+        if base == 0 || self.without_jitter {
+            return Millis(base);
         }
         let (min, max) = match inputs.jitter {
             Jitter::Full => (1, base),

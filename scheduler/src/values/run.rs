@@ -21,6 +21,7 @@ use litemap::LiteMap;
 
 use crate::{
     bounds,
+    entry::{Fallible, OperationKind},
     entry::{Operation, Work},
     ids::{
         AdvanceNo, DeliveryNo, Digest, Fence, Generation, Name, OperationNo, ParentSpan, ProcessId,
@@ -236,10 +237,56 @@ pub enum OpenKind {
         token: Option<Token>,
         yes_or_no: bool,
         shape: Option<Arc<str>>,
+        fallible: Option<Fallible>,
         since: Timestamp,
+        last_heartbeat: Option<Timestamp>,
     },
     /// The steps since this operation are being undone.
     UndoTo(OperationNo),
+}
+
+impl OpenKind {
+    /// The wait that an operation has opened at this time. `None` for other operations.
+    pub fn wait(operation: &OperationKind, since: Timestamp) -> Option<Self> {
+        let OperationKind::Wait {
+            signal,
+            timeout,
+            ask,
+            token,
+            yes_or_no,
+            shape,
+            fallible,
+        } = operation
+        else {
+            return None;
+        };
+        Some(Self::Wait {
+            signal: signal.clone(),
+            due: timeout.map(|timeout| since.after(timeout)),
+            ask: ask.clone(),
+            token: *token,
+            yes_or_no: *yes_or_no,
+            shape: shape.clone(),
+            fallible: *fallible,
+            since,
+            last_heartbeat: None,
+        })
+    }
+
+    /// When a wait fails unless it gets a heartbeat.
+    pub fn heartbeat_due(&self) -> Option<Timestamp> {
+        let Self::Wait {
+            fallible,
+            since,
+            last_heartbeat,
+            ..
+        } = self
+        else {
+            return None;
+        };
+        let longest = fallible.as_ref()?.heartbeat?;
+        Some(last_heartbeat.unwrap_or(*since).after(longest))
+    }
 }
 
 /// After the loss of this many workers, a run only gets a worker without other work.

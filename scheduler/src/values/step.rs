@@ -8,7 +8,8 @@ use bytes::Bytes;
 use crate::{
     bounds,
     entry::{AttemptOutcome, StepSpec},
-    ids::{Fence, LimitName, Name, OperationNo, Seq, SessionId, Ticket},
+    ids::{FeatureLevel, Fence, LimitName, Name, OperationNo, Seq, SessionId, Ticket},
+    levels,
     time::{Millis, Timestamp},
     values::retry_policy::{DelayInputs, RetryDecision, RetryPolicy},
 };
@@ -189,6 +190,22 @@ impl Attempts {
             RetryDecision::GiveUp(_) => AttemptState::Held,
         };
         decision
+    }
+
+    /// Waits for the next attempt of a step whose condition is not met yet. It has got an answer, so its earlier failures
+    /// do not count any more.
+    pub fn poll_again(&mut self, after: Millis, now: Timestamp) {
+        self.reset_retries();
+        self.last_error.clear();
+        self.state = AttemptState::Backoff {
+            until: now.after(after),
+            since: now,
+        };
+    }
+
+    /// Whether the next attempt is awaited although nothing has failed.
+    pub fn is_polling(&self) -> bool {
+        self.retry_at().is_some() && self.failures == 0 && self.last_error.is_empty()
     }
 
     /// Leaves the decision about the next attempt to a person.
@@ -378,6 +395,14 @@ pub struct PendingUndo {
     /// The value that the step had saved, if it ended without an output. With it, the undo finds
     /// what the step has left elsewhere.
     pub saved_by_step: Option<Bytes>,
+}
+
+/// The delay after an attempt that has found its condition not met yet. `None` for other outcomes.
+pub fn poll_delay(outcome: &AttemptOutcome, level: FeatureLevel) -> Option<Millis> {
+    let AttemptOutcome::Retryable { after, not_yet, .. } = outcome else {
+        return None;
+    };
+    (*not_yet && level >= levels::THIRD).then(|| after.unwrap_or(Millis::from_secs(1)))
 }
 
 /// The code and the message that the workflow sees for a failed attempt.

@@ -153,6 +153,7 @@ pub fn attempt_state(attempts: &Attempts) -> &'static str {
         AttemptState::WaitingForLimit { .. } => "waits-for-limit",
         AttemptState::Scheduled { .. } => "scheduled",
         AttemptState::Leased(_) => "leased",
+        AttemptState::Backoff { .. } if attempts.is_polling() => "polling",
         AttemptState::Backoff { .. } => "backoff",
         AttemptState::Held => "held",
     }

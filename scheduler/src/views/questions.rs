@@ -22,6 +22,7 @@ pub struct QuestionView {
     pub token: Option<Token>,
     /// Whether the workflow accepts a plain yes or no.
     pub yes_or_no: bool,
+    pub fallible: bool,
     /// A description of the expected answer.
     pub shape: Option<Arc<str>>,
     pub since: Timestamp,
@@ -94,7 +95,9 @@ pub fn question(run: &Run, operation: OperationNo) -> Option<QuestionView> {
         token,
         yes_or_no,
         shape,
+        fallible,
         since,
+        ..
     } = &run.open.get(&operation)?.kind
     else {
         return None;
@@ -107,6 +110,7 @@ pub fn question(run: &Run, operation: OperationNo) -> Option<QuestionView> {
         ask: ask.clone().unwrap_or_default(),
         token: *token,
         yes_or_no: *yes_or_no,
+        fallible: fallible.is_some(),
         shape: shape.clone(),
         since: *since,
         due: *due,

@@ -1,6 +1,6 @@
 //! What happens to a step when an attempt fails, is lost or was the last one.
 
-use holdfast_scheduler::views::AnyRun;
+use holdfast_scheduler::{levels, views::AnyRun};
 
 use super::{
     limits::{ONE_AT_A_TIME, limited, set},
@@ -25,6 +25,30 @@ fn a_failed_step_backs_off_and_is_granted_again_with_the_same_number() {
     story.wait(100).fire_timers();
     let driver = story.drive(&id, worker);
     assert_eq!(driver.grants[0].attempt, 2);
+}
+
+#[test]
+fn not_yet_counts_as_a_failure_only_while_members_of_the_last_release_may_apply_it() {
+    for (level, failures) in [(levels::SECOND, 1), (levels::THIRD, 0)] {
+        let mut story = Story::with_level(level);
+        let worker = story.worker("w1");
+        let id = story.start("order-1");
+        let mut driver = story.drive(&id, worker);
+        story.advance(&mut driver, vec![], vec![charge()]);
+        let not_yet = AttemptOutcome::Retryable {
+            message: "not yet".into(),
+            after: Some(Millis(100)),
+            not_yet: true,
+        };
+        let not_yet = driver.result(0, not_yet);
+        story.advance(&mut driver, vec![not_yet], vec![]);
+        let run = story.live_run(&id);
+        let attempts = &run.step(OperationNo(0)).unwrap().attempts;
+        assert_eq!(
+            (attempts.failures, attempts.is_polling()),
+            (failures, failures == 0)
+        );
+    }
 }
 
 #[test]

@@ -163,6 +163,7 @@ fn an_undo_that_fails_for_a_whole_day_pauses_the_run() {
         let failed = AttemptOutcome::Retryable {
             message: "503".into(),
             after: None,
+            not_yet: false,
         };
         story.report(&id, 0, fence, failed);
         assert_eq!(story.status(&id), status);

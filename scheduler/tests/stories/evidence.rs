@@ -79,6 +79,7 @@ fn a_run_that_is_undoing_its_steps_says_how_far_the_next_undo_is() {
     let overloaded = AttemptOutcome::Retryable {
         message: "503".into(),
         after: Some(Millis(100)),
+        not_yet: false,
     };
     let fence = story.granted_fence();
     story.report(&id, 0, fence, overloaded);

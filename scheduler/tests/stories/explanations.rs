@@ -20,6 +20,7 @@ fn overloaded() -> AttemptOutcome {
     AttemptOutcome::Retryable {
         message: "503".into(),
         after: Some(Millis(100)),
+        not_yet: false,
     }
 }
 

@@ -20,6 +20,7 @@ fn failed() -> AttemptOutcome {
     AttemptOutcome::Retryable {
         message: "no such file".into(),
         after: Some(Millis(100)),
+        not_yet: false,
     }
 }
 

@@ -158,6 +158,7 @@ fn a_step_that_is_not_being_executed_holds_no_place() {
     let retryable = AttemptOutcome::Retryable {
         message: "503".into(),
         after: None,
+        not_yet: false,
     };
     for outcome in [unsure, retryable, AttemptOutcome::Stopped] {
         let mut story = Story::new();

@@ -215,6 +215,7 @@ fn open_operations_are_shown_with_their_state_and_what_is_due() {
         token: None,
         yes_or_no: false,
         shape: Some("{ by: string }".into()),
+        fallible: None,
     };
     let ship = OperationKind::Step(step("ship"));
     let operations = vec![
@@ -304,6 +305,7 @@ fn an_undo_in_progress_is_listed_with_its_queue_and_its_last_error() {
     let overloaded = AttemptOutcome::Retryable {
         message: "503".into(),
         after: Some(Millis(100)),
+        not_yet: false,
     };
     let fence = story.granted_fence();
     story.report(&id, 0, fence, overloaded);
@@ -340,9 +342,11 @@ fn a_question_is_shown_with_everything_that_an_answer_needs() {
         token: Some(Token::new(7)),
         yes_or_no: true,
         shape: Some("{ by: string }".into()),
+        fallible: None,
     };
     story.advance(&mut driver, vec![], vec![sleep(1_000), approval]);
     let expected = QuestionView {
+        fallible: false,
         run: id.clone(),
         workflow: name("order"),
         operation: OperationNo(1),

@@ -16,6 +16,8 @@ pub fn map(items: u32, in_flight_max: u32) -> MapSpec {
         items,
         in_flight_max,
         settle: false,
+        enough: None,
+        tolerated: None,
     }
 }
 

@@ -257,6 +257,8 @@ fn the_output_of_an_item_of_a_map_can_be_as_large_as_that_of_a_step() {
         items: 1,
         in_flight_max: 1,
         settle: false,
+        enough: None,
+        tolerated: None,
     });
     let (mut story, mut driver) = with_step(map);
     let before = story.live_run(&driver.run).journal_bytes;
@@ -549,6 +551,7 @@ fn people_give_large_answers_and_state_large_outputs() {
         token: Token::new(7),
         by: "ada".to_owned(),
         payload: large("1"),
+        kind: None,
     });
     let mut settle = CompleteStep {
         run: id.clone(),
@@ -585,6 +588,7 @@ fn a_large_answer_is_not_found_any_more_after_a_later_generation_has_folded_its_
         token: Token::new(7),
         by: "ada".to_owned(),
         payload: large("1"),
+        kind: None,
     });
     call(&mut story, &answer);
     let answered = story.rows.question(Token::new(7)).unwrap().unwrap();

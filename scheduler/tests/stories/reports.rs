@@ -77,6 +77,7 @@ fn the_repeated_report_of_a_failed_attempt_does_not_count_as_another_failure() {
     let failed = AttemptOutcome::Retryable {
         message: "503".into(),
         after: Some(Millis(100)),
+        not_yet: false,
     };
     assert_eq!(
         report(&mut story, &id, 0, fence, failed.clone()),

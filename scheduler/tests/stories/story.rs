@@ -296,6 +296,7 @@ impl Story {
             token: Token::new(token),
             by: by.to_owned(),
             payload: bytes(answer),
+            kind: None,
         }))
     }
 
@@ -459,6 +460,7 @@ impl Driver {
         let outcome = AttemptOutcome::Retryable {
             message: "503".into(),
             after: Some(Millis(100)),
+            not_yet: false,
         };
         self.result(operation, outcome)
     }
@@ -543,6 +545,7 @@ pub fn child_spec(id: &str) -> ChildSpec {
         detached: false,
         parent: None,
         refusal: None,
+        timeout: None,
     }
 }
 
@@ -563,6 +566,7 @@ pub fn wait_for(signal: &str, timeout: Option<u64>) -> OperationKind {
         token: None,
         yes_or_no: false,
         shape: None,
+        fallible: None,
     }
 }
 
@@ -575,6 +579,7 @@ pub fn question(signal: &str, token: u128, timeout: Option<u64>) -> OperationKin
         token: Some(Token::new(token)),
         yes_or_no: true,
         shape: None,
+        fallible: None,
     }
 }
 

@@ -158,6 +158,7 @@ fn an_undo_that_fails_is_retried_while_the_run_waits_for_it() {
     let failed = AttemptOutcome::Retryable {
         message: "503".into(),
         after: Some(Millis(5_000)),
+        not_yet: false,
     };
     end_undo(&mut story, &id, worker, failed);
     let why = story.explain(&id);

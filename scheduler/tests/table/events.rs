@@ -51,6 +51,7 @@ pub fn outcomes() -> Vec<AttemptOutcome> {
         AttemptOutcome::Retryable {
             message: message.clone(),
             after: None,
+            not_yet: false,
         },
         AttemptOutcome::Terminal {
             code: "NO".into(),
@@ -167,6 +168,7 @@ pub fn events() -> Vec<Event> {
                 token: Token::new(7),
                 by: "ada".into(),
                 payload: bytes("1"),
+                kind: None,
             }))
         }),
         event("cancel", |s| client(RunAction::Cancel.command(change(s)))),

@@ -30,6 +30,8 @@ fn map() -> OperationKind {
         items: 3,
         in_flight_max: 2,
         settle: false,
+        enough: None,
+        tolerated: None,
     })
 }
 
@@ -93,7 +95,11 @@ fn terminal() -> AttemptOutcome {
 
 fn retryable() -> AttemptOutcome {
     let (message, after) = ("503".to_owned(), Some(Millis(100)));
-    AttemptOutcome::Retryable { message, after }
+    AttemptOutcome::Retryable {
+        message,
+        after,
+        not_yet: false,
+    }
 }
 
 /// Crashes three workers, one after the other, after `grant` has given them work.

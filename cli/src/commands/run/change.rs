@@ -284,7 +284,7 @@ async fn failed_step(run: &AnyRun, typed: String) -> Result<String, Failure> {
     let undos = description.undos.into_iter();
     let undos = undos.map(|undo| (undo.entry, undo.undo, undo.state));
     let mut failed: Vec<(u32, String, String)> = steps.chain(undos).collect();
-    failed.retain(|(_, _, state)| ["backoff", "held", "map"].contains(&state.as_str()));
+    failed.retain(|(_, _, state)| ["backoff", "polling", "held", "map"].contains(&state.as_str()));
     let selected = failed.iter().find(|(number, ..)| *number == entry);
     let why = match selected {
         None => format!("it has no failed step {typed} to retry"),

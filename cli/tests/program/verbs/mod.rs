@@ -43,6 +43,10 @@ async fn order(cx: Cx, kind: String) -> Result<String, Fail> {
     if kind == "names" {
         return Ok(cx.wait(NAME).ask("For whom?").await?);
     }
+    if kind == "renders" {
+        let link = cx.wait(NAME).ask("Where is it?").fallible();
+        return Ok(link.heartbeat(Duration::from_secs(3_600)).await?);
+    }
     if kind.starts_with("asks") && !cx.wait(APPROVAL).ask("Ship it?").await? {
         return Err(Fail::new("REJECTED", "by a person"));
     }
@@ -55,6 +59,9 @@ async fn order(cx: Cx, kind: String) -> Result<String, Fail> {
 async fn pay(cx: StepCx, kind: String) -> Result<String, StepError> {
     if kind == "retries" && is_first(cx.run_id()) {
         return Err(StepError::retryable("the bank is closed"));
+    }
+    if kind == "polls" && is_first(cx.run_id()) {
+        return Err(StepError::not_yet(Duration::from_secs(3_600)));
     }
     if kind == "hangs" && is_first(cx.run_id()) {
         record(&cx, "pay");

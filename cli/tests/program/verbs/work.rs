@@ -69,6 +69,36 @@ async fn questions_are_listed_and_answered_once() {
     test.call("run result text").exits_with(0, &["\"yes\""]);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn another_system_is_polled_or_sends_heartbeats_and_a_failure() {
+    let (test, _worker) = cluster_with_worker().await;
+    for kind in ["polls", "renders"] {
+        test.call(&format!("run start order {kind} --id {kind}"))
+            .exits_with(0, &[]);
+        test.wait_status(kind, Status::Waiting).await;
+    }
+    test.call("run explain polls")
+        .exits_with(0, &["step pay is polling: not yet at attempt 1"]);
+    test.call("step list").exits_with(0, &["polling"]);
+    test.call("run retry polls").exits_with(0, &[]);
+    test.call("run result polls").exits_with(0, &["paid polls"]);
+    test.call("run explain renders")
+        .exits_with(0, &["needs a heartbeat within"]);
+    let token = test.call("wait list -o id").stdout;
+    let heartbeat = format!("wait heartbeat {}", token.trim());
+    test.call(&heartbeat)
+        .exits_with(0, &["Run renders keeps waiting"]);
+    test.call(&format!(
+        "wait reject {} --code BAD_CODEC --reason AV1",
+        token.trim()
+    ))
+    .exits_with(0, &["Answered"]);
+    test.call("run result renders")
+        .fails_with(4, "failed [BAD_CODEC]: wait for name: AV1");
+    test.call(&heartbeat)
+        .exits_with(8, &["already has an answer"]);
+}
+
 /// Starts a run whose first attempt to pay fails.
 async fn start_retrying(test: &TestCluster, id: &str) {
     test.call(&format!("run start order retries --id {id}"))

@@ -281,7 +281,8 @@ fn needed_protocol(intents: &[v1::Intent], unreadable: &[v1::Unreadable]) -> u32
             )
         )
     };
-    if intents.iter().any(journal::withdraws_dropped) {
+    let is_newest = |intent| journal::withdraws_dropped(intent) || has_newest_options(intent);
+    if intents.iter().any(is_newest) {
         protocol::WITHDRAWS_DROPPED
     } else if intents.iter().any(composes) {
         protocol::COMPOSES_OPERATIONS
@@ -289,5 +290,20 @@ fn needed_protocol(intents: &[v1::Intent], unreadable: &[v1::Unreadable]) -> u32
         0
     } else {
         protocol::TOLERATES_BAD_VALUES // a wait that is opened again has two outcomes
+    }
+}
+
+/// Whether an operation has options that older nodes would ignore.
+fn has_newest_options(intent: &v1::Intent) -> bool {
+    use intent::Kind;
+    let is_exact = |step: &v1::StepIntent| step.retry.is_some_and(|retry| retry.without_jitter);
+    match &intent.kind {
+        Some(Kind::Step(step)) => is_exact(step),
+        Some(Kind::Map(map)) => {
+            map.step.as_ref().is_some_and(is_exact) || map.enough.or(map.tolerated).is_some()
+        }
+        Some(Kind::Child(child)) => child.timeout_ms > 0,
+        Some(Kind::Wait(wait)) => wait.fallible,
+        _ => false,
     }
 }

@@ -97,6 +97,10 @@ fn not_registered(grant: &v1::Grant) -> v1::StepResult {
         "the worker that runs the workflow has not registered this step; register it there too"
             .to_owned();
     let after_ms = millis(NOT_REGISTERED_DELAY);
-    let retryable = attempt_outcome::Kind::Retryable(v1::Retryable { message, after_ms });
+    let retryable = attempt_outcome::Kind::Retryable(v1::Retryable {
+        message,
+        after_ms,
+        not_yet: false,
+    });
     result_of(grant, retryable)
 }

@@ -80,6 +80,7 @@ fn without_cause(mut result: v1::StepResult, reason: &str) -> v1::StepResult {
         outcome.kind = Some(Kind::Retryable(v1::Retryable {
             message: reason.to_owned(),
             after_ms: 0,
+            not_yet: false,
         }));
     }
     result

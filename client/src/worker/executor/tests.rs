@@ -268,7 +268,11 @@ async fn each_error_of_a_step_is_reported_as_the_matching_outcome() {
     });
     let retryable = |message: &str, after_ms| {
         let message = message.to_owned();
-        Kind::Retryable(v1::Retryable { message, after_ms })
+        Kind::Retryable(v1::Retryable {
+            message,
+            after_ms,
+            not_yet: false,
+        })
     };
     assert_eq!(bench.outcome().await, retryable("busy", 60_000));
     assert_eq!(bench.outcome().await, retryable("reset", 0));

@@ -4,7 +4,7 @@ use holdfast_scheduler::{entry::ChildSpec, ids::ParentSpan};
 
 use holdfast_proto::{trace::SpanContext, v1};
 
-use super::{Checked, name, run_id, sizes::large_payload};
+use super::{Checked, name, optional_span, run_id, sizes::large_payload};
 
 pub(super) fn child_spec(child: v1::ChildIntent) -> Checked<ChildSpec> {
     let parent = SpanContext::parse(&child.traceparent);
@@ -15,5 +15,6 @@ pub(super) fn child_spec(child: v1::ChildIntent) -> Checked<ChildSpec> {
         detached: child.detached,
         parent: parent.map(|parent| ParentSpan(parent.to_bytes())),
         refusal: None,
+        timeout: optional_span(child.timeout_ms),
     })
 }

@@ -4,8 +4,8 @@ use holdfast_proto::v1;
 use holdfast_scheduler::{
     bounds,
     entry::{
-        Certainty, GiveUp, MapSpec, Operation, OperationKind, RetryPolicy, StepSpec, TimerSpec,
-        Withdrawal,
+        Certainty, Fallible, GiveUp, MapSpec, Operation, OperationKind, RetryPolicy, StepSpec,
+        TimerSpec, Withdrawal,
     },
     ids::{Digest, Name, OperationNo, StepKey},
     time::{Millis, Timestamp},
@@ -39,6 +39,8 @@ pub(super) fn operation(operation: v1::Intent) -> Checked<Operation> {
             items: map.items,
             in_flight_max: map.max_in_flight,
             settle: map.settle,
+            enough: map.enough,
+            tolerated: map.tolerated,
         }),
         Kind::Timer(timer) if timer.at_unix_ms != 0 => {
             OperationKind::Timer(TimerSpec::At(Timestamp(timer.at_unix_ms)))
@@ -53,6 +55,9 @@ pub(super) fn operation(operation: v1::Intent) -> Checked<Operation> {
                 .transpose()?,
             yes_or_no: wait.yes_or_no,
             shape: (!wait.shape.is_empty()).then(|| wait.shape.into()),
+            fallible: wait.fallible.then(|| Fallible {
+                heartbeat: optional_span(wait.heartbeat_ms),
+            }),
         },
         Kind::Record(value) => OperationKind::Record(payload("a recorded value", value)?),
         Kind::Publish(publish) => OperationKind::Publish {
@@ -173,5 +178,6 @@ pub(super) fn retry_policy(policy: v1::RetryPolicy) -> Checked<RetryPolicy> {
             None => ms_or(policy.give_up_after_ms, default.give_up_after),
         },
         give_up,
+        without_jitter: policy.without_jitter,
     })
 }

@@ -47,6 +47,7 @@ fn outcome(outcome: v1::AttemptOutcome) -> Checked<AttemptOutcome> {
         Kind::Retryable(failure) => AttemptOutcome::Retryable {
             message: truncated(&failure.message),
             after: optional_span(failure.after_ms),
+            not_yet: failure.not_yet,
         },
         Kind::Terminal(failure) => AttemptOutcome::Terminal {
             code: truncated(&failure.code),
@@ -61,6 +62,7 @@ fn outcome(outcome: v1::AttemptOutcome) -> Checked<AttemptOutcome> {
             Err(bad) => AttemptOutcome::Retryable {
                 message: truncated(&format!("{} (it names no limit: {bad})", throttled.message)),
                 after: optional_span(throttled.after_ms),
+                not_yet: false,
             },
         },
         Kind::Panicked(failure) => AttemptOutcome::Panicked(truncated(&failure.message)),

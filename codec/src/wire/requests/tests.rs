@@ -225,10 +225,12 @@ fn an_attempt_is_over_even_if_its_outcome_cannot_be_recorded() {
         message: "429 Too Many Requests".into(),
     });
     assert!(matches!(
-        outcome_of(throttled),
-        AttemptOutcome::Retryable { message, after: Some(Millis(30_000)) }
-            if message.starts_with("429 Too Many Requests")
-    ));
+            outcome_of(throttled),
+            AttemptOutcome::Retryable { message, after: Some(Millis(30_000)),
+    not_yet: false,
+    }
+                if message.starts_with("429 Too Many Requests")
+        ));
     let page = "<p>ä</p>".repeat(500_000);
     let failure = v1::Failure {
         code: page.clone(),

@@ -196,6 +196,14 @@ impl Choices {
                 token: self.token(),
                 by: self.text(),
                 payload: self.bytes(),
+                kind: match self.below(3) {
+                    0 => None,
+                    1 => Some(AnswerKind::Heartbeat),
+                    _ => Some(AnswerKind::Failure {
+                        code: self.text(),
+                        message: self.text(),
+                    }),
+                },
             }),
             ClientCommand::CompleteStep(_) => ClientCommand::CompleteStep(CompleteStep {
                 run: self.run_id(),
@@ -351,6 +359,7 @@ impl Choices {
                 1 => AttemptOutcome::Retryable {
                     message: self.text(),
                     after: self.maybe(Self::span),
+                    not_yet: self.flag(),
                 },
                 2 => AttemptOutcome::Terminal {
                     code: self.text(),
@@ -406,6 +415,7 @@ impl Choices {
                     token: self.maybe(Self::token),
                     yes_or_no: self.flag(),
                     shape: self.maybe(Self::text).map(Into::into),
+                    fallible: self.maybe(Self::fallible),
                 },
                 4 => OperationKind::Record(self.bytes()),
                 5 => OperationKind::Publish {
@@ -421,6 +431,12 @@ impl Choices {
         }
     }
 
+    pub(super) fn fallible(&mut self) -> Fallible {
+        Fallible {
+            heartbeat: self.maybe(Self::span),
+        }
+    }
+
     fn child_spec(&mut self) -> ChildSpec {
         ChildSpec {
             run: self.run_id(),
@@ -432,6 +448,7 @@ impl Choices {
                 code: choices.text(),
                 message: choices.text(),
             }),
+            timeout: self.maybe(Self::span),
         }
     }
 
@@ -441,6 +458,8 @@ impl Choices {
             items: self.n32(),
             in_flight_max: self.n32(),
             settle: self.flag(),
+            enough: self.maybe(Self::n32),
+            tolerated: self.maybe(Self::n32),
         }
     }
 
@@ -468,6 +487,7 @@ impl Choices {
             max_attempts: self.maybe(Self::n32),
             give_up_after: self.span(),
             give_up: self.one_of(&[GiveUp::Pause, GiveUp::Fail, GiveUp::Compensate]),
+            without_jitter: self.flag(),
         }
     }
 

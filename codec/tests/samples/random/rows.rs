@@ -518,6 +518,8 @@ impl Choices {
                 yes_or_no: self.flag(),
                 shape: self.maybe(Self::text).map(Into::into),
                 since: self.time(),
+                fallible: self.maybe(Self::fallible),
+                last_heartbeat: self.maybe(Self::time),
             },
             _ => OpenKind::Step(Arc::new(Step {
                 step: self.name(),

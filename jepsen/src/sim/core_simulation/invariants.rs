@@ -305,8 +305,8 @@ struct ObservedOperation {
 #[derive(Debug)]
 enum OperationRequest {
     Step(Box<StepSpec>),
-    /// A map with this number of items.
-    Map(u32),
+    /// A map with this number of items, and the number of outputs that are enough.
+    Map(u32, Option<u32>),
     Timer(Timestamp),
     Wait(Name, Option<Timestamp>, Option<Token>),
     Child(RunId),

@@ -69,6 +69,7 @@ const TABLE: &[(Needs, &[&str])] = &[
             // An answer also needs the token of its wait.
             "POST /api/v1/waits/{token}",
             "POST /api/v1/waits/{token}/reject",
+            "POST /api/v1/waits/{token}/heartbeat",
             "holdfast.v1.Waits/Resolve",
         ],
     ),

@@ -214,10 +214,11 @@ impl EventData {
 }
 
 /// The states of `step.attempt`, as returned by `state_word` in the core, and `over`.
-const ATTEMPT_STATES: [&str; 6] = [
+const ATTEMPT_STATES: [&str; 7] = [
     "scheduled",
     "leased",
     "backoff",
+    "polling",
     "waits_for_limit",
     "held",
     "over",

@@ -32,6 +32,7 @@ pub fn routes() -> OpenApiRouter<Arc<Http>> {
         .routes(routes!(list))
         .merge(with_large_payloads(answer, 1))
         .routes(routes!(reject))
+        .routes(routes!(heartbeat))
 }
 
 /// The filter and the page of a list of waits.
@@ -126,9 +127,11 @@ pub struct RejectRequest {
     by: Option<String>,
     /// Passed to the workflow and stored in the journal.
     reason: Option<String>,
+    /// Makes the answer a failure with this code, such as `OUT_OF_STOCK`. Only for `fallible` waits.
+    code: Option<String>,
 }
 
-/// Reject a request. Only where a plain yes or no is enough.
+/// Reject a request. Only where a plain yes or no is enough, or where a failure is a valid answer.
 #[utoipa::path(
     post, path = "/waits/{token}/reject", tag = "waits", params(("token" = String, Path)),
     request_body = Option<RejectRequest>, responses((status = 200, body = Changed))
@@ -138,11 +141,27 @@ async fn reject(
     Id(token): Id,
     Body(request): Body<RejectRequest>,
 ) -> ApiResult<Changed> {
-    let answer = Answer::Verdict(v1::Verdict {
-        approved: false,
-        reason: request.reason.unwrap_or_default(),
-    });
+    let reason = request.reason.unwrap_or_default();
+    let answer = match request.code {
+        Some(code) => Answer::Failure(v1::Failure {
+            code,
+            message: reason,
+        }),
+        None => Answer::Verdict(v1::Verdict {
+            approved: false,
+            reason,
+        }),
+    };
     resolve(&http, token, request.by, answer).await
+}
+
+/// Show that the side that will answer is alive. Refused once the wait has ended.
+#[utoipa::path(
+    post, operation_id = "send_wait_heartbeat", path = "/waits/{token}/heartbeat", tag = "waits",
+    params(("token" = String, Path)), responses((status = 200, body = Changed))
+)]
+async fn heartbeat(State(http): State<Arc<Http>>, Id(token): Id) -> ApiResult<Changed> {
+    resolve(&http, token, None, Answer::Heartbeat(v1::Empty {})).await
 }
 
 async fn resolve(

@@ -91,6 +91,7 @@ async fn run_with_quoted_payload(cluster: &Cluster) {
     let retryable = v1::attempt_outcome::Kind::Retryable(v1::Retryable {
         message: why.into(),
         after_ms: 3_600_000,
+        not_yet: false,
     });
     let failed = v1::StepResult {
         entry: 1,

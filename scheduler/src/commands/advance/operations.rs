@@ -157,15 +157,7 @@ fn open_wait<R: Rows>(
     run: &mut Run,
     operation: &Operation,
 ) -> Result<Option<Outcome>, Fault> {
-    let OperationKind::Wait {
-        signal,
-        timeout,
-        ask,
-        token,
-        yes_or_no,
-        shape,
-    } = &operation.kind
-    else {
+    let OperationKind::Wait { signal, token, .. } = &operation.kind else {
         return Ok(None);
     };
     if let Some(token) = token {
@@ -174,15 +166,9 @@ fn open_wait<R: Rows>(
     if let Some(payload) = signal::take_buffered(context, run, signal)? {
         return Ok(Some(Outcome::Done(payload)));
     }
-    let kind = OpenKind::Wait {
-        signal: signal.clone(),
-        due: timeout.map(|timeout| context.now.after(timeout)),
-        ask: ask.clone(),
-        token: *token,
-        yes_or_no: *yes_or_no,
-        shape: shape.clone().filter(|_| context.level >= levels::SECOND),
-        since: context.now,
-    };
-    run.add_open_operation(operation.number, operation.key.clone(), kind);
+    let recorded = recorded(operation.clone(), context.level);
+    if let Some(wait) = OpenKind::wait(&recorded.kind, context.now) {
+        run.add_open_operation(operation.number, recorded.key, wait);
+    }
     Ok(None)
 }

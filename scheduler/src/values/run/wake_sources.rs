@@ -359,7 +359,9 @@ impl OpenOperation {
     pub fn next_due(&self) -> Option<Timestamp> {
         match &self.kind {
             OpenKind::Timer { due } => Some(*due),
-            OpenKind::Wait { due, .. } => *due,
+            OpenKind::Wait { due, .. } => {
+                due.iter().copied().chain(self.kind.heartbeat_due()).min()
+            }
             OpenKind::Step(step) => step.attempts.retry_at(),
             OpenKind::UndoTo(_) => None, // the undos have times of their own
         }

@@ -3,11 +3,11 @@
 use bytes::Bytes;
 use holdfast_scheduler::{
     entry::{
-        Advance, AnswerWait, ChangeRun, ClientCommand, CompleteStep, Deploy, IfEnded, KeyChange,
-        KeyHash, LimitSpec, MoveRun, NewKey, NodeSecret, Progress, RampVersion, RememberCall,
-        Report, RestartPoint, RestartRun, RetireVersion, RetryNow, ReturnLeases, Role, RunAction,
-        RunOrder, SaveValue, SetLimit, SetSetting, Signal, Start, StatedOutcome, StepResult,
-        StepSelector, Warning, Work,
+        Advance, AnswerKind, AnswerWait, ChangeRun, ClientCommand, CompleteStep, Deploy, IfEnded,
+        KeyChange, KeyHash, LimitSpec, MoveRun, NewKey, NodeSecret, Progress, RampVersion,
+        RememberCall, Report, RestartPoint, RestartRun, RetireVersion, RetryNow, ReturnLeases,
+        Role, RunAction, RunOrder, SaveValue, SetLimit, SetSetting, Signal, Start, StatedOutcome,
+        StepResult, StepSelector, Warning, Work,
     },
     ids::{
         AdvanceNo, DeliveryNo, Digest, Name, OperationNo, Priority, Protocol, RequestId, SerialKey,
@@ -261,8 +261,14 @@ impl Generator {
         let existing = self.dice.choose(&tokens).cloned();
         let (run, token) = existing.unwrap_or_else(|| (self.random_run(), Token::new(0)));
         let request = self.request();
-        let payload = self.run_payload(request.as_str());
+        let (code, message) = ("NO".to_owned(), request.to_string());
+        let (payload, kind) = match self.dice.below(10) {
+            0 => (Bytes::new(), Some(AnswerKind::Heartbeat)),
+            1 => (Bytes::new(), Some(AnswerKind::Failure { code, message })),
+            _ => (self.run_payload(request.as_str()), None),
+        };
         AnswerWait {
+            kind,
             run: if self.dice.chance(95) {
                 run
             } else {

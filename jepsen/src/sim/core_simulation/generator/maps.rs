@@ -29,6 +29,8 @@ impl Generator {
             items: self.dice.below_u32(7),
             in_flight_max: 1 + self.dice.below_u32(4),
             settle: self.dice.chance(50),
+            enough: self.dice.chance(20).then(|| self.dice.below_u32(4)),
+            tolerated: self.dice.chance(20).then(|| self.dice.below_u32(3)),
         }
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use holdfast_scheduler::{
     entry::{
-        Advance, AttemptOutcome, Certainty, ChildRefusal, ChildSpec, GiveUp, Operation,
+        Advance, AttemptOutcome, Certainty, ChildRefusal, ChildSpec, Fallible, GiveUp, Operation,
         OperationKind, Report, RetryPolicy, StepResult, StepSpec, TimerSpec, Warning, Withdrawal,
         WorkflowFailure,
     },
@@ -130,6 +130,7 @@ impl Generator {
             detached: self.dice.chance(25),
             parent: None,
             refusal: self.dice.chance(5).then_some(refusal),
+            timeout: self.dice.chance(10).then_some(Millis(5_000)),
         }
     }
 
@@ -147,6 +148,9 @@ impl Generator {
             token,
             yes_or_no: has_token,
             shape: None,
+            fallible: self.dice.chance(30).then(|| Fallible {
+                heartbeat: self.dice.chance(50).then_some(Millis(700)),
+            }),
         }
     }
 
@@ -213,6 +217,7 @@ impl Generator {
             11..14 => AttemptOutcome::Retryable {
                 message,
                 after: self.dice.chance(50).then_some(Millis(50)),
+                not_yet: self.dice.chance(15),
             },
             14 => AttemptOutcome::Terminal {
                 code: "NO".into(),

@@ -341,7 +341,7 @@ fn check_outcome(
             operation.received = Some((run.signals_taken, payload.clone()));
             run.signals_taken += 1;
         }
-        (Step(_) | Child(_) | Map(_) | Wait(..), _) | (UndoTo(_), Outcome::Done(_)) => {}
+        (Step(_) | Child(_) | Map(..) | Wait(..), _) | (UndoTo(_), Outcome::Done(_)) => {}
         (Timer(_) | UndoTo(_) | Other, other) => {
             require!(
                 false,
@@ -468,7 +468,7 @@ fn check_operation(
     let request = match &operation.kind {
         OperationKind::Step(spec) => OperationRequest::Step(Box::new(spec.clone())),
         OperationKind::Child(spec) => OperationRequest::Child(spec.run.clone()),
-        OperationKind::Map(spec) => OperationRequest::Map(spec.items),
+        OperationKind::Map(spec) => OperationRequest::Map(spec.items, spec.enough),
         OperationKind::Timer(TimerSpec::After(delay)) => {
             OperationRequest::Timer(row.at.after(*delay))
         }

@@ -381,7 +381,7 @@ impl ObservedOperation {
         match &self.request {
             OperationRequest::Step(spec) => Some(spec),
             OperationRequest::Child(_)
-            | OperationRequest::Map(_)
+            | OperationRequest::Map(..)
             | OperationRequest::Timer(_)
             | OperationRequest::Wait(..)
             | OperationRequest::UndoTo(_)

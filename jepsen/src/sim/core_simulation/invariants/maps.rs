@@ -14,7 +14,7 @@ use super::{
 fn items_of(run: &ObservedRun, map: OperationNo) -> Option<u32> {
     let operation = run.operations.get(&map)?;
     match operation.request {
-        OperationRequest::Map(items) if operation.outcome.is_none() => Some(items),
+        OperationRequest::Map(items, _) if operation.outcome.is_none() => Some(items),
         _ => None,
     }
 }
@@ -23,7 +23,7 @@ fn items_of(run: &ObservedRun, map: OperationNo) -> Option<u32> {
 pub(super) fn end_of_map_with(run: &ObservedRun, item: OperationNo) -> Option<OperationNo> {
     let mut earlier = run.operations.range(..item).rev();
     let (map, items) = earlier.find_map(|(map, operation)| match operation.request {
-        OperationRequest::Map(items) => Some((map.0, items)),
+        OperationRequest::Map(items, _) => Some((map.0, items)),
         _ => None,
     })?;
     (item.0 - map <= items).then_some(OperationNo(map + items + 1))
@@ -72,7 +72,7 @@ pub(super) fn check_items(
     Ok(())
 }
 
-/// A map ends when all of its items have outcomes, or when it has been stopped.
+/// A map ends when all of its items have outcomes, when enough of them are done, or when it has been stopped.
 pub(super) fn check_end_of_map(
     run: &ObservedRun,
     id: &RunId,
@@ -83,13 +83,17 @@ pub(super) fn check_end_of_map(
     };
     let numbers = OperationNo(map.0 + 1)..OperationNo(map.0 + 1 + count);
     let items = run.operations.range(numbers).map(|(_, item)| item);
-    let (mut ended, mut leased) = (0, 0);
+    let (mut ended, mut done, mut leased) = (0, 0, 0);
     for item in items {
+        done += u32::from(item.is_done);
         ended += u32::from(item.outcome.is_some());
         leased += u32::from(item.lease.is_some());
     }
     let is_stopped = matches!(outcome, Outcome::Failed { .. } | Outcome::Cancelled(_));
-    let is_over = ended == count || is_stopped;
+    let request = run.operations.get(&map).map(|map| &map.request);
+    let has_enough =
+        matches!(request, Some(OperationRequest::Map(_, Some(enough))) if done >= *enough);
+    let is_over = ended == count || has_enough || is_stopped;
     require!(
         is_over && leased == 0,
         "S32",

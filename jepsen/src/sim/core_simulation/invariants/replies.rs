@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use holdfast_scheduler::{
     entry::{
-        Advance, AnswerWait, AttemptOutcome, Audited, Body, ChangeRun, ClientCommand, Command,
-        CompleteStep, IfEnded, Operation, RetryNow, RunAction, SaveValue, Start, StatedOutcome,
-        StepResult, StepSelector,
+        Advance, AnswerKind, AnswerWait, AttemptOutcome, Audited, Body, ChangeRun, ClientCommand,
+        Command, CompleteStep, IfEnded, Operation, RetryNow, RunAction, SaveValue, Start,
+        StatedOutcome, StepResult, StepSelector,
     },
     ids::{Digest, Fence, Generation, Name, OperationNo, RequestId, RunId, SessionId},
     reply::{Advanced, Rejected, Reply, Reported, Status},
@@ -49,10 +49,14 @@ impl InvariantChecker {
     }
 
     fn check_answer(&mut self, resolve: &AnswerWait) -> Result<(), Violation> {
+        let answer = match &resolve.kind {
+            None => resolve.payload.clone(),
+            Some(AnswerKind::Failure { message, .. }) => format!("failure {message}").into(),
+            Some(AnswerKind::Heartbeat) => return Ok(()),
+        };
         let first = self.answers.entry(resolve.token);
-        let first = first.or_insert_with(|| resolve.payload.clone());
         require!(
-            *first == resolve.payload,
+            *first.or_insert_with(|| answer.clone()) == answer,
             "S12",
             "two answers to the same token of run {} were accepted",
             resolve.run

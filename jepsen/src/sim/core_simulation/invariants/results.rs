@@ -227,7 +227,7 @@ pub(super) fn check_source(
         OperationRequest::Child(child) => {
             output.is_empty() || outputs_of_runs.contains(&(child.clone(), output.clone()))
         }
-        OperationRequest::Map(_)
+        OperationRequest::Map(..)
         | OperationRequest::Timer(_)
         | OperationRequest::Wait(..)
         | OperationRequest::UndoTo(_)

@@ -145,7 +145,8 @@ pub struct ReportRequest {
     /// Limit that closes for `after_ms`, for `throttled`.
     #[serde(default, deserialize_with = "format::deserialize_or_default")]
     limit: String,
-    /// Delay before the next attempt, for `retryable` and `throttled`. By default, the retry policy of the step decides.
+    /// Delay before the next attempt, for `retryable`, `throttled` and `not_yet`. By default, the retry policy of the step
+    /// decides, and `not_yet` waits a second.
     #[serde(default, deserialize_with = "format::deserialize_or_default")]
     after_ms: u32,
 }
@@ -157,6 +158,8 @@ pub enum AttemptOutcome {
     Done,
     /// It failed, and the step may be retried.
     Retryable,
+    /// Nothing has failed: the step polls a condition that is not met yet.
+    NotYet,
     /// The step failed, and must not be retried.
     Terminal,
     /// An external system has refused the call because of its own rate limit.
@@ -175,7 +178,16 @@ impl From<ReportRequest> for v1::ReportRequest {
         let (code, message) = (request.code, request.message);
         let kind = match request.outcome {
             AttemptOutcome::Done => Kind::Done(request.output.into_bytes()),
-            AttemptOutcome::Retryable => Kind::Retryable(v1::Retryable { message, after_ms }),
+            AttemptOutcome::Retryable => Kind::Retryable(v1::Retryable {
+                message,
+                after_ms,
+                not_yet: false,
+            }),
+            AttemptOutcome::NotYet => Kind::Retryable(v1::Retryable {
+                message: "not yet".to_owned(),
+                after_ms,
+                not_yet: true,
+            }),
             AttemptOutcome::Terminal if code.is_empty() => Kind::Terminal(v1::Failure {
                 code: "STEP_FAILED".to_owned(),
                 message,
