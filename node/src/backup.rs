@@ -25,6 +25,8 @@ mod replay;
 mod repository;
 mod restore;
 pub mod schedule;
+#[cfg(test)]
+mod tests;
 mod transport;
 pub(crate) mod trial;
 mod verify;

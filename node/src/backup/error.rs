@@ -43,7 +43,7 @@ pub enum BackupError {
         "{file} in {place} has disappeared while a backup needed it, so there is no new backup; run the command again"
     )]
     Incomplete { file: String, place: String },
-    #[error("{what} in {place} failed: {cause}; check {} and run the command again", to_check(.place))]
+    #[error("{what} in {place} failed: {cause}; {}", storage_advice(.place, .cause))]
     Storage {
         /// The operation, such as `reading backups/1`.
         what: String,
@@ -103,6 +103,11 @@ impl BackupError {
             | Self::Damaged { .. }
             | Self::Node(_) => false,
         }
+    }
+
+    /// Whether the storage has refused an upload because it had no checksum.
+    pub(super) fn demands_checksum(&self) -> bool {
+        matches!(self, Self::Storage { cause, .. } if names_checksum(cause))
     }
 
     /// Adds the size of the file whose upload has failed.
@@ -166,12 +171,19 @@ fn lack_of_space(file_bytes: Option<u64>) -> String {
     }
 }
 
-/// What may be wrong if a place does not work.
-fn to_check(place: &str) -> &'static str {
-    if place.contains("://") {
-        "the endpoint, the bucket and the key"
+/// S3 has no code for a missing checksum. The texts differ between makers, but name the oldest header for one.
+fn names_checksum(cause: &str) -> bool {
+    cause.to_ascii_lowercase().contains("content-md5")
+}
+
+/// What to do if a place does not work.
+fn storage_advice(place: &str, cause: &str) -> &'static str {
+    if !place.contains("://") {
+        "check the place and run the command again"
+    } else if names_checksum(cause) {
+        "this storage accepts no SHA-256 in place of MD5, so upgrade it, or choose a bucket without Object Lock"
     } else {
-        "the place"
+        "check the endpoint, the bucket and the key and run the command again"
     }
 }
 

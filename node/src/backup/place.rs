@@ -7,6 +7,7 @@
 //! before.
 
 use std::{
+    error::Error,
     fs::{self, DirBuilder},
     net::IpAddr,
     os::unix::fs::DirBuilderExt,
@@ -16,9 +17,16 @@ use std::{
 };
 
 use axum::http::Uri;
-use object_store::{ObjectStore, RetryConfig, aws::AmazonS3Builder, local::LocalFileSystem};
+use hyper_util::client::proxy::matcher::{Intercept, Matcher};
+use object_store::{
+    RetryConfig,
+    aws::{AmazonS3Builder, Checksum},
+    local::LocalFileSystem,
+};
 
-use super::{BackupError, Repository, manifest::has_backups, transport::Transport};
+use super::{
+    BackupError, Repository, manifest::has_backups, repository::Storage, transport::Transport,
+};
 use crate::settings::backups::{Place, S3Settings};
 
 /// Requests to S3 are repeated for this long, unless an operator waits for the answer.
@@ -101,7 +109,7 @@ impl S3Settings {
         bucket: &str,
         retry_max: Duration,
         variable: impl Fn(&str) -> Option<String>,
-    ) -> Result<Arc<dyn ObjectStore>, BackupError> {
+    ) -> Result<Storage, BackupError> {
         // With a key and a secret, the library does not look for credentials anywhere else. The transport would refuse
         // that.
         let Credentials {
@@ -120,15 +128,27 @@ impl S3Settings {
         let endpoint = endpoint.or_else(|| first(["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]));
         let endpoint = endpoint.unwrap_or_else(|| format!("https://s3.{region}.amazonaws.com"));
         let endpoint = endpoint.trim();
-        let transport = transport_to(endpoint)?;
+        let url = endpoint_url(endpoint)?;
+        let failed = |cause: &(dyn Error + 'static)| {
+            BackupError::storage("opening", &place.to_string(), cause)
+        };
+        let is_plain = url.scheme_str() == Some("http");
+        let transport = if is_plain {
+            Transport::plain(&url)
+        } else {
+            let proxy = proxy_for(&url, &variable)?;
+            Transport::encrypted(&url, proxy.as_ref()).map_err(|cause| failed(&cause))?
+        };
         let mut builder = AmazonS3Builder::new()
             .with_bucket_name(bucket)
             .with_region(region)
             .with_access_key_id(key_id)
             .with_secret_access_key(secret)
             .with_endpoint(endpoint)
-            .with_allow_http(transport.is_plain)
+            .with_allow_http(is_plain)
             .with_http_connector(transport)
+            // Every storage can delete single objects, but some lack the request for many.
+            .with_disable_bulk_delete(true)
             .with_retry(RetryConfig {
                 retry_timeout: retry_max,
                 ..RetryConfig::default()
@@ -136,10 +156,13 @@ impl S3Settings {
         if let Some(token) = token {
             builder = builder.with_token(token);
         }
-        let store = builder.build();
-        let store =
-            store.map_err(|cause| BackupError::storage("opening", &place.to_string(), &cause))?;
-        Ok(Arc::new(store))
+        let with_checksums = builder.clone().with_checksum_algorithm(Checksum::SHA256);
+        let with_checksums = with_checksums.build().map_err(|cause| failed(&cause))?;
+        let store = builder.build().map_err(|cause| failed(&cause))?;
+        Ok(Storage::new(
+            Arc::new(store),
+            Some(Arc::new(with_checksums)),
+        ))
     }
 }
 
@@ -159,14 +182,11 @@ fn verify_name(what: &str, name: &str) -> Result<(), BackupError> {
 }
 
 /// Fails if the endpoint is not the URL of a server.
-fn transport_to(endpoint: &str) -> Result<Transport, BackupError> {
+fn endpoint_url(endpoint: &str) -> Result<Uri, BackupError> {
     let url = endpoint.parse::<Uri>().ok().filter(has_valid_server);
     let url = url.unwrap_or_default();
     match (url.scheme_str(), url.host()) {
-        (Some(scheme @ ("http" | "https")), Some(host)) => Ok(Transport {
-            is_plain: scheme == "http",
-            host: host.to_owned(),
-        }),
+        (Some("http" | "https"), Some(_)) => Ok(url),
         // It may be a password, which must not get into logs.
         _ if endpoint.contains('@') => Err(BackupError::Refused(
             "the endpoint of S3 has a user or a password; set backup.endpoint or AWS_ENDPOINT_URL_S3 to a URL without them, \
@@ -178,6 +198,33 @@ fn transport_to(endpoint: &str) -> Result<Transport, BackupError> {
              https://minio.example.com"
         ))),
     }
+}
+
+/// The proxy that the environment names for an encrypted endpoint. Errors do not show it, since it may have a password.
+fn proxy_for(
+    endpoint: &Uri,
+    variable: impl Fn(&str) -> Option<String>,
+) -> Result<Option<Intercept>, BackupError> {
+    let first = |names: [&str; 2]| names.into_iter().find_map(&variable);
+    let Some(proxy) = first(["HTTPS_PROXY", "https_proxy"]) else {
+        return Ok(None);
+    };
+    let exceptions = first(["NO_PROXY", "no_proxy"]).unwrap_or_default();
+    let find = |proxy: &str| {
+        let matcher = Matcher::builder().https(proxy).no(&exceptions).build();
+        matcher.intercept(endpoint)
+    };
+    // The library gives the same answer for an exception as for a proxy that it cannot read.
+    if find("http://any-proxy").is_none() {
+        return Ok(None);
+    }
+    let found = find(proxy.trim()).filter(|found| found.uri().scheme_str() == Some("http"));
+    found.map(Some).ok_or_else(|| {
+        BackupError::Refused(format!(
+            "HTTPS_PROXY is not the URL of an HTTP proxy; set it to one such as http://proxy.example.com:3128, or add {} to NO_PROXY",
+            endpoint.host().unwrap_or_default()
+        ))
+    })
 }
 
 fn has_valid_server(url: &Uri) -> bool {
@@ -279,7 +326,7 @@ impl Place {
         s3: &S3Settings,
         retry_max: Duration,
     ) -> Result<Repository, BackupError> {
-        let (store, prefix) = match self {
+        let (storage, prefix) = match self {
             Self::Folder(folder) => {
                 if !folder.is_dir() {
                     return Err(BackupError::Refused(format!(
@@ -290,15 +337,14 @@ impl Place {
                 let store = LocalFileSystem::new_with_prefix(folder);
                 let store = store
                     .map_err(|cause| BackupError::storage("opening", &self.to_string(), &cause))?;
-                let store: Arc<dyn ObjectStore> = Arc::new(store.with_fsync(true));
-                (store, "")
+                (Storage::new(Arc::new(store.with_fsync(true)), None), "")
             }
             Self::S3 { bucket, prefix } => {
-                let store = s3.open(self, bucket, retry_max, environment)?;
-                (store, prefix.as_str())
+                let storage = s3.open(self, bucket, retry_max, environment)?;
+                (storage, prefix.as_str())
             }
         };
-        Ok(Repository::new(store, prefix, self.to_string()))
+        Ok(Repository::new(storage, prefix, self.to_string()))
     }
 }
 
@@ -460,6 +506,35 @@ mod tests {
         assert!(refused.contains("is not a region"), "{refused}");
         let refused = open(plain, "auto", "my bucket").unwrap();
         assert!(refused.contains("is not a bucket"), "{refused}");
+    }
+
+    #[test]
+    fn the_proxy_of_the_environment_applies_unless_the_endpoint_is_an_exception() {
+        let find = |variables: &[(&str, &str)]| {
+            let variable = |name: &str| {
+                let found = variables.iter().find(|(known, _)| *known == name);
+                found.map(|(_, value)| (*value).to_owned())
+            };
+            let found = proxy_for(&Uri::from_static("https://s3.example.com"), variable);
+            let found = found.map_err(|refused| refused.to_string())?;
+            Ok::<_, String>(found.map(|proxy| proxy.uri().to_string()))
+        };
+        let through_proxy = Ok(Some("http://proxy:3128/".to_owned()));
+        assert_eq!(find(&[]), Ok(None));
+        assert_eq!(find(&[("https_proxy", "proxy:3128\n")]), through_proxy);
+        let proxy = ("HTTPS_PROXY", "http://ada:5ec4e7@proxy:3128");
+        assert_eq!(find(&[proxy, ("NO_PROXY", "example.org")]), through_proxy);
+        assert_eq!(find(&[proxy, ("NO_PROXY", "a, .example.com")]), Ok(None));
+        for unusable in ["socks5://ada:5ec4e7@proxy", "https://proxy", "my proxy"] {
+            let proxy = ("HTTPS_PROXY", unusable);
+            let refused = find(&[proxy]).unwrap_err();
+            assert!(
+                refused.contains("add s3.example.com to NO_PROXY"),
+                "{refused}"
+            );
+            assert!(!refused.contains("5ec4e7"), "{refused}");
+            assert_eq!(find(&[proxy, ("no_proxy", "*")]), Ok(None));
+        }
     }
 
     #[test]

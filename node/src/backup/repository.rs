@@ -3,7 +3,10 @@
 use std::{
     io::{self, Read},
     path::Path as FilePath,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -47,32 +50,77 @@ pub(super) struct Listed {
 }
 
 impl Listed {
-    fn new(folder: &Path, object: &ObjectMeta) -> Self {
+    /// `None` for the empty object by which the console of a storage marks the folder itself.
+    fn new(folder: &Path, object: &ObjectMeta) -> Option<Self> {
         let (folder, name): (&str, &str) = (folder.as_ref(), object.location.as_ref());
         let name = name.strip_prefix(folder).unwrap_or(name);
-        Self {
+        (!name.is_empty()).then(|| Self {
             name: name.trim_start_matches('/').to_owned(),
             bytes: object.size,
             modified_unix_ms: object.last_modified.timestamp_millis(),
+        })
+    }
+}
+
+/// A folder or a bucket.
+///
+/// A bucket with Object Lock takes objects only with a checksum, and some other storage refuses one. So checksums are sent
+/// as soon as the storage has demanded one.
+#[derive(Clone)]
+pub(super) struct Storage {
+    plain: Arc<dyn ObjectStore>,
+    /// The same bucket, with a checksum in each upload.
+    with_checksums: Option<Arc<dyn ObjectStore>>,
+    needs_checksums: Arc<AtomicBool>,
+}
+
+impl Storage {
+    pub(super) fn new(
+        plain: Arc<dyn ObjectStore>,
+        with_checksums: Option<Arc<dyn ObjectStore>>,
+    ) -> Self {
+        Self {
+            plain,
+            with_checksums,
+            needs_checksums: Arc::default(),
         }
+    }
+
+    fn store(&self) -> &dyn ObjectStore {
+        match &self.with_checksums {
+            Some(store) if self.needs_checksums.load(Ordering::Relaxed) => &**store,
+            Some(_) | None => &*self.plain,
+        }
+    }
+
+    /// Returns whether to repeat an upload, because it has failed for the lack of a checksum.
+    fn adapt_to(&self, error: &BackupError) -> bool {
+        let is_demanded = error.demands_checksum();
+        self.needs_checksums
+            .fetch_or(is_demanded, Ordering::Relaxed);
+        is_demanded
     }
 }
 
 #[derive(Clone)]
 pub struct Repository {
-    store: Arc<dyn ObjectStore>,
+    storage: Storage,
     /// The folder of all objects, empty for none.
     prefix: String,
     place: String,
 }
 
 impl Repository {
-    pub(super) fn new(store: Arc<dyn ObjectStore>, prefix: &str, place: String) -> Self {
+    pub(super) fn new(storage: Storage, prefix: &str, place: String) -> Self {
         Self {
-            store,
+            storage,
             prefix: prefix.to_owned(),
             place,
         }
+    }
+
+    fn store(&self) -> &dyn ObjectStore {
+        self.storage.store()
     }
 
     /// The place as the user typed it.
@@ -88,7 +136,7 @@ impl Repository {
         let (place, _) = self.place.rsplit_once('/')?;
         let prefix = self.prefix.rsplit_once('/');
         let prefix = prefix.map_or("", |(parent, _)| parent);
-        Some(Self::new(Arc::clone(&self.store), prefix, place.to_owned()))
+        Some(Self::new(self.storage.clone(), prefix, place.to_owned()))
     }
 
     /// Empty parts, as those of an empty prefix, are left out.
@@ -101,8 +149,15 @@ impl Repository {
     }
 
     pub(super) async fn put(&self, name: &str, bytes: Bytes) -> Result<(), BackupError> {
+        match self.put_once(name, bytes.clone()).await {
+            Err(error) if self.storage.adapt_to(&error) => self.put_once(name, bytes).await,
+            outcome => outcome,
+        }
+    }
+
+    async fn put_once(&self, name: &str, bytes: Bytes) -> Result<(), BackupError> {
         let (path, payload) = (self.path(name), PutPayload::from(bytes));
-        let put = self.store.put_opts(&path, payload, PutOptions::default());
+        let put = self.store().put_opts(&path, payload, PutOptions::default());
         put.await
             .map(drop)
             .map_err(|cause| self.failed(&format!("writing {name}"), &cause))
@@ -128,7 +183,7 @@ impl Repository {
     pub(super) async fn delete_trial(&self, id: &str) {
         let trial = stream::once(ready(Ok(self.path(&format!("{TRIAL}{id}")))));
         // Some places keep everything, which is no problem unless backups are to be deleted.
-        let deleted = self.store.delete_stream(trial.boxed()).next().await;
+        let deleted = self.store().delete_stream(trial.boxed()).next().await;
         if let Some(Err(cause)) = deleted {
             tracing::debug!(%cause, place = self.place, "the object of a trial stays");
         }
@@ -141,23 +196,46 @@ impl Repository {
         file: &FilePath,
         pace: impl Fn(u64) -> F,
     ) -> Result<(), BackupError> {
+        match self.put_file_once(name, file, &pace).await {
+            Err(error) if self.storage.adapt_to(&error) => {
+                self.put_file_once(name, file, &pace).await
+            }
+            outcome => outcome,
+        }
+    }
+
+    async fn put_file_once<F: Future<Output = ()>>(
+        &self,
+        name: &str,
+        file: &FilePath,
+        pace: impl Fn(u64) -> F,
+    ) -> Result<(), BackupError> {
         let failed = |cause: object_store::Error| self.failed(&format!("writing {name}"), &cause);
         let mut reader = Parts::open(file)?;
         let mut next = reader.next().await?;
         if next.as_ref().is_none_or(|part| part.len() < PART_BYTES) {
             let whole = next.unwrap_or_default();
             pace(whole.len() as u64).await;
-            return self.put(name, whole).await;
+            return self.put_once(name, whole).await;
         }
         let (path, options) = (self.path(name), PutMultipartOptions::default());
-        let upload = self.store.put_multipart_opts(&path, options).await;
+        let upload = self.store().put_multipart_opts(&path, options).await;
         let upload = upload.map_err(failed)?;
         let mut upload = WriteMultipart::new_with_chunk_size(upload, PART_BYTES);
-        while let Some(part) = next {
-            pace(part.len() as u64).await;
-            upload.wait_for_capacity(PARTS_MAX).await.map_err(failed)?;
-            upload.put(part);
-            next = reader.next().await?;
+        let sending = async {
+            while let Some(part) = next {
+                pace(part.len() as u64).await;
+                upload.wait_for_capacity(PARTS_MAX).await.map_err(failed)?;
+                upload.put(part);
+                next = reader.next().await?;
+            }
+            upload.wait_for_capacity(0).await.map_err(failed)
+        };
+        if let Err(error) = sending.await {
+            if let Err(cause) = upload.abort().await {
+                tracing::debug!(%cause, place = self.place, "an incomplete upload stays");
+            }
+            return Err(error);
         }
         upload.finish().await.map(drop).map_err(failed)
     }
@@ -173,7 +251,7 @@ impl Repository {
 
     async fn open(&self, name: &str) -> Result<Option<GetResult>, BackupError> {
         let path = self.path(name);
-        match self.store.get_opts(&path, GetOptions::default()).await {
+        match self.store().get_opts(&path, GetOptions::default()).await {
             Ok(found) => Ok(Some(found)),
             Err(object_store::Error::NotFound { .. }) => Ok(None),
             Err(cause) => Err(self.failed(&format!("reading {name}"), &cause)),
@@ -226,13 +304,13 @@ impl Repository {
 
     /// Lists the objects in a folder, sorted by name.
     pub(super) async fn list(&self, folder: &str) -> Result<Vec<Listed>, BackupError> {
-        let objects = self.store.list(Some(&self.path(folder)));
+        let objects = self.store().list(Some(&self.path(folder)));
         self.sorted(folder, objects).await
     }
 
     /// Lists the first objects in a folder, however many there are.
     pub(super) async fn list_page(&self, folder: &str) -> Result<Vec<Listed>, BackupError> {
-        let objects = self.store.list(Some(&self.path(folder))).take(PAGE);
+        let objects = self.store().list(Some(&self.path(folder))).take(PAGE);
         self.sorted(folder, objects.boxed()).await
     }
 
@@ -243,7 +321,7 @@ impl Repository {
         after: &str,
     ) -> Result<Vec<Listed>, BackupError> {
         let (path, after) = (self.path(folder), self.path(&format!("{folder}/{after}")));
-        let objects = self.store.list_with_offset(Some(&path), &after);
+        let objects = self.store().list_with_offset(Some(&path), &after);
         self.sorted(folder, objects).await
     }
 
@@ -253,7 +331,7 @@ impl Repository {
         objects: BoxStream<'static, object_store::Result<ObjectMeta>>,
     ) -> Result<Vec<Listed>, BackupError> {
         let path = self.path(folder);
-        let listed = objects.map_ok(|object| Listed::new(&path, &object));
+        let listed = objects.try_filter_map(|object| ready(Ok(Listed::new(&path, &object))));
         let listed: Result<Vec<Listed>, _> = listed.try_collect().await;
         let mut listed =
             listed.map_err(|cause| self.failed(&format!("listing {folder}"), &cause))?;
@@ -264,28 +342,30 @@ impl Repository {
     /// The names of everything directly in this place.
     pub(super) async fn top_level(&self) -> Result<Vec<String>, BackupError> {
         let path = Some(self.path("")).filter(|path| !path.is_root());
-        let listed = self.store.list_with_delimiter(path.as_ref()).await;
+        let listed = self.store().list_with_delimiter(path.as_ref()).await;
         let listed = listed.map_err(|cause| self.failed("listing the place", &cause))?;
         let objects = listed.objects.into_iter().map(|object| object.location);
+        // The console of a storage marks a new folder by an empty object with its name.
+        let objects = objects.filter(|object| Some(object) != path.as_ref());
         let paths = listed.common_prefixes.into_iter().chain(objects);
         let names = paths.filter_map(|path| path.filename().map(str::to_owned));
         Ok(names.collect())
     }
 
-    /// Deletes the objects in a folder that `is_useless` selects. There can be millions, so they are deleted in groups,
-    /// and not collected before.
+    /// Deletes the objects in a folder that `is_useless` selects. There can be millions, so they are not collected
+    /// before.
     pub(super) async fn delete(
         &self,
         folder: &str,
         is_useless: impl Fn(&Listed) -> bool + Send + 'static,
     ) -> Result<(), BackupError> {
         let path = self.path(folder);
-        let objects = self.store.list(Some(&path));
+        let objects = self.store().list(Some(&path));
         let useless = objects.try_filter_map(move |object| {
-            let is_useless = is_useless(&Listed::new(&path, &object));
+            let is_useless = Listed::new(&path, &object).is_some_and(|object| is_useless(&object));
             ready(Ok(is_useless.then_some(object.location)))
         });
-        let mut deleted = self.store.delete_stream(useless.boxed());
+        let mut deleted = self.store().delete_stream(useless.boxed());
         while let Some(result) = deleted.next().await {
             match result {
                 Ok(_) | Err(object_store::Error::NotFound { .. }) => {}

@@ -141,11 +141,12 @@ mod tests {
     use std::{collections::BTreeMap, fs, sync::Arc};
 
     use bytes::Bytes;
-    use object_store::{ObjectStore, memory::InMemory};
+    use object_store::memory::InMemory;
     use uuid::Uuid;
 
     use super::*;
     use crate::backup::Repository;
+    use crate::backup::repository::Storage;
 
     fn reservation() -> Reservation {
         Reservation {
@@ -173,10 +174,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_part_of_a_bucket_inside_that_of_other_backups_is_no_new_place() {
-        let bucket: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
+        let bucket = Storage::new(Arc::new(InMemory::new()), None);
         let place = |prefix: &str| {
             let place = format!("s3://bucket/{prefix}");
-            Repository::new(Arc::clone(&bucket), prefix, place)
+            Repository::new(bucket.clone(), prefix, place)
         };
         let backup = "backups/20261220T150000Z-1a2b3c4d";
         let orders = place("orders");

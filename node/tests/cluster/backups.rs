@@ -2,12 +2,8 @@
 
 use std::{
     fs,
-    net::SocketAddr,
-    path::{Path, PathBuf},
-    sync::{
-        Arc,
-        atomic::{AtomicBool, AtomicUsize, Ordering},
-    },
+    path::Path,
+    sync::atomic::Ordering,
     time::{Duration, Instant},
 };
 
@@ -16,115 +12,22 @@ use holdfast_node::{
     settings::Overrides,
 };
 use holdfast_proto::v1::{self, backups_client::BackupsClient};
-use hyper_util::{
-    rt::{TokioExecutor, TokioIo},
-    server::conn::auto::Builder,
-};
-use s3s::{
-    S3Result,
-    access::{S3Access, S3AccessContext},
-    auth::SimpleAuth,
-    service::S3ServiceBuilder,
-};
-use s3s_fs::FileSystem;
-use tempfile::TempDir;
-use tokio::{net::TcpListener, task::JoinHandle};
 
 use crate::{
     codes,
     harness::{Cluster, PATIENCE},
     node::wait_for_newest_level,
+    s3::{KEY, ObjectLock, Quirks, S3},
 };
 
-const KEY: &str = "test-key";
-const SECRET: &str = "test-secret";
 const TO: &str = "s3://backups/orders";
 
-/// A server on this machine with the bucket `backups`.
-struct S3 {
-    address: SocketAddr,
-    folder: TempDir,
-    connections: Arc<AtomicUsize>,
-    /// Whether the server closes all new connections at once.
-    is_down: Arc<AtomicBool>,
-    /// Whether the server never answers requests to delete objects.
-    holds_deletions: Arc<AtomicBool>,
-    server: JoinHandle<()>,
-}
-
-struct HeldDeletions(Arc<AtomicBool>);
-
-#[tonic::async_trait]
-impl S3Access for HeldDeletions {
-    async fn check(&self, call: &mut S3AccessContext<'_>) -> S3Result<()> {
-        if self.0.load(Ordering::Relaxed) && call.s3_op().name() == "DeleteObjects" {
-            std::future::pending::<()>().await;
-        }
-        Ok(())
-    }
-}
-
-impl S3 {
-    async fn start() -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let buckets = folder.path().join("buckets");
-        fs::create_dir_all(buckets.join("backups")).unwrap();
-        let mut service = S3ServiceBuilder::new(FileSystem::new(buckets).unwrap());
-        service.set_auth(SimpleAuth::from_single(KEY, SECRET));
-        let holds_deletions = Arc::new(AtomicBool::new(false));
-        service.set_access(HeldDeletions(Arc::clone(&holds_deletions)));
-        let service = service.build();
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap();
-        let connections = Arc::new(AtomicUsize::new(0));
-        let is_down = Arc::new(AtomicBool::new(false));
-        let (count, down) = (Arc::clone(&connections), Arc::clone(&is_down));
-        let server = tokio::spawn(async move {
-            while let Ok((stream, _)) = listener.accept().await {
-                count.fetch_add(1, Ordering::Relaxed);
-                if down.load(Ordering::Relaxed) {
-                    continue;
-                }
-                let service = service.clone();
-                tokio::spawn(async move {
-                    let builder = Builder::new(TokioExecutor::new());
-                    let serving = builder.serve_connection(TokioIo::new(stream), service);
-                    drop(serving.await);
-                });
-            }
-        });
-        Self {
-            address,
-            folder,
-            connections,
-            is_down,
-            holds_deletions,
-            server,
-        }
-    }
-
-    /// How to reach this server, with the right key.
-    fn settings_with_key(&self) -> S3Settings {
-        let keys =
-            format!("[default]\naws_access_key_id = {KEY}\naws_secret_access_key = {SECRET}\n");
-        self.settings(&keys)
-    }
-
-    /// How to reach this server, with a credentials file of this text.
-    fn settings(&self, credentials: &str) -> S3Settings {
-        let path: PathBuf = self.folder.path().join("credentials");
-        fs::write(&path, credentials).unwrap();
-        S3Settings {
-            endpoint: Some(format!("http://{}", self.address)),
-            region: None,
-            credentials: Some(path),
-        }
-    }
-}
-
-impl Drop for S3 {
-    fn drop(&mut self) {
-        self.server.abort();
+/// How to reach this server, with the right key.
+fn settings(s3: &S3) -> S3Settings {
+    S3Settings {
+        endpoint: Some(format!("http://{}", s3.address)),
+        region: None,
+        credentials: Some(s3.credentials()),
     }
 }
 
@@ -159,8 +62,8 @@ async fn back_up(cluster: &Cluster, key: &str) -> Result<v1::CreateBackupReply, 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_in_s3_is_incremental_and_can_be_verified_and_restored() {
-    let s3 = S3::start().await;
-    let settings = s3.settings_with_key();
+    let s3 = S3::start(Quirks::default());
+    let settings = settings(&s3);
     let cluster = cluster_with(&settings).await;
     let _worker = cluster.worker(1).await;
     cluster.start("order-1").await;
@@ -207,8 +110,8 @@ async fn wait_for_more_files(folder: &Path, count: usize) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_log_is_archived_while_old_backups_are_deleted() {
-    let s3 = S3::start().await;
-    let cluster = cluster_with(&s3.settings_with_key()).await;
+    let s3 = S3::start(Quirks::default());
+    let cluster = cluster_with(&settings(&s3)).await;
     let mut admin = cluster.admin(0);
     wait_for_newest_level(&mut admin).await;
     back_up(&cluster, "old").await.unwrap();
@@ -224,7 +127,7 @@ async fn the_log_is_archived_while_old_backups_are_deleted() {
         };
         admin.set(request).await.unwrap();
     }
-    let place = s3.folder.path().join("buckets/backups/orders");
+    let place = s3.bucket().join("orders");
     wait_for_more_files(&place.join("backups"), 1).await;
     s3.holds_deletions.store(true, Ordering::Relaxed);
     // The node may still archive entries from before the deletion, but only once.
@@ -237,8 +140,8 @@ async fn the_log_is_archived_while_old_backups_are_deleted() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_storage_that_does_not_answer_is_no_mistake_in_the_request_and_works_later() {
-    let s3 = S3::start().await;
-    let cluster = cluster_with(&s3.settings_with_key()).await;
+    let s3 = S3::start(Quirks::default());
+    let cluster = cluster_with(&settings(&s3)).await;
     s3.is_down.store(true, Ordering::Relaxed);
     let failed = back_up(&cluster, "first").await.unwrap_err();
     assert_eq!(codes(&failed).1, "HF1006", "{failed:?}");
@@ -250,18 +153,35 @@ async fn a_storage_that_does_not_answer_is_no_mistake_in_the_request_and_works_l
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_credentials_nothing_is_sent_and_a_wrong_key_is_refused_with_what_to_check() {
-    let s3 = S3::start().await;
-    let cluster = cluster_with(&s3.settings("aws_access_key_id = x\n")).await;
+    let s3 = S3::start(Quirks::default());
+    fs::write(s3.credentials(), "aws_access_key_id = x\n").unwrap();
+    let cluster = cluster_with(&settings(&s3)).await;
     let refused = back_up(&cluster, "first").await.unwrap_err();
     let text = refused.message();
     assert!(text.contains("aws_secret_access_key is missing"), "{text}");
     assert_eq!(s3.connections.load(Ordering::Relaxed), 0);
     // The node reads the file again for each backup.
-    s3.settings(&format!(
-        "aws_access_key_id = {KEY}\naws_secret_access_key = wrong\n"
-    ));
+    let wrong = format!("aws_access_key_id = {KEY}\naws_secret_access_key = wrong\n");
+    fs::write(s3.credentials(), wrong).unwrap();
     let refused = back_up(&cluster, "second").await.unwrap_err();
     assert_eq!(codes(&refused).1, "HF1006", "{refused:?}");
     let text = refused.message();
     assert!(text.contains("the bucket and the key"), "{text}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_is_made_in_a_locked_bucket_whose_folders_a_person_has_created() {
+    let s3 = S3::start(Quirks {
+        object_lock: ObjectLock::AnyChecksum,
+        folders: &["orders/", "orders/backups/", "orders/files/"],
+        ..Quirks::default()
+    });
+    let cluster = cluster_with(&settings(&s3)).await;
+    let made = back_up(&cluster, "first").await.unwrap();
+    let place: Place = TO.parse().unwrap();
+    let repository = place.open(&settings(&s3)).unwrap();
+    let (backups, damaged) = backup::list(&repository).await.unwrap();
+    assert!(damaged.is_empty(), "{damaged:?}");
+    let ids: Vec<&str> = backups.iter().map(|backup| backup.id.as_str()).collect();
+    assert_eq!(ids, [made.backup]);
 }

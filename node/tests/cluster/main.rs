@@ -17,6 +17,7 @@ mod parts;
 mod remote_steps;
 mod run_order;
 mod runs;
+mod s3;
 mod schedules;
 mod waits;
 mod workers;
