@@ -31,6 +31,9 @@ const CONNECTION_WINDOW: u32 = 4 << 20;
 const KEEPALIVE_EVERY: Duration = Duration::from_secs(1);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// A node that stalls then finds a cancelled call for each heartbeat of each group. By default, more than 20 of them
+/// count as a flood, and close the connection. This is enough for 256 groups until the keepalive gives up.
+const CANCELLED_CALLS_MAX: usize = 16_384;
 
 /// The feature level of a node of the first release, which does not report one.
 pub(crate) const FIRST_LEVEL: u32 = 1;
@@ -166,6 +169,7 @@ pub(crate) fn server() -> tonic::transport::Server {
         .initial_connection_window_size(CONNECTION_WINDOW)
         .http2_keepalive_interval(Some(KEEPALIVE_EVERY))
         .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
+        .http2_max_pending_accept_reset_streams(Some(CANCELLED_CALLS_MAX))
 }
 
 /// All other nodes that this one is connected to.

@@ -1,4 +1,6 @@
-//! Tests of calls between nodes that are meant for another node or cluster.
+//! Tests of calls between nodes that are meant for another node or cluster, or for a node that stalls.
+
+use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_proto::{peer as wire, peer::peer_client::PeerClient};
@@ -138,4 +140,24 @@ async fn a_replica_that_has_stopped_accepts_no_snapshot() {
         let (_, status) = calls.iter().find(|(rpc, _)| *rpc == name).unwrap();
         assert_eq!(status.code(), Code::Unavailable, "{name}: {status:?}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn heartbeats_that_were_cancelled_while_a_node_stalled_do_not_close_its_connection() {
+    let cluster = Cluster::start_nodes(1, NodeOptions::default()).await;
+    let node = cluster.node(1);
+    let peer = PeerClient::connect(format!("http://{}", node.address()));
+    let peer = peer.await.unwrap();
+    // The node refuses a heartbeat without an address, which shows that the call has arrived.
+    let heartbeat = async || {
+        let refused = peer.clone().heartbeat(wire::AppendRequest::default()).await;
+        refused.unwrap_err()
+    };
+    assert_eq!(heartbeat().await.code(), Code::PermissionDenied);
+    node.pause(Duration::from_millis(800));
+    for _ in 0..50 {
+        drop(tokio::time::timeout(Duration::from_millis(3), heartbeat()).await);
+    }
+    let answer = with_timeout(heartbeat()).await;
+    assert_eq!(answer.code(), Code::PermissionDenied, "{answer:?}");
 }
