@@ -150,6 +150,32 @@ async fn the_id_of_a_removed_node_is_refused_for_another_disk() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_removed_node_with_its_old_folder_votes_only_after_it_was_added_again() {
+    let mut cluster = Cluster::form(1).await;
+    cluster.propose(1, &add(new_id())).await;
+    let removed = cluster.follower(1).await;
+    let others: BTreeSet<u64> = (1..=3).filter(|id| *id != removed).collect();
+    cluster.node_mut(removed).stop().await;
+    remove_under_new_leader(&cluster, cluster.leader(1).await, removed).await;
+    cluster.node_mut(removed).start().await;
+    cluster.propose(1, &add(new_id())).await;
+    let leader = cluster.leader(1).await;
+    assert_voters(&cluster, leader, &others);
+
+    let (groups, address) = (
+        cluster.node(leader).groups(),
+        cluster.node(removed).address(),
+    );
+    groups.add(GROUP, &address, None, None).await.unwrap();
+    assert_voters(&cluster, leader, &BTreeSet::from([1, 2, 3]));
+    cluster.wait_agreed(1).await;
+    // Now there is no majority without it.
+    cluster.node_mut(leader).stop().await;
+    cluster.propose(1, &add(new_id())).await;
+    cluster.wait_agreed(1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restarted_node_connects_to_members_that_joined_later_and_to_no_removed_ones() {
     let mut cluster = Cluster::form(1).await;
     let leader = cluster.leader(1).await;
