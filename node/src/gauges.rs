@@ -21,7 +21,10 @@ use metrics::{counter, gauge};
 use parking_lot::Mutex;
 
 use crate::{
-    api::{Api, cluster::members::Members},
+    api::{
+        Api,
+        cluster::members::{Members, lag},
+    },
     backup::schedule::LastBackup,
     labels::{limit_label, name_label},
     machine::{Engine, SnapshotRows},
@@ -197,7 +200,14 @@ fn update_consensus(partition: &Partition, labels: &KnownLabels) {
                 .set(ahead_ms as f64 / 1000.0);
         }
     }
-    update_lags(partition.number, last_log, &status.replication, labels);
+    let epoch = partition.clock.epoch();
+    update_lags(
+        partition.number,
+        last_log,
+        epoch,
+        &status.replication,
+        labels,
+    );
 }
 
 /// `replication` has the last entry of each follower. It is empty on a node that does not lead.
@@ -205,13 +215,13 @@ fn update_consensus(partition: &Partition, labels: &KnownLabels) {
 fn update_lags(
     group: u32,
     last_log: u64,
+    epoch: Option<u64>,
     replication: &BTreeMap<NodeId, Option<u64>>,
     labels: &KnownLabels,
 ) {
-    let lags = replication.iter().map(|(node, matched)| {
-        let lag = last_log.saturating_sub(matched.unwrap_or(0));
-        (node.0.to_string(), lag as f64)
-    });
+    let lags = replication
+        .iter()
+        .map(|(node, matched)| (node.0.to_string(), lag(last_log, *matched, epoch) as f64));
     let metric = "holdfast_raft_replication_lag_entries";
     labels.set((metric, "node"), group, lags.collect());
 }
@@ -407,12 +417,24 @@ mod tests {
     }
 
     #[test]
+    fn a_node_that_was_down_before_this_leader_began_lacks_the_entries_of_this_leader() {
+        let (down, epoch) = (BTreeMap::from([(NodeId(3), None)]), 13_430_000_000);
+        let [claiming, leading] = pages(
+            |labels| update_lags(1, epoch, None, &down, labels),
+            |labels| update_lags(1, epoch + 70, Some(epoch), &down, labels),
+        );
+        let lag = r#"holdfast_raft_replication_lag_entries{group="1",node="3"}"#;
+        assert!(claiming.contains(&format!("{lag} 0\n")), "{claiming}");
+        assert!(leading.contains(&format!("{lag} 70\n")), "{leading}");
+    }
+
+    #[test]
     fn a_removed_node_does_not_lag_behind_for_ever() {
         let both = BTreeMap::from([(NodeId(2), Some(90_000)), (NodeId(3), Some(10_000))]);
         let one = BTreeMap::from([(NodeId(2), Some(90_000))]);
         let [before, after] = pages(
-            |labels| update_lags(1, 90_000, &both, labels),
-            |labels| update_lags(1, 90_000, &one, labels),
+            |labels| update_lags(1, 90_000, Some(1), &both, labels),
+            |labels| update_lags(1, 90_000, Some(1), &one, labels),
         );
         let lag = r#"holdfast_raft_replication_lag_entries{group="1",node="3"}"#;
         assert!(before.contains(&format!("{lag} 80000\n")), "{before}");

@@ -101,6 +101,31 @@ async fn late_repeats_have_no_effect(cluster: &Cluster, replace: v1::ReplaceNode
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_new_leader_does_not_report_that_a_node_that_is_down_lacks_the_whole_log() {
+    let mut cluster = Cluster::formed(1).await;
+    let (first, down) = (cluster.leader(1).await, cluster.follower().await);
+    let second = 3 - first - down;
+    let [to, down_id] = [second, down].map(|node| cluster.nodes[node].node().node_id());
+    cluster.nodes[down].stop().await;
+    let transfer = v1::TransferLeaderRequest {
+        partition: 1,
+        to,
+        ..v1::TransferLeaderRequest::default()
+    };
+    cluster
+        .admin(first)
+        .transfer_leader(transfer)
+        .await
+        .unwrap();
+    let mut admin = cluster.admin(cluster.leader(1).await);
+    let status = admin.status(v1::ClusterStatusRequest::default()).await;
+    let group = status.unwrap().into_inner().groups.remove(0);
+    let mut replicas = group.replicas.iter();
+    let replica = replicas.find(|replica| replica.node == down_id).unwrap();
+    assert!(replica.lag < group.last_log, "{group:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_was_removed_while_it_was_down_is_never_ready() {
     let mut cluster = Cluster::formed(1).await;
     let leader = cluster.leader(1).await;

@@ -18,7 +18,10 @@ use holdfast_scheduler::{
     views::{self, WorkflowView},
 };
 
-use super::{ClusterApi, members::Members};
+use super::{
+    ClusterApi,
+    members::{Members, lag},
+};
 use crate::{
     api::{Call, forward::Method, status},
     backup::schedule::LastBackup,
@@ -135,7 +138,7 @@ impl ClusterApi {
         let silent_for = joining.map_or(Duration::ZERO, |joining| joining.silent_for());
         let replicas = status.members.keys().map(|id| v1::ReplicaStatus {
             copy: state_copy(*id, &copies),
-            ..replica_status(*id, &status, &members)
+            ..replica_status(*id, &status, &members, partition.clock.epoch())
         });
         Ok(v1::GroupStatus {
             group: partition.number,
@@ -268,21 +271,26 @@ fn may_answer(reply: &v1::ClusterStatusReply, node: u64) -> bool {
     is_leader || !replicas.any(|replica| replica.node == node && is_down(replica))
 }
 
-fn replica_status(id: NodeId, status: &ReplicaStatus, members: &Members) -> v1::ReplicaStatus {
+fn replica_status(
+    id: NodeId,
+    status: &ReplicaStatus,
+    members: &Members,
+    epoch: Option<u64>,
+) -> v1::ReplicaStatus {
     let last_log = status.last_log.unwrap_or(0);
     let replicated = status.replication.get(&id).copied().flatten();
     // The leader has its whole log.
     let own = (status.is_leader && status.leader == Some(id)).then_some(last_log);
-    let matched = replicated.or(own).unwrap_or(0);
+    let matched = replicated.or(own);
     let lag = if status.is_leader {
-        last_log.saturating_sub(matched)
+        lag(last_log, matched, epoch)
     } else {
         0 // only the leader knows
     };
     let member = members.all.get(&id);
     v1::ReplicaStatus {
         node: id.0,
-        matched,
+        matched: matched.unwrap_or(0),
         lag,
         voter: status.voters.iter().any(|set| set.contains(&id)),
         up: member.map(|member| member.is_up),

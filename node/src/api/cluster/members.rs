@@ -1,4 +1,4 @@
-//! Determines which members of a partition are up, and how many more of them may fail.
+//! Determines which members of a partition are up, how far they lag behind, and how many more of them may fail.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -92,6 +92,14 @@ impl Members {
             self.all.len()
         ))
     }
+}
+
+/// How many entries a replica lacks, as its leader sees it. If it has acknowledged nothing to this leader, only the
+/// entries after the beginning of the `epoch` are known to be missing. The index of the last entry would say nothing, all
+/// the more after a restore, which leaves out billions of them.
+pub fn lag(last_log: u64, matched: Option<u64>, epoch: Option<u64>) -> u64 {
+    let known = matched.or(epoch).unwrap_or(last_log);
+    last_log.saturating_sub(known)
 }
 
 /// How many more voters may fail before there is no majority. `None` if there already is none.
