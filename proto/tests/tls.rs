@@ -188,7 +188,10 @@ async fn a_client_is_told_why_a_node_does_not_accept_its_certificate() {
     let ca = site.path("ca.pem");
     let foreign = other.issue("ada", "ada", Kind::Client);
     let expired = site.issue("old", "ada", Kind::ExpiredNode);
-    for (certificate, why) in [(foreign, "from another CA"), (expired, "has expired")] {
+    for (certificate, why) in [
+        (foreign, "from another CA"),
+        (expired, "by its clock it has expired"),
+    ] {
         let refusals = Arc::new(Mutex::new(Vec::new()));
         let identity = Identity::read(&certificate, None).unwrap();
         let client = ClientTls::new(Some(&ca), Some(&identity)).unwrap();
@@ -220,6 +223,17 @@ async fn only_a_node_that_does_not_require_tls_connects_without_it() {
     let requiring = site.node(true);
     let refused = exchange(requiring.connector(), HOST, plain).await;
     assert!(matches!(refused, Err(ConnectError::NotEncrypted(_))));
+}
+
+#[test]
+fn a_certificate_that_seems_to_have_expired_lets_people_check_the_clock_first() {
+    let site = Site::new();
+    let files = site.files(site.issue("old", HOST, Kind::ExpiredNode));
+    let loaded = NodeTls::load(files, vec![HOST.to_owned()], true);
+    let problem = loaded.unwrap_err().to_string();
+    let advice =
+        "by the clock of this machine; correct the clock if it is wrong, and otherwise issue";
+    assert!(problem.contains(advice), "{problem}");
 }
 
 #[test]

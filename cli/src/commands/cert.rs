@@ -213,7 +213,9 @@ impl Ca {
         let (wanted, last) = (date_in(days), self.expires);
         if last <= date_in(0) {
             return Err(Failure::error(format!(
-                "the CA expired on {last}; create another one with `holdfast cert ca`, in another folder (--dir)"
+                "the CA expired on {last}, and the clock of this machine shows {}; correct the clock if it is wrong, and otherwise \
+                 create another CA with `holdfast cert ca`, in another folder (--dir)",
+                date_in(0)
             )));
         }
         if wanted > last {

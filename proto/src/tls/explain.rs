@@ -16,7 +16,8 @@ pub(super) fn certificate(error: &Error, certificate: &str, trusted: &str) -> St
              certificate with that CA"
         ),
         CertificateError::ExpiredContext { time, not_after } => format!(
-            "{certificate} expired {} ago; issue another one with `holdfast cert issue`",
+            "{certificate} expired {} ago by the clock of this machine; correct the clock if it is wrong, and otherwise issue \
+             another certificate with `holdfast cert issue`",
             distance(*not_after, *time)
         ),
         CertificateError::NotValidYetContext { time, not_before } => format!(
@@ -53,7 +54,11 @@ pub(super) fn alert(alert: AlertDescription, server: &str) -> String {
             "does not accept the certificate of this program, because it is from another CA"
         }
         AlertDescription::CertificateExpired => {
-            "does not accept the certificate of this program, because it has expired"
+            // The alert is the same for a certificate that is not valid yet.
+            return format!(
+                "{server} does not accept the certificate of this program, because by its clock it has expired or is not valid \
+                 yet; correct that clock if it is wrong, and otherwise create another certificate with `holdfast cert issue`"
+            );
         }
         // A CA certificate, for example, is unknown to the other side as that of a client.
         AlertDescription::UnsupportedCertificate
