@@ -284,7 +284,7 @@ fn call(cli: Cli, matches: &ArgMatches) -> Result<(), Failure> {
         #[cfg(feature = "server")]
         Command::Dev(dev) => dev.call(),
         #[cfg(feature = "server")]
-        Command::Demo(demo) => demo.call(),
+        Command::Demo(demo) => demo.call(globals),
         #[cfg(feature = "server")]
         Command::Recover(recover) => {
             let format = globals()?.output;

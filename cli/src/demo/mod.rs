@@ -13,6 +13,7 @@ use holdfast_local::shop::{Behaviour, Shop, ShopOptions, Throttle};
 use crate::{
     block_on, block_on_until_stopped,
     output::{self, Failure},
+    settings::{Globals, Source},
 };
 
 #[derive(clap::Args)]
@@ -122,13 +123,13 @@ enum Part {
 }
 
 impl Demo {
-    pub fn call(self) -> Result<(), Failure> {
+    pub fn call(self, globals: impl FnOnce() -> Result<Globals, Failure>) -> Result<(), Failure> {
         let Some(part) = self.part else {
             return block_on(scenario::run(self.options));
         };
         match part {
             Part::Worker { endpoints, shop } => block_on_until_stopped(async {
-                let client = Client::connect(&endpoints).await?;
+                let client = connect(&endpoints, globals()?).await?;
                 Ok(order::worker(&client, shop).run().await?)
             }),
             Part::Shop {
@@ -151,7 +152,10 @@ impl Demo {
                     .behaviour(behaviour);
                 block_on(run_shop(options))
             }
-            Part::Orders { endpoints, orders } => block_on(submit_orders(&endpoints, orders)),
+            Part::Orders { endpoints, orders } => block_on(async {
+                let client = connect(&endpoints, globals()?).await?;
+                submit_orders(&client, orders).await
+            }),
             Part::Audit {
                 endpoints,
                 ledger,
@@ -159,12 +163,34 @@ impl Demo {
                 orders,
                 within,
             } => block_on(async {
-                let client = Client::connect(&endpoints).await?;
+                let client = connect(&endpoints, globals()?).await?;
                 let within = Duration::from_secs(within);
                 observe::wait_and_audit(&client, orders, &ledger, &admins, within).await
             }),
         }
     }
+}
+
+/// Unlike the client of other commands, this one waits until the cluster is formed, because everything may be started at
+/// once.
+async fn connect(endpoints: &[String], globals: Globals) -> Result<Client, Failure> {
+    let mut builder = Client::builder();
+    let mut named = [endpoints, &globals.endpoints].into_iter();
+    if let Some(endpoints) = named.find(|endpoints| !endpoints.is_empty()) {
+        builder = builder.endpoints(endpoints);
+    }
+    // The client finds a key in the environment itself, and then follows the changes of its file.
+    let is_typed = matches!(&globals.key, Some(key) if matches!(key.source, Source::Flag(_)));
+    if is_typed && let Some(key) = globals.api_key()? {
+        builder = builder.api_key(key.text());
+    }
+    if let Some(ca) = globals.ca {
+        builder = builder.ca_certificate(ca);
+    }
+    if let Some(certificate) = globals.certificate {
+        builder = builder.client_certificate(certificate);
+    }
+    Ok(builder.connect().await?)
 }
 
 async fn run_shop(options: ShopOptions) -> Result<(), Failure> {
@@ -173,12 +199,11 @@ async fn run_shop(options: ShopOptions) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn submit_orders(endpoints: &[String], orders: u32) -> Result<(), Failure> {
-    let client = Client::connect(endpoints).await?;
-    order::submit_all(&client, orders).await?;
+async fn submit_orders(client: &Client, orders: u32) -> Result<(), Failure> {
+    order::submit_all(client, orders).await?;
     output::print(format!("{orders} orders submitted"));
     for number in (1..=orders).filter(|number| *number != order::unapproved(orders)) {
-        order::approve(&client, number, orders).await?;
+        order::approve(client, number, orders).await?;
     }
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! Clusters with TLS: the change of a running cluster, changed files, each refusal, and the documented commands.
 
 use std::{
+    net::TcpListener,
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
     time::{Duration, SystemTime, UNIX_EPOCH},
@@ -76,6 +77,35 @@ async fn a_running_cluster_changes_to_tls_node_by_node_without_a_failed_call() {
 
     let plain = test.call("doctor healthcheck");
     plain.exits_with(9, &["HF4100", "accepts only encrypted connections", "--ca"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_worker_of_the_demo_uses_the_ca_and_the_key_that_its_options_name() {
+    let test = TestCluster::start(ClusterOptions {
+        nodes: 1,
+        tls: Some("require"),
+        ..ClusterOptions::default()
+    })
+    .await;
+    test.wait_newest_level().await;
+    let path = |name: &str| test.folder().join(name).display().to_string();
+    let key = path("ada.key");
+    test.call_args(&["key", "create", "ada", "--role", "admin", "--to", &key])
+        .exits_with(0, &[]);
+    let ca = test.cluster.certificates().unwrap().ca();
+    let (ca, endpoints) = (ca.display().to_string(), test.endpoints().join(","));
+    let shop = TcpListener::bind("127.0.0.1:0").unwrap();
+    let shop = shop.local_addr().unwrap().to_string();
+    let program = env!("CARGO_BIN_EXE_holdfast");
+    let worker = ProcessSpec::new("worker", program, test.folder().join("worker.log"))
+        .args(["demo", "worker", "--shop", &shop, "--endpoints", &endpoints])
+        .args(["--ca", &ca, "--key-file", &key]);
+    let _worker = Process::start(worker).unwrap();
+    test.wait_until("the worker is connected", async |test| {
+        let listed = test.call_args(&["--key-file", &key, "worker", "list", "-o", "id"]);
+        (!listed.stdout.is_empty()).then_some(())
+    })
+    .await;
 }
 
 // ---- changed files
