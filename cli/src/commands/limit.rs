@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast::{Client, wire};
+use holdfast::{Client, ClientError, wire};
 use holdfast_proto::{
     forms,
     resources::{format, limits},
@@ -37,7 +37,7 @@ pub enum Limit {
         #[arg(long)]
         concurrency: Option<u32>,
     },
-    /// Remove a limit
+    /// Remove a limit, and open it if steps have closed it
     #[command(
         alias = "delete",
         after_help = "Examples:\n  holdfast limit rm netsuite\n  holdfast limit list"
@@ -133,14 +133,37 @@ async fn set(client: &Client, name: &str, spec: wire::LimitSpec) -> Result<(), F
     Ok(())
 }
 
+/// The time until which steps have closed a limit. They can also close one that is not declared.
+async fn closed_until(client: &Client, name: &str) -> Result<Option<u64>, ClientError> {
+    let name = name.to_owned();
+    let limits = match client.get_limit(wire::GetLimitRequest { name }).await {
+        Ok(reply) => reply.limits,
+        Err(error @ ClientError::Unavailable(_)) => return Err(error),
+        // There is no such limit, or the request that follows is refused for the same reason.
+        Err(_) => return Ok(None),
+    };
+    let times = limits.iter().map(|limit| limit.closed_until_unix_ms);
+    Ok(times.max().filter(|until| *until > 0))
+}
+
 async fn remove(client: &Client, name: &str) -> Result<(), Failure> {
+    let closed_until = closed_until(client, name).await?;
     let no_limits = wire::LimitSpec::default();
     let reply = client.set_limit(request(name, no_limits)).await?;
+    if let Some(until) = closed_until {
+        let until = time::date(until);
+        output::eprint(format!(
+            "Opened limit {name}, which steps had closed until {until}"
+        ));
+    }
     if let Some(previous) = reply.previous {
         let (was, command) = (describe(&previous), command(name, &previous));
         output::eprint(format!(
             "Removed limit {name} (was {was}). Revert with: {command}"
         ));
+        return Ok(());
+    }
+    if closed_until.is_some() {
         return Ok(());
     }
     let why = if name.contains(':') {
@@ -221,7 +244,8 @@ fn cells(limit: &wire::LimitInfo) -> Vec<String> {
 
 fn status(limit: &wire::LimitInfo) -> String {
     if limit.closed_until_unix_ms > 0 {
-        return terminal::marked(Mark::Paused, "closed");
+        let until = time::date(limit.closed_until_unix_ms);
+        return terminal::marked(Mark::Paused, &format!("closed until {until}"));
     }
     match limit.reopening_percent {
         100.. => terminal::marked(Mark::Done, "open"),

@@ -1,6 +1,11 @@
 //! Forming clusters, changing their nodes, and setting versions and limits in them.
 
-use std::time::{Duration, Instant};
+use std::{
+    sync::atomic::{AtomicBool, Ordering},
+    time::{Duration, Instant},
+};
+
+use holdfast::{Cx, Step, StepCx, StepError, Worker, Workflow};
 
 use super::{cluster_with_worker, table};
 use crate::{
@@ -40,6 +45,49 @@ async fn the_default_version_for_new_runs_can_be_set_and_is_listed() {
     assert_eq!(order[0]["versions"][1]["version"], order[0]["current"]);
     test.call("run start order plain --wait")
         .exits_with(0, &["order@v2 started"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_limit_that_only_a_step_has_closed_is_listed_with_its_end_and_can_be_opened() {
+    const SYNC: Workflow<(), ()> = Workflow::new("sync");
+    const CALL: Step<(), ()> = Step::new("call");
+    static MAY_CALL: AtomicBool = AtomicBool::new(false);
+    let test = TestCluster::one_node().await;
+    test.wait_newest_level().await;
+    let worker = Worker::new(&test.client, "erp")
+        .workflow(SYNC, async |cx: Cx, (): ()| {
+            cx.step(CALL, ()).limit("erp").await?;
+            Ok(())
+        })
+        .step(CALL, async |_: StepCx, (): ()| {
+            if MAY_CALL.load(Ordering::Relaxed) {
+                return Ok(());
+            }
+            Err(StepError::throttled("erp", Duration::from_hours(5)))
+        });
+    let opening = async {
+        test.wait_served("sync", 1).await;
+        test.client.start(SYNC, "sync-1", ()).await.unwrap();
+        test.wait_until("the limit is closed", async |test| {
+            let listed = test.call("limit list --time iso").stdout;
+            listed.contains("closed").then_some(())
+        })
+        .await;
+        let listed = test.call("limit list -o json").json();
+        let until = format!(
+            "closed until {}",
+            &listed[0]["closed_until"].as_str().unwrap()[..16]
+        );
+        test.call("limit list --time iso").exits_with(0, &[&until]);
+        MAY_CALL.store(true, Ordering::Relaxed);
+        test.call("limit rm erp --time iso")
+            .exits_with(0, &["Opened limit erp, which steps had", &until]);
+        test.result("sync-1").await.unwrap();
+    };
+    tokio::select! {
+        () = opening => {}
+        ended = worker.run() => panic!("{ended:?}"),
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
