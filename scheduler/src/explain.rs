@@ -140,11 +140,14 @@ fn explain_open_run<R: ReadRows + ?Sized>(
             (None, Some(since)) => explain_missing_driver(rows, run, since, now)?,
             (None, None) => explain_waiting(rows, queues, run, now)?,
             (Some(drive), _) if run.local_steps_in_flight() > 0 => {
+                // One drive can last for many steps.
+                let leases = run.steps().filter_map(|(_, step)| step.attempts.lease());
+                let oldest = leases.map(|lease| lease.since).min();
                 format!(
                     "running {} on {} for {}",
                     steps_in_progress(run).join(", "),
                     describe_worker(rows, drive.session)?,
-                    format_span(now.since(drive.since))
+                    format_span(now.since(oldest.unwrap_or(drive.since)))
                 )
             }
             (Some(drive), _) => {

@@ -357,6 +357,20 @@ fn a_running_run_names_its_worker_and_the_steps_that_are_executed() {
 }
 
 #[test]
+fn a_new_step_is_not_as_old_as_the_steps_before_it() {
+    let mut story = Story::new();
+    let worker = story.worker("w1");
+    let id = story.start("order-1");
+    let mut driver = story.drive(&id, worker);
+    story.advance(&mut driver, vec![], vec![charge()]);
+    story.wait(3_000);
+    let (charged, ship) = (driver.done(0), OperationKind::Step(step("ship")));
+    story.advance(&mut driver, vec![charged], vec![ship]);
+    story.wait(1_000);
+    assert_eq!(story.explain(&id), "running ship on worker w1 for 1 s");
+}
+
+#[test]
 fn a_waiting_run_names_the_timer_or_the_timeout_that_is_due_first() {
     let explain = |operations| explain_waiting(operations).sentence;
     let go = |timeout| wait_for("go", timeout);
