@@ -359,6 +359,11 @@ impl Node {
             settings.snapshot_rate,
             stopped.clone(),
         ));
+        self.spawn(cluster_settings::follow_log_filter(
+            Arc::clone(&self.partitions),
+            settings.log.clone(),
+            stopped.clone(),
+        ));
         let keyring = Arc::clone(&self.api.access.keyring);
         self.spawn(keyring.follow(stopped.clone()));
         self.spawn(last_uses::store_regularly(

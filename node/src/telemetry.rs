@@ -22,7 +22,10 @@ use axum::{
 use futures::future::BoxFuture;
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use tokio::sync::watch;
-use tracing_subscriber::{EnvFilter, fmt, fmt::writer::MakeWriterExt};
+use tracing_subscriber::{
+    EnvFilter, Registry, fmt, fmt::writer::MakeWriterExt, layer::SubscriberExt, reload,
+    util::SubscriberInitExt,
+};
 
 use self::catalogue::Kind;
 use crate::{
@@ -38,15 +41,14 @@ pub enum LogError {
     Filter { filter: String, cause: String },
 }
 
+static LOG_FILTER: OnceLock<reload::Handle<EnvFilter, Registry>> = OnceLock::new();
+
 /// Starts to write logs to standard error. Only the first call in a process has an effect.
 pub fn init_logs(settings: &Settings) -> Result<(), LogError> {
-    let filter = EnvFilter::try_new(&settings.log).map_err(|cause| LogError::Filter {
-        filter: settings.log.clone(),
-        cause: cause.to_string(),
-    })?;
+    let (filter, handle) = reload::Layer::new(parse_filter(&settings.log)?);
     let is_terminal = std::io::stderr().is_terminal();
-    let subscriber = fmt()
-        .with_env_filter(filter)
+    let subscriber = tracing_subscriber::registry().with(filter);
+    let lines = fmt::layer()
         .with_writer(std::io::stderr.and(|| recent_log::Writer))
         .with_target(false);
     let is_text = match settings.log_format {
@@ -54,13 +56,34 @@ pub fn init_logs(settings: &Settings) -> Result<(), LogError> {
         LogFormat::Text => true,
         LogFormat::Json => false,
     };
-    // An error means that there is a subscriber already, from a test or from another node in this process.
-    drop(if is_text {
-        subscriber.with_ansi(is_terminal).try_init()
+    let installed = if is_text {
+        subscriber.with(lines.with_ansi(is_terminal)).try_init()
     } else {
-        subscriber.json().flatten_event(true).try_init()
-    });
+        subscriber.with(lines.json().flatten_event(true)).try_init()
+    };
+    // An error means that there is a subscriber already, from a test or from another node in this process.
+    if installed.is_ok() {
+        LOG_FILTER.get_or_init(|| handle);
+    }
     Ok(())
+}
+
+/// Replaces the filter of [`init_logs`]. A program that has installed another subscriber keeps its own.
+pub(crate) fn set_log_filter(filter: &str) -> Result<(), LogError> {
+    let filter = parse_filter(filter)?;
+    if let Some(handle) = LOG_FILTER.get() {
+        handle
+            .reload(filter)
+            .expect("the subscriber of the process is never dropped");
+    }
+    Ok(())
+}
+
+fn parse_filter(filter: &str) -> Result<EnvFilter, LogError> {
+    EnvFilter::try_new(filter).map_err(|cause| LogError::Filter {
+        filter: filter.to_owned(),
+        cause: cause.to_string(),
+    })
 }
 
 /// From 50 µs, which is less than one sync, to 10 s, which is more than any timeout of the server.

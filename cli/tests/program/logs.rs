@@ -1,4 +1,4 @@
-//! When a replica has stopped, each node logs it in one line, and errors say what an operator has to do.
+//! What nodes log: a replica that has stopped in one line with what to do, and details when an operator asks.
 
 use std::{
     collections::BTreeSet,
@@ -201,4 +201,33 @@ async fn a_node_whose_disk_fails_logs_why_it_ends_and_the_others_log_no_error() 
         "a group of this node has died, so the process ends; check the disk if it happens again",
     ];
     watched.assert_logged(&errors, &[]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_logs_details_without_a_restart_until_the_filter_of_the_cluster_is_removed() {
+    let test = TestCluster::one_node().await;
+    test.wait_newest_level().await;
+    let details = || {
+        let log = log_of(&test, 1);
+        log.iter().filter(|line| line.level == "DEBUG").count()
+    };
+    assert_eq!(details(), 0);
+    test.call("cluster set telemetry.log=verbose")
+        .exits_with(2, &["\"verbose\" is not a level"]);
+    test.call("cluster set telemetry.log=debug")
+        .exits_with(0, &["holdfast cluster unset telemetry.log"]);
+    test.wait_until("the node logs details", async |test| {
+        test.call("cluster settings")
+            .exits_with(0, &["telemetry.log", " debug "]);
+        (details() > 0).then_some(())
+    })
+    .await;
+    test.call("cluster unset telemetry.log")
+        .exits_with(0, &["each node uses its own value"]);
+    test.wait_until("a request adds no details", async |test| {
+        let before = details();
+        test.call("cluster settings").exits_with(0, &[]);
+        (details() == before).then_some(())
+    })
+    .await;
 }

@@ -25,6 +25,7 @@ use crate::{
         cluster, snapshot_rate,
     },
     stop::continues_after,
+    telemetry,
 };
 
 /// The file is only a copy. It is written again when it differs from the cluster.
@@ -119,6 +120,35 @@ pub(crate) async fn follow_snapshot_rate(
             groups.limit_snapshots(rate);
             current = rate;
         }
+    }
+}
+
+/// Applies the log filter that the cluster has set, or that of this node, until `stop` is set.
+pub(crate) async fn follow_log_filter(
+    partitions: Arc<Partitions>,
+    own: String,
+    mut stop: watch::Receiver<bool>,
+) {
+    let mut current = own.clone();
+    while continues_after(CHECK_INTERVAL, &mut stop).await {
+        let Some(first) = partitions.all().into_iter().next() else {
+            continue;
+        };
+        let stored = first
+            .replica
+            .look(|rows| cluster::stored_log_filter(&SnapshotRows(rows)));
+        let Ok(stored) = stored else {
+            continue; // The leader task needs the same rows, and logs the error.
+        };
+        let filter = stored.unwrap_or_else(|| own.clone());
+        if filter == current {
+            continue;
+        }
+        match telemetry::set_log_filter(&filter) {
+            Ok(()) => tracing::warn!(filter, "the log filter has changed"),
+            Err(error) => tracing::error!(%error, "this node keeps its log filter"),
+        }
+        current = filter;
     }
 }
 

@@ -1,4 +1,4 @@
-//! Settings that apply to all nodes as soon as they are set: retention, the speed of snapshots, backups and upgrades.
+//! Settings that apply to all nodes as soon as they are set: retention, the speed of snapshots, logs, backups and upgrades.
 //!
 //! Until the cluster sets how long runs are kept, the longest value of any node applies. So neither an upgrade nor the
 //! settings of a single node can shorten the history. While the value of a member is unknown, nothing is deleted.
@@ -21,7 +21,7 @@ use holdfast_scheduler::{
 };
 
 use super::{
-    KEYS, Retention, Settings, at_start, backups, lifetime_in_cluster, snapshot_rate,
+    KEYS, Retention, Settings, at_start, backups, lifetime_in_cluster, log_filter, snapshot_rate,
     workflow_retention::WorkflowRetention,
 };
 use crate::machine::Engine;
@@ -31,6 +31,9 @@ pub const API_ADDRESS: &str = "advertise.api";
 
 /// The setting for the speed at which a node sends snapshots. Without a value in the cluster, each node uses its own.
 pub const SNAPSHOT_RATE: &str = "raft.snapshot_rate";
+
+/// The setting for what nodes log. Without a value in the cluster, each node uses its own.
+pub const LOG_FILTER: &str = "telemetry.log";
 
 /// Holds the feature level, so that nodes can return to an older release. Nodes store this, and not the log.
 pub const LEVEL_HOLD: &str = "upgrade.hold";
@@ -75,7 +78,7 @@ pub fn verify(name: &str, value: &str) -> Result<(), String> {
     let names = [
         &names()[..],
         &at_start::NAMES[..],
-        &[SNAPSHOT_RATE, LEVEL_HOLD, CLOCK_JUMP],
+        &[SNAPSHOT_RATE, LOG_FILTER, LEVEL_HOLD, CLOCK_JUMP],
         &backups::NAMES[..],
     ]
     .concat();
@@ -97,6 +100,7 @@ pub fn verify(name: &str, value: &str) -> Result<(), String> {
         _ if value.is_empty() => Ok(()),
         "raft.profile" => Ok(()),
         SNAPSHOT_RATE => snapshot_rate(value).map(drop),
+        LOG_FILTER => log_filter::parse_strictly(value).map(drop),
         LEVEL_HOLD => flag(value).map(drop),
         CLOCK_JUMP => point_in_time(value).map(drop),
         name if backups::NAMES.contains(&name) => backups::verify(name, value),
@@ -135,7 +139,10 @@ pub fn describe_change(name: &str, value: &str) -> String {
             format!("the clock of the cluster may follow the clocks of most nodes up to {value}")
         }
         value if name.starts_with("backup.") => backups::describe_change(name, value),
-        "" if name == SNAPSHOT_RATE => {
+        value if name == LOG_FILTER && !value.is_empty() => {
+            format!("{name} is {value} on all nodes, until you run `holdfast cluster unset {name}`")
+        }
+        "" if name == SNAPSHOT_RATE || name == LOG_FILTER => {
             format!("{name} is no longer set in the cluster; each node uses its own value")
         }
         "" if at_start::NAMES.contains(&name) => format!(
@@ -205,6 +212,7 @@ impl Notice {
 pub fn announced_values(settings: &Settings, api: SocketAddr) -> at_start::Values {
     let mut values = at_start::effective_values(settings);
     values.extend(retention_values(&settings.retention));
+    values.insert(LOG_FILTER.to_owned(), settings.log.clone());
     values.insert(API_ADDRESS.to_owned(), settings.api_address(api));
     values.insert(
         SNAPSHOT_RATE.to_owned(),
@@ -252,6 +260,12 @@ pub fn accepted_jump<R: ReadRows + ?Sized>(rows: &R) -> Result<Timestamp, Fault>
     let accepted = stored_value(rows, CLOCK_JUMP)?;
     let accepted = accepted.and_then(|value| point_in_time(&value).ok());
     Ok(accepted.unwrap_or_default())
+}
+
+/// Reads the log filter of the cluster, in the form of the logger. One that only a newer release can read does not count.
+pub fn stored_log_filter<R: ReadRows + ?Sized>(rows: &R) -> Result<Option<String>, Fault> {
+    let stored = stored_value(rows, LOG_FILTER)?;
+    Ok(stored.and_then(|filter| log_filter::parse(&filter).ok()))
 }
 
 fn point_in_time(value: &str) -> Result<Timestamp, String> {

@@ -170,7 +170,7 @@ pub(super) const KEYS: [Key; 44] = [
     key(
         "telemetry.log",
         "info,openraft=off",
-        "log filter: error, warn, info, or per module as in info,openraft=warn",
+        "log filter: error, warn, info, debug, or per module as in info,holdfast_raft=debug",
     ),
     key(
         "telemetry.format",

@@ -24,6 +24,16 @@ pub(super) fn parse(text: &str) -> Result<String, String> {
     Ok(filter.join(","))
 }
 
+/// Reads a filter for all nodes. The person who types it is there to correct it, so a misspelled level is refused.
+pub(super) fn parse_strictly(text: &str) -> Result<String, String> {
+    match unknown_words(text).next() {
+        Some(word) => Err(format!(
+            "{word:?} is not a level; use error, warn, info, debug or trace, and name a module as in info,holdfast_raft=debug"
+        )),
+        None => parse(text),
+    }
+}
+
 /// The words that are neither a level nor a module of Holdfast. The logger takes them for other modules.
 pub(super) fn unknown_words(text: &str) -> impl Iterator<Item = String> {
     directives(text).filter(|directive| !is_known(directive))

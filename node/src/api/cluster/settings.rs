@@ -32,7 +32,9 @@ use crate::{
     partitions::Partition,
     settings::{
         at_start, backups,
-        cluster::{self, CLOCK_JUMP, EffectiveRetention, LEVEL_HOLD, Notice, SNAPSHOT_RATE},
+        cluster::{
+            self, CLOCK_JUMP, EffectiveRetention, LEVEL_HOLD, LOG_FILTER, Notice, SNAPSHOT_RATE,
+        },
         workflow_retention::{self, WorkflowRetention},
     },
 };
@@ -47,7 +49,7 @@ const FIND_MARK_MAX: Duration = Duration::from_secs(3);
 fn normalized(name: &str, value: &str) -> Option<String> {
     match name {
         _ if value.is_empty() => None,
-        SNAPSHOT_RATE => None, // a size, which may look like a duration
+        SNAPSHOT_RATE | LOG_FILTER => None, // a size or a level, which may look like a duration
         LEVEL_HOLD => Some(cluster::is_level_held(value).to_string()),
         _ => forms::duration(value).ok().map(format_duration),
     }
@@ -159,14 +161,17 @@ impl ClusterApi {
             Ok((
                 cluster::stored(rows)?,
                 at_start::stored(rows)?,
-                cluster::stored_value(rows, SNAPSHOT_RATE)?,
+                [
+                    (SNAPSHOT_RATE, cluster::stored_value(rows, SNAPSHOT_RATE)?),
+                    (LOG_FILTER, cluster::stored_value(rows, LOG_FILTER)?),
+                ],
                 backups::stored(rows)?,
                 cluster::stored_value(rows, CLOCK_JUMP)?,
                 workflow_retention::stored(rows)?,
             ))
         });
         let (stored, position) = read.await?;
-        let (stored, stored_at_start, snapshot_rate, schedule, accepted_jump, of_workflows) =
+        let (stored, stored_at_start, stored_at_once, schedule, accepted_jump, of_workflows) =
             stored;
         let in_force = EffectiveRetention::new(&stored, &cluster::notices(&first.replica));
         let values = in_force.values().into_iter().zip(&stored);
@@ -195,12 +200,15 @@ impl ClusterApi {
             let stored = stored_at_start.get(name).map(String::as_str);
             setting_by_node(name, stored, &members)
         });
-        // Nodes apply this one at once, so a value of the cluster has no exceptions.
-        let mut snapshot_rate = setting_by_node(SNAPSHOT_RATE, snapshot_rate.as_deref(), &members);
-        if snapshot_rate.is_set {
-            snapshot_rate.others.clear();
-        }
-        let settings = settings.chain(settings_at_start).chain([snapshot_rate]);
+        // Nodes apply these at once, so a value of the cluster has no exceptions.
+        let settings_at_once = stored_at_once.map(|(name, stored)| {
+            let mut setting = setting_by_node(name, stored.as_deref(), &members);
+            if setting.is_set {
+                setting.others.clear();
+            }
+            setting
+        });
+        let settings = settings.chain(settings_at_start).chain(settings_at_once);
         let settings = settings.chain(backup_settings(schedule));
         let settings = settings.chain([clock_jump(accepted_jump), self.level_hold()]);
         Ok(Response::new(v1::SettingsReply {
@@ -238,8 +246,12 @@ impl ClusterApi {
         setting: SetSetting,
         call: &Call<v1::SetSettingRequest>,
     ) -> Result<v1::SetSettingReply, Status> {
-        let what = "cluster settings need";
-        self.0.verify_level(partition, levels::SECOND, what).await?;
+        let (level, what) = if setting.name.as_str() == LOG_FILTER {
+            (levels::THIRD, "a log filter for all nodes needs")
+        } else {
+            (levels::SECOND, "cluster settings need")
+        };
+        self.0.verify_level(partition, level, what).await?;
         let command = ClientCommand::SetSetting(setting);
         if self.0.first_call(partition, &command).await?.is_none() {
             self.verify_at_start(partition, &call.message).await?;
