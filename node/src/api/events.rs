@@ -117,7 +117,9 @@ async fn events(
         let event = reader.next().await?;
         Some((Ok::<_, Infallible>(event), reader))
     });
-    Ok(sse::Sse::new(events).into_response())
+    // Without this header, nginx holds events back until its buffer is full.
+    let unbuffered = [("x-accel-buffering", "no")];
+    Ok((unbuffered, sse::Sse::new(events)).into_response())
 }
 
 enum Start {

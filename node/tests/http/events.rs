@@ -2,10 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use reqwest::{Response, StatusCode};
+use reqwest::{Client, Response, StatusCode};
 use serde_json::Value;
 
-use super::{TestApi, harness::PATIENCE};
+use super::{
+    TestApi,
+    harness::{Cluster, PATIENCE},
+};
 
 /// Reads an event stream.
 struct Events {
@@ -160,4 +163,14 @@ pub(super) async fn an_event_stream_continues_at_another_node_without_gaps_or_du
 /// Repeats the request while the leader changes, because its outcome may then be unknown.
 async fn start_until_accepted(api: &TestApi, node: usize, id: &str) {
     while api.start(node, id).await.status.is_server_error() {}
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_stream_tells_proxies_not_to_hold_events_back() {
+    let (cluster, http) = (Cluster::formed(1).await, Client::new());
+    let api = TestApi { cluster, http };
+    let events = Events::open(&api, 0, "", None).await;
+    let headers = events.response.headers();
+    assert_eq!(headers["content-type"], "text/event-stream");
+    assert_eq!(headers["x-accel-buffering"], "no");
 }
