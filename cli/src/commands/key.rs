@@ -72,6 +72,8 @@ enum Role {
     Worker,
     /// Does everything
     Admin,
+    /// Starts runs, and waits for their results
+    Starter,
 }
 
 impl From<Role> for wire::Role {
@@ -81,6 +83,7 @@ impl From<Role> for wire::Role {
             Role::Operator => Self::Operator,
             Role::Worker => Self::Worker,
             Role::Admin => Self::Admin,
+            Role::Starter => Self::Starter,
         }
     }
 }

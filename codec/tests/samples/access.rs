@@ -29,6 +29,7 @@ named!(ROLES, role(Role),
     Role::Operator => "operator",
     Role::Worker => "worker",
     Role::Admin => "admin",
+    Role::Starter => "starter",
 );
 
 fn requester() -> Requester {
@@ -90,6 +91,11 @@ pub fn commands() -> Vec<Command> {
     commands.chain([unaudited]).collect()
 }
 
+pub fn starter_command() -> Command {
+    let change = KeyChange::Create(new_key(Role::Starter));
+    Command::Client(ClientCommand::ChangeKeys(change))
+}
+
 fn api_key(text: &str, role: Role) -> ApiKey {
     ApiKey {
         name: name(text),
@@ -143,4 +149,14 @@ pub fn rows() -> Vec<(Key, Row)> {
         (Key::Audit(newest, (902, 1)), record("order-1")),
         (Key::AuditOfRun(run(), (902, 1)), record("order-1")),
     ]
+}
+
+pub fn starter_row() -> (Key, Row) {
+    let key = api_key("webhook", Role::Starter);
+    let keys = ApiKeys {
+        node_secret: NodeSecret([9; 32]),
+        open_until: AT,
+        by_name: BTreeMap::from([(key.name.clone(), key)]),
+    };
+    (Key::ApiKeys, Row::ApiKeys(Arc::new(keys)))
 }

@@ -89,11 +89,13 @@ impl KeysApi {
         let call = Call::new(request);
         let new = new_key(&call.message)?;
         if call.hop == Hop::First {
+            let (level, what) = if new.role == Role::Starter {
+                (levels::THIRD, "the role starter needs")
+            } else {
+                (levels::SECOND, "API keys need")
+            };
             for partition in self.0.partitions_for(call.hop)? {
-                let what = "API keys need";
-                self.0
-                    .verify_level(&partition, levels::SECOND, what)
-                    .await?;
+                self.0.verify_level(&partition, level, what).await?;
             }
             self.verify_grace(&new).await?;
         }
@@ -166,10 +168,11 @@ fn new_key(request: &v1::CreateKeyRequest) -> Result<NewKey, Status> {
     let role = u32::try_from(request.role)
         .ok()
         .and_then(|role| role_from_number(role).ok());
-    let role =
-        role.ok_or_else(|| status::invalid("role", "must be viewer, operator, worker or admin"))?;
+    let role = role.ok_or_else(|| {
+        status::invalid("role", "must be viewer, starter, operator, worker or admin")
+    })?;
     let queues = names("queues", &request.queues)?;
-    if matches!(role, Role::Viewer | Role::Operator) && !queues.is_empty() {
+    if matches!(role, Role::Viewer | Role::Starter | Role::Operator) && !queues.is_empty() {
         return Err(status::invalid(
             "queues",
             format!(
@@ -233,7 +236,7 @@ mod tests {
             })
         };
         assert!(limited_to_queue(v1::Role::Worker).is_ok());
-        for role in [v1::Role::Viewer, v1::Role::Operator] {
+        for role in [v1::Role::Viewer, v1::Role::Starter, v1::Role::Operator] {
             let refused = limited_to_queue(role).unwrap_err();
             assert!(refused.message().contains("limit it to workflows"));
         }

@@ -107,6 +107,35 @@ async fn the_feature_level_does_not_rise_before_an_operator_releases_it() {
     assert_restricted_at_a_start(folder.path()).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn the_role_starter_and_a_common_log_filter_are_refused_until_the_upgrade_is_complete() {
+    let folder = tempfile::tempdir().unwrap();
+    let (node, channel, _) = start_with_held_level(folder.path()).await;
+    let key = v1::CreateKeyRequest {
+        name: "shop".into(),
+        hash: vec![7; 32].into(),
+        role: v1::Role::Starter.into(),
+        ..v1::CreateKeyRequest::default()
+    };
+    let mut keys = v1::keys_client::KeysClient::new(channel.clone());
+    let refused = keys.create(key).await.unwrap_err();
+    assert!(
+        refused.message().contains("starter needs a newer"),
+        "{refused}"
+    );
+    let filter = v1::SetSettingRequest {
+        name: "telemetry.log".into(),
+        value: "debug".into(),
+        request_id: "r1".into(),
+    };
+    let refused = ClusterClient::new(channel).set(filter).await.unwrap_err();
+    assert!(
+        refused.message().contains("all nodes needs a newer"),
+        "{refused}"
+    );
+    node.stop().await;
+}
+
 #[cfg(feature = "chaos")]
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_that_attaches_while_the_level_rises_is_told_to_attach_again() {

@@ -18,6 +18,8 @@ pub enum Role {
     Worker,
     /// Does everything.
     Admin,
+    /// Starts runs, and waits for their results.
+    Starter,
 }
 
 impl From<Role> for v1::Role {
@@ -27,6 +29,7 @@ impl From<Role> for v1::Role {
             Role::Operator => Self::Operator,
             Role::Worker => Self::Worker,
             Role::Admin => Self::Admin,
+            Role::Starter => Self::Starter,
         }
     }
 }
@@ -38,6 +41,7 @@ impl From<v1::Role> for Role {
             v1::Role::Operator => Self::Operator,
             v1::Role::Worker => Self::Worker,
             v1::Role::Admin => Self::Admin,
+            v1::Role::Starter => Self::Starter,
         }
     }
 }

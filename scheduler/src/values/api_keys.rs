@@ -41,6 +41,8 @@ pub enum Role {
     Worker = 3,
     /// Does everything.
     Admin = 4,
+    /// Starts runs, and waits for their results.
+    Starter = 5,
 }
 
 impl fmt::Display for Role {
@@ -50,6 +52,7 @@ impl fmt::Display for Role {
             Self::Operator => "operator",
             Self::Worker => "worker",
             Self::Admin => "admin",
+            Self::Starter => "starter",
         })
     }
 }

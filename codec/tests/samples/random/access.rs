@@ -42,7 +42,13 @@ impl Choices {
     }
 
     fn role(&mut self) -> Role {
-        self.one_of(&[Role::Viewer, Role::Operator, Role::Worker, Role::Admin])
+        self.one_of(&[
+            Role::Viewer,
+            Role::Operator,
+            Role::Worker,
+            Role::Admin,
+            Role::Starter,
+        ])
     }
 
     pub(super) fn api_key(&mut self) -> ApiKey {

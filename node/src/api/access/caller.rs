@@ -210,7 +210,8 @@ impl Caller {
 
     /// Whether the caller may see the tokens of waits. A token is enough to answer its wait.
     pub fn sees_tokens(&self) -> bool {
-        self.key().is_none_or(|key| key.role != Role::Viewer)
+        self.key()
+            .is_none_or(|key| !matches!(key.role, Role::Viewer | Role::Starter))
     }
 
     pub fn sees_payloads(&self) -> bool {

@@ -314,6 +314,7 @@ pub fn role_to_wire(role: Role) -> v1::Role {
         Role::Operator => v1::Role::Operator,
         Role::Worker => v1::Role::Worker,
         Role::Admin => v1::Role::Admin,
+        Role::Starter => v1::Role::Starter,
     }
 }
 

@@ -28,9 +28,15 @@ pub enum Needs {
 impl Needs {
     pub fn roles(self) -> &'static [Role] {
         match self {
-            Nothing | AnyKey => &[Role::Viewer, Role::Operator, Role::Worker, Role::Admin],
+            Nothing | AnyKey => &[
+                Role::Viewer,
+                Role::Starter,
+                Role::Operator,
+                Role::Worker,
+                Role::Admin,
+            ],
             Read => &[Role::Viewer, Role::Operator, Role::Admin],
-            Start => &[Role::Operator, Role::Worker, Role::Admin],
+            Start => &[Role::Starter, Role::Operator, Role::Worker, Role::Admin],
             Change => &[Role::Operator, Role::Admin],
             Work => &[Role::Worker, Role::Admin],
             Administer => &[Role::Admin],

@@ -318,3 +318,37 @@ async fn a_key_for_one_workflow_cannot_replace_a_finished_run_of_another() {
     let refused = cluster.runs(0).start(refund).await.unwrap_err();
     assert_eq!(codes(&refused).1, "HF4007", "{refused:?}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_starter_starts_runs_and_gets_their_results_but_neither_reads_nor_changes_nor_executes_them()
+ {
+    let cluster = Cluster::formed(1).await;
+    let _worker = cluster.worker(1).await;
+    let admin = protect_with_grace(&cluster).await;
+    let shop = key(2);
+    let new = new_key("shop", &shop, v1::Role::Starter);
+    create(&cluster, Some(&admin), new).await;
+    let (mut runs, key) = (cluster.runs(0), Some(&shop));
+    runs.start(with_key(key, start("order-1"))).await.unwrap();
+    let result = v1::ResultRequest {
+        run_id: "order-1".into(),
+        ..v1::ResultRequest::default()
+    };
+    runs.result(with_key(key, result)).await.unwrap();
+    let (mut steps, lease) = (
+        StepsClient::new(cluster.channel(0)),
+        v1::LeaseRequest::default(),
+    );
+    for refused in [
+        runs.get(with_key(key, get("order-1"))).await.err(),
+        runs.signal(with_key(key, approve("order-1"))).await.err(),
+        steps.lease(with_key(key, lease)).await.err(),
+    ] {
+        let refused = refused.unwrap();
+        assert_eq!(codes(&refused).1, "HF4006");
+        assert!(
+            refused.message().contains("has the role starter"),
+            "{refused}"
+        );
+    }
+}
