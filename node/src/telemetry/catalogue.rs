@@ -85,7 +85,7 @@ pub static SECTIONS: [(&str, &[Metric]); 6] = [
             ),
             gauge(
                 "holdfast_raft_replication_lag_entries",
-                "by `node`, on the leader: number of entries that the follower has not yet received",
+                "by `node`, on the leader: number of entries that the follower is known to lack",
             ),
             gauge(
                 "holdfast_raft_quorum_ack_age_seconds",
