@@ -87,7 +87,8 @@ pub const SECOND: FeatureLevel = FeatureLevel(4);
 /// - workflows can have retention periods of their own, and people can delete runs;
 /// - an attempt whose condition is not met yet is no failure, and retry delays can be without jitter;
 /// - maps end with enough outputs or too many failures, and child runs have time limits;
-/// - waits accept failures as answers, and fail without heartbeats.
+/// - waits accept failures as answers, and fail without heartbeats;
+/// - API keys can have the role `starter`, and the cluster can have a log filter for all nodes.
 pub const THIRD: FeatureLevel = FeatureLevel(5);
 /// The newest level that this release supports.
 pub const NEWEST: FeatureLevel = THIRD;

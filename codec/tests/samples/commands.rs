@@ -399,6 +399,7 @@ fn later_commands() -> Vec<Command> {
         .chain([collect_by_workflow()])
         .chain([Command::Client(RunAction::Delete.command(change()))])
         .chain(super::outside::commands())
+        .chain([super::access::starter_command()])
         .collect()
 }
 

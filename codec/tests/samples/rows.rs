@@ -205,6 +205,7 @@ pub fn rows() -> Vec<(Key, Row)> {
     rows.push((kept_longer, Row::Mark));
     rows.push((Key::Deleted(run()), Row::Deleted(Status::Cancelled)));
     rows.push(super::outside::row());
+    rows.push(super::access::starter_row());
     rows
 }
 

@@ -98,7 +98,7 @@ impl WaitsApi {
             let answer = wire::answer_wait(run, token, call.message.clone());
             let answer = answer.map_err(status::bad_request)?;
             if answer.kind.is_some() {
-                let what = "a failure or a heartbeat for a wait";
+                let what = "failures and heartbeats of waits need";
                 self.0.verify_level(&partition, levels::THIRD, what).await?;
             }
             let command = ClientCommand::AnswerWait(answer);
