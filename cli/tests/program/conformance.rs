@@ -2,6 +2,8 @@
 
 use std::process::Command;
 
+use holdfast_proto::forms;
+
 use crate::support::{CommandOutput, RAFT_TIMES, call_args, holdfast};
 
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../client/examples/remote");
@@ -32,7 +34,7 @@ fn the_python_worker_follows_all_rules() {
 #[test]
 fn the_python_worker_executes_steps_only_while_it_has_their_leases_and_reports_each() {
     let mut tests = Command::new("python3");
-    tests.args(["-B", "-m", "unittest", "worker_test", "worker_log_test"]);
+    tests.args(["-B", "-m", "unittest", "discover", "--pattern", "*_test.py"]);
     let tested = tests.current_dir(EXAMPLE).output().unwrap();
     let printed = String::from_utf8_lossy(&tested.stderr);
     assert!(tested.status.success(), "{printed}");
@@ -68,6 +70,34 @@ time.sleep = exit
 holdfast_worker.Worker("images", {}).run()"#;
     let silent = python(without_nodes, &[("HOLDFAST_ENDPOINTS", "n1")]);
     silent.exits_with(1, &["no answer from http://n1:7100, trying again: refused"]);
+}
+
+#[test]
+fn a_duration_that_the_python_worker_accepts_means_the_same_on_the_command_line() {
+    let numbers = [
+        "0", "1", "90", "1.5", "007", ".5", "1.", "-1", "1,5", "1 0", "٣",
+    ];
+    let units = ["ms", "s", " m", "h ", "d", "w", "M", "MS", "mo", "y", "m 5"];
+    let parts = numbers.map(|number| units.map(|unit| format!("{number}{unit}")));
+    let parts = parts.as_flattened();
+    let pairs = parts.iter().map(|part| format!("2h{part}"));
+    let texts: Vec<String> = parts.iter().cloned().chain(pairs).collect();
+    let read = r#"
+import os, holdfast_worker
+for text in os.environ["TEXTS"].splitlines():
+    report = holdfast_worker.Retry("busy", text).report
+    print(report["after_ms"] if report["message"] == "busy" else "refused")"#;
+    let read = python(read, &[("TEXTS", &texts.join("\n"))]);
+    let lines = read.exits_with(0, &[]).stdout.lines();
+    let accepted = texts.iter().zip(lines).filter(|(_, ms)| *ms != "refused");
+    let accepted: Vec<_> = accepted.collect();
+    for (text, ms) in &accepted {
+        // The report of an attempt has no room for a longer wait.
+        let in_rust = forms::duration(text).unwrap().as_millis();
+        assert_eq!(in_rust.min(u32::MAX.into()).to_string(), *ms, "{text}");
+    }
+    // Five of the numbers and six of the units are valid, alone and after the hours.
+    assert_eq!(accepted.len(), 5 * 6 * 2, "{accepted:?}");
 }
 
 #[test]

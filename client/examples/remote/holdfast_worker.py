@@ -5,21 +5,28 @@ Copy this file into your project. It needs nothing but the standard library of P
 
 from __future__ import annotations
 
+import codecs
 import http.client
 import json
 import math
 import os
+import re
 import ssl
 import sys
 import threading
 import time
 import traceback
 from contextlib import suppress
-from typing import Any, Callable, Dict, Iterable, List, Optional
+from datetime import datetime, timedelta
+from email.utils import parsedate_to_datetime
+from pathlib import Path
+from typing import Any, Callable, Dict, Iterable, List, Optional, Union
 from urllib.parse import urlsplit
 
 Json = Dict[str, Any]
 Step = Callable[["Attempt"], Any]
+# Seconds, a duration such as "1m30s", a point in time with its zone, or the value of the header `Retry-After`.
+Wait = Union[float, str, timedelta, datetime]
 
 POLL_SECONDS = 20.0
 ANSWER_SECONDS = 10.0
@@ -32,13 +39,23 @@ MESSAGE_CHARACTERS_MAX = 2_000
 # The failures that are printed in each period. During an outage, a worker may have thousands of them.
 FAILURES_MAX = 100
 FAILURES_SECONDS = 10.0
+# The wait after a busy service has named a time that cannot be read, or has throttled a step and named none.
+UNKNOWN_WAIT_SECONDS = 60.0
+UNIT_SECONDS = {"ms": 0.001, "s": 1, "m": 60, "h": 3_600, "d": 86_400, "w": 604_800}
+NUMBER = r"[0-9]+(?:\.[0-9]+)?"
+# A text that is an API key, or enough of one to be a secret.
+SECRET = re.compile("hf_[0-9a-fA-F]{32,}")
+
+
+def _without_keys(text: str) -> str:
+    return SECRET.sub("hf_…", text)
 
 
 def _log(text: str, details: str = "") -> None:
     """Writes all of it at once, so that other threads cannot split it. If stderr is closed, it is lost."""
     line = "".join(character if character.isprintable() else " " for character in text)
     with suppress(Exception):
-        sys.stderr.write(f"holdfast: {line}\n{details}")
+        sys.stderr.write(_without_keys(f"holdfast: {line}\n{details}"))
 
 
 class FailureLog:
@@ -67,9 +84,51 @@ class FailureLog:
 failure_log = FailureLog()
 
 
-def _milliseconds(seconds: float) -> int:
-    """A time that another service has named may be over, or far in the future."""
-    return round(min(max(seconds * 1000, 0), MILLISECONDS_MAX))
+def _parse_wait(text: str) -> Wait:
+    """Reads the seconds and dates of `Retry-After`, and durations and times as Holdfast writes them."""
+    if re.fullmatch(NUMBER, text):
+        if float(text) >= 1e9:
+            raise ValueError("it may be a Unix time; pass that as a datetime")
+        return float(text)
+    part = rf"({NUMBER}) *(ms|[smhdw]) *"  # `M` is no unit, because it could mean months
+    if re.fullmatch(f"(?:{part})+", text):
+        return sum(float(number) * UNIT_SECONDS[unit] for number, unit in re.findall(part, text))
+    with suppress(ValueError, TypeError, OverflowError):
+        if re.match("[0-9]{4}-[0-9]{2}-[0-9]{2}[T ]", text):
+            return datetime.fromisoformat(text.replace("Z", "+00:00"))
+        return parsedate_to_datetime(text)
+    raise ValueError("use a form like 30, 250ms, 1m30s or 2026-03-01T09:30:00Z")
+
+
+def _seconds(wait: Wait) -> float:
+    """How long a wait is from now on. A time that another service has named may be over."""
+    if isinstance(wait, str):
+        return _seconds(_parse_wait(wait.strip()))
+    if isinstance(wait, datetime):
+        if wait.utcoffset() is None:
+            raise ValueError("it has no time zone")
+        return _seconds(wait.timestamp() - time.time())
+    seconds = wait.total_seconds() if isinstance(wait, timedelta) else wait
+    if math.isnan(seconds):
+        raise ValueError("it is not a number")
+    return max(float(seconds), 0)
+
+
+def _read_wait(wait: Optional[Wait], message: object) -> tuple[int, object]:
+    """The milliseconds of a wait, and the message for its report. An error here would retry the step at once."""
+    try:
+        if wait is None:
+            raise ValueError("the service has named no time")
+        seconds = _seconds(wait)
+    except (ValueError, TypeError, OverflowError) as error:
+        seconds = UNKNOWN_WAIT_SECONDS
+        message = f"cannot wait for {wait!r:.80} ({error}), so the wait is {seconds:g} s: {message}"
+    return round(min(seconds * 1000, MILLISECONDS_MAX)), message
+
+
+def _reportable(text: str) -> str:
+    """Python keeps bytes that are not UTF-8, as in some file names, as surrogates. Nodes refuse those."""
+    return re.sub("[\ud800-\udfff]", "\ufffd", _without_keys(text)[:MESSAGE_CHARACTERS_MAX])
 
 
 class Outcome(Exception):
@@ -83,8 +142,9 @@ class Outcome(Exception):
 class Retry(Outcome):
     """The attempt failed, and the retry policy of the step decides. Every other exception has the same effect."""
 
-    def __init__(self, message: object, after_seconds: float = 0) -> None:
-        super().__init__("retryable", message, after_ms=_milliseconds(after_seconds))
+    def __init__(self, message: object, after_seconds: Optional[Wait] = 0) -> None:
+        after_ms, message = _read_wait(after_seconds or 0, message)
+        super().__init__("retryable", message, after_ms=after_ms)
 
 
 class Fail(Outcome):
@@ -97,8 +157,9 @@ class Fail(Outcome):
 class Throttled(Outcome):
     """Another service refuses calls for some time. Until then, no step under this limit begins."""
 
-    def __init__(self, limit: str, after_seconds: float, message: object) -> None:
-        super().__init__("throttled", message, limit=limit, after_ms=_milliseconds(after_seconds))
+    def __init__(self, limit: str, after_seconds: Optional[Wait], message: object) -> None:
+        after_ms, message = _read_wait(after_seconds, message)
+        super().__init__("throttled", message, limit=str(limit), after_ms=after_ms)
 
 
 class Stopped(Outcome):
@@ -172,8 +233,12 @@ class Attempt:
         self._worker = worker
         self._values_saved = 0
 
-    def sleep(self, seconds: float) -> None:
+    def sleep(self, seconds: Wait) -> None:
         """Waits, and ends the attempt if it has to stop."""
+        try:
+            seconds = _seconds(seconds)
+        except (ValueError, TypeError) as error:
+            raise Retry("the attempt has ended instead of sleeping", seconds) from error
         left = self._ends - time.monotonic()
         if self.stopped.wait(min(seconds, left)):
             raise Stopped
@@ -212,7 +277,18 @@ def addresses() -> List[str]:
     endpoints = [endpoint for endpoint in endpoints if endpoint] or ["127.0.0.1"]
     has_certificates = _variable("HOLDFAST_CA") or _variable("HOLDFAST_CERTIFICATE")
     is_encrypted = has_certificates or any(endpoint.startswith("https://") for endpoint in endpoints)
-    return [_url("https" if is_encrypted else "http", endpoint) for endpoint in endpoints]
+    return [_checked(_url("https" if is_encrypted else "http", endpoint)) for endpoint in endpoints]
+
+
+def _checked(url: str) -> str:
+    """Refuses an address at which no node could ever answer."""
+    if "@" in url or SECRET.search(url):
+        raise ValueError("HOLDFAST_ENDPOINTS must not contain a password or a key; a key belongs in HOLDFAST_KEY")
+    with suppress(ValueError):
+        parts = urlsplit(url)
+        if re.fullmatch(r"\S+", parts.hostname or "") and parts.port != 0:
+            return url
+    raise ValueError(f"HOLDFAST_ENDPOINTS: {url!r} is not an address; use a form like 10.0.0.1:7100 or [::1]:7100")
 
 
 def _url(scheme: str, endpoint: str) -> str:
@@ -224,28 +300,76 @@ def _url(scheme: str, endpoint: str) -> str:
     return f"{scheme}://{host}" if has_port else f"{scheme}://{host}:7100"
 
 
+def _path(name: str) -> Optional[str]:
+    """The path in a variable. If something exists under exactly this name, the path stays as it is."""
+    path = _variable(name)
+    if not path or os.path.lexists(path):
+        return path
+    # Later errors would show the path, which is the secret.
+    if SECRET.search(path):
+        raise ValueError(f"{name} has to be the path of a file; a key belongs in HOLDFAST_KEY")
+    if "-----BEGIN" in path:
+        raise ValueError(f"{name} has to be the path of a file, and not its content")
+    return _expand(name, path.strip())
+
+
+def _expand(source: str, path: str) -> str:
+    """Replaces `~`, `$NAME` and `${NAME}`, because systemd, Docker and Kubernetes set variables without a shell."""
+    if not path or re.search(r"[\x00-\x1f\x7f-\x9f]", path):
+        raise ValueError(f"{source}: the path is empty, or contains a control character")
+    if re.match("~[^/]", path):
+        raise ValueError(f"{source}: only ~/ stands for a home folder; write the whole path")
+
+    def value_of(found: re.Match[str]) -> str:
+        if found[0] == "${":
+            raise ValueError(f"{source}: a variable in a path is written as $NAME or ${{NAME}}")
+        name = "HOME" if found[0] == "~" else found[0].strip("${}")
+        value = _variable(name)
+        if not value:
+            raise ValueError(f"{source}: the path needs the variable {name}, which is not set; write the whole path")
+        return value
+
+    return re.sub(r"^~|\$[A-Za-z_]\w*|\$\{(?:[A-Za-z_]\w*\})?", value_of, path, flags=re.ASCII)
+
+
+def _parse_key(source: str, text: str) -> str:
+    """The errors do not repeat the text, because it may be a damaged key."""
+    key = text.replace("\ufeff", " ").strip()
+    if not key:
+        raise ValueError(f"{source}: there is no API key in it")
+    if not re.fullmatch("hf_[0-9a-f]{64}", key):
+        form = "an API key begins with hf_ and has 64 hexadecimal digits after that"
+        raise ValueError(f"{source}: {form}; remove everything else")
+    return key
+
+
 def _read_key() -> Optional[str]:
     """The API key in `HOLDFAST_KEY`, or in the file that `HOLDFAST_KEY_FILE` names."""
-    key, path = _variable("HOLDFAST_KEY"), _variable("HOLDFAST_KEY_FILE")
-    if path and not key:
-        if path.startswith("hf_") and not os.path.exists(path):
-            # The error would show the path, which is the key.
-            raise ValueError("HOLDFAST_KEY_FILE has to be the path of a file; a key belongs in HOLDFAST_KEY")
-        with open(path, encoding="utf-8") as file:
-            key = file.read()
-    return key and key.strip()
+    key = _variable("HOLDFAST_KEY")
+    if key:
+        return _parse_key("HOLDFAST_KEY", key)
+    path = _path("HOLDFAST_KEY_FILE")
+    if not path:
+        return None
+    try:
+        content = Path(path).read_bytes()
+    except OSError as error:
+        raise type(error)(f"HOLDFAST_KEY_FILE: cannot read {path}: {error.strerror}") from None
+    # PowerShell writes UTF-16.
+    is_utf16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    return _parse_key(path, content.decode("utf-16" if is_utf16 else "utf-8", "replace"))
 
 
 def _certificate_changes() -> List[int]:
     """When the files with the certificates were changed."""
-    certificate = _variable("HOLDFAST_CERTIFICATE") or ""
-    files = [_variable("HOLDFAST_CA") or "", certificate, os.path.splitext(certificate)[0] + ".key"]
+    certificate = _path("HOLDFAST_CERTIFICATE") or ""
+    files = [_path("HOLDFAST_CA") or "", certificate, os.path.splitext(certificate)[0] + ".key"]
     return [os.stat(file).st_mtime_ns for file in files if os.path.exists(file)]
 
 
 def _read_certificates() -> ssl.SSLContext:
     """The CA in `HOLDFAST_CA`, or else those of this machine, and the certificate of this program, if it has one."""
-    ca, certificate = _variable("HOLDFAST_CA"), _variable("HOLDFAST_CERTIFICATE")
+    ca, certificate = _path("HOLDFAST_CA"), _path("HOLDFAST_CERTIFICATE")
     try:
         context = ssl.create_default_context(cafile=ca)
         if certificate:
@@ -273,6 +397,8 @@ class Worker:
         is_encrypted = any(node.startswith("https://") for node in self._nodes)
         self._certificate_changes = _certificate_changes()
         self._certificates = _read_certificates() if is_encrypted else None
+        # Why the key or the certificates could not be read again. It is printed once.
+        self._file_problem: Optional[str] = None
         self._session: Optional[str] = None
         self._heartbeat_seconds = 1.0
         self._lease_seconds = 0.0
@@ -411,8 +537,8 @@ class Worker:
 
     def _report(self, attempt: Attempt, report: Json, details: str = "") -> None:
         """The result is "accepted", "duplicate" or "stale". The worker forgets the attempt in each case."""
-        if "message" in report:
-            report = {**report, "message": report["message"][:MESSAGE_CHARACTERS_MAX]}
+        texts = {field: _reportable(report[field]) for field in ("message", "code", "limit") if field in report}
+        report = {**report, **texts}
         next_try: Optional[str] = None
         refusal: Optional[Refused] = None
         try:
@@ -496,12 +622,24 @@ class Worker:
 
     def _read_files_again(self) -> None:
         """Uses keys and certificates that were replaced. While a file is incomplete, the old ones remain."""
-        with suppress(OSError, ValueError):
-            self._key = _read_key() or self._key
-            changes = _certificate_changes()
-            if self._certificates and changes != self._certificate_changes:
-                self._certificates = _read_certificates()
-                self._certificate_changes = changes
+        problem = None
+        for read in (self._read_certificates_again, self._read_key_again):
+            try:
+                read()
+            except (OSError, ValueError) as error:
+                problem = f"{error}; this program keeps what it has"
+        if problem and problem != self._file_problem:
+            _log(problem)
+        self._file_problem = problem
+
+    def _read_key_again(self) -> None:
+        self._key = _read_key() or self._key
+
+    def _read_certificates_again(self) -> None:
+        changes = _certificate_changes()
+        if self._certificates and changes != self._certificate_changes:
+            self._certificates = _read_certificates()
+            self._certificate_changes = changes
 
     def _connect(self, seconds: float) -> http.client.HTTPConnection:
         node = urlsplit(self._nodes[self._node % len(self._nodes)])

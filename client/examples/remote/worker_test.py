@@ -2,7 +2,6 @@
 
 import json
 import sys
-import tempfile
 import threading
 import time
 import unittest
@@ -10,7 +9,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 from typing import Any, Callable, Dict, List, Tuple
 from unittest import mock
 
-from holdfast_worker import Attempt, Fail, Outcome, Refused, Retry, Stopped, Throttled, Worker
+from holdfast_worker import Attempt, Fail, Refused, Retry, Stopped, Throttled, Worker
 
 Json = Dict[str, Any]
 PATIENCE_SECONDS = 10.0
@@ -75,6 +74,18 @@ def refused(code: str) -> Refused:
     return Refused({"detail": "refused by the test", "code": code})
 
 
+def report_of(error: Exception) -> Json:
+    """What a node reads if a step raises this error. Like a node, it refuses texts that are not Unicode."""
+
+    def step(_: Attempt) -> None:
+        raise error
+
+    worker = Cluster(step)
+    worker.reports()
+    report: Json = json.loads(json.dumps(worker.sent("report")[0], ensure_ascii=False).encode())
+    return report
+
+
 class WorkerTest(unittest.TestCase):
     def test_a_step_begins_only_after_a_heartbeat_has_confirmed_its_lease(self) -> None:
         class Late(Cluster):
@@ -115,7 +126,7 @@ class WorkerTest(unittest.TestCase):
 
     def test_a_step_whose_output_cannot_be_recorded_is_not_repeated(self) -> None:
         for output in (float("nan"), threading.Event()):
-            self.assertEqual(Cluster(lambda _, output=output: output).reports(), ["unsure"])
+            self.assertEqual(Cluster(lambda attempt: attempt.input, input=output).reports(), ["unsure"])
 
         class Strict(Cluster):
             def answer_report(self, body: Json) -> Json:
@@ -127,7 +138,7 @@ class WorkerTest(unittest.TestCase):
 
     def test_a_step_that_cannot_save_its_value_is_not_repeated(self) -> None:
         for value in (float("nan"), threading.Event()):
-            self.assertEqual(Cluster(lambda attempt, value=value: attempt.save(value)).reports(), ["terminal"])
+            self.assertEqual(Cluster(lambda attempt: attempt.save(attempt.input), input=value).reports(), ["terminal"])
 
         class Strict(Cluster):
             def answer_heartbeat(self, body: Json) -> Json:
@@ -141,19 +152,10 @@ class WorkerTest(unittest.TestCase):
         self.assertEqual(Cluster(lambda _: sys.exit("no disk")).reports(), ["retryable"])
 
     def test_a_failure_is_reported_whatever_its_values_are(self) -> None:
-        def fail(outcome: Outcome) -> Json:
-            def step(_: Attempt) -> None:
-                raise outcome
-
-            worker = Cluster(step)
-            worker.reports()
-            report: Json = json.loads(json.dumps(worker.sent("report")[0]))
-            return report
-
-        self.assertEqual(fail(Retry(ValueError("busy"), -5))["after_ms"], 0)
-        self.assertEqual(fail(Fail(404, None))["code"], "404")
-        self.assertEqual(fail(Retry("<p>" * 2**20))["message"], ("<p>" * 2**10)[:2_000])
-        self.assertLess(fail(Throttled("crm", 1e12, "busy"))["after_ms"], 2**32)
+        self.assertEqual(report_of(Retry(ValueError("busy"), -5))["after_ms"], 0)
+        self.assertEqual(report_of(Fail(404, None))["code"], "404")
+        self.assertEqual(report_of(Retry("<p>" * 2**20))["message"], ("<p>" * 2**10)[:2_000])
+        self.assertLess(report_of(Throttled("crm", 1e12, "busy"))["after_ms"], 2**32)
 
     def test_an_error_of_a_proxy_is_not_an_answer_of_the_cluster(self) -> None:
         statuses = iter([502, 429])
@@ -195,36 +197,6 @@ class WorkerTest(unittest.TestCase):
             threading.Thread(target=node.handle_request, daemon=True).start()
             with self.assertRaisesRegex(Refused, "too large"):
                 worker._send("report", {"output": "x" * 2**26}, PATIENCE_SECONDS)
-
-    def test_the_api_key_may_be_in_a_file_where_it_can_be_replaced(self) -> None:
-        class Echo(BaseHTTPRequestHandler):
-            def do_POST(self) -> None:
-                self.rfile.read(int(self.headers["content-length"]))
-                self.send_response(200)
-                self.end_headers()
-                self.wfile.write(json.dumps({"key": self.headers["authorization"]}).encode())
-
-            def log_message(self, *_: Any) -> None:
-                pass
-
-        with HTTPServer(("127.0.0.1", 0), Echo) as node, tempfile.NamedTemporaryFile("w") as file:
-            file.write("hf_0123\n")
-            file.flush()
-            endpoint = f"http://127.0.0.1:{node.server_port}/"
-            variables = {"HOLDFAST_ENDPOINTS": endpoint, "HOLDFAST_KEY": "", "HOLDFAST_KEY_FILE": file.name}
-            with mock.patch.dict("os.environ", variables):
-                worker = Worker("images", {})
-                for key in ["hf_0123", "hf_4567"]:
-                    file.seek(0)
-                    file.write(f"{key}\n")
-                    file.flush()
-                    threading.Thread(target=node.handle_request, daemon=True).start()
-                    self.assertEqual(worker._send("register", {}, PATIENCE_SECONDS), {"key": f"Bearer {key}"})
-
-    def test_a_key_in_place_of_its_file_is_not_shown(self) -> None:
-        with mock.patch.dict("os.environ", HOLDFAST_KEY="", HOLDFAST_KEY_FILE="hf_0123"):
-            with self.assertRaisesRegex(ValueError, "belongs in HOLDFAST_KEY$"):
-                Worker("images", {})
 
     def test_an_attempt_ends_at_its_timeout(self) -> None:
         worker = Cluster(lambda attempt: attempt.sleep(PATIENCE_SECONDS), timeout_ms=50)
