@@ -236,12 +236,16 @@ fn the_unit_and_the_settings_of_the_debian_package_fit_the_program() {
             .path("usr/share/man/man1/holdfast-serve.1.gz")
             .exists()
     );
-    let conffiles = package.read("DEBIAN/conffiles");
-    assert_eq!(conffiles, "/etc/holdfast/holdfast.toml\n");
+    assert!(
+        !package.path("etc/holdfast/holdfast.toml").exists(),
+        "an upgrade would replace the settings, or ask about them"
+    );
 
     let unit = package.read("usr/lib/systemd/system/holdfast.service");
     assert_eq!(unit_setting(&unit, "Type"), "notify");
     assert_eq!(unit_setting(&unit, "LimitNOFILE"), "65536");
+    let after = unit_setting(&unit, "After");
+    assert!(after.contains("time-sync.target"), "{after}");
     let user = format!("u {} ", unit_setting(&unit, "User"));
     assert!(
         package
@@ -249,9 +253,9 @@ fn the_unit_and_the_settings_of_the_debian_package_fit_the_program() {
             .starts_with(&user)
     );
 
-    let settings = package.path(conffiles.trim().trim_start_matches('/'));
+    let settings = package.path("usr/share/holdfast/holdfast.toml");
     let command = unit_setting(&unit, "ExecStart");
-    let command = command.replace(conffiles.trim(), settings.to_str().unwrap());
+    let command = command.replace("/etc/holdfast/holdfast.toml", settings.to_str().unwrap());
     let mut words = command.split(' ');
     assert_eq!(words.next(), Some("/usr/bin/holdfast"));
     let args: Vec<&str> = words.chain(["--dump-config"]).collect();
