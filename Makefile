@@ -19,7 +19,7 @@ simulator = cargo build --profile sim -p holdfast-jepsen --no-default-features -
 simulate = "$$CARGO_TARGET_DIR/sim/jepsen-sim"
 simulate_clusters = $(simulate) --jobs $$(nproc)
 
-.PHONY: help demo test ci fix format lint bench chaos sim selftest images fuzz shipped released openapi packets monitoring console dist book package installed manifests
+.PHONY: help demo test ci fix format lint bench chaos sim selftest images fuzz shipped released openapi packets monitoring console dist book package installed manifests rules python
 help: ## lists these targets
 	@sed -n 's/^\([a-z]*\):.*## /\1\t/p' Makefile
 demo: ## runs 30 orders on three nodes, kills the leader and audits the result (KILL=worker kills a worker; STAY=1 keeps the cluster running)
@@ -33,12 +33,17 @@ test: ## runs all tests; needs no Docker, display or network service
 format:
 	@scripts/setup
 	cargo fmt --all --check
-lint: format ## checks formatting and lints; changes no files
+python: ## checks the formatting, the lints and the types of all Python code
+	@scripts/setup python3/ensurepip:python3-venv
+	scripts/lint-python
+lint: format python ## checks formatting and lints; changes no files
 	@$(ready)
 	cargo clippy --workspace --all-targets --all-features -- -D warnings
 ci: lint dist test packets openapi released manifests demo shipped chaos ## runs everything that CI runs
 fix: ## formats the code and applies lints
-	@$(ready)
+	@scripts/setup python3/ensurepip:python3-venv
+	$(ready)
+	scripts/lint-python --fix
 	cargo fmt --all
 	cargo clippy --workspace --all-targets --all-features --fix --allow-dirty --allow-staged
 released: ## tests programs, workers, nodes and data of earlier releases together with this one
@@ -82,7 +87,7 @@ monitoring: ## tests the alerts and the dashboard with Prometheus and three node
 	@scripts/setup promtool:prometheus
 	$(ready)
 	promtool check config docker/prometheus.yml
-	promtool test rules docker/alerts.test.yml
+	promtool test rules docker/alerts.test.yml deploy/kubernetes/monitoring/pod-alerts.test.yml
 	cargo test -p holdfast-cli --test program -- --ignored prometheus_
 images: ## tests the disk of a node after power cuts and with damaged files (IMAGES=1200)
 	@scripts/setup strace
@@ -98,7 +103,7 @@ package: ## builds a Debian package of the program that scripts/dist builds, in 
 	@scripts/setup dpkg-shlibdeps:dpkg-dev strip:binutils
 	scripts/package
 installed: ## installs, starts, upgrades and removes the Debian package in a Debian system of its own (root)
-	@scripts/setup debootstrap ip:iproute2 dpkg-shlibdeps:dpkg-dev strip:binutils
+	@scripts/setup debootstrap systemd-nspawn:systemd-container dpkg-shlibdeps:dpkg-dev strip:binutils
 	$(ready)
 	$(program)
 	scripts/try-package $(bin)
@@ -107,6 +112,8 @@ manifests: ## validates the Kubernetes manifests and docker/compose.yaml, with t
 	$(ready)
 	$(program)
 	scripts/manifests $(bin)
+rules: ## writes the alerts of docker/alerts.yml to the rules for Kubernetes
+	@scripts/rules >deploy/kubernetes/monitoring/rules.yaml
 bench: ## prints the table of docs/benchmarks.md; measures Restate as well if PEERS_DIR has restate3.sh
 	@bin=$$(scripts/dist)
 	"$$bin" bench table --local 3 --secs 5 --repeats 3 $(if $(PEERS_DIR),--peer $(PEERS_DIR)/restate3.sh)

@@ -1,15 +1,16 @@
-# A cluster of three nodes. Replace the name of the image, create the secret with the certificates (docs/install.md), then:
-#   kubectl apply -f deploy/kubernetes/holdfast.yaml -f deploy/kubernetes/init.yaml
+# A cluster of three nodes. kustomization.yaml names the image, and adds further parts.
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: holdfast
   labels: { app.kubernetes.io/name: holdfast }
-# One file for each pod. A pod that has lost its volume needs an id that no node has ever had (docs/install.md).
+# One file for each of up to five pods. A pod that has lost its volume needs an id that no node has ever had (docs/install.md).
 data:
   holdfast-0.toml: "node.id = 1"
   holdfast-1.toml: "node.id = 2"
   holdfast-2.toml: "node.id = 3"
+  holdfast-3.toml: "node.id = 4"
+  holdfast-4.toml: "node.id = 5"
 ---
 # The names of the pods. A node is reached by its name before it is ready, because a cluster is formed from nodes that are not.
 apiVersion: v1
@@ -37,7 +38,7 @@ spec:
   ports:
     - { name: api, port: 7100, targetPort: api }
 ---
-# A cluster of three works while two nodes are up.
+# A cluster of three works while two nodes are up. One of five can then lose another node during maintenance.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -114,11 +115,11 @@ spec:
             - { name: HOLDFAST_ADVERTISE__PEER, value: "$(POD_NAME).holdfast-nodes:7101" }
             - { name: HOLDFAST_TLS__MODE, value: require }
             - { name: HOLDFAST_TLS__CLIENTS, value: certificate }
-            - { name: HOLDFAST_TLS__CERTIFICATE, value: /certificates/holdfast.pem }
-            - { name: HOLDFAST_TLS__CA, value: /certificates/ca.pem }
+            - { name: HOLDFAST_TLS__CERTIFICATE, value: /certificates/tls.crt }
+            - { name: HOLDFAST_TLS__CA, value: /certificates/ca.crt }
             # For commands in the container, such as preStop.
-            - { name: HOLDFAST_CERTIFICATE, value: /certificates/holdfast.pem }
-            - { name: HOLDFAST_CA, value: /certificates/ca.pem }
+            - { name: HOLDFAST_CERTIFICATE, value: /certificates/tls.crt }
+            - { name: HOLDFAST_CA, value: /certificates/ca.crt }
           # The key for backups in S3, if there are any (docs/backup.md).
           envFrom:
             - secretRef: { name: holdfast-backup, optional: true }
@@ -140,7 +141,7 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 3
           lifecycle:
-            # While this runs, clients still reach the node. If the cluster has API keys, it needs one of an admin in HOLDFAST_KEY. Without it,
+            # While this runs, clients still reach the node. If the cluster has API keys, it needs the component api-key. Without it,
             # the node moves its leadership away when it stops.
             preStop:
               exec: { command: [/holdfast, cluster, transfer-leader, --from, "0"] }
@@ -159,12 +160,21 @@ spec:
         - name: settings
           configMap: { name: holdfast }
         - name: certificates
-          secret: { secretName: holdfast-certificates }
+          projected:
+            sources:
+              # The secret has the names of cert-manager (ca.crt, tls.crt, tls.key), or those of `holdfast cert`.
+              - secret: { name: holdfast-certificates }
+              - secret:
+                  name: holdfast-certificates
+                  optional: true
+                  items:
+                    - { key: ca.pem, path: ca.crt }
+                    - { key: holdfast.pem, path: tls.crt }
+                    - { key: holdfast.key, path: tls.key }
   volumeClaimTemplates:
     - metadata:
         name: data
       spec:
-        # Every step waits for the disk: use a storageClassName with local SSDs.
         accessModes: [ReadWriteOnce]
         resources:
           requests: { storage: 20Gi }

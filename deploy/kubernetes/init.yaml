@@ -1,4 +1,4 @@
-# Forms the cluster once its three nodes run. Repeating it changes nothing.
+# Forms the cluster once its nodes run. Repeating it changes nothing.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -31,8 +31,8 @@ spec:
             - --peers
             - holdfast-0.holdfast-nodes:7101,holdfast-1.holdfast-nodes:7101,holdfast-2.holdfast-nodes:7101
           env:
-            - { name: HOLDFAST_CERTIFICATE, value: /certificates/holdfast.pem }
-            - { name: HOLDFAST_CA, value: /certificates/ca.pem }
+            - { name: HOLDFAST_CERTIFICATE, value: /certificates/tls.crt }
+            - { name: HOLDFAST_CA, value: /certificates/ca.crt }
           resources:
             requests: { cpu: 10m, memory: 32Mi }
             limits: { memory: 128Mi }
@@ -44,4 +44,14 @@ spec:
             - { name: certificates, mountPath: /certificates, readOnly: true }
       volumes:
         - name: certificates
-          secret: { secretName: holdfast-certificates }
+          projected:
+            sources:
+              # The secret has the names of cert-manager (ca.crt, tls.crt, tls.key), or those of `holdfast cert`.
+              - secret: { name: holdfast-certificates }
+              - secret:
+                  name: holdfast-certificates
+                  optional: true
+                  items:
+                    - { key: ca.pem, path: ca.crt }
+                    - { key: holdfast.pem, path: tls.crt }
+                    - { key: holdfast.key, path: tls.key }

@@ -1,5 +1,4 @@
-# Verifies the newest backup once a day. Apply it when the cluster makes backups (docs/backup.md):
-#   kubectl apply -f deploy/kubernetes/verify.yaml
+# Verifies the newest backup once a day. Add it in kustomization.yaml when the cluster makes backups (docs/backup.md).
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -30,9 +29,9 @@ spec:
               image: holdfast:latest
               args: [--endpoints, "holdfast:7100", backup, verify, --temp, /copy]
               env:
-                - { name: HOLDFAST_CERTIFICATE, value: /certificates/holdfast.pem }
-                - { name: HOLDFAST_CA, value: /certificates/ca.pem }
-              # The key for S3, and HOLDFAST_KEY if the cluster has API keys.
+                - { name: HOLDFAST_CERTIFICATE, value: /certificates/tls.crt }
+                - { name: HOLDFAST_CA, value: /certificates/ca.crt }
+              # The key for S3. A HOLDFAST_KEY in this secret takes precedence over the component api-key.
               envFrom:
                 - secretRef: { name: holdfast-backup, optional: true }
               resources:
@@ -55,4 +54,14 @@ spec:
                     resources:
                       requests: { storage: 20Gi }
             - name: certificates
-              secret: { secretName: holdfast-certificates }
+              projected:
+                sources:
+                  # The secret has the names of cert-manager (ca.crt, tls.crt, tls.key), or those of `holdfast cert`.
+                  - secret: { name: holdfast-certificates }
+                  - secret:
+                      name: holdfast-certificates
+                      optional: true
+                      items:
+                        - { key: ca.pem, path: ca.crt }
+                        - { key: holdfast.pem, path: tls.crt }
+                        - { key: holdfast.key, path: tls.key }

@@ -1,0 +1,4 @@
+# Lets cert-manager create and renew the certificates.
+apiVersion: kustomize.config.k8s.io/v1alpha1
+kind: Component
+resources: [certificates.yaml]
