@@ -92,9 +92,10 @@ for text in os.environ["TEXTS"].splitlines():
     let accepted = texts.iter().zip(lines).filter(|(_, ms)| *ms != "refused");
     let accepted: Vec<_> = accepted.collect();
     for (text, ms) in &accepted {
-        // The report of an attempt has no room for a longer wait.
+        // A report over HTTP has no room for a longer wait, and Python may round half a millisecond up.
         let in_rust = forms::duration(text).unwrap().as_millis();
-        assert_eq!(in_rust.min(u32::MAX.into()).to_string(), *ms, "{text}");
+        let difference = in_rust.min(u32::MAX.into()).abs_diff(ms.parse().unwrap());
+        assert!(difference <= 1, "{text}: {ms} and {in_rust}");
     }
     // Five of the numbers and six of the units are valid, alone and after the hours.
     assert_eq!(accepted.len(), 5 * 6 * 2, "{accepted:?}");
