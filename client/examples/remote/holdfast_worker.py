@@ -147,6 +147,13 @@ class Retry(Outcome):
         super().__init__("retryable", message, after_ms=after_ms)
 
 
+class NotYet(Outcome):
+    """Nothing has failed: the step polls a condition that is not met yet, and is executed again after this time."""
+
+    def __init__(self, after_seconds: Wait) -> None:
+        super().__init__("not_yet", "not yet", after_ms=round(min(_seconds(after_seconds) * 1000, MILLISECONDS_MAX)))
+
+
 class Fail(Outcome):
     """The step failed, and is not retried. The workflow sees the code."""
 

@@ -9,7 +9,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 from typing import Any, Callable, Dict, List, Tuple
 from unittest import mock
 
-from holdfast_worker import Attempt, Fail, Refused, Retry, Stopped, Throttled, Worker
+from holdfast_worker import Attempt, Fail, NotYet, Refused, Retry, Stopped, Throttled, Worker
 
 Json = Dict[str, Any]
 PATIENCE_SECONDS = 10.0
@@ -156,6 +156,8 @@ class WorkerTest(unittest.TestCase):
         self.assertEqual(report_of(Fail(404, None))["code"], "404")
         self.assertEqual(report_of(Retry("<p>" * 2**20))["message"], ("<p>" * 2**10)[:2_000])
         self.assertLess(report_of(Throttled("crm", 1e12, "busy"))["after_ms"], 2**32)
+        polled = report_of(NotYet("5m"))
+        self.assertEqual((polled["outcome"], polled["after_ms"]), ("not_yet", 300_000))
 
     def test_an_error_of_a_proxy_is_not_an_answer_of_the_cluster(self) -> None:
         statuses = iter([502, 429])

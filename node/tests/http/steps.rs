@@ -107,6 +107,15 @@ pub(super) async fn the_response_to_a_failed_attempt_says_when_the_next_one_begi
     wait_for_images(api, &mut driver, "album-2").await;
     let registered = register(api, node).await.body;
     let body = json!({ "session": registered["session"] });
+    let leased = api.post(node, "/steps/lease", body.clone()).await;
+    let lease = &leased.has_status(200).body["assignments"][0]["lease"];
+    let not_yet = json!({ "lease": lease, "outcome": "not_yet", "after_ms": 3_600_000 });
+    let polled = api.post(node, "/steps/report", not_yet).await;
+    polled.has_status(200);
+    let run = api.get(node, "/runs/album-2").await.has_status(200);
+    assert_eq!(run.body["open"][0]["state"], "polling");
+    let retried = api.post(node, "/runs/album-2/retry", json!({})).await;
+    retried.has_status(200);
     let leased = api.post(node, "/steps/lease", body).await.has_status(200);
     let lease = &leased.body["assignments"][0]["lease"];
     let failed =
