@@ -5,6 +5,7 @@ mod children;
 mod export;
 mod journal;
 mod list;
+mod redact;
 mod restart;
 mod show;
 mod start;
@@ -85,7 +86,7 @@ pub enum Run {
     Export {
         #[command(flatten)]
         run: RunIdOrPrefix,
-        /// Omit payloads, attribute values, names of people, and what error messages quote
+        /// Omit payloads, and replace ids, limits, queues, attributes, messages and names of people
         #[arg(long)]
         redact: bool,
     },

@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 
 use holdfast::wire;
-use holdfast_proto::{
-    error_texts::ErrorTexts,
-    resources::{journal::JournalRow, runs::Run},
-};
+use holdfast_proto::resources::{journal::JournalRow, runs::Run};
 use serde::Serialize;
+use serde_json::{Value, json};
 
+use super::redact::Redactor;
 use crate::{
     commands::run_id::AnyRun,
     json,
@@ -28,82 +27,47 @@ struct Document {
 pub(crate) async fn export(run: &AnyRun, redact: bool, format: Format) -> Result<(), Failure> {
     let description = run.describe_with_input().await?;
     let rows = run.journal(!redact).await?;
-    let document = document(description, rows, redact);
     // A document has no table.
     let format = match format {
         Format::Jsonl => Format::Jsonl,
         Format::Table | Format::Json | Format::Id => Format::Json,
     };
-    output::print_item(format, run.id(), &json::Sorted(document));
+    if redact {
+        output::print_item(format, run.id(), &json::Sorted(redacted(description, rows)));
+    } else {
+        output::print_item(format, run.id(), &json::Sorted(document(description, rows)));
+    }
     Ok(())
 }
 
-fn document(
-    mut run: wire::RunDescription,
-    mut rows: Vec<wire::JournalRow>,
-    redact: bool,
-) -> Document {
-    if redact {
-        redact_run(&mut run, &mut rows);
-    }
+fn document(run: wire::RunDescription, rows: Vec<wire::JournalRow>) -> Document {
     let intents = rows.iter().flat_map(|row| &row.intents);
     let digests = intents.map(|intent| (intent.entry, intent.digest.to_string()));
-    let digests = digests.filter(|_| !redact).collect();
     Document {
         version: env!("CARGO_PKG_VERSION"),
-        redacted: redact,
+        redacted: false,
+        digests: digests.collect(),
         run: run.into(),
         journal: rows.into_iter().map(JournalRow::from).collect(),
-        digests,
     }
 }
 
-/// Removes payloads, also those that error texts quote, attribute values, the serial key and names of people. The journal
-/// is requested without payloads.
-fn redact_run(run: &mut wire::RunDescription, rows: &mut [wire::JournalRow]) {
+/// The document without anything that may have come from data. The journal is requested without payloads.
+fn redacted(mut run: wire::RunDescription, mut rows: Vec<wire::JournalRow>) -> Value {
     run.input.clear();
     run.output.clear();
-    run.cut_at_quotes();
     run.open.iter_mut().for_each(|step| step.saved.clear());
     run.undos.iter_mut().for_each(|undo| undo.saved.clear());
-    run.answers.iter_mut().for_each(|answer| answer.by.clear());
-    for change in &mut run.changes {
-        change.by.clear();
-        change.from.clear();
-        change.detail.clear();
-    }
-    let redacted = || Some(wire::attribute::Value::Text("redacted".to_owned()));
-    if let Some(summary) = &mut run.summary {
-        for attribute in &mut summary.attributes {
-            attribute.value = redacted();
-        }
-        if !summary.serial_key.is_empty() {
-            "redacted".clone_into(&mut summary.serial_key);
-        }
-    }
-    for row in &mut *rows {
-        redact_note(&mut row.note);
-        row.cut_at_quotes();
-    }
     for intent in rows.iter_mut().flat_map(|row| &mut row.intents) {
         intent.digest = 0; // it could confirm a guess of the input
-        if let Some(wire::intent::Kind::Wait(wait)) = &mut intent.kind
-            && !wait.ask.is_empty()
-        {
-            "redacted".clone_into(&mut wait.ask); // a workflow writes its data into questions
-        }
-        if let Some(wire::intent::Kind::SetAttribute(attribute)) = &mut intent.kind {
-            attribute.value = redacted();
-        }
     }
-}
-
-/// Removes the name and the reason of a person from a note such as `step charge was completed by ada: found it`.
-fn redact_note(note: &mut String) {
-    let names_person = note.starts_with("step ") || note.contains(" was answered by ");
-    if let Some(end) = note.find(" by ").filter(|_| names_person) {
-        note.truncate(end);
-    }
+    let mut document = json!(Document {
+        redacted: true,
+        digests: BTreeMap::new(),
+        ..document(run, rows)
+    });
+    Redactor::default().redact(&mut document);
+    document
 }
 
 #[cfg(test)]
@@ -113,7 +77,7 @@ mod tests {
     #[test]
     fn a_redacted_document_has_no_data_of_users() {
         let attribute = || wire::Attribute {
-            name: "customer".to_owned(),
+            name: "secret".to_owned(),
             value: Some(wire::attribute::Value::Text("secret".to_owned())),
         };
         let unreadable =
@@ -170,11 +134,10 @@ mod tests {
             note: format!("paid was ignored, {unreadable}"),
             ..Default::default()
         };
-        let secrets = |redact| {
-            let document = document(run.clone(), vec![row.clone(), ignored.clone()], redact);
-            let document = serde_json::to_string(&document).unwrap();
-            document.matches("secret").count()
-        };
-        assert_eq!((secrets(false), secrets(true)), (15, 0));
+        let rows = vec![row, ignored];
+        let whole = json!(document(run.clone(), rows.clone())).to_string();
+        let redacted = redacted(run, rows).to_string();
+        let secrets = [whole, redacted].map(|text| text.matches("secret").count());
+        assert_eq!(secrets, [17, 0]);
     }
 }
