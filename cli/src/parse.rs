@@ -1,15 +1,21 @@
 //! Parses arguments: JSON, versions, and the formats that all surfaces share (`holdfast_proto::forms`).
 
 use std::{
+    any::TypeId,
     env, fmt,
     io::Read,
+    path::PathBuf,
     time::{Duration, SystemTime},
 };
 
+use clap::{
+    Command,
+    builder::{PathBufValueParser, TypedValueParser},
+};
 use holdfast::{Attribute, Status};
 use holdfast_proto::{
     address::{self, AddressError},
-    forms, json as payload, shape,
+    forms, json as payload, path, shape,
     v1::attribute::Value,
 };
 use jiff::{Timestamp, tz::TimeZone};
@@ -144,13 +150,23 @@ impl Since {
 
 /// How far back a list goes: `24h`, or a time such as `2026-03-01`.
 pub fn since(text: &str) -> Result<Since, String> {
-    let before = SystemTime::now(); // a short duration from now may have passed once it is read
-    let time = local_time(text, "24h, 2026-03-01 or 2026-03-01 09:30")?;
-    // A plain number may be a duration or a Unix time, which has passed.
+    local_time(text, "24h, 2026-03-01 or 2026-03-01 09:30")?;
     match forms::duration(text) {
-        Ok(age) if time > before => Ok(Since::Age(age)),
-        _ => past_time(text).map(Since::Time),
+        Ok(age) => Ok(Since::Age(age)),
+        Err(_) => past_time(text).map(Since::Time),
     }
+}
+
+/// Lets all arguments that are paths follow [`path::parse`]. A shell leaves the `~` in `--data=~/holdfast` as it is.
+pub fn with_paths(command: Command) -> Command {
+    let command = command.mut_args(|argument| {
+        if argument.get_value_parser().type_id() == TypeId::of::<PathBuf>() {
+            argument.value_parser(PathBufValueParser::new().try_map(path::parse))
+        } else {
+            argument
+        }
+    });
+    command.mut_subcommands(with_paths)
 }
 
 /// The longest time that something may take; 0 for no limit.
@@ -228,7 +244,7 @@ pub fn version_number(text: &str) -> Result<u32, String> {
     number.map_err(|_| format!("invalid version {text:?}; expected e.g. v3"))
 }
 
-/// An id that the caller has chosen, for a run or a batch. Nodes would refuse a wrong one once for each run.
+/// An id that the caller has chosen for a request or a batch. Nodes would refuse a wrong one once for each run.
 pub fn id(text: String) -> Result<String, String> {
     match text.chars().find(|c| !c.is_ascii_graphic()) {
         None => Ok(text),
@@ -303,7 +319,8 @@ pub fn json(typed: &str) -> Result<String, String> {
         return Err("the name of the file is missing after @, as in @order.json".to_owned());
     }
     if let Some(path) = typed.strip_prefix('@') {
-        let bytes = std::fs::read(path).map_err(|cause| format!("{path}: {cause}"))?;
+        let file = path::parse(path).map_err(|why| format!("{path}: {why}"))?;
+        let bytes = std::fs::read(file).map_err(|cause| format!("{path}: {cause}"))?;
         return json_of_file(&bytes).map_err(|error| format!("{path}: {error}"));
     }
     if typed == "-" {

@@ -7,7 +7,7 @@ use holdfast::{Client, Profile};
 use holdfast_proto::{
     address::{check_port, split_list},
     api_key::{ApiKey, InvalidKey, shown_path},
-    json,
+    json, path,
 };
 
 use crate::{
@@ -211,7 +211,8 @@ impl Settings {
         let has_own_endpoints = matches!(endpoints.source, Source::Profile(_) | Source::File);
         let file = |name, typed: Option<&OsString>| {
             let typed = typed.filter(|path| !path.is_empty());
-            let typed = typed.map(|path| Some(PathBuf::from(path)));
+            let typed = typed.map(|typed| path::parse(typed).map(Some)).transpose();
+            let typed = typed.map_err(|why| Failure::usage(format!("{name}: {why}")))?;
             let found = sources.resolve(name, typed, None, parse_path)?;
             // The certificates of a profile belong to its own addresses.
             let is_typed = matches!(found.source, Source::Flag(_) | Source::Environment(_));
@@ -277,7 +278,7 @@ impl Globals {
         let key: Result<ApiKey, InvalidKey> = match value {
             Key::Text(key) => key.parse(),
             Key::File(path) => {
-                let text = json::read_text(path);
+                let text = json::read_text(path::parse(path).map_err(|why| invalid(&why))?);
                 text.map_err(|cause| invalid(&cause))?.parse()
             }
         };
@@ -380,7 +381,7 @@ fn parse_endpoints(text: &str) -> Result<Vec<String>, String> {
 
 /// The command line can be called in any folder, so a profile needs whole paths.
 fn parse_path(text: &str) -> Result<Option<PathBuf>, String> {
-    let path = PathBuf::from(text);
+    let path = path::parse(text)?;
     if path.is_absolute() {
         Ok(Some(path))
     } else {

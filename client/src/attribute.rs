@@ -2,15 +2,14 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use holdfast_proto::v1::{self, attribute::Value};
+use holdfast_proto::{
+    names,
+    v1::{self, attribute::Value},
+};
 use serde::{Deserialize, Serialize};
 
 /// The number of attributes of a run. Nodes have the same limit.
 pub(crate) const ATTRIBUTES_MAX: usize = 8;
-/// The longest text of an attribute. Nodes have the same limit, since the text becomes part of their keys.
-const TEXT_BYTES_MAX: usize = 200;
-/// The longest name of an attribute or a view. Nodes have the same limit.
-const NAME_BYTES_MAX: usize = 120;
 
 /// A value by which runs are searched. A run has at most eight attributes.
 ///
@@ -30,7 +29,7 @@ pub enum Attribute {
     Flag(bool),
     /// A whole number.
     Number(i64),
-    /// A text of 1 to 200 bytes.
+    /// A text of 1 to 200 bytes. Spaces at its ends are removed.
     Text(String),
 }
 
@@ -88,37 +87,14 @@ impl Attribute {
         }
     }
 
-    /// Explains why nodes would refuse the attribute.
-    pub(crate) fn check(&self, name: &str) -> Result<(), String> {
-        check_name(name)?;
-        match self {
-            Self::Text(text) if text.is_empty() || text.len() > TEXT_BYTES_MAX => {
-                let size = text.len();
-                Err(format!(
-                    "it has {size} bytes, and 1 to {TEXT_BYTES_MAX} are allowed; keep the part that people search for"
-                ))
-            }
-            Self::Text(text) if text.contains('\0') => Err("it contains a zero byte".to_owned()),
-            Self::Flag(_) | Self::Number(_) | Self::Text(_) => Ok(()),
+    /// Returns the name in its normal form, or explains why nodes would refuse the attribute.
+    pub(crate) fn check(&self, name: &str) -> Result<String, String> {
+        let name = names::attribute_name(name)?;
+        if let Self::Text(text) = self {
+            names::attribute_text(text)?;
         }
+        Ok(name.into_owned())
     }
-}
-
-/// Explains why nodes would refuse this name of an attribute or a view.
-pub(crate) fn check_name(name: &str) -> Result<(), String> {
-    let is_allowed = |c: &char| c.is_ascii_alphanumeric() || "._-:@/".contains(*c);
-    if let Some(found) = name.chars().find(|c| !is_allowed(c)) {
-        return Err(format!(
-            "its name contains {found:?}, and only letters without accents, digits and . _ - : @ / are allowed"
-        ));
-    }
-    let size = name.len();
-    if size == 0 || size > NAME_BYTES_MAX {
-        return Err(format!(
-            "its name has {size} bytes, and 1 to {NAME_BYTES_MAX} are allowed"
-        ));
-    }
-    Ok(())
 }
 
 /// Explains why a run cannot have one more attribute.

@@ -1,6 +1,6 @@
 //! Finds the addresses of the cluster and its certificates: in the environment, in a profile, or on this machine.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use holdfast_proto::{
     address::{self, AddressError},
@@ -27,10 +27,10 @@ pub(crate) fn from_env() -> Result<Configured, ClientError> {
     })?;
     let file = |name: &str| {
         let path = std::env::var_os(name).filter(|path| !path.is_empty());
-        path.map(PathBuf::from)
+        path.map(|path| parse_path(name, path)).transpose()
     };
-    configured.ca = file("HOLDFAST_CA").or(configured.ca);
-    configured.certificate = file("HOLDFAST_CERTIFICATE").or(configured.certificate);
+    configured.ca = file("HOLDFAST_CA")?.or(configured.ca);
+    configured.certificate = file("HOLDFAST_CERTIFICATE")?.or(configured.certificate);
     Ok(configured)
 }
 
@@ -53,12 +53,21 @@ fn choose(
     let endpoints = endpoints.filter(|endpoints| !endpoints.is_empty());
     let file = |name: &str| -> Result<Option<PathBuf>, ClientError> {
         let path = profile.get(name)?.map(|setting| setting.value);
-        Ok(path.filter(|path| !path.is_empty()).map(PathBuf::from))
+        let path = path.filter(|path| !path.is_empty());
+        path.map(|path| parse_path(name, path)).transpose()
     };
     Ok(Configured {
         endpoints: endpoints.unwrap_or_else(|| vec![LOCAL.to_owned()]),
         ca: file("ca")?,
         certificate: file("certificate")?,
+    })
+}
+
+/// `source` is the variable or the setting that has the path.
+pub(crate) fn parse_path(source: &str, typed: impl AsRef<Path>) -> Result<PathBuf, ClientError> {
+    holdfast_proto::path::parse(typed).map_err(|why| ClientError::Refused {
+        code: codes::INVALID_INPUT.id.to_owned(),
+        message: format!("{source}: {why}"),
     })
 }
 

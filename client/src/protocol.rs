@@ -30,6 +30,9 @@ pub(crate) const REPORTS_WARNINGS: u32 = 3;
 /// From this version on, journals can withdraw what a function has dropped after a race.
 pub(crate) const WITHDRAWS_DROPPED: u32 = 4;
 
+/// From this version on, names that come from data can be any printable text.
+pub(crate) const ACCEPTS_WIDE_NAMES: u32 = 4;
+
 /// The versions that this SDK supports. The node chooses one of them for each work stream.
 pub(crate) const SUPPORTED: RangeInclusive<u32> = FIRST..=WITHDRAWS_DROPPED;
 

@@ -128,6 +128,8 @@ pub struct Settings {
     /// Whether the log waits for the disk.
     pub sync: Durability,
     sources: Sources,
+    /// Describes the values that can be read in several ways. They have to be corrected, but a node starts with them.
+    pub unclear: Vec<String>,
 }
 
 /// Each value as text, with its source.
@@ -268,6 +270,7 @@ impl Settings {
     pub fn is_equivalent(&self, other: &Self) -> bool {
         let without_sources = |settings: &Self| Self {
             sources: BTreeMap::new(),
+            unclear: Vec::new(),
             ..settings.clone()
         };
         without_sources(self) == without_sources(other)
@@ -292,7 +295,7 @@ impl Settings {
         });
         advertised
             .chain(self.useless_seeds())
-            .chain(self.ambiguous_lifetimes())
+            .chain(self.unclear.clone())
             .chain(self.useless_tls_settings())
             .chain(self.useless_log_filter())
             .chain(self.settings_for_tests())
@@ -342,15 +345,6 @@ impl Settings {
         Some(format!(
             "telemetry.log: {unknown:?} is taken for a module; the levels are error, warn, info, debug and trace"
         ))
-    }
-
-    /// Earlier releases have accepted these values, so they do not prevent a start.
-    fn ambiguous_lifetimes(&self) -> impl Iterator<Item = String> {
-        cluster::names().into_iter().filter_map(|name| {
-            let (value, _) = self.sources.get(name)?;
-            let refused = reader::refuse_capital_m(value).err()?;
-            Some(format!("{name}: {refused}"))
-        })
     }
 
     fn useless_seeds(&self) -> Option<String> {

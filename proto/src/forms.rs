@@ -1,7 +1,7 @@
 //! Parses what users type: durations, times, rates, sizes, flags, statuses and attributes.
 //!
 //! The command line, the HTTP API and the settings accept the same forms, because all of them use
-//! these functions. `docs/forms.md` lists the forms.
+//! these functions. `docs/forms.md` lists the forms. The SDK shares the rules in `names` and `path`.
 
 mod attributes;
 mod times;
@@ -31,11 +31,19 @@ const MILLISECOND: Duration = Duration::from_millis(1);
 /// Further digits of a fraction are ignored. Programs may print 17 of them.
 const FRACTION_DIGITS_MAX: usize = 9;
 
-/// Parses `250ms`, `30` (seconds), `1.5h`, `1d12h`, `1w`, or ISO 8601 such as `PT5M`. Ignores case
-/// and spaces around units.
+/// Parses `250ms`, `1.5h`, `1d12h`, `1w`, `0`, or ISO 8601 such as `PT5M`. Ignores spaces around units, and their case.
+/// Refuses `30` and `3M`, which other programs read as milliseconds or days, and as months.
 ///
 /// A positive duration has at least a millisecond, because the timeout 0 means no timeout.
 pub fn duration(text: &str) -> Result<Duration, String> {
+    let duration = lenient_duration(text)?;
+    verify_units(text)?;
+    Ok(duration)
+}
+
+/// As [`duration`], but a number without a unit is in seconds, and `M` stands for minutes. This is for values that an
+/// earlier release has accepted, and for which a refusal comes too late.
+pub fn lenient_duration(text: &str) -> Result<Duration, String> {
     let rounded_down = duration_rounded_down(text)?;
     let is_positive = text.contains(|c: char| ('1'..='9').contains(&c));
     Ok(if is_positive {
@@ -43,6 +51,31 @@ pub fn duration(text: &str) -> Result<Duration, String> {
     } else {
         rounded_down
     })
+}
+
+/// Whether a text is a number without a unit, such as `30` or `9.30`.
+pub fn is_number(text: &str) -> bool {
+    decimal_times(text.trim(), 1).is_some()
+}
+
+/// Refuses a duration whose unit is missing or has two meanings. 0 is the same in all units.
+fn verify_units(text: &str) -> Result<(), String> {
+    let text = text.trim();
+    let has_letters = text.contains(char::is_alphabetic);
+    if !has_letters && text.contains(|c: char| ('1'..='9').contains(&c)) {
+        return Err(format!(
+            "{text:?} has no unit; add one, as in {text}s, {text}m, {text}h or {text}d"
+        ));
+    }
+    // In ISO 8601, the place of an M says what it means.
+    let is_iso = text.starts_with(['P', 'p']);
+    let mut units = text.split(|c: char| !c.is_alphabetic());
+    if !is_iso && units.any(|unit| unit == "M") {
+        return Err(format!(
+            "{text:?} could mean minutes or months; write m for minutes, or days such as 30d for a month"
+        ));
+    }
+    Ok(())
 }
 
 /// Writes a duration in the largest unit that is exact, so that it can be typed again: `250ms`, `2m`.
@@ -88,11 +121,11 @@ fn duration_rounded_down(text: &str) -> Result<Duration, String> {
         let span = span.to_duration(SpanRelativeTo::days_are_24_hours());
         return Duration::try_from(span.map_err(|_| invalid())?).map_err(|_| invalid());
     }
-    let is_number = |c: char| c.is_ascii_digit() || c == '.';
+    let is_in_number = |c: char| c.is_ascii_digit() || c == '.';
     let (mut rest, mut total, mut last_unit) = (compact.as_str(), None::<u64>, 0_usize);
     while !rest.is_empty() {
-        let (number, more) = rest.split_at(rest.find(|c| !is_number(c)).unwrap_or(rest.len()));
-        let (unit, more) = more.split_at(more.find(is_number).unwrap_or(more.len()));
+        let (number, more) = rest.split_at(rest.find(|c| !is_in_number(c)).unwrap_or(rest.len()));
+        let (unit, more) = more.split_at(more.find(is_in_number).unwrap_or(more.len()));
         // A number without a unit is in seconds, and must be the only one.
         if unit.is_empty() && total.is_some() && decimal_times(number, 1).is_some() {
             let smaller = last_unit.checked_sub(1).ok_or_else(invalid)?;
@@ -148,16 +181,17 @@ pub fn rate(text: &str) -> Result<(u32, Duration), String> {
     let per = per.trim();
     // Only a single unit, as in 10/s, lacks its number. `P` begins a duration such as PT1S.
     let has_number = per.starts_with(|c: char| c.is_ascii_digit() || c == 'P' || c == 'p');
-    let per = if has_number {
+    let period = if has_number {
         duration_rounded_down(per)
     } else {
         duration_rounded_down(&format!("1{per}"))
     };
-    let per = per.map_err(|_| invalid())?;
-    if count == 0 || per < MILLISECOND {
+    let period = period.map_err(|_| invalid())?;
+    if count == 0 || per.is_empty() || period < MILLISECOND {
         return Err(invalid());
     }
-    Ok((count, per))
+    verify_units(per).map_err(|why| format!("{text:?} is not a rate: {why}"))?;
+    Ok((count, period))
 }
 
 /// Parses `64MB`, `1.5GB`, `512KiB` or a number of bytes. Ignores case and spaces around units.
@@ -225,7 +259,6 @@ mod tests {
     fn durations_are_parsed_in_all_forms() {
         let expected = [
             ("250ms", 250),
-            ("30", 30_000),
             ("0", 0),
             ("0s", 0),
             ("90m", 5_400_000),
@@ -267,6 +300,25 @@ mod tests {
         }
         for text in ["5ms3", "5m.", "1h30."] {
             assert!(!duration(text).unwrap_err().contains("did you mean"));
+        }
+    }
+
+    #[test]
+    fn a_number_without_a_unit_and_a_capital_m_are_refused_in_durations_and_rates() {
+        for (per, cause) in [
+            ("30", "has no unit"),
+            (" 1.5 ", "has no unit"),
+            ("3M", "minutes or months"),
+            ("1d 3 M", "minutes or months"),
+        ] {
+            assert!(duration(per).unwrap_err().contains(cause), "{per}");
+            assert!(rate(&format!("5/{per}")).unwrap_err().contains(cause));
+            assert!(lenient_duration(per).is_ok(), "{per}");
+        }
+        assert!(rate("1000/M").unwrap_err().contains("minutes or months"));
+        assert!(rate("1000/").is_err() && duration("P3M").is_err());
+        for text in ["3m", "3MIN", "PT3M", "180000MS"] {
+            assert_eq!(duration(text), Ok(Duration::from_mins(3)), "{text}");
         }
     }
 

@@ -45,7 +45,9 @@ pub mod flag;
 pub mod forms;
 #[cfg(feature = "values")]
 pub mod json;
+pub mod names;
 pub mod parts;
+pub mod path;
 #[cfg(feature = "resources")]
 pub mod resources;
 #[cfg(feature = "values")]

@@ -1,5 +1,7 @@
 //! Ids and names, each with a type of its own, so that the compiler finds mix-ups.
 //!
+//! Names that may come from data arrive in their normal form (`holdfast_proto::names`), and are compared as bytes.
+//!
 //! Callers choose run ids. `ApplyContext::next_fence` mints fences, and `attach` mints session ids.
 
 use std::{fmt, sync::Arc};
@@ -197,6 +199,8 @@ pub enum BadName {
         /// The first character that is not allowed.
         found: char,
     },
+    #[error("a {what} must not have the character {found:?}")]
+    ControlCharacter { what: &'static str, found: char },
 }
 
 /// The characters that a text may have besides ASCII letters and digits.
@@ -206,6 +210,8 @@ enum Symbols {
     /// Everything that an HTTP header may carry, except spaces. Callers send ids of their own as
     /// idempotency keys.
     Printable,
+    /// Everything except control characters, which are the same in all versions of Unicode.
+    Text,
 }
 
 impl Symbols {
@@ -213,14 +219,20 @@ impl Symbols {
         match self {
             Self::Listed(symbols) => c.is_ascii_alphanumeric() || symbols.contains(c),
             Self::Printable => c.is_ascii_graphic(),
+            Self::Text => !c.is_control(),
         }
     }
 
-    fn description(self) -> &'static str {
-        match self {
-            Self::Listed("._-:@/") => ". _ - : @ /",
-            Self::Listed(_) => ". _ - : @ / *",
+    fn refusal(self, what: &'static str, found: char) -> BadName {
+        let allowed = match self {
+            Self::Listed(_) => ". _ - : @ /",
             Self::Printable => "signs such as . _ - : @ / +",
+            Self::Text => return BadName::ControlCharacter { what, found },
+        };
+        BadName::BadCharacter {
+            what,
+            allowed,
+            found,
         }
     }
 }
@@ -237,11 +249,7 @@ fn check(what: &'static str, text: &str, max: usize, symbols: Symbols) -> Result
         });
     }
     match text.chars().find(|c| !symbols.allow(*c)) {
-        Some(found) => Err(BadName::BadCharacter {
-            what,
-            allowed: symbols.description(),
-            found,
-        }),
+        Some(found) => Err(symbols.refusal(what, found)),
         None => Ok(()),
     }
 }
@@ -278,16 +286,17 @@ macro_rules! names {
 }
 names! {
     /// The id that a caller chose for a run. `~` is reserved, and callers cannot use it.
-    RunId("run id", bounds::RUN_ID_BYTES_MAX, Symbols::Printable);
-    /// The name of a workflow, step, signal, view or queue.
+    RunId("run id", bounds::RUN_ID_BYTES_MAX, Symbols::Text);
+    /// The name of a workflow, step, signal or view. Queues and attributes have this type, too, but may have the
+    /// size and the characters of a run id.
     Name("name", bounds::NAME_BYTES_MAX, Symbols::Listed("._-:@/"));
     /// The name of a limit. The part behind its first colon is a key: `stripe:acct_42` is a member of
     /// the family `stripe:*`.
-    LimitName("limit name", bounds::NAME_BYTES_MAX, Symbols::Listed("._-:@/*"));
+    LimitName("limit name", bounds::RUN_ID_BYTES_MAX, Symbols::Text);
     /// The idempotency key of a call, or the id of a signal. A repeat gets the first reply.
     RequestId("request id", bounds::RUN_ID_BYTES_MAX, Symbols::Printable);
     /// Runs of one key run one after the other.
-    SerialKey("serial key", bounds::RUN_ID_BYTES_MAX, Symbols::Printable);
+    SerialKey("serial key", bounds::RUN_ID_BYTES_MAX, Symbols::Text);
     /// Each worker process mints one when it starts.
     ProcessId("process id", bounds::NAME_BYTES_MAX, Symbols::Listed("._-:@/"));
 }
@@ -311,6 +320,12 @@ impl RunId {
 }
 
 impl LimitName {
+    /// Whether nodes below `levels::THIRD` accept the name.
+    pub fn is_plain(&self) -> bool {
+        let symbols = Symbols::Listed("._-:@/*");
+        check("limit name", &self.0, bounds::NAME_BYTES_MAX, symbols).is_ok()
+    }
+
     /// The family of a limit with a key. `None` for a limit without a key, and for the family itself.
     pub fn family(&self) -> Option<Self> {
         let (prefix, key) = self.0.split_once(':')?;
@@ -404,15 +419,15 @@ mod tests {
         let refused = [
             Name::new(&format!("{longest}a")).unwrap_err(),
             Name::new("a*").unwrap_err(),
-            LimitName::new("a+").unwrap_err(),
-            RunId::new("a b").unwrap_err(),
+            RunId::new("a\tb").unwrap_err(),
+            RequestId::new("a b").unwrap_err(),
         ];
         let letters = "may have letters without accents, digits and";
         let expected = [
             "a name has at most 120 bytes, this one has 121; shorten it".to_owned(),
             format!("a name {letters} . _ - : @ /, but no '*'"),
-            format!("a limit name {letters} . _ - : @ / *, but no '+'"),
-            format!("a run id {letters} signs such as . _ - : @ / +, but no ' '"),
+            "a run id must not have the character '\\t'".to_owned(),
+            format!("a request id {letters} signs such as . _ - : @ / +, but no ' '"),
         ];
         assert_eq!(refused.map(|error| error.to_string()), expected);
     }

@@ -34,7 +34,7 @@ pub use self::{
     open_operations::{ItemCounts, OpenView, attempt_state, open_operations, undo_state},
     open_runs::{open_runs, open_runs_after},
     questions::{QuestionStart, QuestionView, question, questions, questions_of},
-    run_lists::{Filter, PageStart, count_paused, list},
+    run_lists::{Filter, PageStart, count_paused, list, list_any},
     workflows::{MissingWorkflow, WorkflowView, missing_workflows, unknown_workflow, workflows},
 };
 pub(crate) use self::{

@@ -90,7 +90,8 @@ pub fn place(text: &str) -> Result<Place, String> {
             "{text:?} lacks a slash; expected s3://BUCKET/PREFIX"
         ));
     }
-    let folder = std::path::absolute(text).map_err(|cause| cause.to_string())?;
+    let folder = std::path::absolute(holdfast_proto::path::parse(text)?)
+        .map_err(|cause| cause.to_string())?;
     Ok(Place::Folder(folder))
 }
 

@@ -4,12 +4,12 @@ use std::{collections::HashSet, io::Read, path::Path};
 
 use clap::builder::NonEmptyStringValueParser;
 use holdfast::{Client, ClientError, Run};
-use holdfast_proto::json;
+use holdfast_proto::{json, names};
 
 use super::completions::run_id_completer;
 use crate::{
     output::{self, Exit, Failure},
-    parse, terminal, words,
+    terminal, words,
 };
 
 /// How many runs are searched for a prefix.
@@ -92,6 +92,7 @@ pub(crate) async fn find_by_prefix(
     prefix: &str,
     searched_max: usize,
 ) -> Result<(Vec<String>, bool), ClientError> {
+    let prefix = &*names::normalize(prefix);
     let mut runs = client.runs().page_size(PAGE_SIZE);
     let (mut found, mut searched) = (Vec::new(), 0);
     while searched < searched_max {
@@ -129,7 +130,8 @@ fn ids_in(bytes: &[u8]) -> Result<Vec<String>, String> {
     let lines = (1..).zip(text.lines().map(str::trim));
     let ids = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with("# "));
     let ids = ids.map(|(number, id)| {
-        parse::id(id.to_owned()).map_err(|why| format!("line {number}: {why}"))
+        let id = names::parse("a run id", id).map(String::from);
+        id.map_err(|why| format!("line {number}: {why}"))
     });
     ids.collect()
 }
@@ -155,8 +157,8 @@ mod tests {
     fn a_list_of_ids_may_have_comments_and_nothing_else_that_is_no_id() {
         let ids = ids_in(b"# from Monday\norder-1\n#2\n");
         assert_eq!(ids.unwrap(), ["order-1", "#2"]);
-        let refused = ids_in(b"order-1\norder 2\n").unwrap_err();
-        assert!(refused.starts_with("line 2: an id may"), "{refused}");
+        let refused = ids_in(b"order-1\norder\t2\n").unwrap_err();
+        assert!(refused.starts_with("line 2: a run id may"), "{refused}");
     }
 
     #[test]

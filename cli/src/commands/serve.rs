@@ -108,6 +108,11 @@ impl Serve {
         if self.check_config {
             serve::verify_certificates(&settings).map_err(Failure::usage)?;
             warnings.iter().for_each(output::eprint);
+            if !settings.unclear.is_empty() {
+                return Err(Failure::usage(
+                    "a node starts with these settings, but some are unclear; correct them",
+                ));
+            }
             output::eprint("Settings are valid");
             return Ok(());
         }

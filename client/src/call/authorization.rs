@@ -98,7 +98,10 @@ impl Authorization {
             return Self::with_key(KEY, &key);
         }
         match variable(KEY_FILE) {
-            Some(path) => KeyFile::open(path).map(|file| Self::File(Arc::new(file))),
+            Some(typed) => {
+                let path = crate::endpoints::parse_path(KEY_FILE, typed)?;
+                KeyFile::open(path.display().to_string()).map(|file| Self::File(Arc::new(file)))
+            }
             None => Ok(Self::None),
         }
     }

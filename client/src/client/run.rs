@@ -96,7 +96,7 @@ impl<O> Run<O> {
     pub(super) fn new(caller: Caller, id: String, started: Option<v1::Position>) -> Self {
         Self {
             caller,
-            id,
+            id: holdfast_proto::names::normalize(&id).into_owned(),
             started,
             request_id: None,
             output: PhantomData,

@@ -134,8 +134,11 @@ impl<O> Start<O> {
     /// ```
     pub fn attribute(mut self, name: &str, value: impl Into<Attribute>) -> Self {
         let value = value.into();
-        match value.check(name).and_then(|()| self.check_room_for(name)) {
-            Ok(()) => self.request.attributes.push(value.into_wire(name)),
+        match value
+            .check(name)
+            .and_then(|name| self.check_room_for(&name).map(|()| name))
+        {
+            Ok(name) => self.request.attributes.push(value.into_wire(&name)),
             Err(reason) => {
                 let run = &self.request.run_id;
                 let left_out = format!("attribute {name}");
@@ -160,8 +163,8 @@ impl<O> Start<O> {
     ///
     /// The next run begins when the one before it has ended: completed, failed, cancelled or terminated, with all of
     /// its undos. It waits as well while that run retries a step, sleeps, is paused or has lost its worker. See
-    /// [`Client::runs`](crate::Client::runs) and `holdfast run explain` for runs that wait. The key may have up to 200
-    /// letters, digits and signs, and no spaces.
+    /// [`Client::runs`](crate::Client::runs) and `holdfast run explain` for runs that wait. The key is any printable
+    /// text of up to 200 bytes.
     ///
     /// ```no_run
     /// # use holdfast::{Client, ClientError, Workflow};

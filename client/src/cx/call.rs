@@ -139,6 +139,9 @@ impl<I: Data, O: Data> Call<I, O> {
     ///
     /// The name can have a key, such as `stripe:acct_42`. One declaration, such as that of `stripe:*`, then gives each
     /// key a limit of its own.
+    ///
+    /// The name of a limit or a queue is any printable text of up to 200 bytes. With another one, the step fails with the
+    /// code `NAME_INVALID`.
     pub fn limit(self, name: impl Into<String>) -> Self {
         self.change(|step| step.limits.push(name.into()))
     }
@@ -226,7 +229,8 @@ impl<O: Data> Call<(), O> {
 impl<I, O: Data> Future for Call<I, O> {
     type Output = Result<O, StepFailed>;
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let ready = self.operation.poll(cx.waker());
+        let refusal = self.operation.poll_refusal();
+        let ready = refusal.unwrap_or_else(|| self.operation.poll(cx.waker()));
         let Operation { state, key, .. } = &self.operation;
         ready.map(|kind| read_output(state, &key.name, kind))
     }

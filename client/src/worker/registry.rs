@@ -182,8 +182,9 @@ impl Registry {
 fn default_name(queue: &str, host: &str, process: u32) -> String {
     let is_allowed = |c: &char| c.is_ascii_alphanumeric() || "._-".contains(*c);
     let host: String = host.chars().filter(is_allowed).collect();
+    let queue = holdfast_proto::names::worker_prefix(queue);
     let name = if host.is_empty() {
-        queue.to_owned()
+        queue
     } else {
         format!("{queue}-{host}")
     };
@@ -201,6 +202,7 @@ mod tests {
         assert_eq!(default_name("orders", "3f2a91c0", 1), "orders-3f2a91c0-1");
         assert_eq!(default_name("orders", "a b_ü.c", 17), "orders-ab_.c-17");
         assert_eq!(default_name("orders", "", 17), "orders-17");
+        assert_eq!(default_name("東京", "", 17), "worker-17");
         let long = default_name("orders", &"h".repeat(200), 4_711);
         assert_eq!(long.len(), NAME_BYTES_MAX);
         assert!(long.ends_with("h-4711"), "{long}");

@@ -14,10 +14,15 @@ mod schedules;
 pub mod spellings;
 pub mod steps;
 pub mod waits;
+pub mod wide_names;
 
 use std::fmt::Write as _;
 
-use holdfast_scheduler::{ids::RunId, reply::Rejected, values::run::KeySource};
+use sha2::{Digest, Sha256};
+
+use holdfast_scheduler::{
+    bounds::RUN_ID_BYTES_MAX, ids::RunId, reply::Rejected, values::run::KeySource,
+};
 
 use holdfast_proto::codes::{self, Code};
 
@@ -31,7 +36,7 @@ pub use replies::{
 };
 pub use requests::{
     advance, answer_wait, attach, attributes, change, complete_step, deploy, limit_name, name,
-    optional_request_id, progress, ramp, report, restart, restart_point, retire, retry,
+    optional_request_id, progress, queue, ramp, report, restart, restart_point, retire, retry,
     return_leases, run_id, save, set_limit, signal, start, token, version,
 };
 pub use schedules::schedule;
@@ -98,6 +103,9 @@ pub enum KeyPurpose {
 ///
 /// All attempts have the same key, whichever worker makes them, even after a change of leader or a
 /// restore. Two steps never share one. `namespace` is fixed when the cluster is formed.
+///
+/// Keys travel in headers, so they have only printable ASCII. An id with other characters is encoded. A `u` before the
+/// generation marks this, because another run may have the encoded text as its id.
 pub fn idempotency_key(
     namespace: &str,
     run: &RunId,
@@ -112,10 +120,34 @@ pub fn idempotency_key(
         KeyPurpose::Probe => ":probe",
         KeyPurpose::Undo => ":undo",
     };
+    if wide_names::is_wide_id(run.as_str()) {
+        let run = encoded_id(run.as_str());
+        return format!("{namespace}:{run}:u{generation}:{operation}{suffix}");
+    }
     // With enough room at once, the text is not copied while it grows.
     let mut key = String::with_capacity(namespace.len() + run.as_str().len() + 24);
     write!(key, "{namespace}:{run}:{generation}:{operation}{suffix}").expect("a text can grow");
     key
+}
+
+/// Percent-encodes an id. If it becomes longer than ids may be, its SHA-256 stands for it, because receivers limit the size
+/// of keys.
+fn encoded_id(id: &str) -> String {
+    let mut encoded = String::new();
+    for byte in id.bytes() {
+        if byte.is_ascii_graphic() && byte != b'%' {
+            encoded.push(char::from(byte));
+        } else {
+            write!(encoded, "%{byte:02X}").expect("a text can grow");
+        }
+    }
+    if encoded.len() > RUN_ID_BYTES_MAX {
+        encoded.clear();
+        for byte in Sha256::digest(id) {
+            write!(encoded, "{byte:02x}").expect("a text can grow");
+        }
+    }
+    encoded
 }
 
 #[cfg(test)]
@@ -142,5 +174,22 @@ mod tests {
         assert_eq!(key(3, KeyPurpose::Step), "ns:order-1:1:3");
         assert_ne!(key(3, KeyPurpose::Step), key(3, KeyPurpose::Undo));
         assert_ne!(key(3, KeyPurpose::Step), key(4, KeyPurpose::Step));
+    }
+
+    #[test]
+    fn the_keys_of_any_run_are_its_own_and_fit_into_a_header() {
+        let key = |id: &str| {
+            let source = KeySource {
+                generation: Generation(1),
+                operation: OperationNo(3),
+            };
+            idempotency_key("ns", &RunId::new(id).unwrap(), source, KeyPurpose::Step)
+        };
+        assert_eq!(key("a%20b"), "ns:a%20b:1:3");
+        assert_eq!(key("a b"), "ns:a%20b:u1:3");
+        assert_eq!(key("a%20b ü"), "ns:a%2520b%20%C3%BC:u1:3");
+        let long = ["a", "b"].map(|end| key(&format!("{}{end}", "東".repeat(66))));
+        assert_ne!(long[0], long[1]);
+        assert!(long.iter().all(|key| key.is_ascii() && key.len() < 100));
     }
 }

@@ -7,6 +7,8 @@ mod outcomes;
 mod run_order;
 mod sizes;
 
+use std::{borrow::Cow, fmt::Display};
+
 use bytes::Bytes;
 use twox_hash::XxHash3_64;
 
@@ -19,14 +21,14 @@ use holdfast_scheduler::{
         WorkflowFailure,
     },
     ids::{
-        AdvanceNo, BadName, DeliveryNo, Digest, Fence, LimitName, Name, OperationNo, ParentSpan,
-        ProcessId, Protocol, RequestId, RunId, SessionId, Token, Version,
+        AdvanceNo, DeliveryNo, Digest, Fence, LimitName, Name, OperationNo, ParentSpan, ProcessId,
+        Protocol, RequestId, RunId, SessionId, Token, Version,
     },
     time::{Millis, Timestamp},
     values::step::truncated_to,
 };
 
-use holdfast_proto::{json, trace::SpanContext, v1};
+use holdfast_proto::{json, names, trace::SpanContext, v1};
 
 use super::BadRequest;
 pub use attributes::attributes;
@@ -48,15 +50,20 @@ pub(super) fn invalid(field: &'static str, why: impl ToString) -> BadRequest {
 }
 
 /// The message has the text, because a worker registers many names at once.
-fn valid<T>(
+fn valid<'a, T, E: Display>(
     field: &'static str,
-    text: &str,
-    parse: impl Fn(&str) -> Result<T, BadName>,
+    text: &'a str,
+    parse: impl Fn(&'a str) -> Result<T, E>,
 ) -> Checked<T> {
     parse(text).map_err(|bad| match truncated_to(text, bounds::NAME_BYTES_MAX) {
         empty if empty.is_empty() => invalid(field, bad),
         text => invalid(field, format!("{bad}: {text:?}")),
     })
+}
+
+/// The normal form of a name that may come from data.
+fn name_from_data<'a>(field: &'static str, what: &str, text: &'a str) -> Checked<Cow<'a, str>> {
+    valid(field, text, |text| names::parse(what, text))
 }
 
 fn required<T>(field: &'static str, value: Option<T>) -> Checked<T> {
@@ -79,11 +86,15 @@ pub fn optional_request_id(text: &str) -> Checked<Option<RequestId>> {
 
 /// Accepts `~`, which marks the children of a run. Only [`start`] refuses it.
 pub fn run_id(text: &str) -> Checked<RunId> {
-    valid("run_id", text, RunId::new)
+    name_from_data("run_id", "a run id", text).map(|id| RunId::from_stored(&id))
 }
 
 pub fn name(field: &'static str, text: &str) -> Checked<Name> {
     valid(field, text, Name::new)
+}
+
+pub fn queue(field: &'static str, text: &str) -> Checked<Name> {
+    name_from_data(field, "the name of a queue", text).map(|name| Name::from_stored(&name))
 }
 
 pub fn start(request: &v1::StartRequest) -> Checked<Start> {
@@ -303,7 +314,7 @@ pub fn version(number: u32) -> Checked<Version> {
 }
 
 pub fn limit_name(field: &'static str, text: &str) -> Checked<LimitName> {
-    valid(field, text, LimitName::new)
+    name_from_data(field, "the name of a limit", text).map(|name| LimitName::from_stored(&name))
 }
 
 fn limit_spec(spec: &v1::LimitSpec) -> Checked<LimitSpec> {
@@ -349,7 +360,7 @@ pub fn attach(hello: &v1::Hello, protocol: Protocol) -> Checked<Attach> {
         session: (hello.session != 0).then_some(SessionId(hello.session)),
         process: valid("process", &hello.process, ProcessId::new)?,
         worker: name("name", &hello.name)?,
-        queue: name("queue", &hello.queue)?,
+        queue: queue("queue", &hello.queue)?,
         workflows,
         steps,
         limits,

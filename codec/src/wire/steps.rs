@@ -5,6 +5,7 @@ use std::fmt;
 use bytes::Bytes;
 
 use holdfast_proto::{
+    names,
     trace::TraceOrigin,
     v1::{self, attempt_outcome::Kind},
 };
@@ -18,8 +19,6 @@ use super::requests::{self, Checked, invalid};
 
 /// The protocol of workers that make single calls instead of opening a stream.
 pub const PROTOCOL: Protocol = large_payload::PROTOCOL;
-/// A default name contains the beginning of the queue's name.
-const QUEUE_IN_NAME_CHARS: usize = 100;
 
 /// The session of a worker as a text. It contains the process, so that a wrong number cannot name the
 /// session of another worker.
@@ -83,9 +82,8 @@ pub fn register(request: &v1::RegisterRequest, process: &str) -> Checked<Attach>
     if request.steps.is_empty() {
         return Err(invalid("steps", "name at least one step"));
     }
-    requests::name("queue", &request.queue)?; // by default, the name of the worker begins with it
     let name = if request.name.is_empty() {
-        let queue: String = request.queue.chars().take(QUEUE_IN_NAME_CHARS).collect();
+        let queue = names::worker_prefix(&request.queue);
         let process: String = process.chars().take(8).collect();
         format!("{queue}-{process}")
     } else {

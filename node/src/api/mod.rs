@@ -29,6 +29,7 @@ pub mod schedules;
 pub mod status;
 pub mod steps;
 pub mod waits;
+mod wide_names;
 pub mod work;
 pub mod workers;
 pub mod workflows;

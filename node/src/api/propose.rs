@@ -46,6 +46,7 @@ impl Api {
         T: Message + Default + 'static,
     {
         self.verify_proposal(partition, &command).await?;
+        self.verify_names(partition, &mut command).await?;
         let parts = large_payload::take_parts(&mut command);
         let error = match propose_with_parts(partition, command, &parts).await {
             Ok((Reply::Rejected(rejected), _)) => return Err(status::rejected(&rejected)),

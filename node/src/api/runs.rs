@@ -33,7 +33,7 @@ use holdfast_scheduler::{
 
 use self::{
     end::{deadline, subscribe},
-    filters::{filter, optional_workflow, step_filter},
+    filters::{filters, optional_workflow, step_filter},
     journal::Page,
     read::latest_time,
     watch::RunWatch,
@@ -133,7 +133,7 @@ impl RunsApi {
         request: Request<v1::ListRequest>,
     ) -> Result<Response<v1::ListReply>, Status> {
         let request = request.into_inner();
-        let (filter, caller) = (filter(&request)?, Caller::current());
+        let (filters, caller) = (filters(&request)?, Caller::current());
         let limit = pages::page_size(request.page_size);
         let (first, mut after) = pages::runs_start(&request.page_token)?;
         let mut reply = v1::ListReply::default();
@@ -141,10 +141,10 @@ impl RunsApi {
         let last = partitions.last().map_or(0, |partition| partition.number);
         for partition in partitions.iter().filter(|p| p.number >= first) {
             let room = limit - reply.runs.len();
-            let (filter, from) = (filter.clone(), after.take());
+            let (filters, from) = (filters.clone(), after.take());
             let freshness = freshness(partition.number, request.stale, None);
             let read = self.0.read(partition, freshness, move |rows| {
-                views::list(rows, &filter, &from, room)
+                views::list_any(rows, &filters, &from, room)
             });
             let ((page, next), position) = read.await?;
             reply.positions.push(position);

@@ -22,7 +22,7 @@ use holdfast_codec::wire::{
     self,
     steps::{self, LeaseName, SessionName},
 };
-use holdfast_proto::v1;
+use holdfast_proto::{names, v1};
 use holdfast_raft::{Freshness, Position, ProposeError};
 use holdfast_scheduler::{
     entry::{ClientCommand, Report},
@@ -56,7 +56,8 @@ impl StepsApi {
         &self,
         request: Request<v1::RegisterRequest>,
     ) -> Result<Response<v1::RegisterReply>, Status> {
-        let call = Call::new(request);
+        let mut call = Call::new(request);
+        call.message.queue = names::normalize(&call.message.queue).into_owned();
         let caller = Caller::current();
         caller.verify_queue(&call.message.queue)?;
         caller.verify_steps_alone(&call.message.queue)?;
@@ -177,6 +178,7 @@ impl StepsApi {
         let run = report.run.clone();
         let mut failed = wire::failed_attempts(slice::from_ref(&report.result));
         let mut report = ClientCommand::Report(report);
+        self.0.verify_names(partition, &mut report).await?;
         let parts = large_payload::take_parts(&mut report);
         let stored = partition.store_parts(&parts).await;
         stored.map_err(|error| refused(partition, &error))?;

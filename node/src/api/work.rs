@@ -29,7 +29,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use holdfast_codec::wire::{self, BadRequest, large, offers::HeldLeases, payloads::StepOutputs};
 use holdfast_proto::{
-    codes,
+    codes, names,
     parts::{PartReceiver, PartSender},
     v1::{self, from_worker::Message as FromWorker, to_worker::Message as ToWorker},
 };
@@ -80,11 +80,17 @@ impl WorkApi {
         request: Request<Streaming<v1::FromWorker>>,
     ) -> Result<Response<AttachStream>, Status> {
         let mut inbound = request.into_inner();
-        let hello = receive_hello(&mut inbound).await?;
+        let mut hello = receive_hello(&mut inbound).await?;
+        hello.queue = names::normalize(&hello.queue).into_owned();
         verify_limits(&hello)?;
         let partition = self
             .0
             .numbered_partition("hello.partition", hello.partition)?;
+        // The worker tries again after this refusal. `greet` refuses for good what is invalid.
+        if let Ok(attach) = wire::attach(&hello, Protocol::FIRST) {
+            let mut attach = ClientCommand::Attach(attach);
+            self.0.verify_names(&partition, &mut attach).await?;
+        }
         let level = self.0.level(&partition).await?;
         let protocol = agree_on_protocol(&hello, level);
         let mut held = held_leases(&hello).map_err(status::bad_request)?;
@@ -482,25 +488,30 @@ impl StreamReader {
             outcome: v1::AdvanceOutcome::Refused.into(),
             ..v1::Advanced::default()
         };
+        let refuse = |code: codes::Code, detail: String| {
+            let code = code.id.to_owned();
+            let refusal = v1::Advanced {
+                code,
+                detail,
+                ..refusal
+            };
+            self.stream
+                .send(Outgoing::Message(ToWorker::Advanced(refusal)));
+        };
         let advance = match self.decode_advance(message) {
             Ok(advance) => advance,
-            Err(error) => {
-                let refusal = v1::Advanced {
-                    detail: error.to_string(),
-                    code: error.code().id.to_owned(),
-                    ..refusal
-                };
-                return self
-                    .stream
-                    .send(Outgoing::Message(ToWorker::Advanced(refusal)));
-            }
+            Err(error) => return refuse(error.code(), error.to_string()),
         };
         let (run, fence, number) = (advance.run.clone(), advance.fence, advance.number.0);
         let stream = self.stream.clone();
         let partition = Arc::clone(&self.partition);
         let (children, starting) = (children::requested(&advance), children::starting(&advance));
         let mut failed = wire::failed_attempts(&advance.results);
-        self.propose(ClientCommand::Advance(advance), move |result| {
+        let mut command = ClientCommand::Advance(advance);
+        if let Err(refused) = self.api.verify_names(&partition, &mut command).await {
+            return refuse(codes::INVALID_INPUT, refused.message().to_owned());
+        }
+        self.propose(command, move |result| {
             if let Ok((Reply::Advanced(advanced), _)) = &result {
                 children::count_started(&partition.run_metrics, &children, advanced);
             } else {
@@ -552,7 +563,9 @@ impl StreamReader {
         let failed = wire::failed_attempts(slice::from_ref(&report.result)).pop();
         let stream = self.stream.clone();
         let partition = Arc::clone(&self.partition);
-        self.propose(ClientCommand::Report(report), move |result| {
+        let mut command = ClientCommand::Report(report);
+        drop(api.verify_names(&partition, &mut command).await); // an outcome always counts
+        self.propose(command, move |result| {
             let (outcome, at) = match result {
                 Ok((reply, at)) => (wire::report_outcome(&reply), Some(at)),
                 Err(ProposeError::NotLeader { .. } | ProposeError::Stopped) => {

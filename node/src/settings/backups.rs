@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use holdfast_proto::forms::duration;
+use holdfast_proto::{forms::duration, path};
 use holdfast_scheduler::{
     ids::Name,
     rows::{Fault, ReadRows, TypedRows},
@@ -127,6 +127,9 @@ pub fn describe(name: &str) -> (&'static str, &'static str) {
 /// Checks a value that is not empty.
 pub(super) fn verify(name: &str, value: &str) -> Result<(), String> {
     match name {
+        TO if !path::is_literal(value) => Err(format!(
+            "{value:?} has a ~, a variable or a space at an end, so nodes would understand it differently; write the whole path"
+        )),
         TO => value.parse::<Place>().map(drop),
         KEEP if value.eq_ignore_ascii_case(FOREVER) => Ok(()),
         KEEP => lifetime_in_cluster(value).map(drop),
@@ -207,7 +210,9 @@ mod tests {
         assert_eq!(verify(TO, "s3://backups/orders"), Ok(()));
         assert_eq!(verify(EVERY, "15m"), Ok(()));
         assert_eq!(verify(KEEP, "Forever"), Ok(()));
-        assert!(verify(TO, "backups").is_err());
+        for to in ["backups", "/mnt/$USER", "/mnt/backups\t"] {
+            assert!(verify(TO, to).is_err(), "{to}");
+        }
         assert!(verify(EVERY, "0s").is_err());
         assert!(verify(KEEP, "long").is_err());
     }

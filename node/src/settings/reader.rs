@@ -11,7 +11,7 @@ use std::{
 use holdfast_proto::{
     address::{self, split_list},
     api_key::unhex,
-    forms, json,
+    forms, json, path,
 };
 use holdfast_raft::{LogRetention, Profile, log::Durability};
 use holdfast_scheduler::{edit_distance::edit_distance, entry::KeyHash};
@@ -27,6 +27,8 @@ use super::{
 use crate::clock::millis;
 
 const BEAT_MIN: Duration = Duration::from_millis(50);
+/// The retention of a node whose own value is unclear.
+const CENTURY: Duration = Duration::from_hours(24 * 36_500);
 /// The lowest rate in bytes per second. A receiver gives up if a block of a snapshot takes too long.
 const SNAPSHOT_RATE_MIN: u64 = 1_000_000;
 
@@ -57,6 +59,7 @@ impl Overrides {
 pub(super) struct Reader {
     values: Sources,
     errors: Vec<String>,
+    unclear: Vec<String>,
     /// Whether the file could not be read. Settings that seem to be missing may be in it.
     lacks_file: bool,
 }
@@ -278,8 +281,48 @@ impl Reader {
         })
     }
 
+    /// Earlier releases have accepted `10` and `3M`, so these do not prevent a start.
     fn duration(&mut self, name: &'static str) -> Duration {
-        self.parse(name, Duration::from_secs(1), forms::duration)
+        let duration = self.parse(name, Duration::from_secs(1), forms::lenient_duration);
+        if let Some(why) = self.doubt_about(name) {
+            let taken = forms::duration_in_words(duration);
+            self.unclear.push(format!(
+                "{name}: {why}; until then, this node takes it for {taken}"
+            ));
+        }
+        duration
+    }
+
+    /// As `duration`, for the time after which data is deleted. An unclear one deletes nothing.
+    fn lifetime(&mut self, name: &'static str) -> Duration {
+        let Some(why) = self.doubt_about(name) else {
+            return self.parse(name, Duration::from_secs(1), lifetime);
+        };
+        self.unclear.push(format!(
+            "{name}: {why}; until then, nothing is deleted by this setting, unless the cluster has a value for it"
+        ));
+        CENTURY
+    }
+
+    /// Says why a duration can be read in several ways.
+    fn doubt_about(&self, name: &'static str) -> Option<String> {
+        let text = self.text(name);
+        forms::lenient_duration(&text).ok()?;
+        forms::duration(&text).err()
+    }
+
+    /// `None` for an empty value. An earlier release may have created a folder with a name such as `~`, which stays in use.
+    fn path(&mut self, name: &'static str) -> Option<PathBuf> {
+        let text = self.optional(name)?;
+        let found = self.parse(name, PathBuf::new(), |text| path::parse(text));
+        if found.as_os_str() == text.as_str() && !path::is_literal(&text) {
+            let whole = std::path::absolute(&found).unwrap_or_default();
+            self.unclear.push(format!(
+                "{name}: {:?} exists under exactly this name, which a shell reads in another way; stop the node, move it, and set the new path",
+                whole.display().to_string()
+            ));
+        }
+        Some(found)
     }
 
     fn profile(&mut self) -> Profile {
@@ -303,10 +346,9 @@ impl Reader {
     }
 
     fn retention(&mut self) -> Retention {
-        let mut read = |name| self.parse(name, Duration::from_secs(1), lifetime);
-        let completed = read("retention.completed");
-        let failed = read("retention.failed");
-        let ids = read("retention.ids");
+        let completed = self.lifetime("retention.completed");
+        let failed = self.lifetime("retention.failed");
+        let ids = self.lifetime("retention.ids");
         Retention {
             completed,
             failed,
@@ -387,7 +429,7 @@ impl Reader {
         });
         Settings {
             node,
-            data: PathBuf::from(self.text("node.data")),
+            data: self.path("node.data").unwrap_or_default(),
             listen,
             advertise,
             cluster_name: self.optional("cluster.name"),
@@ -409,7 +451,7 @@ impl Reader {
             backup: S3Settings {
                 endpoint: self.optional("backup.endpoint"),
                 region: self.optional("backup.region"),
-                credentials: self.optional("backup.credentials").map(PathBuf::from),
+                credentials: self.path("backup.credentials"),
             },
             log: self.parse("telemetry.log", String::new(), log_filter::parse),
             log_format: self.parse("telemetry.format", LogFormat::Auto, |text| {
@@ -427,13 +469,14 @@ impl Reader {
                 is_trusted: self.parse("clock.trusted", false, forms::flag),
                 ahead: self.duration("testing.clock_ahead"),
             },
-            chaos_tap: self.optional("testing.chaos_tap").map(PathBuf::from),
+            chaos_tap: self.path("testing.chaos_tap"),
             sync: if self.parse("testing.unsynced", false, forms::flag) {
                 Durability::Unsynced
             } else {
                 Durability::Synced
             },
             sources: self.values.clone(),
+            unclear: self.unclear.clone(),
         }
     }
 
@@ -532,9 +575,8 @@ pub(crate) fn snapshot_rate(text: &str) -> Result<u64, String> {
     Ok(rate)
 }
 
-/// Parses the time after which data is deleted. It needs a unit, because 7 would otherwise delete everything after 7
-/// seconds.
-pub(crate) fn lifetime(text: &str) -> Result<Duration, String> {
+/// Parses the time after which data is deleted. Even 0 needs a unit, because it stands for no limit elsewhere.
+fn lifetime(text: &str) -> Result<Duration, String> {
     if text.trim().parse::<f64>().is_ok() {
         return Err("expected a number with a unit, such as 12h, 7d or 4w".to_owned());
     }
@@ -545,25 +587,12 @@ pub(crate) fn lifetime(text: &str) -> Result<Duration, String> {
 /// at once.
 pub(crate) fn lifetime_in_cluster(text: &str) -> Result<Duration, String> {
     let lifetime = lifetime(text)?;
-    refuse_capital_m(text)?;
     if lifetime.is_zero() {
         return Err(format!(
             "{text} would delete everything at once; use a longer time, such as 7d, or 3650d to keep it for ten years"
         ));
     }
     Ok(lifetime)
-}
-
-/// Refuses `3M`, which is 3 minutes here and 3 months in other programs. In ISO 8601, `PT3M` is always 3 minutes.
-pub(super) fn refuse_capital_m(text: &str) -> Result<(), String> {
-    let is_iso = text.trim().starts_with(['P', 'p']);
-    let mut units = text.split(|c: char| !c.is_alphabetic());
-    if !is_iso && units.any(|unit| unit == "M") {
-        return Err(format!(
-            "{text} could mean minutes or months; write for example 3min or 90d"
-        ));
-    }
-    Ok(())
 }
 
 #[cfg(test)]

@@ -221,13 +221,23 @@ fn every_setting_for_tests_causes_a_warning() {
 }
 
 #[test]
-fn a_lifetime_in_minutes_that_looks_like_months_causes_a_warning() {
-    let warnings = |value: &str| {
-        let settings = Settings::load(&flags().set("retention.failed", value));
-        settings.unwrap().warnings()
-    };
-    assert!(warnings("3M")[0].starts_with("retention.failed: 3M could mean"));
-    assert!(warnings("3m").is_empty());
+fn a_node_with_an_unclear_retention_starts_and_deletes_nothing_and_names_it() {
+    let load = |value: &str| Settings::load(&flags().set("retention.failed", value)).unwrap();
+    for (value, cause) in [("3M", "could mean minutes"), ("7", "has no unit")] {
+        let settings = load(value);
+        let named = format!("retention.failed: \"{value}\" {cause}");
+        assert!(settings.warnings()[0].starts_with(&named), "{settings:?}");
+        let Retention { failed, ids, .. } = settings.retention;
+        assert!(failed.min(ids) >= Duration::from_hours(24 * 36_500));
+    }
+    assert!(load("3m").warnings().is_empty());
+}
+
+#[test]
+fn another_unclear_duration_keeps_its_meaning_and_is_named() {
+    let settings = Settings::load(&flags().set("lease.term", "10")).unwrap();
+    assert_eq!(settings.lease.term, Duration::from_secs(10));
+    assert!(settings.warnings()[0].ends_with("takes it for 10 seconds"));
 }
 
 #[test]
@@ -293,8 +303,8 @@ fn a_retention_of_ids_that_is_too_short_is_extended_and_prevents_no_start() {
 }
 
 #[test]
-fn a_retention_without_a_unit_is_refused_because_it_would_mean_seconds() {
-    let refused = errors(&flags().set("retention.completed", "7"));
+fn a_retention_of_0_needs_a_unit_because_it_deletes_everything() {
+    let refused = errors(&flags().set("retention.completed", "0"));
     assert!(refused[0].contains("7d"), "{refused:?}");
     let at_once = Settings::load(&flags().set("retention.completed", "0s"));
     assert_eq!(at_once.unwrap().retention.completed, Duration::ZERO);
@@ -343,8 +353,8 @@ fn a_damaged_file_never_panics_and_a_dump_is_read_back_as_the_same_settings() {
 
 #[test]
 fn a_path_of_any_letters_is_written_as_toml() {
-    let text = "node.id = 1\nnode.data = \"/a\\u0001 \\\"b\\\" \\n\"\n";
+    let text = "node.id = 1\nnode.data = \"/a\\u0308 \\\"b\\\" \\\\c\"\n";
     let settings = Settings::parse(text).unwrap();
     let again = Settings::parse(&settings.dump()).unwrap();
-    assert_eq!(again.data, Path::new("/a\u{1} \"b\" \n"));
+    assert_eq!(again.data, Path::new("/a\u{308} \"b\" \\c"));
 }

@@ -237,7 +237,7 @@ async fn an_invalid_request_is_refused_before_it_is_proposed_with_the_reason() {
         (Code::InvalidArgument, "HF3001".to_owned())
     );
     let invalid = (Code::InvalidArgument, "HF3002".to_owned());
-    for id in ["", "a~b", "a b", "x".repeat(500).as_str()] {
+    for id in ["", "a~b", "a\tb", "x".repeat(500).as_str()] {
         let refusal = cluster.refused_start(start(id)).await;
         assert_eq!(codes(&refusal), invalid, "{id}");
     }

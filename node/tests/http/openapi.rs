@@ -106,11 +106,12 @@ fn the_pattern_of_an_id_allows_every_run_id() {
     let parameters = &api["paths"]["/api/v1/runs/{id}"]["get"]["parameters"];
     let mut parameters = parameters.as_array().unwrap().iter();
     let id = parameters.find(|parameter| parameter["name"] == "id");
-    let pattern = format!("^[!-~]{{1,{RUN_ID_BYTES_MAX}}}$");
+    let pattern = format!(r"^[^\x00-\x1F\x7F-\x9F]{{1,{RUN_ID_BYTES_MAX}}}$");
     assert_eq!(id.unwrap()["schema"]["pattern"], pattern);
     for character in '\0'..='\u{ff}' {
         let is_valid = RunId::new(&character.to_string()).is_ok();
-        assert_eq!(is_valid, ('!'..='~').contains(&character), "{character:?}");
+        let is_excluded = matches!(character, '\0'..='\x1F' | '\x7F'..='\u{9F}');
+        assert_eq!(is_valid, !is_excluded, "{character:?}");
     }
 }
 

@@ -418,7 +418,7 @@ pub(super) async fn a_refused_answer_does_not_use_up_its_token(api: &TestApi) {
         let waits = &listed.has_status(200).body["waits"];
         assert_eq!(waits.as_array().unwrap().len(), count, "{run}: {waits}");
     }
-    for invalid in ["", "%C3%A4"] {
+    for invalid in ["", "a%09b"] {
         let refused = api.get(2, &format!("/waits?run={invalid}")).await;
         let refused = refused.has_problem(422, "HF3002");
         assert_eq!(refused.body["errors"][0]["field"], "run");

@@ -131,7 +131,7 @@ pub(super) async fn wrong_calls_of_workers_are_refused_with_the_field(api: &Test
         ),
         (
             "/steps/register",
-            json!({ "queue": "my images", "steps": ["resize"] }),
+            json!({ "queue": "my\timages", "steps": ["resize"] }),
             "queue",
         ),
         ("/steps/lease", json!({ "session": "painter" }), "session"),

@@ -11,10 +11,11 @@ use jiff::{
     tz::TimeZone,
 };
 
-use super::{decimal_times, duration};
+use super::{decimal_times, duration, is_number};
 
 /// Parses `2026-03-01T09:30:00Z` with any offset, `2026-03-01 09:30`, `2026-03-01` or `9:30` (today) in
-/// `zone`, a Unix time such as `1772357400`, a duration from now such as `2h`, or `now` and `2h ago`.
+/// `zone`, a Unix time such as `1772357400`, a duration from now such as `2h`, or `now` and `2h ago`. Any other
+/// number, such as `9.30` or `2130`, is refused.
 pub fn time(text: &str, zone: &TimeZone) -> Result<SystemTime, String> {
     let time = time_in(text, || Some(zone.clone()));
     time.ok_or_else(|| {
@@ -44,7 +45,7 @@ pub fn time_in(text: &str, zone: impl FnOnce() -> Option<TimeZone>) -> Option<Sy
     let now = SystemTime::now();
     match time_of_day(trimmed) {
         Some(time) => today_at(time, &zone()?, now),
-        None => relative_time(&trimmed.to_lowercase(), now),
+        None => relative_time(trimmed, now),
     }
 }
 
@@ -55,8 +56,7 @@ pub fn is_time_of_day(text: &str) -> bool {
 
 /// Whether a text is a time that depends on the current one, such as `2h`, `2h ago` or `now`.
 pub fn is_relative_time(text: &str) -> bool {
-    let text = text.trim();
-    unix_time(text).is_none() && relative_time(&text.to_lowercase(), SystemTime::now()).is_some()
+    relative_time(text.trim(), SystemTime::now()).is_some()
 }
 
 fn time_of_day(text: &str) -> Option<Time> {
@@ -86,20 +86,29 @@ fn with_two_digits_for_hours(text: &str) -> Cow<'_, str> {
     }
 }
 
-/// Parses `now`, `2h ago`, `2h` or `in 2h`, in lower case.
+/// Parses `now`, `2h ago`, `2h` or `in 2h`.
 fn relative_time(text: &str, now: SystemTime) -> Option<SystemTime> {
-    if text == "now" {
+    // The duration is taken from the text itself, because `M` is no `m`.
+    let words = text.to_ascii_lowercase();
+    if words == "now" {
         return Some(now);
     }
-    if let Some(age) = text.strip_suffix("ago") {
-        return now.checked_sub(duration(age).ok()?);
+    if let Some(age) = words.strip_suffix("ago") {
+        return now.checked_sub(duration(&text[..age.len()]).ok()?);
     }
-    let from_now = text.strip_prefix("in ").unwrap_or(text);
+    if is_number(text) {
+        return None; // also 0, which may stand for midnight or for no time
+    }
+    let from_now = if words.starts_with("in ") {
+        &text[3..]
+    } else {
+        text
+    };
     now.checked_add(duration(from_now).ok()?)
 }
 
 /// Parses the time since 1970, as programs print it: in seconds, milliseconds, microseconds or
-/// nanoseconds, perhaps with a fraction. As a duration it would be at least 31 years.
+/// nanoseconds, perhaps with a fraction.
 fn unix_time(text: &str) -> Option<Duration> {
     let (whole, _) = text.split_once('.').unwrap_or((text, ""));
     let unit_ns = match whole.len() {
@@ -140,7 +149,7 @@ mod tests {
     #[test]
     fn only_a_duration_and_now_depend_on_the_current_time() {
         assert!(
-            ["2h", "in 2H", "2h ago", "now", "30"]
+            ["2h", "in 2H", "2h ago", "now"]
                 .into_iter()
                 .all(is_relative_time)
         );
@@ -149,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_unix_time_is_not_a_duration_of_decades() {
+    fn a_number_is_a_time_only_if_it_has_the_digits_of_a_unix_time() {
         let expected = time("2026-03-01T09:30:00Z", &TimeZone::UTC);
         for text in [
             "1772357400",
@@ -163,7 +172,19 @@ mod tests {
         }
         let quarter_later = expected.map(|time| time + Duration::from_millis(250));
         assert_eq!(time("1772357400.25", &TimeZone::UTC), quarter_later);
-        assert!(time("30", &TimeZone::UTC).unwrap() > SystemTime::now());
+        for text in [
+            "0",
+            "30",
+            "9.30",
+            "2130",
+            "24122026",
+            "20261224093000",
+            "in 5",
+            "5 ago",
+        ] {
+            let refused = time(text, &TimeZone::UTC).unwrap_err();
+            assert!(refused.contains("is not a time"), "{refused}");
+        }
     }
 
     #[test]
@@ -215,7 +236,15 @@ mod tests {
         ] {
             assert_eq!(relative_time(text, now), Some(expected), "{text}");
         }
-        for text in ["ago", "yesterday", "2h later", "in"] {
+        for text in [
+            "ago",
+            "yesterday",
+            "2h later",
+            "in",
+            "3M",
+            "in 3M",
+            "3M ago",
+        ] {
             assert_eq!(relative_time(text, now), None, "{text}");
         }
         assert!(time("2H Ago", &TimeZone::UTC).unwrap() < SystemTime::now());

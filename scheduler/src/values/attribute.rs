@@ -25,11 +25,7 @@ impl Attribute {
         let (what, max) = ("text attribute", bounds::ATTRIBUTE_TEXT_BYTES_MAX);
         let len = text.len();
         match text.find('\0') {
-            Some(_) => Err(BadName::BadCharacter {
-                what,
-                allowed: "all others",
-                found: '\0',
-            }),
+            Some(_) => Err(BadName::ControlCharacter { what, found: '\0' }),
             None if len == 0 => Err(BadName::Empty { what }),
             None if len > max => Err(BadName::TooLong { what, len, max }),
             None => Ok(Self::Text(text.into())),

@@ -1,5 +1,7 @@
 //! Lists of runs that match a filter or have a certain status, newest first.
 
+use std::cmp::Reverse;
+
 use super::{Summary, run};
 use crate::{
     ids::{Name, RunId, Version},
@@ -65,6 +67,28 @@ pub fn list<R: ReadRows + ?Sized>(
         }
     }
     Ok((page, next))
+}
+
+/// As [`list`], for the runs that match any of these filters. No run may match two of them.
+pub fn list_any<R: ReadRows + ?Sized>(
+    rows: &R,
+    filters: &[Filter],
+    after: &PageStart,
+    limit: usize,
+) -> Result<(Vec<Summary>, PageStart), Fault> {
+    let place = |run: &Summary| (Reverse(run.started), run.id.clone());
+    let (mut page, mut ends) = (Vec::new(), Vec::new());
+    for filter in filters {
+        let (runs, next) = list(rows, filter, after, limit)?;
+        page.extend(runs);
+        ends.extend(next.map(|(started, id)| (Reverse(started), id)));
+    }
+    page.sort_by_key(place);
+    ends.extend(page.get(limit.saturating_sub(1)).map(place));
+    // Behind the first end, the runs of some filter are missing.
+    let end = ends.into_iter().min();
+    page.retain(|run| end.as_ref().is_none_or(|end| place(run) <= *end));
+    Ok((page, end.map(|(Reverse(started), id)| (started, id))))
 }
 
 type Candidates = (Vec<(Timestamp, RunId)>, PageStart);

@@ -187,3 +187,35 @@ fn an_error_about_a_row_names_an_attribute_without_its_value() {
     );
     assert_eq!(key.to_string(), "ByAttribute(customer, order-1)");
 }
+
+#[test]
+fn a_list_of_several_filters_has_each_of_their_runs_once_with_the_newest_first() {
+    let mut story = Story::new();
+    let city = |text| vec![(name("city"), Attribute::text(text).unwrap())];
+    let cities = [
+        "Bonn ", "Bonn ", "Bonn ", "Bonn", "Köln", "Bonn ", "Bonn", "Bonn",
+    ];
+    for (number, text) in cities.into_iter().enumerate() {
+        start_with(&mut story, &format!("order-{number}"), city(text));
+    }
+    let filters = ["Bonn", "Bonn "].map(|text| Filter {
+        attributes: city(text),
+        ..Filter::default()
+    });
+    let (mut expected, _) = views::list(&story.rows, &Filter::default(), &None, 9).unwrap();
+    expected.retain(|run| run.id.as_str() != "order-4");
+    let expected: Vec<RunId> = expected.into_iter().map(|run| run.id).collect();
+    for page_size in 1..9 {
+        let (mut ids, mut from) = (Vec::new(), None);
+        for _ in 0..9 {
+            let (page, next) = views::list_any(&story.rows, &filters, &from, page_size).unwrap();
+            assert!(page.len() <= page_size);
+            ids.extend(page.into_iter().map(|run| run.id));
+            from = next;
+            if from.is_none() {
+                break;
+            }
+        }
+        assert_eq!(ids, expected, "pages of {page_size}");
+    }
+}

@@ -6,6 +6,7 @@ mod offline;
 mod retention;
 mod runs;
 mod schedules;
+mod values;
 mod work;
 
 use std::time::Duration;

@@ -45,10 +45,10 @@ async fn a_run_is_started_once_with_an_id_and_invalid_arguments_are_refused() {
     );
     test.call("run start order @/no/such/file")
         .fails_with(2, "/no/such/file: No such file or directory (os error 2)");
-    test.call_args(&["run", "start", "order", "x", "--id", "a b"])
+    test.call_args(&["run", "start", "order", "x", "--id", "a\tb"])
         .fails_with(
             2,
-            "[HF3002] run_id: a run id may have letters without accents, digits and signs such as . _ - : @ / +, but no ' ': \"a b\"",
+            "[HF3002] run_id: a run id may have only printable characters, but has U+0009; remove it: \"a\\tb\"",
         );
     let no_json = "{id:1001}: it is not JSON: key must be a string at line 1 column 2; put the whole value in single quotes";
     test.call("run start order {id:1001}")
@@ -170,12 +170,12 @@ async fn an_attribute_that_cannot_be_stored_is_a_warning_on_the_run() {
     // A priority and warnings need the same feature level, and a start with a priority waits for it.
     let start = "run start order plain --id one --priority 1 --wait";
     test.call(&format!(
-        "{start} --attr gift+wrap=true --attr coupon= --attr express=true"
+        "{start} --attr gift\u{200b}wrap=true --attr coupon= --attr express=true"
     ))
-    .exits_with(0, &["run one starts without attribute gift+wrap: "]);
+    .exits_with(0, &["run one starts without attribute gift"]);
     let warnings = [
-        "warning  attribute gift+wrap was left out: its name contains '+', and ",
-        "warning  attribute coupon was left out: it has 0 bytes, and ",
+        "wrap was left out: its name may have only printable characters, but has U+200B",
+        "warning  attribute coupon was left out: its text must not be empty",
     ];
     let show = test.call("run show one");
     show.exits_with(0, &["attribute  express=true"]);

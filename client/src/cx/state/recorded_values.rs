@@ -10,7 +10,7 @@ use crate::{
     codec,
     digest::{self, Encoded},
     journal::{self, Digests, OperationKey},
-    notice,
+    names, notice, protocol,
 };
 
 impl WorkflowState {
@@ -44,9 +44,24 @@ impl WorkflowState {
         value
     }
 
+    /// Whether the journal has the value that the next call of `record` with this name returns.
+    pub(crate) fn has_next_record(&self, name: &str) -> bool {
+        let (inner, name) = (self.inner.borrow(), format!("cx.{name}"));
+        let key = OperationKey {
+            scope: inner.journal.scope(),
+            occurrence: inner.occurrences.get(&name).map_or(0, |last| last + 1),
+            name,
+        };
+        inner.journal.intents.contains_key(&key)
+    }
+
     pub(crate) fn publish<T: Serialize>(&self, view: &str, value: &T) {
         let key = self.next_key(&format!("view.{view}"));
-        let recordable = attribute::check_name(view).and_then(|()| self.encode_view(&key, value));
+        let recordable = if names::is_valid_name(view) {
+            self.encode_view(&key, value)
+        } else {
+            Err(names::NAME_RULE.to_owned())
+        };
         match recordable {
             Ok(encoded) => {
                 let digests = Digests::from(&encoded);
@@ -84,7 +99,9 @@ impl WorkflowState {
 
     pub(crate) fn set_attribute(&self, name: &str, value: Attribute) {
         let key = self.next_key(&format!("attribute.{name}"));
-        let checked = value.check(name).and_then(|()| self.count_attribute(name));
+        let checked = value
+            .check(name)
+            .and_then(|name| self.count_attribute(&name));
         if let Err(reason) = checked {
             return self.leave_out(&key, &reason);
         }
@@ -94,6 +111,12 @@ impl WorkflowState {
     }
 
     fn count_attribute(&self, name: &str) -> Result<(), String> {
+        if !names::is_valid_name(name) && self.protocol() < protocol::ACCEPTS_WIDE_NAMES {
+            return Err(format!(
+                "until all nodes are upgraded, {}",
+                names::NAME_RULE
+            ));
+        }
         let mut inner = self.inner.borrow_mut();
         if inner.attributes.len() >= ATTRIBUTES_MAX && !inner.attributes.contains(name) {
             return Err(attribute::too_many());

@@ -2,15 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_proto::v1;
-use holdfast_scheduler::{
-    bounds,
-    entry::Warning,
-    ids::{BadName, Name},
-    values::attribute::Attribute,
-};
+use holdfast_proto::{names, v1};
+use holdfast_scheduler::{bounds, entry::Warning, ids::Name, values::attribute::Attribute};
 
-use super::{Checked, name, required, valid};
+use super::{Checked, required, valid};
 
 /// The attributes of a new run. People only search by them, so one that cannot be stored does not
 /// prevent the start. It is left out with a warning: one with a bad name, an empty or very long
@@ -22,7 +17,7 @@ pub(super) fn labels(
     let mut labels: Vec<(Name, Attribute)> = Vec::new();
     for label in attributes {
         if let Err(bad) = check(&label) {
-            warnings.push(Warning::of_attribute(&label.name, &bad.to_string()));
+            warnings.push(Warning::of_attribute(&label.name, &bad));
             continue;
         }
         let (name, value) = attribute(label)?;
@@ -40,10 +35,10 @@ fn has_room(labels: &[(Name, Attribute)], name: &Name) -> bool {
     names.contains(name) || names.len() < bounds::ATTRIBUTES_PER_RUN_MAX
 }
 
-fn check(label: &v1::Attribute) -> Result<(), BadName> {
-    Name::new(&label.name)?;
+fn check(label: &v1::Attribute) -> Result<(), String> {
+    names::attribute_name(&label.name)?;
     if let Some(v1::attribute::Value::Text(text)) = &label.value {
-        Attribute::text(text)?;
+        names::attribute_text(text)?;
     }
     Ok(())
 }
@@ -57,7 +52,11 @@ pub(super) fn attribute(attribute: v1::Attribute) -> Checked<(Name, Attribute)> 
     let value = match required("attribute.value", attribute.value)? {
         Value::Flag(flag) => Attribute::Flag(flag),
         Value::Number(number) => Attribute::Number(number),
-        Value::Text(text) => valid("attribute.text", &text, Attribute::text)?,
+        Value::Text(text) => {
+            let text = valid("attribute.text", &text, names::attribute_text)?;
+            valid("attribute.text", &text, Attribute::text)?
+        }
     };
-    Ok((name("attribute.name", &attribute.name)?, value))
+    let name = valid("attribute.name", &attribute.name, names::attribute_name)?;
+    Ok((Name::from_stored(&name), value))
 }

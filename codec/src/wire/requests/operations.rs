@@ -16,7 +16,7 @@ use super::{
     Checked,
     attributes::attribute,
     children::child_spec,
-    invalid, limit_name, name, optional_span, required, run_id,
+    invalid, limit_name, name, optional_span, queue, required, run_id,
     sizes::{large_payload, payload},
     token,
 };
@@ -119,7 +119,9 @@ fn step_spec(step: v1::StepIntent) -> Checked<StepSpec> {
     }
     Ok(StepSpec {
         step: name("step.step", &step.step)?,
-        queue: optional("step.queue", &step.queue)?,
+        queue: (!step.queue.is_empty())
+            .then(|| queue("step.queue", &step.queue))
+            .transpose()?,
         input: large_payload("a step's input", step.input)?,
         retry: retry_policy(step.retry.unwrap_or_default())?,
         timeout: optional_span(step.timeout_ms),

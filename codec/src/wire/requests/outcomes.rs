@@ -1,6 +1,9 @@
 //! Reads how the attempts of workers have ended, whatever is wrong with their outcomes.
 
-use holdfast_proto::v1::{self, attempt_outcome::Kind};
+use holdfast_proto::{
+    names,
+    v1::{self, attempt_outcome::Kind},
+};
 use holdfast_scheduler::{
     entry::{AttemptOutcome, Report, StepResult},
     ids::{Fence, LimitName, OperationNo},
@@ -52,9 +55,9 @@ fn outcome(outcome: v1::AttemptOutcome) -> Checked<AttemptOutcome> {
             code: truncated(&failure.code),
             message: truncated(&failure.message),
         },
-        Kind::Throttled(throttled) => match LimitName::new(&throttled.limit) {
+        Kind::Throttled(throttled) => match names::parse("the name of a limit", &throttled.limit) {
             Ok(limit) => AttemptOutcome::Throttled {
-                limit,
+                limit: LimitName::from_stored(&limit),
                 after: Millis(throttled.after_ms),
                 message: truncated(&throttled.message),
             },

@@ -6,7 +6,7 @@ use holdfast_scheduler::{
     ids::{Priority, SerialKey},
 };
 
-use super::{Checked, invalid, valid};
+use super::{Checked, invalid, name_from_data};
 
 /// An empty key is refused. It would come from a variable that is not set, and the runs would not
 /// wait for each other.
@@ -15,9 +15,11 @@ pub(super) fn run_order(serial_key: Option<&str>, priority: i32) -> Checked<RunO
         let why = format!("{priority} is not between -{PRIORITY_MAX} and {PRIORITY_MAX}");
         return Err(invalid("priority", why));
     }
-    let serial_key = serial_key.map(|key| valid("serial_key", key, SerialKey::new));
+    let serial_key = serial_key.map(|key| name_from_data("serial_key", "a serial key", key));
     Ok(RunOrder {
-        serial_key: serial_key.transpose()?,
+        serial_key: serial_key
+            .transpose()?
+            .map(|key| SerialKey::from_stored(&key)),
         priority: Priority(priority),
     })
 }

@@ -11,14 +11,13 @@ fn a_refused_run_id_is_named_in_the_error() {
         run_id: id.into(),
         ..v1::StartRequest::default()
     };
-    for id in ["", "a b", "x~y", "Käse-7", &"x".repeat(201)] {
+    for id in ["", " ", "a\tb", "x~y", &"x".repeat(201)] {
         let refused = start(&request(id)).unwrap_err();
         assert!(refused.to_string().contains("run_id"), "{refused}");
     }
-    let accented = start(&request("Käse-7")).unwrap_err().to_string();
-    assert!(accented.contains("letters without accents"), "{accented}");
     for id in [
         "orders/1001",
+        "Käse 7",
         "signup/ada+shop@example.com",
         "nightly-2026-03-01T02:00:00+01:00",
     ] {
@@ -84,7 +83,7 @@ fn a_refused_serial_key_or_priority_is_named_in_the_error() {
         ..v1::StartRequest::default()
     };
     for (key, priority, field) in [
-        (Some("customer 7"), 0, "serial_key"),
+        (Some("customer\n7"), 0, "serial_key"),
         (Some(""), 0, "serial_key"),
         (None, 101, "priority"),
         (None, -101, "priority"),
@@ -131,7 +130,7 @@ fn an_attribute_that_cannot_be_stored_is_left_out_with_a_warning_and_the_run_sta
     let mut attributes = vec![
         attribute("coupon", Value::Text(String::new())),
         attribute("note", Value::Text("x".repeat(201))),
-        attribute("a b", Value::Flag(true)),
+        attribute("a=b", Value::Flag(true)),
     ];
     let numbered = (0..9).map(|n| attribute(&format!("a{n}"), Value::Number(n)));
     attributes.extend(numbered);
@@ -149,7 +148,7 @@ fn an_attribute_that_cannot_be_stored_is_left_out_with_a_warning_and_the_run_sta
     let names: Vec<&str> = command.attributes.iter().map(|(n, _)| n.as_str()).collect();
     assert_eq!(names, ["a0", "a1", "a2", "a3", "a4", "a5", "a6", "a7"]);
     let left_out = command.warnings.iter().map(|w| w.left_out.as_str());
-    let expected = ["gift", "coupon", "note", "a b", "a8"].map(|name| format!("attribute {name}"));
+    let expected = ["gift", "coupon", "note", "a=b", "a8"].map(|name| format!("attribute {name}"));
     assert_eq!(left_out.collect::<Vec<_>>(), expected);
     assert_eq!(command.warnings[4].reason, "a run has at most 8 attributes");
 }
@@ -220,7 +219,7 @@ fn an_attempt_is_over_even_if_its_outcome_cannot_be_recorded() {
         AttemptOutcome::Unsure(why) if why.contains("33554433 bytes")
     ));
     let throttled = Kind::Throttled(v1::Throttled {
-        limit: "stripe account".into(),
+        limit: "stripe\naccount".into(),
         after_ms: 30_000,
         message: "429 Too Many Requests".into(),
     });

@@ -166,9 +166,8 @@ fn add_pattern(parameter: &mut Parameter) {
     let pattern = match parameter.name.as_str() {
         "token" => "^[0-9A-Fa-f]{32}$",
         "step" => "^(#[0-9]{1,9}|[A-Za-z0-9._:@/-]{1,120})$",
-        // Run IDs travel in headers, so they have all printable characters of ASCII.
-        "id" => "^[!-~]{1,200}$",
-        _ => "^[A-Za-z0-9._:@/~*-]{1,200}$",
+        // The IDs of runs and the names of limits may come from data.
+        _ => r"^[^\x00-\x1F\x7F-\x9F]{1,200}$",
     };
     if parameter.parameter_in == ParameterIn::Path
         && let Some(RefOr::T(Schema::Object(schema))) = &mut parameter.schema

@@ -185,9 +185,14 @@ pub fn preferred_wait(headers: &HeaderMap) -> Option<Duration> {
     })
 }
 
-/// Parses a `wait`. Longer times are reduced to the limit.
+/// Parses a `wait`. Longer times are reduced to the limit. A number is in seconds, as RFC 7240 defines it for `Prefer`.
 pub fn parse_wait(text: &str) -> Result<Duration, Problem> {
-    let wait = forms::duration(text).map_err(|problem| Problem::field("wait", problem))?;
+    let wait = if forms::is_number(text) {
+        forms::lenient_duration(text)
+    } else {
+        forms::duration(text)
+    };
+    let wait = wait.map_err(|problem| Problem::field("wait", problem))?;
     Ok(wait.min(WAIT_MAX))
 }
 

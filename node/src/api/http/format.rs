@@ -19,7 +19,7 @@ use holdfast_raft::Clock;
 
 use crate::clock::{SystemClock, millis};
 
-/// A duration, a time or a setting in a request. Users often leave out the quotes of `30`, `0` and `true`, so these are accepted.
+/// A duration, a time or a setting in a request. Users often leave out the quotes of `0`, `true` and Unix times, so these are accepted.
 #[derive(Debug)]
 pub struct TextOrLiteral(pub String);
 
@@ -182,12 +182,13 @@ mod tests {
     }
 
     #[test]
-    fn a_duration_without_quotes_is_the_same_duration() {
+    fn a_number_without_quotes_is_read_like_one_with_quotes() {
         let read =
             |json| serde_json::from_str::<TextOrLiteral>(json).map(|text| parse_duration(&text));
-        for json in ["30", "\"30\"", "30.0", "\"30s\""] {
-            assert_eq!(read(json).unwrap(), Ok(30_000), "{json}");
+        for json in ["30", "\"30\"", "30.0"] {
+            assert!(read(json).unwrap().unwrap_err().contains("has no unit"));
         }
+        assert_eq!(read("\"30s\"").unwrap(), Ok(30_000));
         assert_eq!(read("0").unwrap(), Ok(0), "no timeout");
         assert!(read("-5").unwrap().is_err() && read("true").unwrap().is_err());
         assert!(read("null").is_err() && read("[30]").is_err());

@@ -3,11 +3,12 @@
 use tonic::Status;
 
 use holdfast_codec::{rows::status_from_number, wire};
-use holdfast_proto::v1;
+use holdfast_proto::{names, v1};
 use holdfast_scheduler::{
     ids::{Name, RunId, Version},
     reply::Status as RunStatus,
     steps::StepFilter,
+    values::attribute::Attribute,
     views::Filter,
 };
 
@@ -51,13 +52,30 @@ pub(super) fn optional_workflow(text: &str) -> Result<Option<Name>, Status> {
     Ok(Some(workflow))
 }
 
-pub(super) fn filter(request: &v1::ListRequest) -> Result<Filter, Status> {
+/// The filter of a request. Earlier releases have stored the texts of attributes as they were sent, so a second filter has
+/// them in that form, unless it is the normal one.
+pub(super) fn filters(request: &v1::ListRequest) -> Result<Vec<Filter>, Status> {
+    let normal = filter(request)?;
+    let mut as_sent = normal.clone();
+    for ((_, value), sent) in as_sent.attributes.iter_mut().zip(&request.attributes) {
+        if let Some(v1::attribute::Value::Text(text)) = &sent.value {
+            *value = Attribute::Text(text.as_str().into());
+        }
+    }
+    if as_sent.attributes == normal.attributes {
+        return Ok(vec![normal]);
+    }
+    Ok(vec![normal, as_sent])
+}
+
+fn filter(request: &v1::ListRequest) -> Result<Filter, Status> {
     let version = (request.version != 0).then_some(Version(request.version));
     if version.is_some() && request.workflow.is_empty() {
         return Err(status::invalid("version", "requires workflow as well"));
     }
     let attributes = wire::attributes(request.attributes.clone());
-    let parent = (!request.parent_run_id.is_empty()).then(|| RunId::new(&request.parent_run_id));
+    let parent = names::normalize(&request.parent_run_id);
+    let parent = (!request.parent_run_id.is_empty()).then(|| RunId::new(&parent));
     let parent = parent.transpose();
     let parent = parent.map_err(|problem| status::invalid("parent", problem))?;
     Ok(Filter {

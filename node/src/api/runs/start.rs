@@ -174,8 +174,14 @@ impl RunsApi {
             // A time may have passed already, which only the clock of the cluster decides.
             is_ready: start.at.is_none() && start.order.serial_key.is_none(),
         };
-        let command = ClientCommand::Start(start);
-        self.propose_run(partition, run, command, call)
+        let mut command = ClientCommand::Start(start);
+        async move {
+            self.0.verify_names(partition, &mut command).await?;
+            let warnings = warnings_of(&command);
+            let mut response = self.propose_run(partition, run, command, call).await?;
+            response.get_mut().warnings = warnings;
+            Ok(response)
+        }
     }
 
     /// Proposes a command that starts a run, and describes the run that it has started or found.
@@ -209,6 +215,18 @@ impl RunsApi {
         }
         Ok(response)
     }
+}
+
+/// Names the attributes that a start leaves out.
+fn warnings_of(command: &ClientCommand) -> Vec<v1::Warning> {
+    let ClientCommand::Start(start) = command else {
+        return Vec::new();
+    };
+    let warnings = start.warnings.iter().map(|warning| v1::Warning {
+        left_out: warning.left_out.clone(),
+        reason: warning.reason.clone(),
+    });
+    warnings.collect()
 }
 
 /// Waits until this replica has the run that the leader has started. Before that, it may have an earlier one with the
@@ -250,5 +268,6 @@ fn start_reply(
         created,
         run: None,
         status,
+        warnings: Vec::new(),
     })
 }

@@ -1,7 +1,5 @@
 //! Reads the settings for encrypted connections.
 
-use std::path::PathBuf;
-
 use holdfast_proto::tls::Files;
 
 use super::{Reader, choice};
@@ -47,9 +45,9 @@ impl Reader {
         }
         Some(TlsSettings {
             files: Files {
-                certificate: PathBuf::from(self.text("tls.certificate")),
-                key: self.optional("tls.key").map(PathBuf::from),
-                ca: PathBuf::from(self.text("tls.ca")),
+                certificate: self.path("tls.certificate").unwrap_or_default(),
+                key: self.path("tls.key"),
+                ca: self.path("tls.ca").unwrap_or_default(),
             },
             is_required: mode == Mode::Require,
             needs_client_certificates,

@@ -59,7 +59,7 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result<R
     Ok(Reply::Processed { count, has_more })
 }
 
-/// What stands for the ID of a deleted run. No run has such an ID, because it contains a space.
+/// What stands for the ID of a deleted run.
 pub fn digest_of(id: &str) -> RunId {
     let mut text = "sha256 ".to_owned();
     for byte in Sha256::digest(id) {

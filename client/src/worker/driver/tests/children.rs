@@ -105,7 +105,7 @@ fn a_detached_child_keeps_the_id_that_the_journal_has() {
 #[test]
 fn a_child_with_an_id_that_no_run_can_have_fails_and_its_parent_goes_on() {
     let named = async |cx: Cx| {
-        let attached = cx.child(SHIP, 1).id("order 7").await.unwrap_err();
+        let attached = cx.child(SHIP, 1).id("order\t7").await.unwrap_err();
         let detached = cx.child(SHIP, 1).detached().id("").await.unwrap_err();
         cx.step(A, 1).await?;
         Ok((attached.code, attached.message, detached.message))
@@ -115,8 +115,33 @@ fn a_child_with_an_id_that_no_run_can_have_fails_and_its_parent_goes_on() {
     assert_eq!(requested(&first), [refused[0], refused[1], "step a#0"]);
     let rows = vec![row_of(&first), delivery(1, vec![json_outcome(2, "1")])];
     let output = run_output(&replay(named, rows));
-    let expected = ["CHILD_ID_INVALID", "but no ' '", "must not be empty"];
+    let expected = ["CHILD_ID_INVALID", "U+0009", "must not be empty"];
     assert_contains(&output, &expected);
+}
+
+#[test]
+fn a_child_whose_id_an_earlier_release_has_refused_is_refused_in_every_replay() {
+    let named = async |cx: Cx| {
+        Ok(cx
+            .child(SHIP, 1)
+            .detached()
+            .id("Ko\u{308}ln 7")
+            .await
+            .is_ok())
+    };
+    let driver = |protocol| {
+        let driver = driver_of(named);
+        driver.state.set_protocol(protocol);
+        driver
+    };
+    let new = start(&mut driver(crate::protocol::ACCEPTS_WIDE_NAMES));
+    assert_eq!(requested_child(&new, 0).run_id, "K\u{f6}ln 7");
+    let mut old = start(&mut driver(crate::protocol::COMPOSES_OPERATIONS));
+    assert_eq!(run_output(&old), "false");
+    old.intents.truncate(1);
+    let mut upgraded = driver(crate::protocol::ACCEPTS_WIDE_NAMES);
+    let replayed = sent(upgraded.drive(drive(vec![row_of(&old)], vec![])));
+    assert_eq!(run_output(&replayed), "false");
 }
 
 #[test]

@@ -132,6 +132,32 @@ fn an_input_that_is_too_large_is_named_with_its_size_the_limit_and_the_remedy() 
 }
 
 #[test]
+fn a_step_or_a_map_with_an_invalid_limit_or_queue_fails_and_its_function_goes_on() {
+    let function = async |cx: Cx| {
+        let limit = cx.step(A, 1).limit("mail:a\nb").await.unwrap_err();
+        let queue = cx.step(A, 1).queue(&"ü".repeat(101)).await.unwrap_err();
+        let map = cx.map(A, [1, 2]).limit(" ").await.unwrap_err();
+        let items = cx.map(A, [1, 2]).limit("").settle().await?;
+        assert!(items.len() == 2 && items.iter().all(Result::is_err));
+        cx.step(B, 1).await?;
+        Ok([limit.code, limit.message, queue.message, map.message])
+    };
+    let first = start(&mut driver_of(function));
+    assert_eq!(
+        requested(&first)[3..],
+        ["record cx.refused_step#3", "step b#0"]
+    );
+    let rows = vec![row_of(&first), delivery(1, vec![json_outcome(4, "1")])];
+    let causes = [
+        "NAME_INVALID",
+        "U+000A",
+        "a queue has at most 200 bytes",
+        "a limit must not be empty",
+    ];
+    assert_contains(&run_output(&replay(function, rows)), &causes);
+}
+
+#[test]
 fn an_inline_step_cannot_be_sent_to_a_queue() {
     let inline = async |cx: Cx| Ok(cx.run("quote", async |_| Ok(1_u32)).queue("far").await?);
     let text = panic_message(&start(&mut driver_of(inline)));

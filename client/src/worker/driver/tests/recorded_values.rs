@@ -67,7 +67,7 @@ fn a_view_or_attribute_that_cannot_be_recorded_is_left_out_and_the_run_continues
         panic!("{first:?}");
     };
     let reason = String::from_utf8_lossy(reason);
-    assert_contains(&reason, &["left out: it has 0 bytes"]);
+    assert_contains(&reason, &["left out: its text must not be empty"]);
     // Corrected code, whose values can be recorded, fits the same journal.
     let corrected = async |cx: Cx| {
         cx.set_attribute("coupon", "SPRING");
@@ -106,7 +106,7 @@ fn a_value_that_is_left_out_is_reported_once_and_not_in_a_replay() {
     ];
     assert_eq!(left_out.collect::<Vec<_>>(), expected);
     let reason = &first.warnings[0].reason;
-    assert_contains(reason, &["it has 0 bytes, and 1 to 200 are allowed"]);
+    assert_contains(reason, &["its text must not be empty"]);
     let replayed = first_advance(vec![row_of(&first)], protocol::REPORTS_WARNINGS);
     assert!(replayed.warnings.is_empty() && replayed.diverged.is_none());
     let to_older_node = first_advance(vec![], protocol::TOLERATES_BAD_VALUES);

@@ -14,7 +14,8 @@ use holdfast_proto::{
 };
 
 /// Why an attribute with another value is left out.
-const NOT_STORED: &str = "only a text, a whole number of 64 bits, true or false can be stored; write other numbers in quotes";
+const NOT_STORED: &str =
+    "only a text, a number, true or false can be stored, and no list or object";
 
 /// The attributes of a new run. People only search by them, so a bad one never prevents the start.
 #[derive(Debug, Default)]
@@ -83,9 +84,12 @@ impl GivenAttributes {
     }
 }
 
+/// A number such as `12.5` becomes the text that it was written as, just as on the command line and in filters.
 fn parse(json: &str) -> Option<Attribute> {
+    let is_number = json.starts_with(|c: char| c.is_ascii_digit() || c == '-');
     let parsed = serde_json::from_str(json).ok();
-    parsed.or_else(|| parse_whole_float(json).map(Attribute::Number))
+    let parsed = parsed.or_else(|| parse_whole_float(json).map(Attribute::Number));
+    parsed.or_else(|| is_number.then(|| Attribute::Text(json.to_owned())))
 }
 
 /// Parses `4200.0`, as some languages write the number 4200.
@@ -128,12 +132,11 @@ mod tests {
             ("express".to_owned(), Attribute::Flag(true)),
             ("cents".to_owned(), Attribute::Number(4200)),
             ("sku".to_owned(), Attribute::Text("4200.0".into())),
+            ("price".to_owned(), Attribute::Text("19.95".into())),
+            ("id".to_owned(), Attribute::Text("1e3".into())),
         ]);
         assert_eq!(valid, expected);
-        assert_eq!(
-            left_out,
-            ["attribute id", "attribute price", "attribute tags"]
-        );
+        assert_eq!(left_out, ["attribute tags"]);
         for none in ["null", "{}", "[]"] {
             assert_eq!(given(none), (Attributes::new(), Vec::new()), "{none}");
         }

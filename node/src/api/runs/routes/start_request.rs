@@ -7,7 +7,7 @@ use holdfast_proto::{
     forms,
     resources::{
         attributes::Attributes,
-        runs::{Run, Status},
+        runs::{Run, Status, Warning},
     },
     v1,
 };
@@ -46,7 +46,7 @@ pub struct StartRequest {
     /// A signal that the run receives as it starts.
     #[schema(value_type = Option<StartSignal>)]
     signal: Option<Object<StartSignal>>,
-    /// Values to search by, at most eight.
+    /// Values to search by, at most eight. A number such as `12.5` is stored as a text.
     #[serde(default)]
     #[schema(value_type = Attributes)]
     attributes: GivenAttributes,
@@ -162,6 +162,10 @@ pub struct Started {
     status: Option<Status>,
     /// The ended run, if requested with `Prefer: wait` and if it ended in time.
     run: Option<Run>,
+    /// The attributes of this request that cannot be stored, each with the reason. Absent if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    warnings: Vec<Warning>,
 }
 
 impl From<v1::StartReply> for Started {
@@ -174,6 +178,7 @@ impl From<v1::StartReply> for Started {
             version: started.version,
             created: started.created,
             run: started.run.map(Run::from),
+            warnings: started.warnings.into_iter().map(Warning::from).collect(),
         }
     }
 }
