@@ -211,7 +211,7 @@ fn command_line_without_variables(is_ignored: fn(&OsStr) -> bool) -> clap::Comma
         let value = argument.get_env().and_then(env::var_os);
         value.is_some_and(|value| is_ignored(&value))
     };
-    Cli::command().mut_args(|argument| {
+    parse::with_paths(Cli::command()).mut_args(|argument| {
         if has_ignored_variable(&argument) {
             argument.env(None::<&'static str>)
         } else {

@@ -7,7 +7,10 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
-use holdfast_proto::v1::{self, intent, outcome};
+use holdfast_proto::{
+    names::{self, BYTES_MAX as ID_BYTES_MAX},
+    v1::{self, intent, outcome},
+};
 use twox_hash::XxHash3_64;
 
 use super::{operation::Operation, state::WorkflowState};
@@ -17,10 +20,8 @@ use crate::{
     error::ChildFailed,
     journal::{Digests, OperationKey},
     names::{Data, Workflow},
+    protocol,
 };
-
-/// The size of the longest id. Nodes have the same limit.
-const ID_BYTES_MAX: usize = 200;
 
 /// A child run that is about to start. Await it to start the run and to get its output.
 ///
@@ -54,6 +55,8 @@ struct NewRun {
     is_recorded: bool,
     /// Whether the function has got a failure, because no run can have the id.
     is_refused: bool,
+    /// Whether all releases accept the characters of the id as the function has written it.
+    is_plain: bool,
 }
 
 impl<O: Data> Child<O> {
@@ -88,6 +91,7 @@ impl<O: Data> Child<O> {
         operation.digests = digests;
         let run = NewRun {
             operation,
+            is_plain: is_plain(&id),
             id,
             is_recorded,
             is_refused: false,
@@ -102,8 +106,8 @@ impl<O: Data> Child<O> {
     /// because a child is always in the partition of its parent. A child that a replay finds in the journal keeps its
     /// id.
     ///
-    /// An id may have 200 letters, digits and signs, but no spaces or accents. With any other one, the child fails with
-    /// the code `CHILD_ID_INVALID`.
+    /// An id is any printable text of up to 200 bytes. With another one, the child fails with the code
+    /// `CHILD_ID_INVALID`.
     pub fn id(mut self, id: impl Into<String>) -> Self {
         self.run.set_id(id.into());
         self
@@ -143,9 +147,23 @@ impl NewRun {
 
     fn set_id(&mut self, id: String) {
         if !self.is_recorded {
+            self.is_plain = is_plain(&id);
+            let id = names::normalize(&id).into_owned();
             self.change(|child| child.run_id.clone_from(&id));
             self.id = id;
         }
+    }
+
+    /// Why the child cannot have its id. Nodes would refuse the whole Advance of its parent.
+    fn refusal(&self) -> Option<String> {
+        let state = &self.operation.state;
+        // If an earlier release has refused the id, the journal has its reason, and a replay gets that again.
+        let is_too_new = !self.is_plain
+            && (state.protocol() < protocol::ACCEPTS_WIDE_NAMES
+                || state.has_next_record("refused_child"));
+        let too_new = "until all nodes are upgraded, a run id has no spaces, and only the characters of ASCII";
+        let invalid = names::parse("a run id", &self.id).err();
+        invalid.or_else(|| is_too_new.then(|| too_new.to_owned()))
     }
 
     fn poll(&mut self, waker: &Waker) -> Poll<outcome::Kind> {
@@ -153,7 +171,7 @@ impl NewRun {
             return Poll::Pending; // no operation returns a second outcome
         }
         let is_new = !self.is_recorded && self.operation.entry.is_none();
-        let Some(reason) = refusal_of_id(&self.id).filter(|_| is_new) else {
+        let Some(reason) = is_new.then(|| self.refusal()).flatten() else {
             return self.operation.poll(waker);
         };
         self.is_refused = true;
@@ -187,29 +205,14 @@ impl Future for DetachedChild {
     }
 }
 
+fn is_plain(id: &str) -> bool {
+    id.bytes().all(|byte| byte.is_ascii_graphic())
+}
+
 fn recorded_id(state: &WorkflowState, key: &OperationKey) -> Option<String> {
     let inner = state.inner.borrow();
     let id = inner.journal.intents.get(key)?.value.as_ref()?;
     Some(String::from_utf8_lossy(id).into_owned())
-}
-
-/// Why no run can have this id. Nodes have the same rules, and refuse the whole Advance of a parent that breaks them.
-///
-/// The rules must not change, so that a replay has the same result.
-fn refusal_of_id(id: &str) -> Option<String> {
-    if id.is_empty() {
-        return Some("a run id must not be empty".to_owned());
-    }
-    let size = id.len();
-    if size > ID_BYTES_MAX {
-        return Some(format!(
-            "a run id has at most {ID_BYTES_MAX} bytes, this one has {size}; shorten it"
-        ));
-    }
-    let found = id.chars().find(|c| !c.is_ascii_graphic())?;
-    Some(format!(
-        "a run id may have letters without accents, digits and signs such as . _ - : @ / +, but no {found:?}"
-    ))
 }
 
 /// The id of a child without one of its own. The names of workflows have no `+`, so no two children of a run get the
@@ -230,10 +233,10 @@ fn shorten(mut id: String) -> String {
         return id;
     }
     let digest = format!("-{:016x}", XxHash3_64::oneshot(id.as_bytes()));
-    let kept = ID_BYTES_MAX - digest.len();
+    let kept = id.floor_char_boundary(ID_BYTES_MAX - digest.len());
     // The part before the first `~` decides the partition. If it is too long, the function has to choose an id.
     let keeps_partition = id.find('~').is_some_and(|end| end < kept);
-    if keeps_partition && id.is_char_boundary(kept) {
+    if keeps_partition {
         id.truncate(kept);
         id.push_str(&digest);
     }
@@ -308,17 +311,5 @@ mod tests {
             long_root.ends_with("~ship"),
             "an id that cannot be shortened stays, and is refused"
         );
-    }
-
-    #[cfg(feature = "testing")]
-    #[test]
-    fn the_rules_for_ids_are_those_of_nodes() {
-        use holdfast_scheduler::ids::RunId;
-        let text = "x".repeat(ID_BYTES_MAX + 1);
-        let (too_long, longest) = (text.as_str(), &text[1..]);
-        for id in ["a~b+c/d", longest, too_long, "", "a b", "Köln", "a\n"] {
-            let refused = RunId::new(id).err().map(|why| why.to_string());
-            assert_eq!(refusal_of_id(id), refused, "{id:?}");
-        }
     }
 }

@@ -189,6 +189,9 @@ impl<I: Data, O: Data> MapCall<I, O> {
 impl<I, O> MapCall<I, O> {
     /// Returns the outcome of the map, and those of its items.
     fn poll_items(&mut self, waker: &Waker) -> Poll<(outcome::Kind, Vec<Option<outcome::Kind>>)> {
+        if let Some(refusal) = self.operation.poll_refusal() {
+            return refusal.map(|failed| (failed.clone(), vec![Some(failed); self.inputs.len()]));
+        }
         let is_new = self.operation.entry.is_none();
         let map = self.operation.entry();
         if is_new {

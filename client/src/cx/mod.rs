@@ -13,6 +13,7 @@ mod operation;
 mod patched;
 mod payloads;
 mod race;
+mod refused_names;
 mod retry;
 mod state;
 mod step_body;

@@ -229,6 +229,7 @@ impl State {
                     created,
                     run: None,
                     status: status.into(),
+                    warnings: Vec::new(),
                 })
             }
             (other, _) => unreachable!("{other:?} is not a reply to a start or restart"),

@@ -107,9 +107,13 @@ async fn events(
     };
     let filter = Filter {
         types: parse_types(params.types.as_deref())?,
-        run: params.run,
+        run: params
+            .run
+            .map(|id| holdfast_proto::names::normalize(&id).into_owned()),
         workflow: params.workflow,
-        queue: params.queue,
+        queue: params
+            .queue
+            .map(|name| holdfast_proto::names::normalize(&name).into_owned()),
         caller: Caller::current(),
     };
     let reader = Reader::open(http, filter, &start)?;

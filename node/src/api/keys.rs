@@ -168,7 +168,13 @@ fn new_key(request: &v1::CreateKeyRequest) -> Result<NewKey, Status> {
         .and_then(|role| role_from_number(role).ok());
     let role =
         role.ok_or_else(|| status::invalid("role", "must be viewer, operator, worker or admin"))?;
-    let queues = names("queues", &request.queues)?;
+    let queues = request
+        .queues
+        .iter()
+        .map(|name| wire::queue("queues", name));
+    let queues = queues
+        .collect::<Result<Vec<_>, _>>()
+        .map_err(status::bad_request)?;
     if matches!(role, Role::Viewer | Role::Operator) && !queues.is_empty() {
         return Err(status::invalid(
             "queues",

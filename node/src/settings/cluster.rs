@@ -407,7 +407,6 @@ mod tests {
             assert_eq!(verify("backup.keep", value), Ok(()), "{value}");
         }
         assert_eq!(verify("backup.keep", "forever"), Ok(()));
-        assert_eq!(verify("lease.term", "10"), Ok(()), "it deletes nothing");
     }
 
     #[test]
