@@ -33,7 +33,7 @@ pub struct Start {
     #[arg(long, value_parser = parse::time)]
     at: Option<SystemTime>,
     /// Timeout of the whole run, e.g. 3d; 0 for none
-    #[arg(long, value_parser = forms::duration)]
+    #[arg(long, value_parser = forms::duration_or_seconds)]
     timeout: Option<Duration>,
     /// Attribute, e.g. customer=ada (repeatable)
     #[arg(long, value_parser = parse::attribute_of_new_run)]
@@ -44,7 +44,7 @@ pub struct Start {
     #[arg(long, value_enum, ignore_case = true)]
     if_ended: Option<IfEnded>,
     /// Wait for the result, for at most this time (30s)
-    #[arg(long, num_args = 0..=1, default_missing_value = "30s", value_parser = forms::duration)]
+    #[arg(long, num_args = 0..=1, default_missing_value = "30s", value_parser = forms::duration_or_seconds)]
     wait: Option<Duration>,
     /// Follow the run until it ends, like `run watch`
     #[arg(long, conflicts_with = "wait")]

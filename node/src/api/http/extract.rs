@@ -187,7 +187,8 @@ pub fn preferred_wait(headers: &HeaderMap) -> Option<Duration> {
 
 /// Parses a `wait`. Longer times are reduced to the limit.
 pub fn parse_wait(text: &str) -> Result<Duration, Problem> {
-    let wait = forms::duration(text).map_err(|problem| Problem::field("wait", problem))?;
+    let wait = forms::duration_or_seconds(text);
+    let wait = wait.map_err(|problem| Problem::field("wait", problem))?;
     Ok(wait.min(WAIT_MAX))
 }
 

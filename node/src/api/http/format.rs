@@ -112,7 +112,7 @@ pub fn parse_start(text: &str) -> Result<u64, String> {
 
 /// Parses a duration to milliseconds. On the wire, 0 stands for no duration.
 pub fn parse_duration(text: &str) -> Result<u64, String> {
-    forms::duration(text).map(millis)
+    forms::duration_or_seconds(text).map(millis)
 }
 
 /// Parses a rate to its count and the milliseconds in which it applies.
