@@ -28,6 +28,7 @@ pub mod collect_expired_runs;
 pub mod complete_step;
 pub mod completed_children;
 pub mod deploy;
+pub mod earlier_failures;
 pub mod ending;
 pub mod expire_leases;
 pub mod fire_due;

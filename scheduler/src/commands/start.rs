@@ -11,11 +11,12 @@ use crate::{
         answer_wait::delete_folded_tokens,
         change_run::delete::status_of_deleted,
         completed_children::refuse_if_undoable,
+        earlier_failures,
         idempotency::{self, CallIdentity, CallLookup},
         signal, store_part,
     },
     entry::{IfEnded, Signal, Start},
-    ids::{Digest, FeatureLevel, Generation, Name, Priority, RequestId, RunId},
+    ids::{Digest, FeatureLevel, Generation, Name, Priority, RequestId, RunId, Seq},
     index_rows, large_payload, levels,
     reply::{End, Rejected, Reply},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
@@ -191,10 +192,14 @@ fn start_or_attach_to<R: Rows>(
     }
     let generation = earlier.as_ref().map_or(1, |run| run.generation.0 + 1);
     let generation = Generation(generation);
-    if let Some(earlier) = earlier {
-        delete_earlier_generation(context, &earlier)?;
+    if let Some(earlier) = &earlier {
+        delete_earlier_generation(context, earlier)?;
     }
-    start_run(context, command, generation, &version)?;
+    // A start that corrects an input is no restart, and its id has to stay free for the next correction.
+    let restarted = earlier.filter(|run| {
+        run.journal_rows.0 > 1 || is_same_input(command, (run.digest, run.value_digest))
+    });
+    start_run(context, command, generation, &version, restarted.as_deref())?;
     Ok(Reply::Started {
         generation,
         version: version.version,
@@ -363,6 +368,7 @@ fn start_run<R: Rows>(
     command: &Start,
     generation: Generation,
     version: &VersionRow,
+    restarted: Option<&FinishedRun>,
 ) -> Result<(), Fault> {
     let now = context.now;
     let starts_at = command.at.filter(|at| *at > now);
@@ -382,6 +388,9 @@ fn start_run<R: Rows>(
     };
     if context.level >= levels::SECOND {
         run.add_warnings(&command.warnings);
+    }
+    if let Some(earlier) = restarted {
+        earlier_failures::note(context, &mut run, earlier, Seq(0))?;
     }
     let input = Key::Input(command.run.clone(), generation);
     context.put(input, Row::Bytes(command.input.clone()));
