@@ -35,7 +35,7 @@ use topology::{KnownNodes, Topology};
 pub(crate) use authorization::{Authorization, parse_key};
 pub(crate) use encryption::Encryption;
 #[cfg(feature = "testing")]
-pub(crate) use in_process::InProcess;
+pub(crate) use in_process::{InProcess, as_attempt, attempt_of};
 
 /// The time for a call, including all repetitions. An election takes a fraction of it.
 const CALL_WITHIN: Duration = Duration::from_secs(15);
@@ -175,7 +175,7 @@ impl Caller {
 
     /// A request with the API key of this client.
     pub(crate) fn request<M>(&self, message: M) -> Request<M> {
-        self.shared.connections.authorization.request(message)
+        self.shared.connections.request(message)
     }
 
     pub(crate) async fn channel(&self, address: &str) -> Result<Channel, ClientError> {

@@ -60,7 +60,7 @@ impl Connection {
 
 #[derive(Clone)]
 pub(super) struct Connections {
-    pub(super) authorization: Authorization,
+    authorization: Authorization,
     addresses: Arc<Mutex<HashMap<String, Address>>>,
     pub(super) encryption: Option<Encryption>,
     /// All addresses lead to this test cluster.
@@ -92,6 +92,16 @@ impl Connections {
             cluster: Some(cluster),
             ..Self::new(None, Authorization::default())
         }
+    }
+
+    /// Creates a request with the metadata that the cluster needs.
+    pub(super) fn request<M>(&self, message: M) -> tonic::Request<M> {
+        let request = self.authorization.request(message);
+        #[cfg(feature = "testing")]
+        if self.cluster.is_some() {
+            return super::in_process::with_attempt(request);
+        }
+        request
     }
 
     /// Connections to the same cluster in the same way, none of which is open yet.

@@ -12,12 +12,38 @@ use tokio::{
     sync::mpsc,
 };
 use tonic::{
+    Request,
     codegen::Service,
     transport::{self, Channel, Endpoint, Uri},
 };
 
 /// The number of bytes that a connection holds before its writer has to wait.
 const BUFFER_BYTES: usize = 256 * 1024;
+
+/// The metadata with which a call names the attempt that makes it.
+const ATTEMPT_KEY: &str = "holdfast-test-fence";
+
+tokio::task_local! {
+    static FENCE: u64;
+}
+
+/// Lets a test cluster know that the calls of this future come from the attempt with this fence.
+pub(crate) fn as_attempt<F: Future>(fence: u64, body: F) -> impl Future<Output = F::Output> {
+    FENCE.scope(fence, body)
+}
+
+/// The fence of the attempt that has made a call. `None` if the test itself has made it.
+pub(crate) fn attempt_of<M>(request: &Request<M>) -> Option<u64> {
+    let fence = request.metadata().get(ATTEMPT_KEY)?;
+    fence.to_str().ok()?.parse().ok()
+}
+
+pub(super) fn with_attempt<M>(mut request: Request<M>) -> Request<M> {
+    if let Ok(fence) = FENCE.try_with(|fence| *fence) {
+        request.metadata_mut().insert(ATTEMPT_KEY, fence.into());
+    }
+    request
+}
 
 /// Sends the other end of each connection to the test cluster.
 #[derive(Clone)]

@@ -20,7 +20,7 @@ use holdfast_scheduler::{
     commands::restart_run::plan::preview_restart,
     entry::{ClientCommand, Command, RunAction, Start},
     explain,
-    ids::{RunId, Seq, Version},
+    ids::{Fence, RunId, Seq, Version},
     leader::Input,
     reply::{Rejected, Reply},
     rows::Fault,
@@ -36,32 +36,41 @@ use super::{
 };
 
 impl Node {
-    /// Answers the call of this path, such as `Runs/Start`.
+    /// Answers the call of this path, such as `Runs/Start`. If a step makes it, `attempt` is its fence.
     pub(super) async fn answer(
         self: &Arc<Self>,
         call: &str,
         request: Bytes,
+        attempt: Option<Fence>,
     ) -> Result<Bytes, Status> {
         Ok(match call {
-            "Runs/Start" => encode(&self.start(decode(request)?).await?),
+            "Runs/Start" => encode(&self.start(decode(request)?, attempt).await?),
             "Runs/Result" => {
                 let v1::ResultRequest {
                     run_id, wait_ms, ..
                 } = decode(request)?;
                 let wait = Duration::from_millis(wait_ms);
-                encode(&self.wait_for_end(&run_id_of(&run_id)?, wait).await?)
+                encode(
+                    &self
+                        .wait_for_end(&run_id_of(&run_id)?, wait, attempt)
+                        .await?,
+                )
             }
             _ => self.with(|state| state.answer(call, request))?,
         })
     }
 
-    async fn start(self: &Arc<Self>, request: v1::StartRequest) -> Result<v1::StartReply, Status> {
+    async fn start(
+        self: &Arc<Self>,
+        request: v1::StartRequest,
+        attempt: Option<Fence>,
+    ) -> Result<v1::StartReply, Status> {
         let wait = Duration::from_millis(request.wait_ms);
         let start = wire::start(&request).map_err(bad_request)?;
         let id = start.run.clone();
         let mut reply = self.with(|state| state.start(start))?;
         if !wait.is_zero() {
-            let run = self.wait_for_end(&id, wait).await?.run;
+            let run = self.wait_for_end(&id, wait, attempt).await?.run;
             if let Some(summary) = run.as_ref().and_then(|run| run.summary.as_ref()) {
                 // A later generation may have begun since the first call with this key.
                 reply.generation = summary.generation;
@@ -78,7 +87,12 @@ impl Node {
         self: &Arc<Self>,
         id: &RunId,
         wait: Duration,
+        attempt: Option<Fence>,
     ) -> Result<v1::GetReply, Status> {
+        if let Some(fence) = attempt {
+            self.wait_in_step(fence, id, wait).await;
+            return self.with(|state| state.describe(id, &v1::GetRequest::default()));
+        }
         // Clients repeat this call until the run has ended.
         let asked = |state: &mut State| *state.awaited.entry(id.clone()).or_insert(Instant::now());
         let (begin, until) = (self.with(asked), Instant::now() + wait);
@@ -264,6 +278,10 @@ impl State {
     pub(super) fn run(&self, id: &RunId) -> Result<AnyRun, Status> {
         let run = views::run(&self.rows, id).expect(READABLE);
         run.ok_or_else(|| refused_by_core(&Rejected::NoSuchRun(id.clone())))
+    }
+
+    pub(super) fn is_open(&self, id: &RunId) -> bool {
+        self.run(id).is_ok_and(|run| !run.status().is_final())
     }
 
     fn has_ended(&self, id: &RunId) -> bool {

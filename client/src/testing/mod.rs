@@ -36,7 +36,7 @@
 //!
 //! So send signals before you wait for the result, or first call `advance` up to the moment at which they have to
 //! arrive. Steps are your own code. They run in real time, and so do their timeouts. Missing heartbeats are not
-//! noticed.
+//! noticed. The clock stands still while a step runs, unless the step waits for the result of another run.
 //!
 //! # Waits that would never end
 //!

@@ -8,6 +8,7 @@ use std::{
 
 use bytes::Bytes;
 use futures::FutureExt;
+use holdfast_scheduler::ids::{Fence, RunId};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -110,6 +111,24 @@ impl Node {
             }
             drop(tokio::time::timeout(CHECK_EVERY, changes.changed()).await);
         }
+    }
+
+    /// Lets an attempt wait for the end of a run. Time may move meanwhile, but only the test moves it.
+    pub(super) async fn wait_in_step(self: &Arc<Self>, fence: Fence, run: &RunId, wait: Duration) {
+        /// Ends the wait, also if the step gives up its call.
+        struct Waiting<'a>(&'a Arc<Node>, (Fence, RunId));
+        impl Drop for Waiting<'_> {
+            fn drop(&mut self) {
+                self.0.with(|state| state.waiting_steps.remove(&self.1));
+            }
+        }
+        let waiting = Waiting(self, (fence, run.clone()));
+        self.with(|state| state.waiting_steps.insert(waiting.1.clone()));
+        let mut changes = self.changes.subscribe();
+        let ended = async {
+            while self.with(|state| state.is_open(run)) && changes.changed().await.is_ok() {}
+        };
+        _ = tokio::time::timeout(wait, ended).await;
     }
 
     /// Starts a worker as the process with this id.

@@ -15,7 +15,7 @@ use holdfast_proto::{
     LARGE_MESSAGE_BYTES_MAX,
     v1::{self, from_worker::Message as FromWorker},
 };
-use holdfast_scheduler::ids::SessionId;
+use holdfast_scheduler::ids::{Fence, SessionId};
 use hyper_util::{
     rt::{TokioExecutor, TokioIo},
     server::conn::auto::Builder,
@@ -32,6 +32,7 @@ use tonic::{
 };
 
 use super::node::Node;
+use crate::call::attempt_of;
 
 const PACKAGE: &str = "/holdfast.v1.";
 /// The only call that is a stream.
@@ -94,7 +95,8 @@ impl UnaryService<Bytes> for Call {
     fn call(&mut self, request: Request<Bytes>) -> Self::Future {
         let (node, call) = (Arc::clone(&self.node), std::mem::take(&mut self.call));
         Box::pin(async move {
-            let answer = node.answer(&call, request.into_inner()).await?;
+            let attempt = attempt_of(&request).map(Fence::from_wire);
+            let answer = node.answer(&call, request.into_inner(), attempt).await?;
             Ok(Response::new(answer))
         })
     }

@@ -4,7 +4,7 @@
 //! is decided by the same functions as on real nodes.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     time::Instant,
 };
 
@@ -15,7 +15,7 @@ use holdfast_scheduler::{
     commands::admit_waiters::AdmissibleWaiters,
     effect::Effect,
     entry::{BecomeLeader, Body, ClientCommand, Command, Entry, LeaderCommand},
-    ids::{Epoch, LimitName, LogIndex, Name, NodeId, RunId, SessionId},
+    ids::{Epoch, Fence, LimitName, LogIndex, Name, NodeId, RunId, SessionId},
     large_payload,
     leader::{CommandOutcome, Input, LeaderCore, LeaseTimes, Output},
     levels,
@@ -59,6 +59,8 @@ pub(super) struct State {
     pub(super) last_change: Instant,
     /// The runs whose results the test has requested, with the time of the first request.
     pub(super) awaited: BTreeMap<RunId, Instant>,
+    /// The attempts that wait for the results of runs.
+    pub(super) waiting_steps: BTreeSet<(Fence, RunId)>,
     /// The workers that have a connection.
     pub(super) links: BTreeMap<SessionId, Link>,
     /// When the leases of workers without a connection end.
@@ -92,6 +94,7 @@ impl State {
             version: 0,
             last_change: Instant::now(),
             awaited: BTreeMap::new(),
+            waiting_steps: BTreeSet::new(),
             links: BTreeMap::new(),
             silent: BTreeMap::new(),
             processes: BTreeMap::new(),

@@ -3,9 +3,13 @@
 use std::time::Duration;
 
 use holdfast_scheduler::{
+    entry::Work,
+    ids::Fence,
     leader::{Input, LeaderView},
+    rows::TypedRows,
     schedules,
     time::Timestamp,
+    values::step::Step,
     views::{self, AnyRun},
 };
 
@@ -19,11 +23,40 @@ const EXPLAINED_MAX: usize = 5;
 impl State {
     /// Whether nothing happens before time moves, or before the test does something.
     pub(super) fn is_at_rest(&self) -> bool {
-        let mut leases = self.indexes.leases.keys();
-        let is_any_worker_busy = leases.any(|session| !self.silent.contains_key(session));
-        let has_untaken_work =
-            self.leader.view().ready_count() > 0 && self.last_change.elapsed() < TAKEN_WITHIN;
+        let is_any_worker_busy = self.leases().any(|(fence, work)| !self.waits(fence, work));
+        // A driver whose steps wait may still be about to request more.
+        let may_take_work = self.leader.view().ready_count() > 0 || self.leases().next().is_some();
+        let has_untaken_work = may_take_work && self.last_change.elapsed() < TAKEN_WITHIN;
         !(self.is_worker_starting() || is_any_worker_busy || has_untaken_work)
+    }
+
+    /// The leases of the workers that are alive.
+    fn leases(&self) -> impl Iterator<Item = (Fence, &Work)> {
+        let sessions = self.indexes.leases.iter();
+        let alive = sessions.filter(|(session, _)| !self.silent.contains_key(session));
+        let leases = alive.flat_map(|(_, leases)| leases);
+        leases.map(|(fence, (work, _))| (*fence, work))
+    }
+
+    /// Whether a worker holds a lease only because a step waits for the result of another run.
+    fn waits(&self, fence: Fence, work: &Work) -> bool {
+        if self.waiting_steps.is_empty() {
+            return false;
+        }
+        let Work::Run(id) = work else {
+            let mut waiting = self.waiting_steps.iter();
+            return waiting.any(|(attempt, run)| *attempt == fence && self.is_open(run));
+        };
+        let run = self.rows.run(id).expect(READABLE);
+        let Some((run, drive)) = run.as_ref().and_then(|run| Some((run, run.drive?))) else {
+            return false;
+        };
+        // A driver keeps its lease while its steps run. Those have leases of their own.
+        let has_step = self.leases().any(|(_, work)| match work {
+            Work::Step(of, step) => of == id && run.step(*step).is_some_and(Step::is_local),
+            Work::Run(_) | Work::Undo(..) => false,
+        });
+        has_step && drive.seen == drive.delivery
     }
 
     fn is_worker_starting(&self) -> bool {

@@ -24,6 +24,7 @@ use holdfast_proto::{
 use parking_lot::Mutex;
 use tokio::{runtime::Handle, sync::Notify};
 use tokio_util::sync::CancellationToken;
+use tracing::{Instrument, field};
 
 use super::{
     assignment::{AssignedBy, Assignment, ReadOutput},
@@ -207,10 +208,23 @@ impl Executor {
             let outcome = run_body(assignment, cx, stop, protocol).await;
             self.encode_output(outcome, assignment, protocol)
         };
+        #[cfg(feature = "testing")]
+        let running = crate::call::as_attempt(assignment.grant.fence, running);
+        let (item, attempt) = (assignment.body.item, assignment.grant.attempt);
+        let span = tracing::info_span!(
+            "attempt",
+            run,
+            step = &**step,
+            item,
+            attempt,
+            outcome = field::Empty
+        );
         // The body of a stopped attempt is dropped, and its destructors or the codec may panic. The attempt is over all
         // the same.
-        let outcome = AssertUnwindSafe(running).catch_unwind().await;
+        let running = AssertUnwindSafe(running.instrument(span.clone()));
+        let outcome = running.catch_unwind().await;
         let mut outcome = outcome.unwrap_or_else(|panic| panicked(&*panic));
+        span.record("outcome", outcome_name(&outcome));
         cut_texts(&mut outcome);
         if !matches!(outcome, Kind::Done(_)) {
             saver.send_progress(); // before the outcome, because the next attempt may begin at once

@@ -2,6 +2,8 @@
 
 use std::time::SystemTime;
 
+use holdfast::Status;
+
 use super::*;
 
 const NAP: Workflow<u32, u64> = Workflow::new("nap");
@@ -115,4 +117,53 @@ async fn a_wait_that_cannot_end_fails_with_its_reason() {
     let error = error.unwrap_err().to_string();
     let reason = "in the test cluster: run stuck-1: waiting for approval";
     assert!(error.contains(reason), "{error}");
+}
+
+const VISIT: Workflow<bool, u64> = Workflow::new("visit");
+const AWAIT_NAP: Step<(), u64> = Step::new("await-nap");
+
+/// Its step, which is registered or a closure, waits for a run that sleeps for two days.
+async fn visit_cluster() -> (TestCluster, Client) {
+    async fn await_nap(cx: StepCx, (): ()) -> StepResult<u64> {
+        Ok(cx.app::<Client>().start(NAP, "nap-1", 2).result().await?)
+    }
+    let visit = async |cx: Cx, is_closure: bool| {
+        Ok(if is_closure {
+            cx.run("await-nap", |cx| await_nap(cx, ())).await?
+        } else {
+            cx.step(AWAIT_NAP, ()).await?
+        })
+    };
+    let cluster = TestCluster::new();
+    let client = cluster.client();
+    let worker = Worker::new(&client, "naps")
+        .app(client.clone())
+        .workflow(NAP, nap)
+        .workflow(VISIT, visit)
+        .step(AWAIT_NAP, await_nap);
+    cluster.spawn(worker).await;
+    (cluster, client)
+}
+
+#[tokio::test]
+async fn time_passes_while_a_step_waits_for_the_result_of_another_run() {
+    for is_closure in [false, true] {
+        let (cluster, client) = visit_cluster().await;
+        let begin = cluster.now();
+        let slept = client.start(VISIT, "visit-1", is_closure).result().await;
+        assert_eq!(slept.unwrap(), 2 * 86_400);
+        assert_eq!(cluster.now(), begin + 2 * DAY);
+    }
+}
+
+#[tokio::test]
+async fn a_step_that_waits_for_another_run_does_not_move_the_clock_itself() {
+    let (cluster, client) = visit_cluster().await;
+    let begin = cluster.now();
+    let visit = client.start(VISIT, "visit-1", false).await.unwrap();
+    cluster.advance(DAY).await;
+    assert_eq!(cluster.now(), begin + DAY);
+    assert_eq!(visit.status().await.unwrap(), Status::Running);
+    cluster.advance(DAY).await;
+    assert_eq!(visit.status().await.unwrap(), Status::Completed);
 }
