@@ -5,14 +5,16 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     pin::Pin,
     sync::{
-        Arc,
+        Arc, LazyLock,
         atomic::{AtomicBool, Ordering},
     },
     task::{Context, Poll, Wake, Waker},
 };
 
 use bytes::Bytes;
-use tracing::dispatcher;
+use tracing::{
+    Dispatch, Event, Metadata, Subscriber, dispatcher, level_filters::LevelFilter, span,
+};
 
 use crate::{
     cx::WorkflowState,
@@ -21,6 +23,10 @@ use crate::{
 
 /// How often a function that wakes itself is polled in a row. No combinator needs that many polls.
 const POLLS_MAX: usize = 1_000;
+
+/// Gets the events of replays. With `Dispatch::none`, `tracing` would disable a log statement for the rest of the
+/// process if a replay is the first to reach it.
+static SILENCE: LazyLock<Dispatch> = LazyLock::new(|| Dispatch::new(Silence));
 
 /// A running workflow function. Its output is JSON.
 pub(crate) type WorkflowFuture = Pin<Box<dyn Future<Output = Result<Bytes, Fail>>>>;
@@ -51,6 +57,26 @@ impl Wake for WakeFlag {
     fn wake(self: Arc<Self>) {
         self.0.store(true, Ordering::Relaxed);
     }
+}
+
+/// Unlike `NoSubscriber`, it does not make `tracing` consider the levels that the program has turned off.
+struct Silence;
+
+impl Subscriber for Silence {
+    fn enabled(&self, _: &Metadata<'_>) -> bool {
+        false
+    }
+    fn max_level_hint(&self) -> Option<LevelFilter> {
+        Some(LevelFilter::OFF)
+    }
+    fn new_span(&self, _: &span::Attributes<'_>) -> span::Id {
+        span::Id::from_u64(1)
+    }
+    fn record(&self, _: &span::Id, _: &span::Record<'_>) {}
+    fn record_follows_from(&self, _: &span::Id, _: &span::Id) {}
+    fn event(&self, _: &Event<'_>) {}
+    fn enter(&self, _: &span::Id) {}
+    fn exit(&self, _: &span::Id) {}
 }
 
 impl WorkflowFunction {
@@ -92,7 +118,7 @@ impl WorkflowFunction {
             let mut poll = || catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(&mut cx)));
             // The original execution has logged what a replay logs again.
             if state.inner.borrow().journal.is_replaying() {
-                dispatcher::with_default(&dispatcher::Dispatch::none(), poll)
+                dispatcher::with_default(&SILENCE, poll)
             } else {
                 poll()
             }
