@@ -6,6 +6,9 @@ use holdfast_proto::v1;
 
 use crate::time::millis;
 
+/// The time of a commit on a slow disk, or between distant nodes.
+const SLOW_COMMIT_MS: u64 = 50;
+
 /// A rate and concurrency limit, which steps use with [`Call::limit`](crate::Call::limit). See
 /// [`Worker::limit`](crate::Worker::limit).
 ///
@@ -22,7 +25,8 @@ use crate::time::millis;
 pub struct LimitSpec(v1::LimitSpec);
 
 impl LimitSpec {
-    /// Admits this number of steps in each period.
+    /// Admits this number of steps in each period, one at a time. Rates above 20 per second also need a
+    /// [`burst`](Self::burst).
     pub fn rate(count: u32, per: Duration) -> Self {
         Self(v1::LimitSpec {
             rate_count: count,
@@ -49,7 +53,10 @@ impl LimitSpec {
         })
     }
 
-    /// Admits up to this number of steps at once after a time with fewer steps.
+    /// Admits up to this number of steps at once after a time with fewer steps. The default is 1.
+    ///
+    /// One commit of the cluster admits at most this number of steps. To reach a high rate, set it to the number of steps
+    /// in 50 ms or more.
     #[must_use]
     pub fn burst(mut self, n: u32) -> Self {
         self.0.burst = n;
@@ -61,6 +68,18 @@ impl LimitSpec {
     pub fn concurrency(mut self, n: u32) -> Self {
         self.0.concurrency = n;
         self
+    }
+
+    /// Warns that the cluster may not reach the rate of a limit, because its burst is too small.
+    #[doc(hidden)]
+    pub fn explain_small_burst(name: &str, spec: &v1::LimitSpec) -> Option<String> {
+        let (count, burst) = (u64::from(spec.rate_count), u64::from(spec.burst.max(1)));
+        let needed = (count * SLOW_COMMIT_MS).div_ceil(spec.rate_per_ms.max(1));
+        (burst < needed).then(|| {
+            format!(
+                "limit {name} may stay far below its rate, because each commit admits no more steps than its burst of {burst}; set a burst of at least {needed}"
+            )
+        })
     }
 
     pub(super) fn named(self, name: &str) -> v1::NamedLimit {

@@ -154,7 +154,12 @@ impl Worker {
     ///
     /// `stripe:*` declares a limit for each key, such as `stripe:acct_42`.
     pub fn limit(mut self, name: &str, spec: LimitSpec) -> Self {
-        self.registry.limits.push(spec.named(name));
+        let limit = spec.named(name);
+        let spec = limit.spec.unwrap_or_default();
+        if let Some(warning) = LimitSpec::explain_small_burst(name, &spec) {
+            notice::warning(&warning);
+        }
+        self.registry.limits.push(limit);
         self
     }
 
