@@ -50,6 +50,7 @@
 //! | start other runs and use their results | [`Cx::child`] |
 //! | wait for a signal or an approval | [`Cx::wait`] |
 //! | run several operations at the same time | [`Cx::join`], [`Cx::join_all`] |
+//! | run a few operations at a time, or until enough have succeeded | [`Cx::branches`] |
 //! | execute a step for many items | [`Cx::map`] |
 //! | run a loop for years | [`Cx::fold`] |
 //! | write a step | [`StepCx`], and [`ResultExt`] for its errors |
@@ -118,7 +119,8 @@ pub use client::{
 };
 pub use codec::Codec;
 pub use cx::{
-    Call, Child, Cx, DetachedChild, Either, GiveUp, MapCall, Mark, Op, Retry, SettledMapCall, Wait,
+    Branches, Call, Child, Cx, DetachedChild, Either, GiveUp, MapCall, Mark, Op, Retry,
+    SettledBranches, SettledMapCall, Wait,
 };
 pub use error::{
     Cancelled, ChildFailed, ClientError, EndsRun, Fail, HasCauses, ResultExt, RunError, StepError,

@@ -4,6 +4,7 @@
 //! by name and occurrence, which are fixed when the operation is built. If the journal has another operation there, the
 //! run is quarantined.
 
+mod branches;
 mod call;
 mod child;
 mod horizon;
@@ -30,6 +31,7 @@ use futures::FutureExt;
 use race::Branch;
 use uuid::Uuid;
 
+pub use branches::{Branches, SettledBranches};
 pub use call::Call;
 pub(crate) use call::encode_output;
 pub use child::{Child, DetachedChild};

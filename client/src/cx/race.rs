@@ -31,19 +31,44 @@ pub(super) async fn first_of<T>(
     state: &WorkflowState,
     mut branches: Vec<Branch<'_, T>>,
 ) -> (usize, T) {
-    let key = state.next_key(NAME);
-    let race = state.begin_race();
-    let set_race = |race| std::mem::replace(&mut state.inner.borrow_mut().race, race);
-    let first = poll_fn(|cx| {
-        let around = set_race(Some(race));
-        let first = state.poll_in_order(|| poll_each(&mut branches, cx));
-        set_race(around);
-        first
-    });
-    let first = first.await;
-    state.inner.borrow_mut().races[race].is_over = true;
-    state.withdraw_losers(key, branches);
+    let race = OpenRace::begin(state);
+    let first = poll_fn(|cx| race.poll(state, || poll_each(&mut branches, cx))).await;
+    race.end(state, branches);
     first
+}
+
+/// A race that is not decided yet.
+pub(super) struct OpenRace {
+    /// The key of the entry that withdraws the losers.
+    key: OperationKey,
+    number: usize,
+}
+
+impl OpenRace {
+    pub(super) fn begin(state: &WorkflowState) -> Self {
+        let key = state.next_key(NAME);
+        let mut inner = state.inner.borrow_mut();
+        let (number, around) = (inner.races.len(), inner.race);
+        inner.races.push(Race {
+            is_over: false,
+            around,
+        });
+        Self { key, number }
+    }
+
+    /// Calls `poll` after each event, until it has decided the race or has seen all events.
+    pub(super) fn poll<T>(&self, state: &WorkflowState, poll: impl FnMut() -> Poll<T>) -> Poll<T> {
+        let set_race = |race| std::mem::replace(&mut state.inner.borrow_mut().race, race);
+        let around = set_race(Some(self.number));
+        let polled = state.poll_in_order(poll);
+        set_race(around);
+        polled
+    }
+
+    pub(super) fn end<T>(self, state: &WorkflowState, losers: Vec<Branch<'_, T>>) {
+        state.inner.borrow_mut().races[self.number].is_over = true;
+        state.withdraw_losers(self.key, losers);
+    }
 }
 
 fn poll_each<T>(branches: &mut [Branch<'_, T>], cx: &mut Context<'_>) -> Poll<(usize, T)> {
@@ -56,17 +81,6 @@ fn poll_each<T>(branches: &mut [Branch<'_, T>], cx: &mut Context<'_>) -> Poll<(u
 }
 
 impl WorkflowState {
-    /// Returns the number of the new race.
-    fn begin_race(&self) -> usize {
-        let mut inner = self.inner.borrow_mut();
-        let around = inner.race;
-        inner.races.push(Race {
-            is_over: false,
-            around,
-        });
-        inner.races.len() - 1
-    }
-
     /// Polls operations until one is ready, or until they have seen all events.
     fn poll_in_order<T>(&self, mut poll: impl FnMut() -> Poll<T>) -> Poll<T> {
         let set_last = |last| self.inner.borrow_mut().horizon.move_to(last);
