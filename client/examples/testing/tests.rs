@@ -41,14 +41,14 @@ async fn a_customer_is_charged_once_whatever_happens_to_the_worker() {
 
 #[tokio::test]
 async fn an_order_survives_the_death_of_its_worker_at_any_moment() {
-    let moments = crash_everywhere(async |cluster| {
+    crash_everywhere(async |cluster| {
         let (client, bank) = (cluster.client(), Arc::new(Bank::default()));
         cluster.spawn(worker(&client, &bank)).await;
         let run = client.start(ORDER, "order-1", 4_200);
         assert_eq!(run.result().await.unwrap(), "receipt 1, reminded");
         assert_eq!(bank.0.lock().unwrap().len(), 1);
-    });
-    assert_eq!(moments.await, 8); // before and after each of four commits
+    })
+    .await;
 }
 
 #[tokio::test]

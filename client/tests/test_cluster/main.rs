@@ -1,14 +1,18 @@
 //! Test clusters: their clock, their faults, and what they refuse.
 
+mod branches;
 mod calls;
 mod children;
+mod conformance;
 mod crashes;
 mod faults;
 mod folds;
+mod logs;
 mod maps;
 mod payloads;
 mod races;
 mod replays;
+mod restarts;
 mod time;
 
 use std::{sync::Arc, time::Duration};

@@ -1,0 +1,201 @@
+//! Checks the demands in the folder `conformance`, whose README describes their format.
+
+mod programs;
+
+use std::{
+    collections::BTreeMap,
+    panic::AssertUnwindSafe,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use futures::FutureExt;
+use holdfast::{
+    Client, Run, RunError, Step,
+    testing::{TestCluster, crash_everywhere},
+    wire::{intent, outcome::Kind},
+};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::logs;
+use programs::World;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Demand {
+    #[serde(rename = "list")]
+    _list: Option<String>,
+    program: String,
+    input: Value,
+    #[serde(default)]
+    outside: Vec<(u64, Action)>,
+    kill_worker_after: Option<String>,
+    #[serde(default)]
+    crash_everywhere: bool,
+    expect: BTreeMap<String, Value>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Action {
+    Answer(String, Value),
+    Cancel,
+}
+
+fn folder() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../conformance")
+}
+
+/// Creates a test for each file of demands.
+macro_rules! files {
+    ($($file:ident),+) => {
+        const FILES: &[&str] = &[$(stringify!($file)),+];
+        $(
+            #[tokio::test]
+            async fn $file() {
+                check_file(stringify!($file)).await;
+            }
+        )+
+    };
+}
+
+files!(
+    branches,
+    calls,
+    children,
+    logs_and_spans,
+    maps,
+    steps,
+    timers,
+    types,
+    waits
+);
+
+#[test]
+fn every_file_of_demands_has_a_test() {
+    for entry in std::fs::read_dir(folder()).unwrap() {
+        let file = entry.unwrap().file_name().into_string().unwrap();
+        if let Some(name) = file.strip_suffix(".json") {
+            assert!(FILES.contains(&name), "add {name} to `files!`");
+        }
+    }
+}
+
+async fn check_file(file: &str) {
+    logs::capture();
+    let text = std::fs::read_to_string(folder().join(format!("{file}.json"))).unwrap();
+    let demands: BTreeMap<String, Demand> = serde_json::from_str(&text).unwrap();
+    let mut unmet = Vec::new();
+    for (name, demand) in &demands {
+        let checked = AssertUnwindSafe(check(name, demand)).catch_unwind().await;
+        println!("{} {name}", if checked.is_ok() { "met" } else { "UNMET" });
+        unmet.extend(checked.err().map(|_| name));
+    }
+    assert!(unmet.is_empty(), "unmet demands: {unmet:#?}");
+}
+
+async fn check(name: &str, demand: &Demand) {
+    let observed = play(&TestCluster::new(), name, demand).await;
+    for (what, expected) in &demand.expect {
+        assert_eq!(observed.get(what), Some(expected), "{name}: {what}");
+    }
+    if demand.crash_everywhere {
+        crash_everywhere(async |cluster| {
+            let crashed = play(&cluster, name, demand).await;
+            for what in ["output", "fails", "children", "executed"] {
+                assert_eq!(crashed.get(what), observed.get(what), "{name}: {what}");
+            }
+        })
+        .await;
+    }
+}
+
+/// Runs the program of a demand, and returns everything that a demand can expect.
+async fn play(cluster: &TestCluster, id: &str, demand: &Demand) -> Value {
+    let (client, world) = (cluster.client(), Arc::new(World::default()));
+    for worker in programs::workers(&client, &world) {
+        cluster.spawn(worker).await;
+    }
+    if let Some(step) = &demand.kill_worker_after {
+        cluster.crash_worker_after(Step::<(), ()>::new(programs::name(step)));
+    }
+    let begin = cluster.now();
+    let elapsed = || cluster.now().duration_since(begin).unwrap();
+    let run = client.start_json(&demand.program, id, &demand.input);
+    let run = run.await.unwrap();
+    for (second, action) in &demand.outside {
+        let left = Duration::from_secs(*second).saturating_sub(elapsed());
+        cluster.advance(left).await;
+        act(&client, &run, &world, action).await;
+    }
+    let (end, result) = match run.result().await {
+        Ok(output) => ("output", output),
+        Err(RunError::Failed(fail)) => ("fails", fail.code.into()),
+        Err(RunError::Cancelled) => ("cancelled", true.into()),
+        Err(other) => panic!("{id}: {other}"),
+    };
+    let executions = world.executions.lock().clone();
+    let mut executed = executions.clone();
+    executed.sort();
+    executed.dedup();
+    json!({
+        end: result,
+        "executions": executions,
+        "executed": executed,
+        "seconds": elapsed().as_secs(),
+        "children": statuses_of_children(&client, id).await,
+        "recorded": recorded(&run).await,
+        "log": logs::lines_of(id),
+    })
+}
+
+async fn act(client: &Client, run: &Run<Value>, world: &World, action: &Action) {
+    match action {
+        Action::Answer(wait, answer) => {
+            let token = token_of(client, world, wait).await;
+            client.resolve_json(&token, answer).await.unwrap();
+        }
+        Action::Cancel => {
+            run.cancel("not needed").await.unwrap();
+        }
+    }
+}
+
+/// The token that a step has sent, or else the one that the cluster lists.
+async fn token_of(client: &Client, world: &World, wait: &str) -> String {
+    if let Some(sent) = world.tokens.lock().get(wait) {
+        return sent.clone();
+    }
+    let open = client.waits().page().await.unwrap().unwrap_or_default();
+    let found = open.into_iter().find(|open| open.signal == wait);
+    found.expect("the wait is open").token
+}
+
+/// The status of each child, in the order of their ids.
+async fn statuses_of_children(client: &Client, parent: &str) -> Vec<String> {
+    let page = client.runs().parent(parent).page().await.unwrap();
+    let mut children = page.unwrap_or_default();
+    children.sort_by(|one, other| one.id.cmp(&other.id));
+    let statuses = children.iter().map(|child| child.status.to_string());
+    statuses.collect()
+}
+
+/// The outputs of steps, items and children, and the answers to waits, as the journal has them.
+async fn recorded(run: &Run<Value>) -> Vec<Value> {
+    let rows = run.journal(true).await.unwrap();
+    let operations = rows.iter().flat_map(|row| &row.intents);
+    let maps = operations.filter(|operation| matches!(operation.kind, Some(intent::Kind::Map(_))));
+    let maps: Vec<u32> = maps.map(|map| map.entry).collect();
+    let outcomes = rows.iter().flat_map(|row| {
+        let items = row.items.iter().flat_map(|items| &items.outcomes);
+        let others = row.outcomes.iter();
+        items.chain(others.filter(|outcome| !maps.contains(&outcome.entry)))
+    });
+    let outputs = outcomes.filter_map(|outcome| match &outcome.kind {
+        Some(Kind::Done(output)) => serde_json::from_slice(output).ok(),
+        _ => None,
+    });
+    outputs.filter(|output: &Value| !output.is_null()).collect()
+}

@@ -1,0 +1,414 @@
+//! The programs that the demands name, as the README in the folder `conformance` describes them.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use futures::{FutureExt, future::LocalBoxFuture};
+use holdfast::{
+    Client, Cx, Either, Fail, GiveUp, Retry, Signal, Step, StepCx, StepError, StepResult, Undo,
+    Worker, Workflow,
+};
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+const SCRIPT: Workflow<Vec<Operation>, Value> = Workflow::new("script");
+const UNDO: Step<Undo<(StepSpec, Value), Value>, ()> = Step::new("undo");
+const NAMES: [&str; 5] = ["a", "b", "c", "d", "item"];
+const OTHER_QUEUE: &str = "other";
+
+/// What is outside of the workers, and survives them.
+#[derive(Default)]
+pub struct World {
+    pub executions: Mutex<Vec<String>>,
+    /// The tokens that steps have sent, by the names of their waits.
+    pub tokens: Mutex<BTreeMap<String, String>>,
+}
+
+struct App {
+    world: Arc<World>,
+    /// Begins the executions of this worker.
+    prefix: &'static str,
+}
+
+impl App {
+    fn note(&self, execution: &str) {
+        let execution = format!("{}{execution}", self.prefix);
+        self.world.executions.lock().push(execution);
+    }
+}
+
+pub fn workers(client: &Client, world: &Arc<World>) -> [Worker; 2] {
+    let with_steps = |queue, prefix| {
+        let world = Arc::clone(world);
+        let worker = Worker::new(client, queue).app(App { world, prefix });
+        let worker = worker.step(UNDO, undo).step(DOUBLE, double);
+        let steps = NAMES.into_iter().map(Step::new);
+        steps.fold(worker, |worker, step| worker.step(step, execute))
+    };
+    let main = with_steps("main", "")
+        .workflow(SCRIPT, async |cx: Cx, script: Vec<Operation>| {
+            run_script(&cx, &script, Value::Null).await
+        })
+        .workflow(TYPED, typed)
+        .workflow(DOUBLED, async |cx: Cx, price| {
+            Ok(cx.step(DOUBLE, price).await?)
+        });
+    [main, with_steps(OTHER_QUEUE, "other ")]
+}
+
+pub fn name(text: &str) -> &'static str {
+    let known = NAMES.into_iter().find(|name| *name == text);
+    known.expect("steps and waits have one of these names")
+}
+
+// The program `script`.
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(untagged, deny_unknown_fields)]
+enum Operation {
+    Value {
+        value: Value,
+    },
+    Repeat {
+        repeat: usize,
+    },
+    Count {
+        count: String,
+    },
+    Log {
+        log: String,
+    },
+    Fail {
+        fail: String,
+    },
+    Catch {
+        catch: Vec<Operation>,
+    },
+    Sleep {
+        sleep: u64,
+    },
+    Step(StepSpec),
+    Open(WaitSpec),
+    Await {
+        r#await: String,
+    },
+    Child(ChildSpec),
+    Race {
+        race: [Vec<Operation>; 2],
+    },
+    Branches {
+        branches: Vec<Vec<Operation>>,
+        #[serde(default)]
+        rules: Rules,
+    },
+    Map {
+        map: Vec<StepSpec>,
+        #[serde(default)]
+        rules: Rules,
+    },
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct StepSpec {
+    step: String,
+    #[serde(default)]
+    fails: Vec<Fault>,
+    #[serde(default)]
+    with: Vec<StepOption>,
+    retry: Option<RetrySpec>,
+    sends: Option<String>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Fault {
+    Retryable,
+    RetryAfter(u64),
+    Terminal,
+    Panic,
+}
+
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum StepOption {
+    Echo,
+    Closure,
+    OtherQueue,
+    AtMostOnce,
+    Undo,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RetrySpec {
+    attempts: u32,
+    delay: Option<u64>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct WaitSpec {
+    open: String,
+    ask: Option<String>,
+    timeout: Option<u64>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ChildSpec {
+    child: Vec<Operation>,
+    id: Option<String>,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Rules {
+    max_in_flight: Option<u32>,
+    enough: Option<u32>,
+    tolerate: Option<u32>,
+    settle: bool,
+}
+
+type Outcome = Result<Value, Fail>;
+
+fn run_script<'a>(
+    cx: &'a Cx,
+    script: &'a [Operation],
+    mut value: Value,
+) -> LocalBoxFuture<'a, Outcome> {
+    Box::pin(async move {
+        let mut waits = BTreeMap::new();
+        for operation in script {
+            value = match operation {
+                Operation::Value { value } => value.clone(),
+                Operation::Repeat { repeat } => text_of(&value).repeat(*repeat).into(),
+                Operation::Count { count } => value.to_string().matches(count).count().into(),
+                Operation::Log { log } => {
+                    tracing::info!(run = cx.run_id(), "{log}");
+                    value
+                }
+                Operation::Fail { fail } => return Err(Fail::new(fail, "as demanded")),
+                Operation::Catch { catch } => {
+                    let caught = |fail: Fail| format!("caught {}", fail.code).into();
+                    run_script(cx, catch, value).await.unwrap_or_else(caught)
+                }
+                Operation::Sleep { sleep } => cx.sleep(seconds(*sleep)).await.map(|()| value)?,
+                Operation::Step(spec) => call_step(cx, spec, value).await?,
+                Operation::Open(spec) => {
+                    let (token, answer) = open_wait(cx, spec);
+                    waits.insert(&spec.open, answer);
+                    token.into()
+                }
+                Operation::Await { r#await } => {
+                    waits.remove(r#await).expect("the wait is open").await?
+                }
+                Operation::Child(spec) => call_child(cx, spec, value).await?,
+                Operation::Race { race: [one, other] } => {
+                    let one = run_script(cx, one, value.clone());
+                    match cx.race(one, run_script(cx, other, value)).await {
+                        Either::Left(outcome) | Either::Right(outcome) => outcome?,
+                    }
+                }
+                Operation::Branches { branches, rules } => {
+                    run_branches(cx, branches, rules, value).await?
+                }
+                Operation::Map { map, rules } => run_map(cx, map, rules, value).await?,
+            };
+        }
+        Ok(value)
+    })
+}
+
+fn seconds(count: u64) -> Duration {
+    Duration::from_secs(count)
+}
+
+fn text_of(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+/// Calls a method of a builder if the script has a value for it.
+fn option<B, T>(builder: B, value: Option<T>, set: impl FnOnce(B, T) -> B) -> B {
+    match value {
+        Some(value) => set(builder, value),
+        None => builder,
+    }
+}
+
+impl RetrySpec {
+    fn policy(&self) -> Retry {
+        let Some(delay) = self.delay.map(seconds) else {
+            return Retry::never();
+        };
+        let policy = Retry::fixed(delay);
+        policy.max_attempts(self.attempts).then(GiveUp::Fail)
+    }
+}
+
+async fn call_step(cx: &Cx, spec: &StepSpec, value: Value) -> Outcome {
+    let (name, input) = (name(&spec.step), (spec.clone(), value));
+    let mut call = cx.step(Step::new(name), input);
+    for option in &spec.with {
+        call = match option {
+            StepOption::OtherQueue => call.queue(OTHER_QUEUE),
+            StepOption::AtMostOnce => call.at_most_once(),
+            StepOption::Undo => call.undo(UNDO),
+            StepOption::Echo | StepOption::Closure => call,
+        };
+    }
+    let retry = spec.retry.as_ref().map(RetrySpec::policy);
+    Ok(option(call, retry, holdfast::Call::retry).await?)
+}
+
+async fn execute(cx: StepCx, (spec, value): (StepSpec, Value)) -> StepResult<Value> {
+    let app = cx.app::<App>();
+    app.note(&spec.step);
+    tracing::info!("working");
+    match spec.fails.get(cx.attempt() as usize - 1) {
+        Some(Fault::Retryable) => return Err(StepError::retryable("try again")),
+        Some(Fault::RetryAfter(delay)) => {
+            let (message, after) = ("try later".to_owned(), Some(seconds(*delay)));
+            return Err(StepError::Retryable { message, after });
+        }
+        Some(Fault::Terminal) => return Err(StepError::terminal("REFUSED", "never")),
+        Some(Fault::Panic) => panic!("as demanded"),
+        None => {}
+    }
+    if let Some(wait) = spec.sends {
+        app.world.tokens.lock().insert(wait, text_of(&value).into());
+    }
+    if spec.with.contains(&StepOption::Echo) {
+        return Ok(value);
+    }
+    Ok(format!("{}{}", text_of(&value), spec.step).into())
+}
+
+async fn undo(cx: StepCx, undo: Undo<(StepSpec, Value), Value>) -> StepResult<()> {
+    cx.app::<App>().note(&format!("undo {}", undo.input.0.step));
+    Ok(())
+}
+
+fn open_wait(cx: &Cx, spec: &WaitSpec) -> (String, LocalBoxFuture<'static, Outcome>) {
+    let wait = cx.wait(Signal::<Value>::new(name(&spec.open)));
+    let wait = option(wait, spec.ask.as_ref(), holdfast::Wait::ask);
+    let Some(timeout) = spec.timeout else {
+        let (token, answer) = wait.token();
+        return (token, async { Ok(answer.await?) }.boxed_local());
+    };
+    let (token, answer) = wait.timeout(seconds(timeout)).token();
+    let answer = async { answer.await?.ok_or(Fail::new("NO_ANSWER", "too late")) };
+    (token, answer.boxed_local())
+}
+
+async fn call_child(cx: &Cx, spec: &ChildSpec, value: Value) -> Outcome {
+    let script = [&[Operation::Value { value }], spec.child.as_slice()].concat();
+    let id = spec.id.as_ref().map(|id| format!("{}~{id}", cx.run_id()));
+    let child = option(cx.child(SCRIPT, script), id, holdfast::Child::id);
+    Ok(child.await?)
+}
+
+async fn run_branches(cx: &Cx, scripts: &[Vec<Operation>], rules: &Rules, value: Value) -> Outcome {
+    use holdfast::Branches;
+    let scripts = scripts.iter();
+    let all = cx.branches(scripts.map(|script| run_script(cx, script, value.clone())));
+    let all = option(all, rules.max_in_flight, Branches::max_in_flight);
+    let all = option(all, rules.enough, Branches::enough);
+    let all = option(all, rules.tolerate, Branches::tolerate);
+    if !rules.settle {
+        return Ok(all.await?.into());
+    }
+    let outcomes = all.settle().await?.into_iter();
+    Ok(outcomes
+        .map(|outcome| settled(outcome.map(|ended| ended.map_err(|fail| fail.code))))
+        .collect())
+}
+
+async fn run_map(cx: &Cx, items: &[StepSpec], rules: &Rules, value: Value) -> Outcome {
+    use holdfast::MapCall;
+    let items = items.iter().map(|item| (item.clone(), value.clone()));
+    let map = cx.map(Step::<_, Value>::new("item"), items);
+    let map = option(map, rules.max_in_flight, MapCall::max_in_flight);
+    if !rules.settle {
+        return Ok(map.await?.into());
+    }
+    let outcomes = map.settle().await?.into_iter();
+    let outcomes = outcomes.map(|outcome| outcome.map_err(|failed| failed.code));
+    let has_ended = |outcome: &Result<_, String>| outcome != &Err("STOPPED".to_owned());
+    Ok(outcomes
+        .map(|outcome| settled(Some(outcome).filter(has_ended)))
+        .collect())
+}
+
+fn settled(outcome: Option<Result<Value, String>>) -> Value {
+    match outcome {
+        Some(Ok(output)) => output,
+        Some(Err(code)) => json!({ "failed": code }),
+        None => "not ended".into(),
+    }
+}
+
+// The program `typed`.
+
+const TYPED: Workflow<Way, u64> = Workflow::new("typed");
+const DOUBLED: Workflow<Price, Price> = Workflow::new("doubled");
+const DOUBLE: Step<Price, Price> = Step::new("double");
+
+/// A type with a format of its own: 420 cents are `"4.20"`.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+struct Price {
+    cents: u64,
+}
+
+impl From<Price> for String {
+    fn from(Price { cents }: Price) -> Self {
+        format!("{}.{:02}", cents / 100, cents % 100)
+    }
+}
+
+impl TryFrom<String> for Price {
+    type Error = std::num::ParseIntError;
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        let cents = text.replace('.', "").parse()?;
+        Ok(Self { cents })
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Way {
+    Step,
+    OtherQueue,
+    Child,
+    Branches,
+    Map,
+    Answer,
+}
+
+async fn typed(cx: Cx, way: Way) -> Result<u64, Fail> {
+    let price = Price { cents: 420 };
+    let prices = match way {
+        Way::Step => vec![cx.step(DOUBLE, price).await?],
+        Way::OtherQueue => vec![cx.step(DOUBLE, price).queue(OTHER_QUEUE).await?],
+        Way::Child => vec![cx.child(DOUBLED, price).await?],
+        Way::Branches => {
+            cx.branches([price; 2].map(|price| cx.step(DOUBLE, price)))
+                .await?
+        }
+        Way::Map => cx.map(DOUBLE, [price; 2]).await?,
+        Way::Answer => vec![cx.wait(Signal::new("a")).ask("How much?").await?],
+    };
+    cx.sleep(seconds(1)).await?;
+    Ok(prices.iter().map(|price| price.cents).sum())
+}
+
+/// The second attempt continues with the value that the first one has saved.
+async fn double(cx: StepCx, price: Price) -> StepResult<Price> {
+    if let Some(doubled) = cx.saved()? {
+        return Ok(doubled);
+    }
+    let cents = 2 * price.cents;
+    cx.save(&Price { cents }).await?;
+    Err(StepError::retryable("the result is saved"))
+}
