@@ -1,5 +1,6 @@
 //! Test clusters: their clock, their faults, and what they refuse.
 
+mod answers;
 mod branches;
 mod calls;
 mod children;
@@ -13,6 +14,7 @@ mod payloads;
 mod races;
 mod replays;
 mod restarts;
+mod retries;
 mod time;
 
 use std::{sync::Arc, time::Duration};
