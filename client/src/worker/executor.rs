@@ -506,18 +506,18 @@ async fn run_body(
         }
     };
     tokio::select! {
-            biased;
-            ended = body => match ended {
-                Ok(result) => outcome_of(result, &attempt, assignment.read_output, protocol),
-                Err(panic) => panicked(&*panic),
-            },
-            () = stopped => Kind::Stopped(v1::Empty {}),
-            () = timed_out => Kind::Retryable(v1::Retryable {
-                message: format!("timed out after {:?}", timeout.unwrap_or_default()),
-                after_ms: 0,
-    not_yet: false,
-    }),
-        }
+        biased;
+        ended = body => match ended {
+            Ok(result) => outcome_of(result, &attempt, assignment.read_output, protocol),
+            Err(panic) => panicked(&*panic),
+        },
+        () = stopped => Kind::Stopped(v1::Empty {}),
+        () = timed_out => Kind::Retryable(v1::Retryable {
+            message: format!("timed out after {:?}", timeout.unwrap_or_default()),
+            after_ms: 0,
+            not_yet: false,
+        }),
+    }
 }
 
 fn panicked(panic: &(dyn Any + Send)) -> Kind {

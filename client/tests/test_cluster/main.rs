@@ -1,5 +1,7 @@
 //! Test clusters: their clock, their faults, and what they refuse.
 
+#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails here")]
+
 mod answers;
 mod branches;
 mod calls;

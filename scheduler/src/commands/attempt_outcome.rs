@@ -76,13 +76,7 @@ fn finish_body_attempt<R: Rows>(
         AttemptOutcome::Retryable { message, after, .. } => {
             retry_or_give_up(context, run, operation, message, *after)
         }
-        AttemptOutcome::Panicked(message) => retry_or_give_up(
-            context,
-            run,
-            operation,
-            &format!("panicked: {message}"),
-            None,
-        ),
+        AttemptOutcome::Panicked(message) => retry_after_panic(context, run, operation, message),
         AttemptOutcome::Throttled {
             limit,
             after,
@@ -122,13 +116,7 @@ fn finish_probe_attempt<R: Rows>(
         AttemptOutcome::Throttled { message, after, .. } => {
             retry_or_give_up(context, run, operation, message, Some(*after))
         }
-        AttemptOutcome::Panicked(message) => retry_or_give_up(
-            context,
-            run,
-            operation,
-            &format!("panicked: {message}"),
-            None,
-        ),
+        AttemptOutcome::Panicked(message) => retry_after_panic(context, run, operation, message),
         AttemptOutcome::Unsure(message) => {
             let why = format!("its probe is unsure: {message}");
             hold_step(context, run, operation, &why);
@@ -200,12 +188,35 @@ fn record_output_seq(run: &mut Run, operation: OperationNo) {
     }
 }
 
-/// Counts a failed attempt. The retry policy decides whether there is another one. If there is none
-/// and the step is over, returns the outcome that the workflow sees.
+fn retry_after_panic<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    operation: OperationNo,
+    message: &str,
+) -> Result<Option<Outcome>, Fault> {
+    let has_own_code = context.level >= levels::THIRD;
+    let code = if has_own_code { "PANICKED" } else { "GAVE_UP" };
+    let error = format!("panicked: {message}");
+    retry_or_fail(context, run, operation, code, &error, None)
+}
+
 fn retry_or_give_up<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
     operation: OperationNo,
+    error: &str,
+    requested_delay: Option<Millis>,
+) -> Result<Option<Outcome>, Fault> {
+    retry_or_fail(context, run, operation, "GAVE_UP", error, requested_delay)
+}
+
+/// Counts a failed attempt. The retry policy decides whether there is another one. If there is none
+/// and the step is over, returns the failure with this code that the workflow sees.
+fn retry_or_fail<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    operation: OperationNo,
+    code: &str,
     error: &str,
     requested_delay: Option<Millis>,
 ) -> Result<Option<Outcome>, Fault> {
@@ -237,7 +248,7 @@ fn retry_or_give_up<R: Rows>(
         ));
         return Ok(None);
     }
-    fail_step(context, run, operation, "GAVE_UP", message).map(Some)
+    fail_step(context, run, operation, code, message).map(Some)
 }
 
 /// Ends a step that its retry policy lets fail, and the run as well if the policy says so. Returns the outcome that the

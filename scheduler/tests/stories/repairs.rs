@@ -2,6 +2,7 @@
 
 use holdfast_scheduler::{
     commands::restart_run::plan::preview_restart,
+    levels::{SECOND, THIRD},
     values::{
         ended_operations::{EffectState, RepeatedEffect},
         run::KeySource,
@@ -401,4 +402,33 @@ fn every_restart_can_name_what_it_repeats() {
     let from_ship = RestartPoint::Step(StepSelector::Name(name("ship")));
     assert_eq!(preview(&story, &id, &from_ship), [ship()]);
     assert_eq!(preview(&story, &id, &RestartPoint::Failure), [ship()]);
+}
+
+#[test]
+fn a_panic_has_its_own_code_and_a_restart_notes_the_failure_only_from_the_third_level_on() {
+    for (level, code, notes) in [(SECOND, "GAVE_UP", 0), (THIRD, "PANICKED", 1)] {
+        let mut story = Story::with_level(level);
+        let worker = story.worker("w1");
+        let id = story.start("order-1");
+        let mut driver = story.drive(&id, worker);
+        let charge = OperationKind::Step(without_answer("charge"));
+        story.advance(&mut driver, vec![], vec![charge]);
+        let panic = driver.result(0, AttemptOutcome::Panicked("overflow".into()));
+        story.advance(&mut driver, vec![panic], vec![]);
+        story.advance(&mut driver, vec![], vec![fail("BUG")]);
+        let mut outcomes = story.journal(&id).into_iter().flat_map(|row| row.outcomes);
+        let (_, outcome) = outcomes.next().unwrap();
+        assert!(
+            matches!(&outcome, Outcome::Failed { code: seen, .. } if seen == code),
+            "{outcome:?}"
+        );
+
+        let request = story.next_request();
+        story.send(ClientCommand::RestartRun(RestartRun {
+            run: id.clone(),
+            from: RestartPoint::Beginning,
+            request,
+        }));
+        assert_eq!(story.journal(&id).len(), notes);
+    }
 }

@@ -41,6 +41,8 @@ struct Demand {
 #[serde(rename_all = "snake_case")]
 enum Action {
     Answer(String, Value),
+    Reject(String, String),
+    Heartbeat(String),
     Cancel,
 }
 
@@ -67,6 +69,7 @@ files!(
     children,
     logs_and_spans,
     maps,
+    polling,
     steps,
     timers,
     types,
@@ -83,6 +86,7 @@ fn every_file_of_demands_has_a_test() {
     }
 }
 
+#[expect(clippy::print_stdout, reason = "it reports each demand by name")]
 async fn check_file(file: &str) {
     logs::capture();
     let text = std::fs::read_to_string(folder().join(format!("{file}.json"))).unwrap();
@@ -156,6 +160,14 @@ async fn act(client: &Client, run: &Run<Value>, world: &World, action: &Action) 
         Action::Answer(wait, answer) => {
             let token = token_of(client, world, wait).await;
             client.resolve_json(&token, answer).await.unwrap();
+        }
+        Action::Reject(wait, code) => {
+            let token = token_of(client, world, wait).await;
+            client.reject_with_code(&token, code, "no").await.unwrap();
+        }
+        Action::Heartbeat(wait) => {
+            let token = token_of(client, world, wait).await;
+            client.heartbeat(&token).await.unwrap();
         }
         Action::Cancel => {
             run.cancel("not needed").await.unwrap();

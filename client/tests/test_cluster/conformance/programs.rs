@@ -4,8 +4,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::{FutureExt, future::LocalBoxFuture};
 use holdfast::{
-    Client, Cx, Either, Fail, GiveUp, Retry, Signal, Step, StepCx, StepError, StepResult, Undo,
-    Worker, Workflow,
+    Branches, Call, Child, Client, Cx, Either, Fail, FallibleWait, GiveUp, MapCall, Retry, Signal,
+    Step, StepCx, StepError, StepResult, Undo, Wait, Worker, Workflow,
 };
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -118,6 +118,14 @@ struct StepSpec {
     with: Vec<StepOption>,
     retry: Option<RetrySpec>,
     sends: Option<String>,
+    polls: Option<Polls>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Polls {
+    until: u64,
+    every: u64,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -144,6 +152,7 @@ enum StepOption {
 struct RetrySpec {
     attempts: u32,
     delay: Option<u64>,
+    factor: Option<f64>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -152,6 +161,9 @@ struct WaitSpec {
     open: String,
     ask: Option<String>,
     timeout: Option<u64>,
+    #[serde(default)]
+    fallible: bool,
+    heartbeat: Option<u64>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -159,6 +171,8 @@ struct WaitSpec {
 struct ChildSpec {
     child: Vec<Operation>,
     id: Option<String>,
+    timeout: Option<u64>,
+    retry: Option<RetrySpec>,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -241,14 +255,23 @@ impl RetrySpec {
         let Some(delay) = self.delay.map(seconds) else {
             return Retry::never();
         };
-        let policy = Retry::fixed(delay);
+        let growing = Retry::exponential(delay)
+            .cap(Duration::MAX)
+            .without_jitter();
+        let policy = self
+            .factor
+            .map_or(Retry::fixed(delay), |n| growing.factor(n));
         policy.max_attempts(self.attempts).then(GiveUp::Fail)
     }
 }
 
 async fn call_step(cx: &Cx, spec: &StepSpec, value: Value) -> Outcome {
     let (name, input) = (name(&spec.step), (spec.clone(), value));
-    let mut call = cx.step(Step::new(name), input);
+    let mut call = if spec.with.contains(&StepOption::Closure) {
+        cx.run_with(name, input, execute)
+    } else {
+        cx.step(Step::new(name), input)
+    };
     for option in &spec.with {
         call = match option {
             StepOption::OtherQueue => call.queue(OTHER_QUEUE),
@@ -258,7 +281,7 @@ async fn call_step(cx: &Cx, spec: &StepSpec, value: Value) -> Outcome {
         };
     }
     let retry = spec.retry.as_ref().map(RetrySpec::policy);
-    Ok(option(call, retry, holdfast::Call::retry).await?)
+    Ok(option(call, retry, Call::retry).await?)
 }
 
 async fn execute(cx: StepCx, (spec, value): (StepSpec, Value)) -> StepResult<Value> {
@@ -278,10 +301,24 @@ async fn execute(cx: StepCx, (spec, value): (StepSpec, Value)) -> StepResult<Val
     if let Some(wait) = spec.sends {
         app.world.tokens.lock().insert(wait, text_of(&value).into());
     }
+    if let Some(polls) = spec.polls {
+        return poll(&cx, polls, value).await;
+    }
     if spec.with.contains(&StepOption::Echo) {
         return Ok(value);
     }
     Ok(format!("{}{}", text_of(&value), spec.step).into())
+}
+
+async fn poll(cx: &StepCx, polls: Polls, value: Value) -> StepResult<Value> {
+    let Some(before) = cx.saved()?.or(value.as_u64()) else {
+        return Ok(value);
+    };
+    if before + 1 >= polls.until {
+        return Ok(polls.until.into());
+    }
+    cx.save(&(before + 1)).await?;
+    Err(StepError::not_yet(seconds(polls.every)))
 }
 
 async fn undo(cx: StepCx, undo: Undo<(StepSpec, Value), Value>) -> StepResult<()> {
@@ -291,7 +328,17 @@ async fn undo(cx: StepCx, undo: Undo<(StepSpec, Value), Value>) -> StepResult<()
 
 fn open_wait(cx: &Cx, spec: &WaitSpec) -> (String, LocalBoxFuture<'static, Outcome>) {
     let wait = cx.wait(Signal::<Value>::new(name(&spec.open)));
-    let wait = option(wait, spec.ask.as_ref(), holdfast::Wait::ask);
+    let wait = option(wait, spec.ask.as_ref(), Wait::ask);
+    if spec.fallible {
+        let wait = option(
+            wait.fallible(),
+            spec.timeout.map(seconds),
+            FallibleWait::timeout,
+        );
+        let (token, answer) =
+            option(wait, spec.heartbeat.map(seconds), FallibleWait::heartbeat).token();
+        return (token, async { Ok(answer.await?) }.boxed_local());
+    }
     let Some(timeout) = spec.timeout else {
         let (token, answer) = wait.token();
         return (token, async { Ok(answer.await?) }.boxed_local());
@@ -304,12 +351,15 @@ fn open_wait(cx: &Cx, spec: &WaitSpec) -> (String, LocalBoxFuture<'static, Outco
 async fn call_child(cx: &Cx, spec: &ChildSpec, value: Value) -> Outcome {
     let script = [&[Operation::Value { value }], spec.child.as_slice()].concat();
     let id = spec.id.as_ref().map(|id| format!("{}~{id}", cx.run_id()));
-    let child = option(cx.child(SCRIPT, script), id, holdfast::Child::id);
-    Ok(child.await?)
+    let child = option(cx.child(SCRIPT, script), id, Child::id);
+    let child = option(child, spec.timeout.map(seconds), Child::timeout);
+    Ok(match &spec.retry {
+        Some(retry) => child.retry(retry.policy()).await?,
+        None => child.await?,
+    })
 }
 
 async fn run_branches(cx: &Cx, scripts: &[Vec<Operation>], rules: &Rules, value: Value) -> Outcome {
-    use holdfast::Branches;
     let scripts = scripts.iter();
     let all = cx.branches(scripts.map(|script| run_script(cx, script, value.clone())));
     let all = option(all, rules.max_in_flight, Branches::max_in_flight);
@@ -325,10 +375,11 @@ async fn run_branches(cx: &Cx, scripts: &[Vec<Operation>], rules: &Rules, value:
 }
 
 async fn run_map(cx: &Cx, items: &[StepSpec], rules: &Rules, value: Value) -> Outcome {
-    use holdfast::MapCall;
     let items = items.iter().map(|item| (item.clone(), value.clone()));
     let map = cx.map(Step::<_, Value>::new("item"), items);
     let map = option(map, rules.max_in_flight, MapCall::max_in_flight);
+    let map = option(map, rules.enough, MapCall::enough);
+    let map = option(map, rules.tolerate, MapCall::tolerate);
     if !rules.settle {
         return Ok(map.await?.into());
     }
