@@ -1,6 +1,7 @@
-//! Branches with many events at once, and in large numbers; `conformance/branches.json` has their rules.
+//! Branches with many events at once, in large numbers, and in a cancelled run; `conformance/branches.json` has their rules.
 
-use holdfast::StepFailed;
+use holdfast::Cancelled;
+use tokio::sync::mpsc;
 
 use super::*;
 
@@ -29,18 +30,54 @@ async fn of_branches_that_have_ended_already_those_count_that_the_journal_has_fi
 }
 
 #[tokio::test]
-async fn a_limit_lets_a_run_have_more_branches_than_it_may_have_open_steps() {
-    const SUM: Workflow<u32, u32> = Workflow::new("sum");
-    const ONE: Step<(), u32> = Step::new("one");
-    let sum = async |cx: Cx, count: u32| {
-        let ones = cx.branches((0..count).map(|_| cx.step(ONE, ())));
-        let ones: Result<Vec<u32>, StepFailed> = ones.max_in_flight(200).await;
-        Ok(ones?.iter().sum())
+async fn a_limit_lets_a_run_have_more_branches_than_it_may_have_open_operations() {
+    const NAPS: Workflow<(), usize> = Workflow::new("naps");
+    let naps = async |cx: Cx, ()| {
+        let naps = cx.branches((0..1_100).map(|_| cx.sleep(DAY)));
+        Ok(naps.max_in_flight(500).await?.len())
     };
     let cluster = TestCluster::new();
     let client = cluster.client();
-    let worker = Worker::new(&client, "sums").workflow(SUM, sum);
-    cluster.spawn(worker.step(ONE, async |_, ()| Ok(1))).await;
-    let sum = client.start(SUM, "sum-1", 1_100).result().await;
-    assert_eq!(sum.unwrap(), 1_100);
+    let worker = Worker::new(&client, "naps").workflow(NAPS, naps);
+    cluster.spawn(worker).await;
+    let begin = cluster.now();
+    let naps = client.start(NAPS, "naps-1", ()).result().await;
+    assert_eq!(naps.unwrap(), 1_100);
+    assert_eq!(cluster.now(), begin + 3 * DAY);
+}
+
+#[tokio::test]
+async fn a_cancellation_is_neither_tolerated_nor_settled_and_no_branch_begins_after_it() {
+    const NAPS: Workflow<bool, ()> = Workflow::new("naps");
+    let (sender, mut seen) = mpsc::unbounded_channel();
+    let naps = move |cx: Cx, settles: bool| {
+        let sender = sender.clone();
+        async move {
+            let begun = std::cell::Cell::new(0);
+            let nap = async |number| {
+                begun.set(number);
+                cx.sleep(DAY).await
+            };
+            let naps = cx.branches([1, 2].map(&nap)).max_in_flight(1).tolerate(2);
+            let error = if settles {
+                naps.settle().await.err()
+            } else {
+                naps.await.err()
+            };
+            sender.send((error, begun.get())).unwrap();
+            Ok(())
+        }
+    };
+    let cluster = TestCluster::new();
+    let client = cluster.client();
+    let worker = Worker::new(&client, "naps").workflow(NAPS, naps);
+    cluster.spawn(worker).await;
+    for settles in [false, true] {
+        let run = client.start(NAPS, format!("naps-{settles}"), settles);
+        let run = run.await.unwrap();
+        cluster.advance(Duration::ZERO).await;
+        run.cancel("enough").await.unwrap();
+        let cancelled = Some(Cancelled("enough".to_owned()));
+        assert_eq!(seen.recv().await, Some((cancelled, 1)));
+    }
 }

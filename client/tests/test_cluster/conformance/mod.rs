@@ -144,6 +144,8 @@ async fn play(cluster: &TestCluster, id: &str, demand: &Demand) -> Value {
     let mut executed = executions.clone();
     executed.sort();
     executed.dedup();
+    let mut log = logs::lines_of(id);
+    log.retain(|line| !line.ends_with(" stopped")); // a worker that is killed may or may not get that far
     json!({
         end: result,
         "executions": executions,
@@ -151,7 +153,7 @@ async fn play(cluster: &TestCluster, id: &str, demand: &Demand) -> Value {
         "seconds": elapsed().as_secs(),
         "children": statuses_of_children(&client, id).await,
         "recorded": recorded(&run).await,
-        "log": logs::lines_of(id),
+        "log": log,
     })
 }
 
