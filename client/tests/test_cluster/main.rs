@@ -1,15 +1,21 @@
 //! Test clusters: their clock, their faults, and what they refuse.
 
+#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails here")]
+
 mod answers;
+mod branches;
 mod calls;
 mod children;
+mod conformance;
 mod crashes;
 mod faults;
 mod folds;
+mod logs;
 mod maps;
 mod payloads;
 mod races;
 mod replays;
+mod restarts;
 mod retries;
 mod time;
 
