@@ -1,11 +1,16 @@
 //! `Schedule`: starts runs at certain times.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+mod scheduled_time;
 
-use bytes::Bytes;
+use std::{
+    collections::BTreeSet,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
+
 use holdfast_proto::v1::{self, schedules_client::SchedulesClient};
 use parking_lot::Mutex;
 
+pub use self::scheduled_time::ScheduledTime;
 use crate::{
     attribute::Attribute,
     call::{CallFuture, new_request_id},
@@ -35,7 +40,7 @@ impl Client {
     ///
     /// The id of a run consists of the name of the schedule and the time, as in `report/2026-12-21T09:00:00+01:00`. So
     /// each time starts one run, whatever fails. If a schedule with this name and the same definition exists, the call
-    /// has no effect.
+    /// has no effect. [`or_update`](NewSchedule::or_update) lets it replace another definition.
     ///
     /// ```no_run
     /// # use holdfast::{Client, ClientError, Overlap, Workflow};
@@ -67,8 +72,7 @@ impl Client {
         name: impl Into<String>,
         input: &str,
     ) -> NewSchedule {
-        let input = check_text_below("the input", input, SCHEDULE_INPUT_BYTES_MAX);
-        NewSchedule::new(self, workflow, name.into()).with_text(input)
+        NewSchedule::new(self, workflow, name.into()).input_text(input)
     }
 
     /// Returns a handle for a schedule that exists. This makes no call.
@@ -100,14 +104,17 @@ impl Client {
     }
 }
 
-/// A schedule that is about to be created. Await it to create the schedule. See [`Client::create_schedule`].
+/// A schedule that is about to be created or changed. Await it to send it. See [`Client::create_schedule`] and
+/// [`Schedule::update`].
 ///
-/// It needs either [`cron`](NewSchedule::cron) or [`every`](NewSchedule::every).
-#[must_use = "nothing is created until it is awaited"]
+/// A new schedule needs either [`cron`](NewSchedule::cron) or [`every`](NewSchedule::every).
+#[must_use = "nothing is created or changed until it is awaited"]
 pub struct NewSchedule {
     client: Client,
     request: v1::CreateScheduleRequest,
     start: v1::StartRequest,
+    /// The fields that an update changes. `None` if the schedule is created.
+    changed: Option<BTreeSet<String>>,
     /// Why the schedule cannot be created.
     error: Option<ClientError>,
 }
@@ -127,8 +134,16 @@ impl NewSchedule {
                 workflow: workflow.to_owned(),
                 ..Default::default()
             },
+            changed: None,
             error: None,
         }
+    }
+
+    fn changes(mut self, field: &str) -> Self {
+        if let Some(changed) = &mut self.changed {
+            changed.insert(field.to_owned());
+        }
+        self
     }
 
     fn with_input(mut self, input: Result<Encoded, ClientError>) -> Self {
@@ -143,13 +158,49 @@ impl NewSchedule {
         self
     }
 
-    /// Sets the input as text. The node computes its digests.
-    fn with_text(mut self, input: Result<Bytes, ClientError>) -> Self {
-        match input {
+    /// Sets the workflow of the runs by its name.
+    pub fn workflow(mut self, name: &str) -> Self {
+        name.clone_into(&mut self.start.workflow);
+        self.changes("workflow")
+    }
+
+    /// Sets the input of the runs as JSON text.
+    pub fn input_text(mut self, input: &str) -> Self {
+        match check_text_below("the input", input, SCHEDULE_INPUT_BYTES_MAX) {
             Ok(input) => self.start.input = input,
             Err(error) => self.error = Some(error),
         }
+        (self.start.digest, self.start.exact_digest) = (0, 0); // the node computes them
+        self.changes("input")
+    }
+
+    /// Gives each run its time in place of `{{time}}`, `{{date}}` and `{{month}}` in the texts of the input, as in
+    /// `2026-12-21T09:00:00+01:00`, `2026-12-21` and `2026-12`. Nodes cannot do that for an input that a
+    /// [`Codec`](crate::Codec) has encoded: use [`Cx::scheduled_for`](crate::Cx::scheduled_for) then.
+    ///
+    /// ```no_run
+    /// # use holdfast::{Client, ClientError, Workflow};
+    /// # const INVOICES: Workflow<String, ()> = Workflow::new("invoices");
+    /// # async fn demo(client: Client) -> Result<(), ClientError> {
+    /// let monthly = client.create_schedule(INVOICES, "invoices", "{{month}}".to_owned());
+    /// monthly.input_is_template().cron("@monthly", "Europe/Berlin").await?;
+    /// # Ok(()) }
+    /// ```
+    pub fn input_is_template(mut self) -> Self {
+        self.request.input_is_template = true;
+        self.changes("input")
+    }
+
+    /// Gives the schedule this definition if it exists with another one, as [`Schedule::update`] would. Fields that are
+    /// not set get their defaults.
+    pub fn or_update(mut self) -> Self {
+        self.request.or_update = true;
         self
+    }
+
+    /// Lets an update give a field its default: `timeout`, `attributes`, `serial_key`, `from` or `jitter`, for example.
+    pub fn unset(self, field: &str) -> Self {
+        self.changes(field)
     }
 
     /// Sets the times by a cron expression, on the clock of a time zone: minute, hour, day of the month, month and day
@@ -167,15 +218,42 @@ impl NewSchedule {
     /// ```
     pub fn cron(mut self, text: impl Into<String>, zone: impl Into<String>) -> Self {
         self.request.cron = text.into();
-        self.request.zone = zone.into();
-        self
+        self.changes("cron").zone(zone)
+    }
+
+    /// Sets the time zone of the cron expression or of the first time. An empty name leaves it as it is, which is UTC for
+    /// a new schedule.
+    pub fn zone(mut self, zone: impl Into<String>) -> Self {
+        let zone = zone.into();
+        if zone.is_empty() {
+            return self;
+        }
+        self.request.zone = zone;
+        self.changes("zone")
     }
 
     /// Sets the interval between two times. It has whole seconds, and is counted from 1970-01-01 UTC: with 15 minutes,
-    /// runs start at each quarter of an hour.
+    /// runs start at each quarter of an hour. [`starting`](NewSchedule::starting) sets another first time.
     pub fn every(mut self, interval: Duration) -> Self {
         self.request.every_ms = millis(interval).max(1);
-        self
+        self.changes("every")
+    }
+
+    /// Sets the first time of the interval, on the clock of a time zone. An interval of whole days keeps this time of day
+    /// when clocks change.
+    ///
+    /// ```no_run
+    /// # use std::time::Duration;
+    /// # use holdfast::{Client, ClientError, Workflow};
+    /// # const PAYROLL: Workflow<(), ()> = Workflow::new("payroll");
+    /// # async fn demo(client: Client) -> Result<(), ClientError> {
+    /// let payroll = client.create_schedule(PAYROLL, "payroll", ()).every(Duration::from_secs(14 * 86_400));
+    /// payroll.starting("2027-01-08 09:00", "Europe/Berlin").await?; // every second Friday
+    /// # Ok(()) }
+    /// ```
+    pub fn starting(mut self, from: impl Into<String>, zone: impl Into<String>) -> Self {
+        self.request.from = from.into();
+        self.changes("from").zone(zone)
     }
 
     /// Sets what happens to a time that comes while the run of an earlier one is open.
@@ -187,68 +265,83 @@ impl NewSchedule {
             Overlap::Cancel => v1::Overlap::Cancel,
         }
         .into();
-        self
+        self.changes("overlap")
     }
 
     /// Sets how long after its time a run may still start, for example because the cluster was down. The default is 10
     /// minutes.
     pub fn catch_up(mut self, window: Duration) -> Self {
         self.request.catch_up_ms = millis(window).max(1);
-        self
+        self.changes("catch_up")
     }
 
     /// Starts each run up to this much later than its time, so that many schedules do not start at once.
     pub fn jitter(mut self, longest: Duration) -> Self {
         self.request.jitter_ms = millis(longest);
-        self
+        self.changes("jitter")
     }
 
     /// Limits the duration of each run. See [`Start::timeout`](crate::Start::timeout).
     pub fn timeout(mut self, d: Duration) -> Self {
         self.start.timeout_ms = millis(d).max(1);
-        self
+        self.changes("timeout")
     }
 
-    /// Sets an attribute of each run. See [`Start::attribute`](crate::Start::attribute).
+    /// Sets an attribute of each run. See [`Start::attribute`](crate::Start::attribute). Those of an update replace all others.
     pub fn attribute(mut self, name: &str, value: impl Into<Attribute>) -> Self {
         let attribute = value.into().into_wire(name);
         self.start.attributes.push(attribute);
-        self
+        self.changes("attributes")
     }
 
     /// Lets the runs wait for each other, and for all other runs with this key. See
     /// [`Start::serial_key`](crate::Start::serial_key).
     pub fn serial_key(mut self, key: impl Into<String>) -> Self {
         self.start.serial_key = Some(key.into());
-        self
+        self.changes("serial_key")
     }
 
     /// Sets the priority of each run. See [`Start::priority`](crate::Start::priority).
     pub fn priority(mut self, priority: i32) -> Self {
         self.start.priority = priority;
-        self
+        self.changes("priority")
     }
 
-    /// Creates the schedule, and returns it as the cluster describes it, with its next ten times.
+    /// Creates or changes the schedule, and returns it as the cluster describes it, with its next ten times.
     ///
     /// # Errors
-    /// Returns the errors of [`Client::create_schedule`].
+    /// Returns the errors of [`Client::create_schedule`] or [`Schedule::update`].
     pub async fn send(self) -> Result<(Schedule, v1::ScheduleInfo), ClientError> {
         let Self {
             client,
             mut request,
             mut start,
+            changed,
             error,
         } = self;
         if let Some(error) = error {
             return Err(error);
         }
-        client.caller().payloads().encode_start(&mut start)?;
+        if !start.input.is_empty() {
+            client.caller().payloads().encode_start(&mut start)?;
+        }
         request.start = Some(start);
         let schedule = client.schedule(request.name.clone());
-        let send =
-            |channel, request| async move { SchedulesClient::new(channel).create(request).await };
-        let reply = client.caller().call(None, request, send).await?;
+        let reply = if let Some(changed) = changed {
+            let request = v1::UpdateScheduleRequest {
+                schedule: Some(request),
+                fields: changed.into_iter().collect(),
+            };
+            let send = |channel, request| async move {
+                SchedulesClient::new(channel).update(request).await
+            };
+            client.caller().call(None, request, send).await?
+        } else {
+            let send = |channel, request| async move {
+                SchedulesClient::new(channel).create(request).await
+            };
+            client.caller().call(None, request, send).await?
+        };
         Ok((schedule, decoded(&client, reply)))
     }
 }
@@ -320,6 +413,25 @@ impl Schedule {
             |channel, request| async move { SchedulesClient::new(channel).get(request).await };
         let reply = self.client.caller().call(None, request, send).await?;
         Ok(decoded(&self.client, reply))
+    }
+
+    /// Changes the fields that are set on the result, and leaves the others as they are. The schedule keeps its pause, its
+    /// waiting runs and its history, and loses no time that has passed.
+    ///
+    /// ```no_run
+    /// # async fn demo(client: holdfast::Client) -> Result<(), holdfast::ClientError> {
+    /// client.schedule("daily-report").update().priority(10).await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// Returns `Refused` if nothing is set or a value is malformed, `NotFound` if there is no such schedule, and
+    /// `Unavailable` if no node answers: call again then.
+    pub fn update(&self) -> NewSchedule {
+        let mut update = NewSchedule::new(&self.client, "", self.name.clone());
+        update.request.request_id = self.request_id();
+        update.changed = Some(BTreeSet::new());
+        update
     }
 
     /// Pauses the schedule: its times start no runs until it is resumed. Its open run continues, and a run that waits

@@ -3,7 +3,7 @@
 use holdfast_scheduler::{
     entry::{
         ChangeSchedule, NewSchedule, Overlap, PassedTime, RunSchedule, ScheduleChange,
-        ScheduleSpec, ScheduledTime, Timing,
+        ScheduleSpec, ScheduleUpdate, ScheduledTime, Timing,
     },
     time::{Millis, Timestamp},
     values::schedule::{NewestRun, PastTime, Schedule, ScheduleState, TimeOutcome},
@@ -18,8 +18,9 @@ use crate::{
 message! {
     ChangeSchedule { _ => change, 6 => request }
     NewSchedule { 1 => spec, 2 => next, 3 => open_run }
+    ScheduleUpdate { 1 => spec, 2 => revision, 3 => passed, 4 => next, 5 => changes }
     RunSchedule { 1 => schedule, 2 => passed }
-    PassedTime { 1 => time, 2 => next }
+    PassedTime { 1 => time, 2 => next, 3 => caught_up }
     ScheduledTime { 1 => at, 2 => offset_min }
     Schedule {
         1 => spec,
@@ -29,6 +30,7 @@ message! {
         6 => requested,
         7 => newest,
         8 => history,
+        9 => caught_up_to,
     }
     NewestRun { 1 => time, 2 => is_requested }
     PastTime { 1 => time, 2 => outcome, 3 => missed_before }
@@ -41,13 +43,14 @@ one_of! {
         3 => Resume { 1 => schedule, 2 => next },
         4 => Request { 1 => schedule, 2 => times, 3 => range, 4 => must_be_new },
         5 => Delete(name),
+        7 => Update(update),
     }
     ScheduleState { 3 => Active(next), 4 => Paused(reason) }
 }
 
 numbered! {
     Overlap { 1 => Skip, 2 => Queue, 3 => Allow, 4 => Cancel }
-    TimeOutcome { 1 => Started, 2 => Overlapped, 3 => Missed, 4 => Paused, 5 => Refused }
+    TimeOutcome { 1 => Started, 2 => Overlapped, 3 => Missed, 4 => Paused, 5 => Refused, 6 => Superseded }
 }
 
 message! {
@@ -63,14 +66,17 @@ impl Message for ScheduleSpec {
             4 => zone,
             5 => overlap,
             6 => catch_up,
-            7 => jitter
+            7 => jitter,
+            8 => from,
+            9 => input_is_template
         });
         Ok(Self {
             start,
-            timing: timing(cron, every, zone)?,
+            timing: timing(cron, every, zone, from)?,
             overlap,
             catch_up,
             jitter,
+            input_is_template,
         })
     }
 
@@ -80,6 +86,8 @@ impl Message for ScheduleSpec {
         out.field(5, &self.overlap);
         out.field(6, &self.catch_up);
         out.field(7, &self.jitter);
+        write_first_time(out, 8, &self.timing);
+        out.field(9, &self.input_is_template);
     }
 }
 
@@ -88,10 +96,19 @@ pub(crate) fn timing(
     cron: Option<String>,
     every: Option<Millis>,
     zone: String,
+    from: Option<String>,
 ) -> Result<Timing, DecodeError> {
-    Ok(match cron {
-        Some(text) => Timing::Cron { text, zone },
-        None => Timing::Every(required(every, "schedule")?),
+    if let Some(text) = cron {
+        return Ok(Timing::Cron { text, zone });
+    }
+    let interval = required(every, "schedule")?;
+    Ok(match from {
+        Some(from) => Timing::EveryFrom {
+            interval,
+            from,
+            zone,
+        },
+        None => Timing::Every(interval),
     })
 }
 
@@ -103,5 +120,15 @@ pub(crate) fn write_timing(out: &mut Writer, first: u32, timing: &Timing) {
             out.field(first + 2, zone);
         }
         Timing::Every(interval) => interval.write(first + 1, out),
+        Timing::EveryFrom { interval, zone, .. } => {
+            interval.write(first + 1, out);
+            out.field(first + 2, zone);
+        }
+    }
+}
+
+pub(crate) fn write_first_time(out: &mut Writer, number: u32, timing: &Timing) {
+    if let Timing::EveryFrom { from, .. } = timing {
+        from.write(number, out);
     }
 }

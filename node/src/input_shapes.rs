@@ -97,8 +97,11 @@ impl WorkflowInputs {
 /// Whether new runs may need another input after a row was written or removed.
 pub fn changes_inputs(before: Option<&Row>, after: Option<&Row>) -> bool {
     match (before, after) {
-        // The row also has counters, which each run changes.
+        // These rows also have counters, which runs change.
         (Some(Row::Version(before)), Some(Row::Version(after))) => before.shape != after.shape,
+        (Some(Row::Workflow(before)), Some(Row::Workflow(after))) => {
+            (before.current, before.ramp) != (after.current, after.ramp)
+        }
         (_, Some(Row::Workflow(_) | Row::Version(_))) => true,
         (Some(Row::Workflow(_) | Row::Version(_)), None) => true,
         _ => false,
@@ -139,6 +142,7 @@ mod tests {
             name: name(),
             current: Version(current),
             ramp: None,
+            failures: None,
         })
     }
 

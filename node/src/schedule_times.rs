@@ -3,24 +3,35 @@
 //! Only the API and the leader do that. Log entries carry the results, because the time zones of another node may have
 //! other rules.
 
+mod interval;
+mod overdue;
+mod passed;
+
 use croner::{
     Cron, CronError,
     parser::{CronParser, FixedTimeRule, Seconds, Year},
 };
-use jiff::{ZonedDateTime, tz::TimeZone};
+use jiff::{
+    ZonedDateTime,
+    tz::{TimeZone, TimeZoneDatabase},
+};
 
 use holdfast_scheduler::{
     bounds,
     edit_distance::edit_distance,
     entry::{ScheduledTime, Timing},
     ids::RunId,
-    time::{Millis, Timestamp},
+    time::Timestamp,
     values::schedule::PastTime,
 };
 
+use self::interval::Interval;
+pub use self::{
+    overdue::Overdue,
+    passed::{due_times, times_of_update},
+};
+
 const TEXT_BYTES_MAX: usize = 200;
-/// The end of the year 9999. Later times have no common text.
-const LAST_TIME: Timestamp = Timestamp(253_402_300_799_999);
 const FIELDS: &str =
     "write minute, hour, day of the month, month and day of the week, as in `0 9 * * MON-FRI`";
 /// The values of each field.
@@ -48,7 +59,7 @@ fn bad(field: &'static str, problem: impl Into<String>) -> BadTiming {
 #[derive(Debug)]
 pub enum ScheduleTimes {
     Cron(Box<Cron>, TimeZone),
-    Every(Millis),
+    Every(Interval),
 }
 
 impl ScheduleTimes {
@@ -57,21 +68,13 @@ impl ScheduleTimes {
             Timing::Cron { text, zone } => {
                 Self::Cron(Box::new(parse_cron(text)?), find_zone(zone)?)
             }
-            Timing::Every(interval) => {
-                if interval.0 == 0 || !interval.0.is_multiple_of(1_000) {
-                    return Err(bad("every", "use whole seconds, and at least one"));
-                }
-                Self::Every(*interval)
-            }
+            Timing::Every(interval) => Self::Every(Interval::since_1970(*interval)?),
+            Timing::EveryFrom {
+                interval,
+                from,
+                zone,
+            } => Self::Every(Interval::new(*interval, from, find_zone(zone)?)?),
         })
-    }
-
-    /// The time zone as its database writes it. `None` for an interval.
-    pub fn zone(&self) -> Option<&str> {
-        match self {
-            Self::Cron(_, zone) => zone.iana_name(),
-            Self::Every(_) => None,
-        }
     }
 
     /// The first time after this moment.
@@ -93,17 +96,7 @@ impl ScheduleTimes {
                         cause => bad("cron", describe(&cause)),
                     })
             }
-            Self::Every(interval) => {
-                let number = moment.0 / interval.0 + 1;
-                let at = Timestamp(number.saturating_mul(interval.0));
-                if at > LAST_TIME {
-                    let why =
-                        "the next run would start after the year 9999; choose a shorter interval";
-                    return Err(bad("every", why));
-                }
-                let offset_min = 0;
-                Ok(ScheduledTime { at, offset_min })
-            }
+            Self::Every(interval) => interval.after(moment),
         }
     }
 
@@ -115,11 +108,7 @@ impl ScheduleTimes {
                 let last = cron.find_previous_occurrence(&end, false);
                 last.ok().map(|last| scheduled(&last))
             }
-            Self::Every(interval) => {
-                let number = moment.0.checked_sub(1)? / interval.0;
-                let at = Timestamp(number * interval.0);
-                Some(ScheduledTime { at, offset_min: 0 })
-            }
+            Self::Every(interval) => interval.before(moment),
         }
     }
 
@@ -156,13 +145,45 @@ impl ScheduleTimes {
 
     /// This moment on the clock of the schedule.
     pub fn at(&self, moment: Timestamp) -> Result<ScheduledTime, BadTiming> {
-        let offset_min = match self {
-            Self::Cron(_, zone) => scheduled(&zoned(moment, zone)?).offset_min,
-            Self::Every(_) => 0,
-        };
+        let (Self::Cron(_, zone) | Self::Every(Interval { zone, .. })) = self;
+        let offset_min = scheduled(&zoned(moment, zone)?).offset_min;
         let at = moment;
         Ok(ScheduledTime { at, offset_min })
     }
+}
+
+/// Writes the time zone and the first time in one way, so that a repeat of a definition may write them in another.
+pub fn normalize(timing: &mut Timing) -> Result<(), BadTiming> {
+    let (Timing::Cron { zone: name, .. } | Timing::EveryFrom { zone: name, .. }) = timing else {
+        return Ok(());
+    };
+    let zone = find_zone(name)?;
+    if let Some(proper) = zone.iana_name() {
+        proper.clone_into(name);
+    }
+    if let Timing::EveryFrom { from, .. } = timing {
+        *from = interval::parse_first_time(from, &zone)?.to_string();
+    }
+    Ok(())
+}
+
+/// Refuses an expression such as `0 9 */2 * MON`. The cron of Unix needs both days to match if one of them begins with
+/// `*`, and other programs need only one. Schedules that have such an expression already keep the second meaning.
+pub fn verify_unambiguous(text: &str) -> Result<(), BadTiming> {
+    let fields: Vec<&str> = text.split_whitespace().collect();
+    let [minute, hour, day, month, weekday] = fields[..] else {
+        return Ok(());
+    };
+    let is_any = |field: &str| matches!(field.split(',').next(), Some("*" | "?"));
+    let has_step = day.starts_with("*/") || weekday.starts_with("*/");
+    if !has_step || is_any(day) || is_any(weekday) || weekday.starts_with('+') {
+        return Ok(());
+    }
+    let (days, weekdays) = (day.replace("*/", "1-31/"), weekday.replace("*/", "0-6/"));
+    let why = format!(
+        "`{text}` has two meanings; write `{minute} {hour} {day} {month} +{weekday}` for days that match both day fields, as in a crontab, or `{minute} {hour} {days} {month} {weekdays}` for days that match one of them"
+    );
+    Err(bad("cron", why))
 }
 
 fn parse_cron(text: &str) -> Result<Cron, BadTiming> {
@@ -269,14 +290,22 @@ fn describe(cause: &CronError) -> String {
     why.trim_end_matches('.').to_owned()
 }
 
-fn find_zone(name: &str) -> Result<TimeZone, BadTiming> {
+/// The time zone with this name. The rules of the machine come first, because they may be newer than those of this program.
+pub fn find_zone(name: &str) -> Result<TimeZone, BadTiming> {
+    find_zone_in(jiff::tz::db(), name)
+}
+
+fn find_zone_in(machine: &TimeZoneDatabase, name: &str) -> Result<TimeZone, BadTiming> {
     // The search for a similar name takes longer for a longer one.
     if name.len() > TEXT_BYTES_MAX {
         let why =
             "this is too long for a time zone; use the name of a place, such as `Europe/Berlin`";
         return Err(bad("zone", why));
     }
-    TimeZone::get(name).map_err(|_| {
+    // Some systems have old names such as `US/Eastern` only in a further package.
+    let bundled = TimeZoneDatabase::bundled();
+    let zone = machine.get(name).or_else(|_| bundled.get(name));
+    zone.map_err(|_| {
         let wanted = name.to_lowercase();
         let difference = |known: &str| {
             let known = known.to_lowercase();
@@ -287,7 +316,7 @@ fn find_zone(name: &str) -> Result<TimeZone, BadTiming> {
         // `EST`.
         let is_place =
             |known: &str| known.contains('/') && !known.contains(|c: char| c.is_ascii_digit());
-        let known = jiff::tz::db().available();
+        let known = bundled.available();
         let places = known.filter(|known| is_place(known.as_str()));
         let nearest = places.min_by_key(|place| difference(place.as_str()));
         let nearest = nearest.filter(|place| 4 * difference(place.as_str()) < wanted.len());
@@ -329,229 +358,4 @@ fn scheduled(time: &ZonedDateTime) -> ScheduledTime {
 }
 
 #[cfg(test)]
-mod tests {
-    use holdfast_scheduler::values::schedule::TimeOutcome;
-
-    use super::*;
-
-    fn cron(text: &str, zone: &str) -> Result<ScheduleTimes, BadTiming> {
-        let (text, zone) = (text.to_owned(), zone.to_owned());
-        ScheduleTimes::new(&Timing::Cron { text, zone })
-    }
-
-    fn at(text: &str) -> Timestamp {
-        let at: jiff::Timestamp = text.parse().unwrap();
-        Timestamp(u64::try_from(at.as_millisecond()).unwrap())
-    }
-
-    /// The first times of a cron expression in Berlin after this moment.
-    fn in_berlin(text: &str, after: &str, count: usize) -> Vec<String> {
-        let times = cron(text, "Europe/Berlin").unwrap();
-        let next = times.next(at(after), count);
-        next.iter().map(ToString::to_string).collect()
-    }
-
-    #[test]
-    fn times_follow_the_clock_of_their_zone() {
-        let weekdays = in_berlin("0 9 * * MON-FRI", "2026-12-18T08:00:00Z", 2);
-        assert_eq!(
-            weekdays,
-            ["2026-12-21T09:00:00+01:00", "2026-12-22T09:00:00+01:00"]
-        );
-        let summer = in_berlin("0 9 1 7 *", "2026-01-01T00:00:00Z", 1);
-        assert_eq!(summer, ["2026-07-01T09:00:00+02:00"]);
-    }
-
-    #[test]
-    fn an_hour_that_is_skipped_delays_a_fixed_time_and_leaves_out_the_others() {
-        let eve = "2026-03-28T12:00:00Z"; // clocks go from 02:00 to 03:00 that night
-        let fixed = in_berlin("30 2 * * *", eve, 2);
-        assert_eq!(
-            fixed,
-            ["2026-03-29T03:00:00+02:00", "2026-03-30T02:30:00+02:00"]
-        );
-        let every_half_hour = in_berlin("*/30 * * * *", "2026-03-29T00:00:00Z", 2);
-        let expected = ["2026-03-29T01:30:00+01:00", "2026-03-29T03:00:00+02:00"];
-        assert_eq!(every_half_hour, expected);
-    }
-
-    #[test]
-    fn an_hour_that_is_repeated_runs_a_fixed_time_once_and_the_others_twice() {
-        let eve = "2026-10-24T12:00:00Z"; // clocks go from 03:00 back to 02:00 that night
-        let fixed = in_berlin("30 2 * * *", eve, 2);
-        assert_eq!(
-            fixed,
-            ["2026-10-25T02:30:00+02:00", "2026-10-26T02:30:00+01:00"]
-        );
-        let list = in_berlin("0 2,3 * * *", eve, 2);
-        assert_eq!(
-            list,
-            ["2026-10-25T02:00:00+02:00", "2026-10-25T03:00:00+01:00"]
-        );
-        let hourly = in_berlin("0 * * * *", "2026-10-24T23:30:00Z", 3);
-        let expected = [
-            "2026-10-25T02:00:00+02:00",
-            "2026-10-25T02:00:00+01:00",
-            "2026-10-25T03:00:00+01:00",
-        ];
-        assert_eq!(hourly, expected);
-    }
-
-    #[test]
-    fn a_cron_expression_is_the_same_however_it_is_written() {
-        for text in ["0 9 * * mon-fri", "00 09 * * 1-5", " 0  9 * * MON-FRI"] {
-            assert!(is_same_cron("0 9 * * MON-FRI", text), "{text}");
-        }
-        assert!(is_same_cron("0 0 * * *", "@Daily"));
-        assert!(!is_same_cron("0 9 * * MON-FRI", "0 9 * * MON-SAT"));
-    }
-
-    #[test]
-    fn intervals_begin_at_midnight_utc_whatever_the_time_of_their_creation() {
-        let times = ScheduleTimes::new(&Timing::Every(Millis(900_000))).unwrap();
-        let next = times.next(at("2026-12-21T08:07:30.5Z"), 2);
-        assert_eq!(next[0].at, at("2026-12-21T08:15:00Z"));
-        assert_eq!(next[1].at, at("2026-12-21T08:30:00Z"));
-        assert_eq!(
-            times.after(next[0].at).unwrap(),
-            next[1],
-            "not the same again"
-        );
-    }
-
-    #[test]
-    fn a_wrong_value_is_refused_with_its_field_and_what_to_write_instead() {
-        let problem = |text: &str, zone: &str| {
-            let times = cron(text, zone);
-            let after = times.and_then(|times| times.after(Timestamp(0)));
-            after.unwrap_err().to_string()
-        };
-        let never = problem("0 9 30 2 *", "UTC");
-        assert!(never.starts_with("cron: no date ever matches"), "{never}");
-        let short = problem("0 9 * *", "UTC");
-        assert!(
-            short.contains("4 fields") && short.contains("day of the week"),
-            "{short}"
-        );
-        let hour = problem("0 25 * * *", "UTC");
-        assert_eq!(
-            hour,
-            "cron: `0 25 * * *` is not valid: hours go from 0 to 23"
-        );
-        let city = problem("0 9 * * *", "berlin");
-        assert_eq!(
-            city,
-            "zone: there is no time zone `berlin`; is it `Europe/Berlin`?"
-        );
-        for other_time in ["PST", "CEST", "GMT+2", "+02:00"] {
-            let unknown = problem("0 9 * * *", other_time);
-            assert!(unknown.ends_with("such as `Europe/Berlin`"), "{unknown}");
-        }
-        let long = problem("0 9 * * *", &"berlin".repeat(100_000));
-        assert!(long.starts_with("zone: this is too long"), "{long}");
-        let word = problem("daily", "UTC");
-        assert!(word.contains("1 field instead of 5"), "{word}");
-        let step = problem("0,*/90 * * * *", "UTC");
-        assert!(
-            step.starts_with("cron: the step `*/90` is longer"),
-            "{step}"
-        );
-        for text in ["@every 15m", "@every"] {
-            let interval = problem(text, "UTC");
-            assert!(interval.contains("set `every` to `15m`"), "{interval}");
-        }
-        let interval = ScheduleTimes::new(&Timing::Every(Millis(1_500)));
-        assert_eq!(interval.unwrap_err().field, "every");
-        assert!(
-            cron("*/60 */24 * * *", "UTC").is_ok(),
-            "the first value is meant"
-        );
-        let million_weeks = Timing::Every(Millis(1_000_000 * 7 * 86_400_000));
-        let never = ScheduleTimes::new(&million_weeks)
-            .unwrap()
-            .after(Timestamp(0));
-        assert_eq!(never.unwrap_err().field, "every");
-    }
-
-    #[test]
-    fn an_expression_that_only_other_programs_accept_is_refused_with_what_to_write() {
-        let problem = |text: &str| cron(text, "UTC").unwrap_err().problem;
-        let with_zone = problem("CRON_TZ=Europe/Berlin 0 9 * * *");
-        assert!(
-            with_zone.ends_with("set `zone` to `Europe/Berlin` instead"),
-            "{with_zone}"
-        );
-        for text in ["0 9 * * FRI-MON", "0 9 * * 1,5-1", "0 22-6/2 * * *"] {
-            let reversed = problem(text);
-            assert!(reversed.contains("ends before it begins"), "{reversed}");
-        }
-        assert!(cron("0 9 * * FRI-SAT,SUN-MON", "UTC").is_ok());
-        assert!(problem("0 9-24/2 * * *").ends_with("hours go from 0 to 23"));
-        for text in ["0 9 L-3 * *", "0/10 * * * *", "0 9 * * MOO"] {
-            let other = problem(text);
-            assert!(other.ends_with(FIELDS), "{other}");
-        }
-    }
-
-    #[test]
-    fn zones_are_found_in_any_case_and_keep_their_proper_names() {
-        let times = cron("@daily", "europe/berlin").unwrap();
-        assert_eq!(times.zone(), Some("Europe/Berlin"));
-        let now = times.at(at("2026-12-21T08:07:30.5Z")).unwrap();
-        assert_eq!(now.to_string(), "2026-12-21T09:07:30.500+01:00");
-    }
-
-    #[test]
-    fn the_id_of_a_run_contains_its_time() {
-        let moment = at("2026-12-21T08:07:30.5Z");
-        for zone in ["UTC", "Asia/Kathmandu", "America/St_Johns"] {
-            let times = cron("0 9 * * *", zone).unwrap();
-            for time in [times.after(moment).unwrap(), times.at(moment).unwrap()] {
-                assert_eq!(time_in(&time.run_id("reports/daily")), Some(time), "{zone}");
-            }
-        }
-        for other in ["daily", "daily/1", "daily/2026-12-21", "daily/+01:00"] {
-            assert_eq!(time_in(&RunId::from_stored(other)), None, "{other}");
-        }
-    }
-
-    #[test]
-    fn times_that_were_missed_together_have_a_last_one() {
-        let last = |text: &str, first: &str, end: &str| {
-            let timing = Timing::Cron {
-                text: text.to_owned(),
-                zone: "Europe/Berlin".to_owned(),
-            };
-            let past = PastTime {
-                time: ScheduledTime {
-                    at: at(first),
-                    offset_min: 60,
-                },
-                outcome: TimeOutcome::Missed,
-                missed_before: Some(at(end)),
-            };
-            let of_interval = last_missed(&Timing::Every(Millis(3_600_000)), &past);
-            let last = last_missed(&timing, &past);
-            assert_eq!(of_interval.map(|time| time.at), last.map(|time| time.at));
-            last.map(|time| time.to_string())
-        };
-        let hourly = "0 * * * *";
-        let several = last(hourly, "2026-12-21T08:00:00Z", "2026-12-21T12:00:00Z");
-        assert_eq!(several.as_deref(), Some("2026-12-21T12:00:00+01:00"));
-        let only_one = last(hourly, "2026-12-21T08:00:00Z", "2026-12-21T09:00:00Z");
-        assert_eq!(only_one, None);
-    }
-
-    #[test]
-    fn a_range_has_both_of_its_ends_and_a_maximum_of_times() {
-        let hourly = cron("0 * * * *", "UTC").unwrap();
-        let day = hourly.between(at("2026-12-21T00:00:00Z"), at("2026-12-22T00:00:00Z"));
-        assert_eq!(day.unwrap().len(), 25);
-        let year = hourly.between(at("2026-01-01T00:00:00Z"), at("2027-01-01T00:00:00Z"));
-        assert!(year.unwrap_err().problem.contains("more than 1000"));
-        let nothing = hourly.between(at("2026-12-21T00:10:00Z"), at("2026-12-21T00:20:00Z"));
-        assert_eq!(nothing.unwrap_err().field, "to");
-        let reversed = hourly.between(at("2026-12-22T00:00:00Z"), at("2026-12-21T00:00:00Z"));
-        assert!(reversed.unwrap_err().problem.contains("before `from`"));
-    }
-}
+mod tests;

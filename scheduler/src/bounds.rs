@@ -114,6 +114,8 @@ pub const SCHEDULES_MAX: usize = 1_000;
 pub const SCHEDULE_INPUT_BYTES_MAX: usize = 16 * 1024;
 /// The requested runs of a schedule that have not started yet. Their times are stored in its row.
 pub const REQUESTED_TIMES_MAX: usize = 1_000;
+/// The times that a schedule catches up after an outage. They are stored in its row until their runs start.
+pub const CAUGHT_UP_TIMES_MAX: usize = 1_000;
 /// The times whose outcome a schedule keeps.
 pub const SCHEDULE_HISTORY_MAX: usize = 10;
 /// Longer texts are cut before an audit record stores them.

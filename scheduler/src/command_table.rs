@@ -6,14 +6,13 @@
 use std::borrow::Cow;
 
 use crate::{
-    commands::{idempotency::digest, start},
+    commands::{change_schedule::digest_of, idempotency::digest},
     entry::{
         CallKind, ChangeRun, ChangeSchedule, ClientCommand, CompleteStep, KeyChange, LimitSpec,
-        RampVersion, RestartRun, RetryNow, ScheduleChange, SetLimit, StatedOutcome, Timing,
+        RampVersion, RestartRun, RetryNow, ScheduleChange, SetLimit, StatedOutcome,
     },
     ids::{Digest, FeatureLevel, Name, RequestId, RunId, Version},
     levels,
-    time::Millis,
     values::cluster_call::ClusterPart,
 };
 
@@ -239,25 +238,17 @@ fn of_schedule(command: &ChangeSchedule) -> CommandInfo<'_> {
     let (change, request) = (&command.change, command.request.as_ref());
     let part = ClusterPart::Schedule(Name::from_stored(change.schedule()));
     match change {
-        ScheduleChange::Create(new) => {
-            let spec = &new.spec;
-            let start = start::digest_of(&spec.start, &spec.start.order);
-            let (cron, zone, interval) = match &spec.timing {
-                Timing::Cron { text, zone } => (text.as_str(), zone.as_str(), Millis(0)),
-                Timing::Every(interval) => ("", "", *interval),
+        ScheduleChange::Create(new) => of_part("create-schedule", part)
+            .recorded(new.spec.start.workflow.as_str())
+            .with_key(CallKind::CreateSchedule, request, digest_of(&new.spec)),
+        ScheduleChange::Update(update) => {
+            let (kind, digest) = match update.changes {
+                Some(changes) => (CallKind::UpdateSchedule, changes),
+                None => (CallKind::CreateSchedule, digest_of(&update.spec)),
             };
-            let arguments = [
-                &start.0.to_be_bytes()[..],
-                cron.as_bytes(),
-                zone.as_bytes(),
-                &interval.0.to_be_bytes()[..],
-                &(spec.overlap as u32).to_be_bytes()[..],
-                &spec.catch_up.0.to_be_bytes()[..],
-                &spec.jitter.0.to_be_bytes()[..],
-            ];
-            of_part("create-schedule", part)
-                .recorded(spec.start.workflow.as_str())
-                .once(CallKind::CreateSchedule, request, &arguments)
+            of_part("update-schedule", part)
+                .recorded(update.spec.start.workflow.as_str())
+                .with_key(kind, request, digest)
         }
         ScheduleChange::Pause { reason, .. } => of_part("pause-schedule", part)
             .recorded(reason.as_str())
@@ -430,7 +421,7 @@ mod tests {
     use crate::{
         entry::{ScheduledTime, StepSelector},
         ids::{LimitName, OperationNo},
-        time::Timestamp,
+        time::{Millis, Timestamp},
     };
 
     fn key() -> RequestId {

@@ -18,7 +18,9 @@ pub use self::{
         AdmitWaiters, CollectExpiredRuns, ExpireLeases, GrantLease, Work, WorkflowCutoff,
     },
     operations::{ChildSpec, MapSpec, Operation, OperationKind, StepSpec, TimerSpec, Withdrawal},
-    schedules::{ChangeSchedule, NewSchedule, PassedTime, RunSchedule, ScheduleChange},
+    schedules::{
+        ChangeSchedule, NewSchedule, PassedTime, RunSchedule, ScheduleChange, ScheduleUpdate,
+    },
     worker_commands::{
         Advance, Attach, AttemptOutcome, Progress, Report, ReturnLeases, SaveValue, StepResult,
         StorePart, WorkflowFailure,
@@ -211,6 +213,7 @@ pub enum CallKind {
     RevokeKey = 31,
     /// Nodes have made the change, and not a command.
     NodeChange = 32,
+    UpdateSchedule = 33,
 }
 
 /// An operator states the outcome of a step or an undo.

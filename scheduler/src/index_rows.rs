@@ -23,7 +23,7 @@ use crate::{
         attribute::{Attribute, Attributes},
         child::ParentRun,
         limit::Limit,
-        run::{FinishedRun, LimitWaiter, Run, VersionRow},
+        run::{Failures, FinishedRun, LimitWaiter, Run, VersionRow},
         run_order::QueuePlace,
     },
 };
@@ -71,6 +71,7 @@ fn index_run<R: Rows>(
     }
     if let Some(finished) = finished {
         context.put(end_key(finished), Row::Mark);
+        count_failures(context, finished)?;
     }
     if let Some(status) = new_status.filter(|status| old_status != Some(*status)) {
         context.emit(Effect::RunChanged {
@@ -82,6 +83,25 @@ fn index_run<R: Rows>(
                 journal_rows: finished.journal_rows.0,
             }),
         });
+    }
+    Ok(())
+}
+
+/// Counts the runs of a workflow that fail in a row. Its row is not written as long as they complete.
+fn count_failures<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &FinishedRun,
+) -> Result<(), Fault> {
+    if context.level < levels::THIRD {
+        return Ok(());
+    }
+    let Some(mut workflow) = context.workflow(&run.workflow)? else {
+        return Ok(()); // a child has waited for it in vain
+    };
+    let failures = Failures::after(workflow.failures, run.end.status(), context.now);
+    if failures != workflow.failures {
+        workflow.failures = failures;
+        context.put(Key::Workflow(run.workflow.clone()), Row::Workflow(workflow));
     }
     Ok(())
 }

@@ -288,9 +288,7 @@ pub enum Rejected {
     NoSuchKey(Name),
     #[error("there is no schedule {0}; `holdfast schedule list` lists them")]
     NoSuchSchedule(Name),
-    #[error(
-        "there is a schedule {0} with another definition; delete it first, or choose another name"
-    )]
+    #[error("there is a schedule {0} with another definition; update it, or choose another name")]
     ScheduleExists(Name),
     /// Something exceeds a maximum of `bounds`.
     #[error("{what}: {size} exceeds the maximum of {max}; {advice}")]

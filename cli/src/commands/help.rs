@@ -47,9 +47,9 @@ const COMMANDS_IN_TIP_MAX: usize = 3;
 /// run behind `--wait`.
 pub fn with_tip(mut error: clap::Error) -> clap::Error {
     if is_change_of_schedule(&error) {
-        // The letters of `update` are close to `pause`.
+        // The letters of some of these words are close to those of other commands.
         error.remove(ContextKind::SuggestedSubcommand);
-        let tip = "to change a schedule, delete it and create it again";
+        let tip = "to change a schedule, use 'holdfast schedule update'";
         return with_suggestion(error, tip.to_owned());
     }
     let typed = |kind| match error.get(kind) {
@@ -92,10 +92,10 @@ pub fn with_tip(mut error: clap::Error) -> clap::Error {
     with_suggestion(error, tip)
 }
 
-/// Whether the command is meant to change a schedule. There is no such command.
+/// Whether the command is meant to change a schedule.
 fn is_change_of_schedule(error: &clap::Error) -> bool {
     let typed = context(error, ContextKind::InvalidSubcommand);
-    ["update", "edit", "change", "modify", "set"].contains(&typed.as_str())
+    ["edit", "change", "modify", "set"].contains(&typed.as_str())
         && context(error, ContextKind::Usage).contains("holdfast schedule ")
 }
 

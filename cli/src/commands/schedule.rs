@@ -1,7 +1,7 @@
 //! `holdfast schedule`: manages schedules, which start runs at certain times.
 
 mod backfill;
-mod create;
+mod define;
 mod show;
 
 use std::time::SystemTime;
@@ -10,12 +10,11 @@ use clap::builder::NonEmptyStringValueParser;
 use holdfast::{Client, ClientError, wire};
 
 use self::{
-    backfill::{backfill_command, print_runs, report_existing},
+    backfill::{backfill_command, past_time, print_runs, report_existing},
     show::waiting_runs,
 };
 use crate::{
     output::{self, Failure, shell_operand},
-    parse,
     settings::Globals,
     time,
 };
@@ -24,9 +23,14 @@ use crate::{
 pub enum Schedule {
     /// Create a schedule
     #[command(
-        after_help = "Examples:\n  holdfast schedule create daily --workflow report --cron '0 9 * * MON-FRI' --zone Europe/Berlin\n  holdfast schedule create sync --workflow sync --every 15m --overlap queue"
+        after_help = "Examples:\n  holdfast schedule create daily --workflow report --cron '0 9 * * MON-FRI' --zone Europe/Berlin\n  holdfast schedule create payroll --workflow pay --every 2w --from '2027-01-08 09:00' --zone Europe/Berlin"
     )]
-    Create(create::Create),
+    Create(define::Create),
+    /// Change some options of a schedule
+    #[command(
+        after_help = "Examples:\n  holdfast schedule update daily --cron '30 8 * * MON-FRI'\n  holdfast schedule update daily --priority 10 --unset serial-key"
+    )]
+    Update(define::Update),
     /// List schedules with their next time
     #[command(after_help = "Examples:\n  holdfast schedule list\n  holdfast schedule list -o json")]
     List,
@@ -58,9 +62,9 @@ pub enum Schedule {
     Trigger {
         #[command(flatten)]
         schedule: Named,
-        /// Time in the run id, by default now; calls with the same time start one run
-        #[arg(long, value_parser = parse::past_time)]
-        at: Option<SystemTime>,
+        /// Time in the run id, in the time zone of the schedule; calls with the same time start one run
+        #[arg(long)]
+        at: Option<String>,
     },
     /// Start a run for each time in a range, at most 1,000
     #[command(
@@ -88,6 +92,7 @@ impl Schedule {
         let format = globals.output;
         match self {
             Self::Create(create) => create.call(&client, format).await,
+            Self::Update(update) => update.call(&client, format).await,
             Self::List => show::list(&client, format).await,
             Self::Show(Named { name }) => {
                 let schedule = client.schedule(name).describe().await?;
@@ -107,6 +112,14 @@ impl Schedule {
                 schedule: Named { name },
                 at,
             } => {
+                let at = match at {
+                    Some(at) => Some(past_time(
+                        "--at",
+                        &at,
+                        &client.schedule(&name).describe().await?.zone,
+                    )?),
+                    None => None,
+                };
                 let reply = trigger(&client, &name, at).await?;
                 let (runs, existing) = (reply.run_ids, reply.existing);
                 print_runs(&client.schedule(name), &runs, &existing, format).await;

@@ -232,6 +232,34 @@ async fn run_orders(test: &TestCluster) {
     .await;
 }
 
+/// No worker is connected, so runs time out, and the first one of a schedule stays open.
+async fn let_a_schedule_and_a_workflow_fail(test: &TestCluster) {
+    test.wait_newest_level().await;
+    let api = format!("{}/api/v1/overview", test.cluster.endpoints()[0]);
+    for (count, is_failing) in [(1, false), (2, false), (3, true)] {
+        let run = test.client.start(ORDER, format!("late-{count}"), 1);
+        run.timeout(Duration::from_millis(1)).await.unwrap();
+        wait_sums(
+            test,
+            &[("holdfast_workflow_failures_in_a_row", "\"order\"", count)],
+        )
+        .await;
+        let overview = reqwest::get(&api).await.unwrap().text().await.unwrap();
+        assert_eq!(
+            overview.contains(r#""failing_workflows":{"order":3}"#),
+            is_failing,
+            "{overview}"
+        );
+    }
+    let tick = test.client.create_schedule(ORDER, "tick", 1);
+    tick.every(Duration::from_secs(1)).await.unwrap();
+    test.wait_until("the schedule is overdue", async |test| {
+        let overdue = sum(test, "holdfast_schedule_overdue_seconds", "\"tick\"").await;
+        (overdue >= 1).then_some(())
+    })
+    .await;
+}
+
 /// Makes a request over HTTP, and opens and closes a stream of events.
 async fn use_http_api(test: &TestCluster) {
     let api = &test.cluster.endpoints()[0];
@@ -255,6 +283,7 @@ async fn docs_metrics_md_lists_exactly_what_nodes_export_and_nothing_else_is_use
     .await;
     run_orders(&test).await;
     use_http_api(&test).await;
+    let_a_schedule_and_a_workflow_fail(&test).await;
     let documented = DocumentedMetrics::read();
     assert!(documented.nodes.len() > 60, "{:?}", documented.nodes);
     let exported = test

@@ -195,6 +195,7 @@ numbered! {
         30 => DeleteSchedule,
         31 => RevokeKey,
         32 => NodeChange,
+        33 => UpdateSchedule,
     }
     RetentionClass { 1 => Completed, 2 => Failed, 3 => Id, 4 => WithParent }
     StatusClass {

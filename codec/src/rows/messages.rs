@@ -13,10 +13,10 @@ use holdfast_scheduler::{
         limit::{Limit, Scope},
         map::Map,
         run::{
-            Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, DriverLease, FinishedRun,
-            FoldedJournal, KeptOperations, KeySource, LastAdvance, Mode, NumberedCall, OpenKind,
-            OpenOperation, OpenOperations, PartitionRow, Question, Ramp, RestartData, ResumeState,
-            Run, Session, UnansweredStep, VersionRow, Workflow,
+            Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, DriverLease, Failures,
+            FinishedRun, FoldedJournal, KeptOperations, KeySource, LastAdvance, Mode, NumberedCall,
+            OpenKind, OpenOperation, OpenOperations, PartitionRow, Question, Ramp, RestartData,
+            ResumeState, Run, Session, UnansweredStep, VersionRow, Workflow,
         },
         run_order::SerialPlace,
         step::{
@@ -28,7 +28,7 @@ use holdfast_scheduler::{
 use crate::{
     DecodeError,
     fields::{Field, Message, Reader, Value, Writer},
-    schedules::{timing, write_timing},
+    schedules::{timing, write_first_time, write_timing},
 };
 
 message! {
@@ -288,7 +288,8 @@ message! {
         7 => oldest,
         8 => scope,
     }
-    Workflow { 1 => name, 2 => current, 23 => ramp }
+    Workflow { 1 => name, 2 => current, 23 => ramp, 24 => failures }
+    Failures { 1 => count, 2 => last }
     Ramp { 1 => version, 2 => percent }
     VersionRow { 1 => name, 2 => version, 3 => queue, 4 => open, 5 => shape }
     Call { 1 => at, 2 => digest, 3 => generation, 4 => version }
@@ -555,13 +556,14 @@ impl Message for ClusterCall {
             6 => cron,
             7 => every,
             8 => zone,
-            9 => reply_of_node
+            9 => reply_of_node,
+            10 => from
         });
         let reply = match reply {
             0_u32 => FirstReply::Done,
             1 => FirstReply::Deployed { previous: version },
             2 => FirstReply::LimitSet { previous: limit },
-            3 => FirstReply::RunsRequested(timing(cron, every, zone)?),
+            3 => FirstReply::RunsRequested(timing(cron, every, zone, from)?),
             4 => FirstReply::OfNode(reply_of_node),
             other => {
                 let reason = format!("unknown reply {other}");
@@ -587,6 +589,7 @@ impl Message for ClusterCall {
             FirstReply::RunsRequested(timing) => {
                 out.uint(3, 3_u32);
                 write_timing(out, 6, timing);
+                write_first_time(out, 10, timing);
             }
             FirstReply::OfNode(reply) => {
                 out.uint(3, 4_u32);

@@ -292,7 +292,7 @@ fn undos(run: &Run) -> Vec<v1::OwedUndo> {
 }
 
 /// A workflow as one partition knows it.
-pub fn workflow(partition: u32, workflow: &WorkflowView) -> v1::WorkflowInfo {
+pub fn workflow(partition: u32, workflow: &WorkflowView, now: Timestamp) -> v1::WorkflowInfo {
     let versions = workflow.versions.iter().map(|(row, is_served)| {
         let open_runs = WorkflowView::open_runs(row);
         let by_state = row.open.iter().map(|(status, count)| {
@@ -318,6 +318,7 @@ pub fn workflow(partition: u32, workflow: &WorkflowView) -> v1::WorkflowInfo {
         versions: versions.collect(),
         ramp_version: workflow.ramp.map_or(0, |ramp| ramp.version.0),
         ramp_percent: workflow.ramp.map_or(0, |ramp| ramp.percent),
+        failures_in_a_row: workflow.failures_in_a_row(now),
     }
 }
 

@@ -392,6 +392,7 @@ fn later_commands() -> Vec<Command> {
         .chain([super::deploys::restart_from_a_failure()])
         .chain([collect_by_workflow()])
         .chain([Command::Client(RunAction::Delete.command(change()))])
+        .chain(super::schedules::third_level_commands())
         .collect()
 }
 

@@ -105,6 +105,7 @@ pub fn rows() -> Vec<(Key, Row)> {
             version: Version(3),
             percent: 10,
         }),
+        failures: None,
     };
     vec![
         (Key::Run(run()), Row::Run(Arc::new(restarted))),

@@ -138,6 +138,7 @@ pub fn rows() -> Vec<(Key, Row)> {
         name: name("order"),
         current: Version(2),
         ramp: None,
+        failures: None,
     };
     rows.push((Key::Workflow(name("order")), Row::Workflow(workflow)));
     let version = VersionRow {
@@ -204,6 +205,7 @@ pub fn rows() -> Vec<(Key, Row)> {
     let kept_longer = Key::ByWorkflowEnd(RetentionClass::Failed, name("order"), AT, run());
     rows.push((kept_longer, Row::Mark));
     rows.push((Key::Deleted(run()), Row::Deleted(Status::Cancelled)));
+    rows.extend(super::schedules::third_level_rows());
     rows
 }
 

@@ -1,12 +1,13 @@
-//! Samples of schedules and their commands, which feature level 4 added.
+//! Samples of schedules and their commands.
 
 use std::sync::Arc;
 
 use holdfast_scheduler::{
     entry::*,
-    ids::{Digest, RunId},
+    ids::{Digest, RunId, Version},
     rows::{Key, Row},
     time::{Millis, Timestamp},
+    values::run::{Failures, Workflow},
     values::schedule::{NewestRun, PastTime, Schedule, ScheduleState, TimeOutcome},
 };
 
@@ -18,10 +19,12 @@ named!(SCHEDULE_CHANGES, schedule_change(ScheduleChange),
     ScheduleChange::Resume { .. } => "resume schedule",
     ScheduleChange::Request { .. } => "request runs",
     ScheduleChange::Delete(_) => "delete schedule",
+    ScheduleChange::Update(_) => "update schedule",
 );
 named!(TIMINGS, timing(Timing),
     Timing::Cron { .. } => "timing cron",
     Timing::Every(_) => "timing every",
+    Timing::EveryFrom { .. } => "timing every from",
 );
 named!(OVERLAPS, overlap(Overlap),
     Overlap::Skip => "overlap skip",
@@ -35,6 +38,7 @@ named!(TIME_OUTCOMES, time_outcome(TimeOutcome),
     TimeOutcome::Missed => "time missed",
     TimeOutcome::Paused => "time paused",
     TimeOutcome::Refused => "time refused",
+    TimeOutcome::Superseded => "time superseded",
 );
 
 fn time(days: u64, offset_min: i32) -> ScheduledTime {
@@ -64,6 +68,7 @@ fn spec(timing: Timing, overlap: Overlap) -> ScheduleSpec {
         overlap,
         catch_up: Millis(600_000),
         jitter: Millis(30_000),
+        input_is_template: false,
     }
 }
 
@@ -120,6 +125,7 @@ pub fn commands() -> Vec<Command> {
     let passed = PassedTime {
         time: time(0, 60),
         next: time(1, 60),
+        caught_up: Vec::new(),
     };
     let runs = [None, Some(passed)].map(|passed| {
         Command::Leader(LeaderCommand::RunSchedule(RunSchedule {
@@ -162,4 +168,70 @@ pub fn rows() -> [(Key, Row); 2] {
         let key = Key::Schedule(schedule.name());
         (key, Row::Schedule(Arc::new(schedule)))
     })
+}
+
+fn fortnightly() -> ScheduleSpec {
+    let timing = Timing::EveryFrom {
+        interval: Millis(14 * 86_400_000),
+        from: "2027-01-08T09:00:00".into(),
+        zone: "Europe/Berlin".into(),
+    };
+    ScheduleSpec {
+        input_is_template: true,
+        ..spec(timing, Overlap::Queue)
+    }
+}
+
+pub fn third_level_commands() -> [Command; 2] {
+    let create = ScheduleChange::Create(Box::new(NewSchedule {
+        spec: fortnightly(),
+        next: time(0, 60),
+        open_run: None,
+    }));
+    let update = ScheduleChange::Update(Box::new(ScheduleUpdate {
+        spec: fortnightly(),
+        revision: Digest(11),
+        passed: Some(PassedTime {
+            time: time(0, 60),
+            next: time(3, 60),
+            caught_up: vec![time(1, 60), time(2, 60)],
+        }),
+        next: time(4, 60),
+        changes: Some(Digest(12)),
+    }));
+    [create, update].map(|change| {
+        let request = None;
+        Command::Client(ClientCommand::ChangeSchedule(ChangeSchedule {
+            change,
+            request,
+        }))
+    })
+}
+
+pub fn third_level_rows() -> [(Key, Row); 2] {
+    let schedule = Schedule {
+        history: vec![PastTime {
+            time: time(0, 60),
+            outcome: TimeOutcome::Superseded,
+            missed_before: Some(time(2, 60).at),
+        }],
+        caught_up_to: Some(time(3, 60).at),
+        ..Schedule::new(fortnightly(), time(4, 60), Timestamp(7))
+    };
+    let failing = Workflow {
+        name: name("order"),
+        current: Version(2),
+        ramp: None,
+        failures: Some(Failures {
+            count: 3,
+            last: Timestamp(7),
+        }),
+    };
+    [
+        (
+            Key::Schedule(schedule.name()),
+            Row::Schedule(Arc::new(schedule)),
+        ),
+        (Key::Workflow(name("order")), Row::Workflow(failing)),
+    ]
 }

@@ -1,5 +1,6 @@
 //! Implements the `Schedules` service, which creates, shows and changes schedules and starts runs of them by hand.
 
+mod definition;
 mod requested_runs;
 pub(super) mod routes;
 
@@ -12,21 +13,18 @@ use holdfast_codec::wire;
 use holdfast_proto::v1;
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
-    entry::{
-        ChangeSchedule, ClientCommand, NewSchedule, Overlap, ScheduleChange, ScheduledTime, Timing,
-    },
+    entry::{ChangeSchedule, ClientCommand, ScheduleChange, ScheduledTime, Timing},
     ids::{Name, RequestId},
-    levels,
     reply::{Rejected, Reply},
     rows::TypedRows,
     schedules,
-    values::schedule::{Schedule, ScheduleSpec, ScheduleState, TimeOutcome},
+    values::schedule::{Schedule, ScheduleState, TimeOutcome},
 };
 
 use super::{Api, Call, access::Caller, freshness, requested_freshness, status};
 use crate::{
     partitions::{FIRST_PARTITION, Partition},
-    schedule_times::{BadTiming, ScheduleTimes, is_same_cron, last_missed, time_in},
+    schedule_times::{BadTiming, Overdue, ScheduleTimes, last_missed},
 };
 
 /// The next times in a reply about one schedule.
@@ -37,6 +35,7 @@ pub struct SchedulesApi(pub Arc<Api>);
 grpc_service! {
     schedules_server::Schedules for SchedulesApi {
         create(v1::CreateScheduleRequest) -> v1::ScheduleReply;
+        update(v1::UpdateScheduleRequest) -> v1::ScheduleReply;
         list(v1::ListSchedulesRequest) -> v1::ListSchedulesReply;
         get(v1::GetScheduleRequest) -> v1::ScheduleReply;
         pause(v1::PauseScheduleRequest) -> v1::ScheduleReply;
@@ -48,57 +47,22 @@ grpc_service! {
 }
 
 impl SchedulesApi {
-    async fn create(
-        &self,
-        request: Request<v1::CreateScheduleRequest>,
-    ) -> Result<Response<v1::ScheduleReply>, Status> {
-        let call = Call::new(request);
-        let request = key(&call.message.request_id)?;
-        let mut spec = wire::schedule(call.message.clone()).map_err(status::bad_request)?;
-        Caller::current().verify_workflow(spec.start.workflow.as_str())?;
-        let times = times(&spec.timing)?;
-        if let (Timing::Cron { zone, .. }, Some(proper)) = (&mut spec.timing, times.zone()) {
-            *zone = proper.to_owned(); // so that a repeat may write it in another way
-        }
-        let partition = self.partition()?;
-        let what = "schedules need";
-        self.0
-            .verify_level(&partition, levels::SECOND, what)
-            .await?;
-        self.use_first_cron(&partition, &mut spec).await?;
-        let now = partition.approximate_now();
-        let next = times.after(now).map_err(|error| invalid(&error))?;
-        // A run may have the name of the schedule, so the input is checked as that of the first run.
-        let schedule = Schedule::new(spec, next, now);
-        let first = schedule.start_of(next);
-        self.0.verify_start(&partition, &first).await?;
-        let created = details(&schedule);
-        let open_run = self.find_open_run(&partition, schedule.name()).await?;
-        let new = NewSchedule {
-            spec: schedule.spec,
-            next,
-            open_run,
-        };
-        let change = ChangeSchedule {
-            change: ScheduleChange::Create(Box::new(new)),
-            request,
-        };
-        self.change(&partition, change, created, &call).await
-    }
-
     async fn list(
         &self,
         request: Request<v1::ListSchedulesRequest>,
     ) -> Result<Response<v1::ListSchedulesReply>, Status> {
         let (freshness, caller) = (requested_freshness(&request), Caller::current());
         let partition = self.partition()?;
+        let now = partition.approximate_now();
         let read = self.0.read(&partition, freshness, move |rows| {
             let schedules = schedules::all(rows)?;
             let permitted = schedules.iter().filter(|schedule| {
                 let workflow = &schedule.spec.start.workflow;
                 caller.permits_workflow(workflow.as_str())
             });
-            Ok(permitted.map(|schedule| summary(schedule)).collect())
+            let summaries = permitted
+                .map(|schedule| Ok(summary(schedule, Overdue::find(rows, schedule, now)?)));
+            summaries.collect()
         });
         let (schedules, position) = read.await?;
         Ok(Response::new(v1::ListSchedulesReply {
@@ -204,41 +168,6 @@ impl SchedulesApi {
         partition.ok_or_else(status::not_formed)
     }
 
-    /// Gives a schedule that exists the text of its first cron expression, if both are the same. The core compares texts.
-    async fn use_first_cron(
-        &self,
-        partition: &Partition,
-        spec: &mut ScheduleSpec,
-    ) -> Result<(), Status> {
-        let name = Name::from_stored(spec.start.run.as_str());
-        let read = self.0.read(partition, Freshness::Linear, move |rows| {
-            rows.schedule(&name)
-        });
-        let (existing, _) = read.await?;
-        if let Timing::Cron { text, .. } = &mut spec.timing
-            && let Some(existing) = existing
-            && let Timing::Cron { text: first, .. } = &existing.spec.timing
-            && is_same_cron(text, first)
-        {
-            text.clone_from(first);
-        }
-        Ok(())
-    }
-
-    /// The time of the newest open run that an earlier schedule of this name has started. A schedule is changed by
-    /// deleting it and creating it again, and its runs must not overlap then either.
-    async fn find_open_run(
-        &self,
-        partition: &Partition,
-        schedule: Name,
-    ) -> Result<Option<ScheduledTime>, Status> {
-        let read = self.0.read(partition, Freshness::Linear, move |rows| {
-            schedules::open_runs(rows, &schedule)
-        });
-        let (runs, _) = read.await?;
-        Ok(runs.iter().filter_map(time_in).max())
-    }
-
     /// Returns the schedule if it exists and the caller's API key is meant for its workflow.
     async fn find(
         &self,
@@ -284,9 +213,14 @@ impl SchedulesApi {
         freshness: Freshness,
     ) -> Result<v1::ScheduleReply, Status> {
         let (schedule, position) = self.find(partition, &name, freshness).await?;
+        let (found, now) = (Arc::clone(&schedule), partition.approximate_now());
+        let read = self.0.read(partition, Freshness::Stale, move |rows| {
+            Overdue::find(rows, &found, now)
+        });
+        let (overdue, _) = read.await?;
         Ok(v1::ScheduleReply {
             position: Some(position),
-            schedule: Some(details(&schedule)),
+            schedule: Some(details(&schedule, overdue)),
         })
     }
 
@@ -344,8 +278,8 @@ fn invalid(error: &BadTiming) -> Status {
 }
 
 /// A schedule with the input of its runs and its next times.
-fn details(schedule: &Schedule) -> v1::ScheduleInfo {
-    let mut info = summary(schedule);
+fn details(schedule: &Schedule, overdue: Option<Overdue>) -> v1::ScheduleInfo {
+    let mut info = summary(schedule, overdue);
     info.input = schedule.spec.start.input.clone();
     Caller::current().hide(&mut info.input);
     if let ScheduleState::Active(next) = schedule.state
@@ -358,12 +292,8 @@ fn details(schedule: &Schedule) -> v1::ScheduleInfo {
 }
 
 /// A schedule in a list, without the input of its runs.
-fn summary(schedule: &Schedule) -> v1::ScheduleInfo {
+fn summary(schedule: &Schedule, overdue: Option<Overdue>) -> v1::ScheduleInfo {
     let spec = &schedule.spec;
-    let (cron, zone, every_ms) = match &spec.timing {
-        Timing::Cron { text, zone } => (text.clone(), zone.clone(), 0),
-        Timing::Every(interval) => (String::new(), String::new(), interval.0),
-    };
     let (next, pause_reason) = match &schedule.state {
         ScheduleState::Active(next) => (vec![time_to_wire(next)], None),
         ScheduleState::Paused(reason) => (Vec::new(), Some(reason.clone())),
@@ -374,6 +304,7 @@ fn summary(schedule: &Schedule) -> v1::ScheduleInfo {
         run_id: schedule.run_id(past.time).to_string(),
         outcome: outcome_to_wire(past.outcome).into(),
         last_missed: last_missed(&spec.timing, past).as_ref().map(time_to_wire),
+        superseded: past.outcome == TimeOutcome::Superseded,
     });
     let waiting = schedule.waiting.len() + schedule.requested.len();
     v1::ScheduleInfo {
@@ -384,10 +315,12 @@ fn summary(schedule: &Schedule) -> v1::ScheduleInfo {
         attributes: attributes
             .map(|(name, value)| wire::attribute_to_wire((name, value)))
             .collect(),
-        cron,
-        zone,
-        every_ms,
-        overlap: overlap_to_wire(spec.overlap).into(),
+        input_is_template: spec.input_is_template,
+        cron: spec.timing.cron().to_owned(),
+        zone: spec.timing.zone().to_owned(),
+        every_ms: spec.timing.interval().0,
+        from: spec.timing.first_time().to_owned(),
+        overlap: wire::overlap_to_wire(spec.overlap).into(),
         catch_up_ms: spec.catch_up.0,
         jitter_ms: spec.jitter.0,
         created_unix_ms: schedule.created.0,
@@ -398,6 +331,11 @@ fn summary(schedule: &Schedule) -> v1::ScheduleInfo {
         recent: recent.collect(),
         serial_key: wire::describe::serial_key(&spec.start.order),
         priority: spec.start.order.priority.0,
+        overdue_since_unix_ms: overdue.as_ref().map_or(0, |overdue| overdue.since.0),
+        blocking_run_id: overdue
+            .and_then(|overdue| overdue.blocking_run)
+            .map(|run| run.to_string())
+            .unwrap_or_default(),
     }
 }
 
@@ -408,20 +346,12 @@ fn time_to_wire(time: &ScheduledTime) -> v1::ScheduledTime {
     }
 }
 
-fn overlap_to_wire(overlap: Overlap) -> v1::Overlap {
-    match overlap {
-        Overlap::Skip => v1::Overlap::Skip,
-        Overlap::Queue => v1::Overlap::Queue,
-        Overlap::Allow => v1::Overlap::Allow,
-        Overlap::Cancel => v1::Overlap::Cancel,
-    }
-}
-
 fn outcome_to_wire(outcome: TimeOutcome) -> v1::TimeOutcome {
     match outcome {
         TimeOutcome::Started => v1::TimeOutcome::Started,
         TimeOutcome::Overlapped => v1::TimeOutcome::Overlapped,
-        TimeOutcome::Missed => v1::TimeOutcome::Missed,
+        // Released clients would show an outcome that they do not know as started.
+        TimeOutcome::Missed | TimeOutcome::Superseded => v1::TimeOutcome::Missed,
         TimeOutcome::Paused => v1::TimeOutcome::Paused,
         TimeOutcome::Refused => v1::TimeOutcome::Refused,
     }

@@ -71,11 +71,11 @@ impl WorkflowsApi {
                 .0
                 .read(&partition, freshness, |rows| views::workflows(rows));
             let (workflows, position) = read.await?;
-            let group = partition.number;
+            let (group, now) = (partition.number, partition.approximate_now());
             let workflows = workflows
                 .iter()
                 .filter(|workflow| caller.permits_workflow(workflow.name.as_str()));
-            let workflows = workflows.map(|workflow| describe::workflow(group, workflow));
+            let workflows = workflows.map(|workflow| describe::workflow(group, workflow, now));
             reply.positions.push(position);
             reply.workflows.extend(workflows);
         }

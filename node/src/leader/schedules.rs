@@ -4,23 +4,18 @@ use std::{sync::Arc, time::Duration};
 
 use holdfast_raft::{Freshness, ProposeError};
 use holdfast_scheduler::{
-    entry::{LeaderCommand, PassedTime, RunSchedule, ScheduledTime},
-    ids::Name,
+    entry::{LeaderCommand, RunSchedule},
+    ids::{FeatureLevel, Name},
     reply::Reply,
     rows::TypedRows,
-    time::Timestamp,
     values::schedule::Schedule,
 };
 use tokio::time::sleep;
 
 use super::{LeaderTask, ProposalEnd, ProposalResult};
-use crate::{
-    machine::SnapshotRows,
-    partitions::Partition,
-    schedule_times::{BadTiming, ScheduleTimes},
-};
+use crate::{machine::SnapshotRows, partitions::Partition, schedule_times::due_times};
 
-/// The pause after a schedule could not run, because the disk is nearly full or this machine lacks its time zone.
+/// The pause after a schedule could not run, because the disk is nearly full or this node does not know its time zone.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
 impl LeaderTask {
@@ -37,10 +32,12 @@ impl LeaderTask {
                 sleep(RETRY_INTERVAL).await;
                 return ended(Err(ProposeError::Unknown));
             }
-            let Ok(schedule) = read(&partition, &name).await else {
+            let Ok((schedule, level)) = read(&partition, &name).await else {
                 return ended(Err(ProposeError::Unknown)); // `core` proposes it again.
             };
-            let passed = schedule.as_ref().map(|schedule| passed_time(schedule, now));
+            let passed = schedule
+                .as_ref()
+                .map(|schedule| due_times(schedule, now, level));
             let passed = match passed.transpose() {
                 Ok(passed) => passed.flatten(),
                 Err(error) => {
@@ -68,31 +65,18 @@ impl LeaderTask {
     }
 }
 
-async fn read(partition: &Partition, name: &Name) -> Result<Option<Arc<Schedule>>, ()> {
+/// The schedule, and the feature level that all replicas have reached when they apply the next command.
+async fn read(
+    partition: &Partition,
+    name: &Name,
+) -> Result<(Option<Arc<Schedule>>, FeatureLevel), ()> {
     let name = name.clone();
     let replica = &partition.replica;
     let read = replica.read(Freshness::Stale, move |rows| {
-        SnapshotRows(rows).schedule(&name)
+        let rows = SnapshotRows(rows);
+        let level = rows.partition()?.unwrap_or_default().level;
+        rows.schedule(&name).map(|schedule| (schedule, level))
     });
-    let (schedule, _) = read.await.map_err(|_| ())?;
-    schedule.map_err(|_| ())
-}
-
-/// The next time of the schedule, if it has passed, and the time after it.
-fn passed_time(schedule: &Schedule, now: Timestamp) -> Result<Option<PassedTime>, BadTiming> {
-    let Some(time) = schedule.next_if_due(now) else {
-        return Ok(None);
-    };
-    let next = next_time(schedule, time, now)?;
-    Ok(Some(PassedTime { time, next }))
-}
-
-/// The time after one that has passed. Times that are too old to be caught up are left out.
-fn next_time(
-    schedule: &Schedule,
-    passed: ScheduledTime,
-    now: Timestamp,
-) -> Result<ScheduledTime, BadTiming> {
-    let times = ScheduleTimes::new(&schedule.spec.timing)?;
-    times.after(passed.at.max(schedule.missed_before(now)))
+    let (found, _) = read.await.map_err(|_| ())?;
+    found.map_err(|_| ())
 }

@@ -159,6 +159,7 @@ async fn the_http_api_keeps_its_promises() {
         schedules::a_schedule_shows_its_next_times_on_the_clock_of_its_zone
         schedules::runs_of_a_schedule_can_be_started_by_hand
         schedules::a_late_repeat_of_a_change_with_the_same_key_has_no_effect
+        schedules::an_update_changes_the_fields_that_it_has_and_its_late_repeat_nothing
         schedules::a_wrong_schedule_is_refused_with_its_field
         cluster::a_follower_lists_workers_with_their_leases
         cluster::a_worker_that_is_drained_gets_no_more_runs

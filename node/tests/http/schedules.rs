@@ -52,9 +52,9 @@ pub(super) async fn runs_of_a_schedule_can_be_started_by_hand(api: &TestApi) {
     assert_eq!(paused.body["pause_reason"], "holidays");
     assert_eq!(paused.body["next"], json!([]));
 
-    let at = json!({ "at": "2024-01-05T12:00:00Z" });
-    for (node, existing) in [(0, 0), (1, 1)] {
-        let triggered = api.post(node, "/schedules/report/trigger", at.clone());
+    // A time without an offset is on the clock of the schedule.
+    for (node, at, existing) in [(0, "2024-01-05T12:00:00Z", 0), (1, "2024-01-05 13:00", 1)] {
+        let triggered = api.post(node, "/schedules/report/trigger", json!({ "at": at }));
         let triggered = triggered.await.has_status(200);
         let expected = json!(["report/2024-01-05T13:00:00+01:00"]);
         assert_eq!(triggered.body["runs"], expected);
@@ -84,7 +84,8 @@ pub(super) async fn runs_of_a_schedule_can_be_started_by_hand(api: &TestApi) {
         "report/2024-01-06T02:30:00+01:00"
     ]);
     for dry_run in [true, false] {
-        let range = json!({ "from": "2024-01-05T00:00:00Z", "to": "2024-01-07T00:00:00Z", "dry_run": dry_run });
+        let range =
+            json!({ "from": "2024-01-05 02:30", "to": "2024-01-07 02:00", "dry_run": dry_run });
         let requested = api.post(1, "/schedules/report/backfill", range).await;
         let requested = requested.has_status(200);
         assert_eq!(requested.body["runs"], expected);
@@ -160,6 +161,47 @@ pub(super) async fn a_late_repeat_of_a_change_with_the_same_key_has_no_effect(ap
     ] {
         missing.has_problem(404, "HF3003");
     }
+}
+
+pub(super) async fn an_update_changes_the_fields_that_it_has_and_its_late_repeat_nothing(
+    api: &TestApi,
+) {
+    let update = async |key: &str, body: Value| loop {
+        let request = api.http.post(api.url(1, "/api/v1/schedules/report/update"));
+        let answer = Answer::to(request.header("idempotency-key", key).json(&body)).await;
+        if answer.status != 503 {
+            break answer; // the leader knows that all nodes support updates
+        }
+    };
+    let first = json!({ "serial_key": "shop", "jitter": "5m", "input": "{{date}}", "input_is_template": true });
+    let changed = update("click-1", first.clone()).await.has_status(200).body;
+    assert_eq!(
+        (&changed["jitter"], &changed["zone"]),
+        (&json!("5m"), &json!("Europe/Berlin"))
+    );
+    assert_eq!(changed["input_is_template"], true);
+    let removed = update("click-2", json!({ "serial_key": null, "priority": 3 })).await;
+    let removed = removed.has_status(200).body;
+    assert_eq!(
+        (&removed["serial_key"], &removed["jitter"]),
+        (&Value::Null, &json!("5m"))
+    );
+    let repeated = update("click-1", first).await.has_status(200).body;
+    assert_eq!(repeated["serial_key"], Value::Null);
+    update("click-1", json!({ "priority": 4 }))
+        .await
+        .has_problem(409, "HF2007");
+    update("click-3", json!({ "from": "2027-01-08" }))
+        .await
+        .has_problem(422, "HF3002");
+
+    let mut whole = nightly();
+    whole["or_update"] = true.into();
+    let replaced = api.post(2, "/schedules", whole).await.has_status(200).body;
+    assert_eq!(
+        (&replaced["jitter"], &replaced["created"]),
+        (&Value::Null, &changed["created"])
+    );
 }
 
 pub(super) async fn a_wrong_schedule_is_refused_with_its_field(api: &TestApi) {

@@ -56,7 +56,7 @@ pub enum TimeOutcome {
     Started,
     /// The run of an earlier time was open.
     Overlapped,
-    /// It had passed longer ago than the catch-up window. Later times may have been missed with it, see `last_missed`.
+    /// It had passed longer ago than the catch-up window, or was `superseded`. Later times may have been missed with it, see `last_missed`.
     Missed,
     /// The schedule was paused while the run waited for an earlier one.
     Paused,
@@ -87,6 +87,8 @@ pub struct PastTime {
     /// The last of the times that were missed together with this one.
     #[schema(format = DateTime)]
     last_missed: Option<String>,
+    /// Set for missed times that were within the catch-up window, and of which only the newest one counted.
+    superseded: bool,
 }
 
 /// A schedule, which starts runs at certain times.
@@ -98,6 +100,8 @@ pub struct Schedule {
     /// Input of the runs. `null` in lists.
     #[schema(value_type = Value)]
     input: Payload,
+    /// Whether each run gets its time in place of the placeholders of the input.
+    input_is_template: bool,
     /// Time limit of each run.
     timeout: Option<String>,
     /// Attributes of the runs.
@@ -108,10 +112,12 @@ pub struct Schedule {
     priority: i32,
     /// Such as `0 9 * * MON-FRI`. `null` if the schedule has an interval.
     cron: Option<String>,
-    /// Time zone of the cron expression.
+    /// Time zone of `cron` or `from`.
     zone: Option<String>,
     /// Interval between two times, such as `15m`.
     every: Option<String>,
+    /// First time of the interval on the clock of the time zone, such as `2027-01-08T09:00:00`.
+    from: Option<String>,
     overlap: Overlap,
     /// A time that has passed longer ago than this starts no run.
     catch_up: String,
@@ -128,6 +134,11 @@ pub struct Schedule {
     waiting: u32,
     /// What became of the last ten times, newest first.
     recent: Vec<PastTime>,
+    /// Since when a run should have started. `null` if none is overdue.
+    #[schema(format = DateTime)]
+    overdue_since: Option<String>,
+    /// ID of the open run because of which the next one is overdue.
+    blocking_run: Option<String>,
 }
 
 impl From<v1::ScheduleInfo> for Schedule {
@@ -137,6 +148,7 @@ impl From<v1::ScheduleInfo> for Schedule {
             run: past.run_id.clone(),
             outcome: past.outcome().into(),
             last_missed: past.last_missed.as_ref().map(|last| last.local.clone()),
+            superseded: past.superseded,
         });
         Self {
             recent: recent.collect(),
@@ -158,6 +170,10 @@ impl From<v1::ScheduleInfo> for Schedule {
             pause_reason: format::optional_text(schedule.pause_reason),
             next: schedule.next.iter().map(|time| local(Some(time))).collect(),
             waiting: schedule.waiting,
+            from: format::optional_text(schedule.from),
+            input_is_template: schedule.input_is_template,
+            overdue_since: format::optional_time(schedule.overdue_since_unix_ms),
+            blocking_run: format::optional_text(schedule.blocking_run_id),
         }
     }
 }

@@ -18,6 +18,8 @@ pub struct Workflow {
     /// Share of new runs that use another version. `null` if all use the current one.
     ramp: Option<Ramp>,
     versions: Vec<Version>,
+    /// Runs that have failed or timed out since the last one has completed. 0 if none has for two days.
+    failures_in_a_row: u32,
 }
 
 /// A share of new runs, and the version that they use.
@@ -88,6 +90,7 @@ impl From<v1::WorkflowInfo> for Workflow {
                 percent: workflow.ramp_percent,
             }),
             versions: versions.collect(),
+            failures_in_a_row: workflow.failures_in_a_row,
         }
     }
 }

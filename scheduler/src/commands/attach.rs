@@ -168,6 +168,7 @@ fn register_workflows<R: Rows>(
                     name: name.clone(),
                     current: version,
                     ramp: None,
+                    failures: None,
                 };
                 context.put(Key::Workflow(name.clone()), Row::Workflow(row));
             }

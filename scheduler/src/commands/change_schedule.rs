@@ -1,18 +1,20 @@
-//! `ChangeSchedule`: creates, pauses, resumes and deletes schedules, and requests runs of them.
+//! `ChangeSchedule`: creates, updates, pauses, resumes and deletes schedules, and requests runs of them.
 
 use crate::{
     apply_context::ApplyContext,
     bounds,
     commands::{
-        run_schedule::{start_next, store},
+        idempotency::digest,
+        run_schedule::{pass_time, start_next, store},
         start,
     },
     effect::Effect,
-    entry::{NewSchedule, ScheduleChange, ScheduledTime},
-    ids::{Name, RunId},
+    entry::{NewSchedule, ScheduleChange, ScheduleSpec, ScheduleUpdate, ScheduledTime},
+    ids::{Digest, Name, RunId},
     reply::{Rejected, Reply},
     rows::{Fault, Key, Rows, TypedRows},
     schedules,
+    time::Timestamp,
     values::{
         schedule::{NewestRun, Schedule, ScheduleState},
         step::truncated,
@@ -66,6 +68,12 @@ pub fn apply<R: Rows>(
             })
         }
         ScheduleChange::Delete(name) => delete(context, name),
+        ScheduleChange::Update(new) => {
+            let name = Name::from_stored(change.schedule());
+            change_existing(context, &name, |context, schedule| {
+                update(context, schedule, new)
+            })
+        }
     }
 }
 
@@ -78,21 +86,8 @@ fn create<R: Rows>(context: &mut ApplyContext<'_, R>, new: &NewSchedule) -> Resu
             Err(rejected) => rejected.into(),
         });
     }
-    if let Some(rejected) = start::check_sizes(&spec.start) {
+    if let Some(rejected) = check_runs(context, spec)? {
         return Ok(rejected.into());
-    }
-    let input_bytes = spec.start.input.len();
-    if input_bytes > bounds::SCHEDULE_INPUT_BYTES_MAX {
-        return Ok(Rejected::TooLarge {
-            what: "size of the schedule's input in bytes".to_owned(),
-            size: input_bytes as u64,
-            max: bounds::SCHEDULE_INPUT_BYTES_MAX as u64,
-            advice: "store it elsewhere and pass a reference".to_owned(),
-        }
-        .into());
-    }
-    if context.workflow(&spec.start.workflow)?.is_none() {
-        return Ok(views::unknown_workflow(context, &spec.start.workflow)?.into());
     }
     let count = schedules::all(context)?.len() + 1;
     if count > bounds::SCHEDULES_MAX {
@@ -109,6 +104,104 @@ fn create<R: Rows>(context: &mut ApplyContext<'_, R>, new: &NewSchedule) -> Resu
     }
     store(context, schedule)?;
     Ok(Reply::Done)
+}
+
+fn update<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    schedule: &mut Schedule,
+    update: &ScheduleUpdate,
+) -> Result<Reply, Fault> {
+    if schedule.spec.is_same(&update.spec) {
+        return Ok(Reply::Done);
+    }
+    if is_outdated(update, schedule, context.now) {
+        return Ok(Rejected::ScheduleExists(schedule.name()).into());
+    }
+    if let Some(rejected) = check_runs(context, &update.spec)? {
+        return Ok(rejected.into());
+    }
+    if matches!(schedule.state, ScheduleState::Active(_)) {
+        if let Some(passed) = &update.passed {
+            pass_time(context, schedule, passed)?;
+        }
+        schedule.state = ScheduleState::Active(update.next);
+    }
+    schedule.spec = update.spec.clone();
+    Ok(Reply::Done)
+}
+
+/// Whether an update would undo another change, lose a time that has passed meanwhile, or start a run too early.
+fn is_outdated(update: &ScheduleUpdate, schedule: &Schedule, now: Timestamp) -> bool {
+    if update.revision != revision(schedule) {
+        return true;
+    }
+    let replaced = match (&schedule.state, &update.passed) {
+        (ScheduleState::Paused(_), _) => return false,
+        (ScheduleState::Active(_), Some(passed)) if passed.newest().at > now => return true,
+        (ScheduleState::Active(_), Some(passed)) => passed.next,
+        (ScheduleState::Active(next), None) => *next,
+    };
+    replaced.at <= now && replaced.at != update.next.at
+}
+
+/// Changes with the definition of a schedule, and with its next time.
+pub fn revision(schedule: &Schedule) -> Digest {
+    let next = match schedule.state {
+        ScheduleState::Active(next) => next.at,
+        ScheduleState::Paused(_) => Timestamp(0),
+    };
+    let definition = digest_of(&schedule.spec);
+    digest(&[&definition.0.to_be_bytes(), &next.0.to_be_bytes()])
+}
+
+/// The digest of a definition. Rows contain it, so all releases have to compute the same one.
+pub fn digest_of(spec: &ScheduleSpec) -> Digest {
+    let start = start::digest_of(&spec.start, &spec.start.order);
+    let [start, interval, catch_up, jitter] = [
+        start.0,
+        spec.timing.interval().0,
+        spec.catch_up.0,
+        spec.jitter.0,
+    ]
+    .map(u64::to_be_bytes);
+    let overlap = (spec.overlap as u32).to_be_bytes();
+    let mut arguments = vec![
+        &start[..],
+        spec.timing.cron().as_bytes(),
+        spec.timing.zone().as_bytes(),
+        &interval,
+        &overlap,
+        &catch_up,
+        &jitter,
+    ];
+    // Left out unless they were chosen, so that earlier definitions keep their digests.
+    let first_time = spec.timing.first_time().as_bytes();
+    arguments.extend((!first_time.is_empty()).then_some(first_time));
+    arguments.extend(spec.input_is_template.then_some(&b"template"[..]));
+    digest(&arguments)
+}
+
+/// Refuses a definition whose runs could not start.
+fn check_runs<R: Rows>(
+    context: &ApplyContext<'_, R>,
+    spec: &ScheduleSpec,
+) -> Result<Option<Rejected>, Fault> {
+    if let Some(rejected) = start::check_sizes(&spec.start) {
+        return Ok(Some(rejected));
+    }
+    let input_bytes = spec.start.input.len();
+    if input_bytes > bounds::SCHEDULE_INPUT_BYTES_MAX {
+        return Ok(Some(Rejected::TooLarge {
+            what: "size of the schedule's input in bytes".to_owned(),
+            size: input_bytes as u64,
+            max: bounds::SCHEDULE_INPUT_BYTES_MAX as u64,
+            advice: "store it elsewhere and pass a reference".to_owned(),
+        }));
+    }
+    if context.workflow(&spec.start.workflow)?.is_none() {
+        return views::unknown_workflow(context, &spec.start.workflow).map(Some);
+    }
+    Ok(None)
 }
 
 /// The open run of an earlier schedule with the same name. If it has started long after its time, or its time has

@@ -21,6 +21,7 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Deploy) -> Re
         name: name.clone(),
         current: version,
         ramp: None,
+        failures: workflow.failures,
     };
     context.put(Key::Workflow(name.clone()), Row::Workflow(row));
     Ok(Reply::Deployed {

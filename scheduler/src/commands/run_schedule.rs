@@ -41,7 +41,11 @@ fn run_schedule<R: Rows>(
     let mut schedule = Schedule::clone(&row);
     // The leader's clock may be ahead of the log, and the schedule may have changed since.
     let next = schedule.next_if_due(context.now);
-    if let Some(passed) = command.passed.filter(|passed| next == Some(passed.time)) {
+    if let Some(passed) = command
+        .passed
+        .as_ref()
+        .filter(|passed| next == Some(passed.time))
+    {
         pass_time(context, &mut schedule, passed)?;
     }
     let reply = start_next(context, &mut schedule)?;
@@ -56,15 +60,15 @@ fn run_schedule<R: Rows>(
     })
 }
 
-fn pass_time<R: Rows>(
+pub(super) fn pass_time<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     schedule: &mut Schedule,
-    passed: PassedTime,
+    passed: &PassedTime,
 ) -> Result<(), Fault> {
     let is_open = schedules::has_open_run(context, schedule)?;
     let must_cancel = schedule.pass(passed, is_open, context.now);
     if let Some(newest) = schedule.newest.filter(|_| must_cancel) {
-        let next = schedule.run_id(passed.time);
+        let next = schedule.run_id(passed.newest());
         // Refused if the run is stuck while it undoes its steps. The next one waits for its end.
         let change = ChangeRun {
             run: schedule.run_id(newest.time),

@@ -1,7 +1,7 @@
 //! Commands that change schedules and start their runs.
 
 use crate::{
-    ids::{Name, RequestId},
+    ids::{Digest, Name, RequestId},
     time::Timestamp,
     values::schedule::{ScheduleSpec, ScheduledTime},
 };
@@ -38,12 +38,15 @@ pub enum ScheduleChange {
     },
     /// The runs that it has started continue.
     Delete(Name),
+    /// From level `THIRD` on.
+    Update(Box<ScheduleUpdate>),
 }
 
 impl ScheduleChange {
     pub fn schedule(&self) -> &str {
         match self {
             Self::Create(new) => new.spec.start.run.as_str(),
+            Self::Update(update) => update.spec.start.run.as_str(),
             Self::Pause { schedule, .. }
             | Self::Resume { schedule, .. }
             | Self::Request { schedule, .. }
@@ -61,6 +64,22 @@ pub struct NewSchedule {
     pub open_run: Option<ScheduledTime>,
 }
 
+/// Another definition for a schedule, which keeps its pause, its waiting runs and its history.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ScheduleUpdate {
+    pub spec: ScheduleSpec,
+    /// The `revision` of the row from which the node has computed the other fields. If the row has another one by now,
+    /// the update is refused with `ScheduleExists`, and the node computes it again.
+    pub revision: Digest,
+    /// The times of the earlier definition that have passed, and have started no run yet.
+    pub passed: Option<PassedTime>,
+    /// The next time, unless the schedule is paused.
+    pub next: ScheduledTime,
+    /// The digest of the fields that the caller has changed, by which a repeat is recognized. `None` if the caller has
+    /// given the whole definition, in a call that would also have created the schedule.
+    pub changes: Option<Digest>,
+}
+
 /// Starts the next run of a schedule, if there is one to start.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RunSchedule {
@@ -69,10 +88,20 @@ pub struct RunSchedule {
     pub passed: Option<PassedTime>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PassedTime {
     /// Must be the next time of the schedule.
     pub time: ScheduledTime,
-    /// The time after it, which the leader has computed.
+    /// The time after it, and after those that are caught up. The leader has computed it.
     pub next: ScheduledTime,
+    /// If several times are due, those within the catch-up window, the earliest first. Unless `time` is the first of
+    /// them, it was missed. At most `CAUGHT_UP_TIMES_MAX`, and empty below level `THIRD`.
+    pub caught_up: Vec<ScheduledTime>,
+}
+
+impl PassedTime {
+    /// The last of the times that have passed.
+    pub fn newest(&self) -> ScheduledTime {
+        self.caught_up.last().copied().unwrap_or(self.time)
+    }
 }

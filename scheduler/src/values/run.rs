@@ -45,7 +45,7 @@ pub use partition::PartitionRow;
 pub use session::Session;
 pub use signals::{BufferedSignal, Question};
 pub use wake_sources::{LeaseTarget, LimitWaiter, LiveLease, ReadyWork, WakeSource};
-pub use workflow::{Ramp, VersionRow, Workflow};
+pub use workflow::{Failures, Ramp, VersionRow, Workflow};
 
 /// A sorted vector, because most runs have few open operations and every command looks through them.
 pub type OpenOperations = LiteMap<OperationNo, OpenOperation>;

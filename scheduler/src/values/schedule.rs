@@ -3,6 +3,8 @@
 //! The leader computes the next time of a schedule (`node/src/schedule_times.rs`), because only it reads
 //! the data of time zones. Log entries and rows carry the results.
 
+pub mod template;
+
 use std::{collections::BTreeSet, fmt};
 
 use twox_hash::XxHash3_64;
@@ -72,7 +74,7 @@ fn date(day: i64) -> (i64, i64, i64) {
     (era * 400 + year + i64::from(is_next_year), month, day)
 }
 
-/// The definition of a schedule, which never changes.
+/// The definition of a schedule.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScheduleSpec {
     /// What all runs start with. Its run id is the name of the schedule. Nodes refuse one with a start time, a signal
@@ -84,6 +86,8 @@ pub struct ScheduleSpec {
     pub catch_up: Millis,
     /// Each run starts up to this much later than its time.
     pub jitter: Millis,
+    /// Whether each run gets its time in place of the placeholders of the input (`template`).
+    pub input_is_template: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -95,6 +99,47 @@ pub enum Timing {
     },
     /// Counted from 1970-01-01 UTC.
     Every(Millis),
+    /// Counted from a first time. Whole days follow the clock of the time zone.
+    EveryFrom {
+        interval: Millis,
+        /// On the clock of the time zone, such as `2027-01-08T09:00:00`.
+        from: String,
+        zone: String,
+    },
+}
+
+impl Timing {
+    /// Empty for an interval.
+    pub fn cron(&self) -> &str {
+        match self {
+            Self::Cron { text, .. } => text,
+            Self::Every(_) | Self::EveryFrom { .. } => "",
+        }
+    }
+
+    /// Empty for an interval without a first time.
+    pub fn zone(&self) -> &str {
+        match self {
+            Self::Cron { zone, .. } | Self::EveryFrom { zone, .. } => zone,
+            Self::Every(_) => "",
+        }
+    }
+
+    /// 0 for a cron expression.
+    pub fn interval(&self) -> Millis {
+        match self {
+            Self::Every(interval) | Self::EveryFrom { interval, .. } => *interval,
+            Self::Cron { .. } => Millis(0),
+        }
+    }
+
+    /// Empty if there is none.
+    pub fn first_time(&self) -> &str {
+        match self {
+            Self::EveryFrom { from, .. } => from,
+            Self::Cron { .. } | Self::Every(_) => "",
+        }
+    }
 }
 
 /// What happens to a time that comes while the run of an earlier one is open.
@@ -113,7 +158,7 @@ pub enum Overlap {
 impl ScheduleSpec {
     /// Whether both define the same schedule. Inputs are compared by their digests, because a codec
     /// may encrypt the same input differently each time. The order of attributes does not matter.
-    fn is_same(&self, other: &Self) -> bool {
+    pub fn is_same(&self, other: &Self) -> bool {
         self.comparable() == other.comparable()
     }
 
@@ -142,6 +187,8 @@ pub struct Schedule {
     /// The outcomes of the latest times, the newest last. At most
     /// `SCHEDULE_HISTORY_MAX`.
     pub history: Vec<PastTime>,
+    /// The last time that was queued after an outage. Waiting times up to this one take no place of a later one.
+    pub caught_up_to: Option<Timestamp>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -164,7 +211,7 @@ pub struct NewestRun {
 pub struct PastTime {
     pub time: ScheduledTime,
     pub outcome: TimeOutcome,
-    /// All times from this one to this moment were missed, and only the first one is kept.
+    /// All times from this one to this moment had the same outcome, and only the first one is kept.
     pub missed_before: Option<Timestamp>,
 }
 
@@ -180,6 +227,8 @@ pub enum TimeOutcome {
     Paused = 4,
     /// The start was refused, because another run has the id.
     Refused = 5,
+    /// A newer time was due as well, and only that one counted.
+    Superseded = 6,
 }
 
 impl Schedule {
@@ -192,6 +241,7 @@ impl Schedule {
             requested: Vec::new(),
             newest: None,
             history: Vec::new(),
+            caught_up_to: None,
         }
     }
 
@@ -205,11 +255,17 @@ impl Schedule {
 
     /// The start of the run for this time. It is not part of the trace in which the schedule was created.
     pub fn start_of(&self, time: ScheduledTime) -> Start {
-        Start {
+        let mut start = Start {
             run: self.run_id(time),
             parent: None,
             ..self.spec.start.clone()
+        };
+        if self.spec.input_is_template {
+            start.input = template::fill(&start.input, time);
+            start.digest = Digest(XxHash3_64::oneshot(&start.input));
+            start.value_digest = None;
         }
+        start
     }
 
     /// When the run of this time starts: up to the jitter later. The delay depends only on the id of the run.
@@ -246,22 +302,46 @@ impl Schedule {
         }
     }
 
-    /// Decides whether a time that is due starts a run, and stores the next time. `is_open` says whether
+    /// Decides which of the times that are due start runs, and stores the next time. `is_open` says whether
     /// the newest run is open. Returns whether that run has to be cancelled.
-    pub fn pass(&mut self, passed: PassedTime, is_open: bool, now: Timestamp) -> bool {
-        let PassedTime { time: passed, next } = passed;
+    pub fn pass(&mut self, passed: &PassedTime, is_open: bool, now: Timestamp) -> bool {
+        let (time, next) = (passed.time, passed.next);
         self.state = ScheduleState::Active(next);
-        if passed.at < self.missed_before(now) {
-            self.push_past(PastTime {
-                time: passed,
-                outcome: TimeOutcome::Missed,
-                missed_before: Some(next.at),
-            });
-            return false;
+        let (Some(&oldest), Some(&newest)) = (passed.caught_up.first(), passed.caught_up.last())
+        else {
+            if time.at < self.missed_before(now) {
+                self.record_range(time, next, TimeOutcome::Missed);
+                return false;
+            }
+            return self.apply_overlap(time, is_open);
+        };
+        if self.spec.overlap == Overlap::Cancel {
+            self.leave_out_waiting(TimeOutcome::Overlapped); // so that the history stays in order
         }
+        if time != oldest {
+            self.record_range(time, oldest, TimeOutcome::Missed);
+        }
+        match self.spec.overlap {
+            Overlap::Skip | Overlap::Cancel => {
+                if oldest != newest {
+                    self.record_range(oldest, newest, TimeOutcome::Superseded);
+                }
+                self.apply_overlap(newest, is_open)
+            }
+            Overlap::Queue | Overlap::Allow => {
+                self.queue_all(&passed.caught_up, next);
+                false
+            }
+        }
+    }
+
+    /// Lets a time wait for its start, or leaves it out. Returns whether the open run has to be cancelled.
+    fn apply_overlap(&mut self, passed: ScheduledTime, is_open: bool) -> bool {
         // Runs that people have requested delay the others, but displace none.
         let is_open = is_open && self.newest.is_some_and(|run| !run.is_requested);
-        let ahead = self.waiting.len() + usize::from(is_open);
+        let waiting = self.waiting.iter();
+        let waiting = waiting.filter(|time| Some(time.at) > self.caught_up_to);
+        let ahead = waiting.count() + usize::from(is_open);
         let has_place = match self.spec.overlap {
             Overlap::Skip => ahead == 0,
             Overlap::Queue => ahead <= 1,
@@ -277,6 +357,17 @@ impl Schedule {
             self.record(passed, TimeOutcome::Overlapped);
         }
         is_open && self.spec.overlap == Overlap::Cancel
+    }
+
+    /// Lets all of these times wait for their start, as far as the row has room for them.
+    fn queue_all(&mut self, times: &[ScheduledTime], next: ScheduledTime) {
+        let room = bounds::CAUGHT_UP_TIMES_MAX.saturating_sub(self.waiting.len());
+        let (queued, others) = times.split_at(room.min(times.len()));
+        self.waiting.extend(queued);
+        self.caught_up_to = queued.last().map(|time| time.at).or(self.caught_up_to);
+        if let Some(first) = others.first() {
+            self.record_range(*first, next, TimeOutcome::Overlapped);
+        }
     }
 
     /// Adds times for which people request runs. Returns whether there are new ones: the same call
@@ -336,6 +427,15 @@ impl Schedule {
             time,
             outcome,
             missed_before: None,
+        });
+    }
+
+    /// Records the outcome of all times from `first` to the one before `end`.
+    fn record_range(&mut self, first: ScheduledTime, end: ScheduledTime, outcome: TimeOutcome) {
+        self.push_past(PastTime {
+            time: first,
+            outcome,
+            missed_before: Some(end.at),
         });
     }
 

@@ -12,7 +12,8 @@ use crate::{
     ids::{Name, Version},
     reply::{Rejected, Status},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, TypedRows},
-    values::run::{Ramp, VersionRow},
+    time::Timestamp,
+    values::run::{Failures, Ramp, VersionRow},
 };
 
 /// How many registered names the refusal of an unknown workflow lists.
@@ -24,6 +25,7 @@ pub struct WorkflowView {
     /// The version that new runs take, except for those of the ramp.
     pub current: Version,
     pub ramp: Option<Ramp>,
+    pub failures: Option<Failures>,
     /// All versions, and whether a session can drive each. The current one counts the runs that have no version yet.
     pub versions: Vec<(VersionRow, bool)>,
 }
@@ -31,6 +33,11 @@ pub struct WorkflowView {
 impl WorkflowView {
     pub fn open_runs(version: &VersionRow) -> u64 {
         version.open.values().sum()
+    }
+
+    /// How many of its last runs have failed, unless that was long ago.
+    pub fn failures_in_a_row(&self, now: Timestamp) -> u32 {
+        self.failures.map_or(0, |failures| failures.recent(now))
     }
 }
 
@@ -50,6 +57,7 @@ pub fn workflows<R: ReadRows + ?Sized>(rows: &R) -> Result<Vec<WorkflowView>, Fa
             name: row.name,
             current: row.current,
             ramp: row.ramp,
+            failures: row.failures,
             versions: Vec::new(),
         });
         true

@@ -26,6 +26,7 @@ mod endings;
 mod errors;
 mod evidence;
 mod explanations;
+mod failures_in_a_row;
 mod folds;
 mod interventions;
 mod keys;

@@ -4,6 +4,7 @@ use std::cell::Cell;
 
 use holdfast_scheduler::{
     bounds,
+    commands::change_schedule::revision,
     leader::{Input, Output},
     schedules,
     values::schedule::{Schedule, ScheduleState, TimeOutcome},
@@ -27,6 +28,7 @@ pub fn new_schedule(overlap: Overlap) -> NewSchedule {
             overlap,
             catch_up: Millis(600_000),
             jitter: Millis(0),
+            input_is_template: false,
         },
         next: time(0),
         open_run: None,
@@ -71,6 +73,7 @@ fn run_schedule(story: &mut Story, passed: Option<u64>) -> Reply {
         passed: passed.map(|minutes| PassedTime {
             time: time(minutes),
             next: time(minutes + 1),
+            caught_up: Vec::new(),
         }),
     }))
 }
@@ -449,4 +452,116 @@ fn every_leader_runs_a_schedule_once_its_next_time_has_passed() {
     assert_eq!(proposals, 1);
     let (proposals, _) = proposals_at(Input::Tick, time(0).at);
     assert_eq!(proposals, 0, "one is in progress");
+}
+
+/// An update to an hourly schedule with another input, as a node computes it while no time is due.
+fn update_of(schedule: &Schedule) -> ScheduleUpdate {
+    ScheduleUpdate {
+        spec: ScheduleSpec {
+            start: start("report", "2"),
+            timing: Timing::Every(Millis(3_600_000)),
+            ..schedule.spec.clone()
+        },
+        revision: revision(schedule),
+        passed: None,
+        next: time(40),
+        changes: None,
+    }
+}
+
+fn update(story: &mut Story, update: ScheduleUpdate) -> Reply {
+    change(story, ScheduleChange::Update(Box::new(update)))
+}
+
+#[test]
+fn an_update_keeps_the_pause_the_history_and_the_waiting_runs() {
+    let (mut story, _) = scheduled(Overlap::Queue);
+    pass(&mut story, 0);
+    change(&mut story, pause("holidays"));
+    let request = ScheduleChange::Request {
+        schedule: name("report"),
+        times: vec![time(1)],
+        range: None,
+        must_be_new: false,
+    };
+    change(&mut story, request);
+    let before = schedule(&story);
+    let new = update_of(&before);
+    assert_eq!(update(&mut story, new.clone()), Reply::Done);
+    let spec = new.spec;
+    assert_eq!(schedule(&story), Schedule { spec, ..before });
+    end_run(&mut story, 0);
+    assert!(has_started(&run_schedule(&mut story, None)));
+    let input = story.rows.input(&run_of(&story, 1), Generation(1));
+    assert_eq!(input.unwrap(), Some(bytes("2")));
+}
+
+#[test]
+fn an_update_loses_no_time_that_has_passed() {
+    let (mut story, _) = scheduled(Overlap::Skip);
+    let mut new = update_of(&schedule(&story));
+    let outdated = Reply::Rejected(Rejected::ScheduleExists(name("report")));
+    let passed = PassedTime {
+        time: time(0),
+        next: time(1),
+        caught_up: Vec::new(),
+    };
+    let early = ScheduleUpdate {
+        passed: Some(passed.clone()),
+        ..new.clone()
+    };
+    assert_eq!(update(&mut story, early), outdated, "the time has not come");
+    story.now = time(0).at;
+    assert_eq!(
+        update(&mut story, new.clone()),
+        outdated,
+        "it lacks the time"
+    );
+    new.passed = Some(passed);
+    assert_eq!(update(&mut story, new), Reply::Done);
+    assert_eq!(schedule(&story).state, ScheduleState::Active(time(40)));
+    assert!(has_started(&run_schedule(&mut story, None)));
+    assert_eq!(story.status(&run_of(&story, 0)), Status::Ready);
+}
+
+#[test]
+fn an_update_does_not_undo_a_change_that_its_node_has_not_seen() {
+    let (mut story, _) = scheduled(Overlap::Skip);
+    let first = update_of(&schedule(&story));
+    let mut second = first.clone();
+    second.spec.overlap = Overlap::Allow;
+    assert_eq!(update(&mut story, first.clone()), Reply::Done);
+    let outdated = Rejected::ScheduleExists(name("report"));
+    assert_eq!(update(&mut story, second), Reply::Rejected(outdated));
+    assert_eq!(update(&mut story, first), Reply::Done, "a repeat");
+}
+
+#[test]
+fn an_update_to_an_unknown_workflow_is_refused() {
+    let (mut story, _) = scheduled(Overlap::Skip);
+    let mut new = update_of(&schedule(&story));
+    new.spec.start.workflow = name("ordre");
+    let reply = update(&mut story, new);
+    let is_refused = matches!(reply, Reply::Rejected(Rejected::UnknownWorkflow { .. }));
+    assert!(is_refused, "{reply:?}");
+}
+
+#[test]
+fn a_late_repeat_of_a_creation_that_may_update_does_not_undo_a_later_update() {
+    let mut story = Story::new();
+    story.worker("w1");
+    let with_key = |change| {
+        let request = Some(RequestId::from_stored("click-7"));
+        ClientCommand::ChangeSchedule(ChangeSchedule { change, request })
+    };
+    let created = new_schedule(Overlap::Skip);
+    story.send(with_key(ScheduleChange::Create(Box::new(created.clone()))));
+    let later = update_of(&schedule(&story));
+    update(&mut story, later.clone());
+    let repeat = ScheduleUpdate {
+        spec: created.spec,
+        ..update_of(&schedule(&story))
+    };
+    let reply = story.send(with_key(ScheduleChange::Update(Box::new(repeat))));
+    assert_eq!((reply, schedule(&story).spec), (Reply::Done, later.spec));
 }

@@ -57,8 +57,8 @@ impl Backfill {
 }
 
 /// A time on the clock of the schedule, so that the same command starts the same runs on each machine.
-fn past_time(option: &str, typed: &str, zone: &str) -> Result<SystemTime, Failure> {
-    let zone = if zone.is_empty() { "UTC" } else { zone }; // an interval has none
+pub(super) fn past_time(option: &str, typed: &str, zone: &str) -> Result<SystemTime, Failure> {
+    let zone = if zone.is_empty() { "UTC" } else { zone }; // an interval without a first time has none
     let time = parse::past_time_in(typed, zone);
     time.map_err(|why| Failure::usage(format!("{option}: {why}")))
 }

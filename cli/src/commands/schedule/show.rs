@@ -37,12 +37,14 @@ fn cells(schedule: &wire::ScheduleInfo) -> Vec<String> {
     ]
 }
 
-/// `0 9 * * MON-FRI in Europe/Berlin`, or `every 15m`.
+/// `0 9 * * MON-FRI in Europe/Berlin`, `every 15m`, or `every 14d from 2027-01-08T09:00:00 in Europe/Berlin`.
 fn times(schedule: &wire::ScheduleInfo) -> String {
-    if schedule.every_ms > 0 {
-        return format!("every {}", time::exact(schedule.every_ms));
+    let (from, zone) = (&schedule.from, &schedule.zone);
+    match schedule.every_ms {
+        0 => format!("{} in {zone}", schedule.cron),
+        ms if from.is_empty() => format!("every {}", time::exact(ms)),
+        ms => format!("every {} from {from} in {zone}", time::exact(ms)),
     }
-    format!("{} in {}", schedule.cron, schedule.zone)
 }
 
 fn status(schedule: &wire::ScheduleInfo) -> String {
@@ -69,7 +71,12 @@ fn lines(schedule: &wire::ScheduleInfo) -> Vec<String> {
         lines.push(format!("reason  {}", schedule.pause_reason));
     }
     if !schedule.input.is_empty() {
-        lines.push(format!("input  {}", json::payload_text(&schedule.input)));
+        let label = if schedule.input_is_template {
+            "input template"
+        } else {
+            "input"
+        };
+        lines.push(format!("{label}  {}", json::payload_text(&schedule.input)));
     }
     for attribute in &schedule.attributes {
         if let Some(value) = holdfast::Attribute::of(attribute) {
@@ -80,14 +87,28 @@ fn lines(schedule: &wire::ScheduleInfo) -> Vec<String> {
     if schedule.waiting > 0 {
         lines.push(format!("waiting  {}", waiting_runs(schedule)));
     }
+    lines.extend(overdue(schedule));
     let next = schedule.next.iter();
     lines.extend(next.map(|time| format!("next  {}", time.local)));
     for past in &schedule.recent {
-        let outcome = outcome(past.outcome());
+        let outcome = outcome(past);
         lines.push(format!("run  {}  {outcome}", past.run_id));
         lines.extend(also_missed(&schedule.name, past));
     }
     lines.iter().map(|line| escaped(line)).collect()
+}
+
+/// Says why a run that should have started has not.
+fn overdue(schedule: &wire::ScheduleInfo) -> Option<String> {
+    let since = Some(schedule.overdue_since_unix_ms).filter(|since| *since > 0);
+    let since = time::rfc3339(since?)?;
+    Some(match schedule.blocking_run_id.as_str() {
+        "" => format!("overdue  since {since}. To see why: holdfast doctor"),
+        run => format!(
+            "overdue  since {since}, because the last run is open. To see why: holdfast run explain {}",
+            output::shell_operand(run)
+        ),
+    })
 }
 
 /// `1 run`, `3 runs`.
@@ -125,10 +146,13 @@ fn rules(schedule: &wire::ScheduleInfo) -> String {
     rules
 }
 
-fn outcome(outcome: wire::TimeOutcome) -> &'static str {
-    match outcome {
+fn outcome(past: &wire::PastTime) -> &'static str {
+    match past.outcome() {
         wire::TimeOutcome::Unspecified | wire::TimeOutcome::Started => "started",
         wire::TimeOutcome::Overlapped => "not started: an earlier run was open",
+        wire::TimeOutcome::Missed if past.superseded => {
+            "not started: it was late, and a newer time was due as well"
+        }
         wire::TimeOutcome::Missed => "not started: its time had passed too long ago",
         wire::TimeOutcome::Paused => "not started: the schedule was paused",
         wire::TimeOutcome::Refused => "not started: another run has this id",

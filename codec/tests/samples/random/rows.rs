@@ -236,6 +236,10 @@ impl Choices {
                     version: Version(choices.n32()),
                     percent: choices.n32(),
                 }),
+                failures: self.maybe(|choices| holdfast_scheduler::values::run::Failures {
+                    count: choices.n32(),
+                    last: choices.time(),
+                }),
             }),
             Key::Version(..) => Row::Version(Arc::new(VersionRow {
                 name: self.name(),

@@ -2,6 +2,7 @@
 
 use holdfast_scheduler::{
     entry::*,
+    ids::Digest,
     values::schedule::{NewestRun, PastTime, Schedule, ScheduleState, TimeOutcome},
 };
 
@@ -30,16 +31,28 @@ impl Choices {
                 must_be_new: self.flag(),
             },
             ScheduleChange::Delete(_) => ScheduleChange::Delete(self.name()),
+            ScheduleChange::Update(_) => ScheduleChange::Update(Box::new(ScheduleUpdate {
+                spec: self.schedule_spec(),
+                revision: Digest(self.n64()),
+                passed: self.maybe(Self::passed_time),
+                next: self.scheduled_time(),
+                changes: self.maybe(|choices| Digest(choices.n64())),
+            })),
         }
     }
 
     pub(super) fn run_schedule(&mut self) -> RunSchedule {
         RunSchedule {
             schedule: self.name(),
-            passed: self.maybe(|choices| PassedTime {
-                time: choices.scheduled_time(),
-                next: choices.scheduled_time(),
-            }),
+            passed: self.maybe(Self::passed_time),
+        }
+    }
+
+    fn passed_time(&mut self) -> PassedTime {
+        PassedTime {
+            time: self.scheduled_time(),
+            next: self.scheduled_time(),
+            caught_up: self.list(Self::scheduled_time),
         }
     }
 
@@ -52,7 +65,14 @@ impl Choices {
 
     pub(super) fn timing(&mut self) -> Timing {
         if self.flag() {
-            Timing::Every(self.span())
+            return Timing::Every(self.span());
+        }
+        if self.flag() {
+            Timing::EveryFrom {
+                interval: self.span(),
+                from: self.text(),
+                zone: self.text(),
+            }
         } else {
             Timing::Cron {
                 text: self.text(),
@@ -73,6 +93,7 @@ impl Choices {
             ]),
             catch_up: self.span(),
             jitter: self.span(),
+            input_is_template: self.flag(),
         }
     }
 
@@ -99,9 +120,11 @@ impl Choices {
                     TimeOutcome::Missed,
                     TimeOutcome::Paused,
                     TimeOutcome::Refused,
+                    TimeOutcome::Superseded,
                 ]),
                 missed_before: choices.maybe(Self::time),
             }),
+            caught_up_to: self.maybe(Self::time),
         }
     }
 }

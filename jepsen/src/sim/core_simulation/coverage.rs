@@ -83,7 +83,7 @@ milestones! {
     Absent "probe found nothing", Unsure "probe cannot tell",
 
     StartedOnTime "a run started by a schedule", TimeOverlapped "a time left out because of an open run",
-    TimeMissed "a time of a schedule missed",
+    TimeMissed "a time of a schedule missed", TimeSuperseded "a time left out for a newer one",
 
     ChildStarted "a child run started", ChildRefused "a child run refused",
     ChildrenEnd "a run that ends its children",
@@ -337,6 +337,7 @@ impl Coverage {
             TimeOutcome::Started => self.reach(Milestone::StartedOnTime),
             TimeOutcome::Overlapped => self.reach(Milestone::TimeOverlapped),
             TimeOutcome::Missed => self.reach(Milestone::TimeMissed),
+            TimeOutcome::Superseded => self.reach(Milestone::TimeSuperseded),
             TimeOutcome::Paused | TimeOutcome::Refused => {} // rare
         }
     }

@@ -253,6 +253,12 @@ fn describe_schedule_change(change: &ScheduleChange) -> String {
         ScheduleChange::Create(new) => {
             format!("create schedule {schedule}, {:?}", new.spec.overlap)
         }
+        ScheduleChange::Update(update) => {
+            format!(
+                "update schedule {schedule}, {:?}, next at {}",
+                update.spec.overlap, update.next
+            )
+        }
         ScheduleChange::Pause { .. } => format!("pause schedule {schedule}"),
         ScheduleChange::Resume { next, .. } => format!("resume schedule {schedule} at {next}"),
         ScheduleChange::Request { times, .. } => {
@@ -356,8 +362,8 @@ fn describe_leader_command(command: &LeaderCommand) -> String {
             collect.of_workflows
         ),
         LeaderCommand::Repair(run) => format!("repair {run}"),
-        LeaderCommand::RunSchedule(run) => match run.passed {
-            Some(passed) => format!("run schedule {}, after {}", run.schedule, passed.time),
+        LeaderCommand::RunSchedule(run) => match &run.passed {
+            Some(passed) => format!("run schedule {}, after {}", run.schedule, passed.newest()),
             None => format!("run schedule {}", run.schedule),
         },
         LeaderCommand::JumpClock(to) => format!("jump to the time {to}"),

@@ -174,7 +174,7 @@ impl Group {
             let run = match &write.after {
                 Some(Row::Run(run)) => run,
                 Some(Row::Schedule(schedule)) => {
-                    if let Some(past) = schedule.history.last() {
+                    for past in &schedule.history {
                         self.coverage.add_past_time(past.outcome);
                     }
                     continue;

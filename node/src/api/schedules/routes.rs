@@ -1,14 +1,14 @@
 //! The routes for schedules.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::UNIX_EPOCH};
 
 use axum::extract::State;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 use holdfast_proto::{
-    codes,
+    codes, forms,
     resources::{
         attributes::Attributes,
         schedules::{ExistingRun, Overlap, Schedule},
@@ -16,21 +16,26 @@ use holdfast_proto::{
     v1,
 };
 
-use crate::api::{
-    http::{
-        Http,
-        extract::{Body, Id, IdempotencyKey, Params, ReadParams},
-        format::{self, TextOrLiteral},
-        payload::Payload,
-        response::{ApiResult, JsonResponse, Problem},
+use crate::{
+    api::{
+        http::{
+            Http,
+            extract::{Body, Id, IdempotencyKey, Params, ReadParams},
+            format::{self, TextOrLiteral},
+            payload::Payload,
+            response::{ApiResult, JsonResponse, Problem},
+        },
+        runs::routes::attributes::GivenAttributes,
     },
-    runs::routes::attributes::GivenAttributes,
+    clock::millis,
+    schedule_times::find_zone,
 };
 
 pub fn routes() -> OpenApiRouter<Arc<Http>> {
     OpenApiRouter::new()
         .routes(routes!(list, create))
         .routes(routes!(get, remove))
+        .routes(routes!(update))
         .routes(routes!(pause))
         .routes(routes!(resume))
         .routes(routes!(trigger))
@@ -87,6 +92,9 @@ pub struct ScheduleRequest {
     #[serde(default)]
     #[schema(value_type = Value)]
     input: Payload,
+    /// Each run gets its time in place of `{{time}}`, `{{date}}` and `{{month}}` in the texts of the input.
+    #[serde(default, deserialize_with = "format::deserialize_flag")]
+    input_is_template: bool,
     /// Time limit of each run, such as `3d`. `0` for no limit.
     #[schema(value_type = Option<String>)]
     timeout: Option<TextOrLiteral>,
@@ -101,11 +109,14 @@ pub struct ScheduleRequest {
     priority: i32,
     /// Minute, hour, day of the month, month and day of the week, such as `0 9 * * MON-FRI`.
     cron: Option<String>,
-    /// Time zone of `cron`, such as `Europe/Berlin`. Defaults to UTC.
+    /// Time zone of `cron` or `from`, such as `Europe/Berlin`. Defaults to UTC.
     zone: Option<String>,
-    /// Interval between two times, such as `15m`. Counted from 1970-01-01 UTC.
+    /// Interval between two times, such as `15m`. Counted from `from`, or from 1970-01-01 UTC.
     #[schema(value_type = Option<String>)]
     every: Option<TextOrLiteral>,
+    /// First time of the interval, such as `2027-01-08 09:00`. Whole days follow the clock of the time zone from then on.
+    #[schema(value_type = Option<String>)]
+    from: Option<TextOrLiteral>,
     /// What happens to a time that comes while the run of an earlier one is open. Defaults to `skip`.
     #[serde(default, deserialize_with = "format::deserialize_optional_choice")]
     overlap: Option<Overlap>,
@@ -115,6 +126,9 @@ pub struct ScheduleRequest {
     /// Each run starts up to this much later than its time. Defaults to `0`.
     #[schema(value_type = Option<String>)]
     jitter: Option<TextOrLiteral>,
+    /// If the schedule exists with another definition, it gets this one.
+    #[serde(default, deserialize_with = "format::deserialize_flag")]
+    or_update: bool,
 }
 
 /// Create a schedule. A repeat with the same definition has no effect.
@@ -128,6 +142,125 @@ async fn create(
     key: IdempotencyKey,
     Body(request): Body<ScheduleRequest>,
 ) -> ApiResult<Schedule> {
+    let message = to_message(request, &key)?;
+    response(http.schedules.create(tonic::Request::new(message)).await?)
+}
+
+/// The fields of a schedule to change. Those that are left out stay as they are.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct UpdateScheduleRequest {
+    workflow: Option<String>,
+    /// `null` is an input as well.
+    #[serde(default, deserialize_with = "given")]
+    #[schema(value_type = Value)]
+    input: Option<Payload>,
+    /// Whether the new `input` is a template.
+    #[serde(default, deserialize_with = "format::deserialize_flag")]
+    input_is_template: bool,
+    /// `null` removes it.
+    #[serde(default, deserialize_with = "given")]
+    #[schema(value_type = Option<String>)]
+    timeout: Option<Nullable<TextOrLiteral>>,
+    /// They replace all attributes.
+    #[serde(default, deserialize_with = "given")]
+    #[schema(value_type = Option<Attributes>)]
+    attributes: Option<GivenAttributes>,
+    /// `null` removes it.
+    #[serde(default, deserialize_with = "given")]
+    #[schema(value_type = Option<String>)]
+    serial_key: Option<Nullable<String>>,
+    priority: Option<i32>,
+    /// Replaces an interval.
+    cron: Option<String>,
+    zone: Option<String>,
+    /// Replaces a cron expression.
+    #[schema(value_type = Option<String>)]
+    every: Option<TextOrLiteral>,
+    /// `null` removes it.
+    #[serde(default, deserialize_with = "given")]
+    #[schema(value_type = Option<String>)]
+    from: Option<Nullable<TextOrLiteral>>,
+    #[serde(default, deserialize_with = "format::deserialize_optional_choice")]
+    overlap: Option<Overlap>,
+    #[schema(value_type = Option<String>)]
+    catch_up: Option<TextOrLiteral>,
+    /// `null` removes it.
+    #[serde(default, deserialize_with = "given")]
+    #[schema(value_type = Option<String>)]
+    jitter: Option<Nullable<TextOrLiteral>>,
+}
+
+type Nullable<T> = Option<T>;
+
+/// Tells a field that is `null` from one that is left out.
+fn given<'de, D: Deserializer<'de>, T: Deserialize<'de>>(field: D) -> Result<Option<T>, D::Error> {
+    T::deserialize(field).map(Some)
+}
+
+/// Change a schedule. It keeps its pause, its waiting runs and its history.
+#[utoipa::path(
+    post, operation_id = "update_schedule", path = "/schedules/{name}/update", tag = "schedules",
+    params(("name" = String, Path), ("Idempotency-Key" = Option<String>, Header)),
+    request_body = UpdateScheduleRequest, responses((status = 200, body = Schedule))
+)]
+async fn update(
+    State(http): State<Arc<Http>>,
+    Id(name): Id,
+    key: IdempotencyKey,
+    Body(new): Body<UpdateScheduleRequest>,
+) -> ApiResult<Schedule> {
+    if new.input_is_template && new.input.is_none() {
+        return Err(Problem::field(
+            "input",
+            "send the template together with `input_is_template`",
+        ));
+    }
+    let fields = [
+        ("workflow", new.workflow.is_some()),
+        ("input", new.input.is_some()),
+        ("timeout", new.timeout.is_some()),
+        ("attributes", new.attributes.is_some()),
+        ("serial_key", new.serial_key.is_some()),
+        ("priority", new.priority.is_some()),
+        ("cron", new.cron.is_some()),
+        ("zone", new.zone.is_some()),
+        ("every", new.every.is_some()),
+        ("from", new.from.is_some()),
+        ("overlap", new.overlap.is_some()),
+        ("catch_up", new.catch_up.is_some()),
+        ("jitter", new.jitter.is_some()),
+    ];
+    let fields = fields.into_iter().filter(|(_, is_given)| *is_given);
+    let values = ScheduleRequest {
+        name,
+        workflow: new.workflow.unwrap_or_default(),
+        input: new.input.unwrap_or_default(),
+        input_is_template: new.input_is_template,
+        timeout: new.timeout.flatten(),
+        attributes: new.attributes.unwrap_or_default(),
+        serial_key: new.serial_key.flatten(),
+        priority: new.priority.unwrap_or_default(),
+        cron: new.cron,
+        zone: new.zone,
+        every: new.every,
+        from: new.from.flatten(),
+        overlap: new.overlap,
+        catch_up: new.catch_up,
+        jitter: new.jitter.flatten(),
+        or_update: false,
+    };
+    let message = v1::UpdateScheduleRequest {
+        schedule: Some(to_message(values, &key)?),
+        fields: fields.map(|(field, _)| field.to_owned()).collect(),
+    };
+    response(http.schedules.update(tonic::Request::new(message)).await?)
+}
+
+fn to_message(
+    request: ScheduleRequest,
+    key: &IdempotencyKey,
+) -> Result<v1::CreateScheduleRequest, Problem> {
     // The service takes an empty zone for UTC.
     if request.zone.as_deref() == Some("") {
         return Err(Problem::field("zone", "a value is required"));
@@ -143,7 +276,7 @@ async fn create(
         priority: request.priority,
         ..v1::StartRequest::default()
     };
-    let message = v1::CreateScheduleRequest {
+    Ok(v1::CreateScheduleRequest {
         name: request.name,
         start: Some(start),
         cron: request.cron.unwrap_or_default(),
@@ -153,8 +286,10 @@ async fn create(
         catch_up_ms: duration_or_default("catch_up", request.catch_up.as_deref())?,
         jitter_ms: duration("jitter", request.jitter.as_deref())?.unwrap_or_default(),
         request_id: key.repeatable(),
-    };
-    response(http.schedules.create(tonic::Request::new(message)).await?)
+        from: request.from.as_deref().unwrap_or_default().to_owned(),
+        input_is_template: request.input_is_template,
+        or_update: request.or_update,
+    })
 }
 
 fn duration(field: &str, text: Option<&str>) -> Result<Option<u64>, Problem> {
@@ -234,7 +369,7 @@ fn requested(reply: tonic::Response<v1::RequestedRunsReply>) -> JsonResponse<Req
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TriggerRequest {
-    /// Time in the run ID. Defaults to now. Choose it yourself to be able to repeat the request safely. Required with an `Idempotency-Key`.
+    /// Time in the run ID. Without an offset it is in the time zone of the schedule. Defaults to now. Choose it yourself to be able to repeat the request safely. Required with an `Idempotency-Key`.
     #[schema(value_type = Option<String>, format = DateTime)]
     at: Option<TextOrLiteral>,
 }
@@ -251,7 +386,10 @@ async fn trigger(
     key: IdempotencyKey,
     Body(request): Body<TriggerRequest>,
 ) -> ApiResult<RequestedRuns> {
-    let at = request.at.as_deref().map(|at| time("at", at)).transpose()?;
+    let at = match &request.at {
+        Some(at) => Some(time(&http, &name, "at", at).await?),
+        None => None,
+    };
     let message = v1::TriggerScheduleRequest {
         name,
         at_unix_ms: at.unwrap_or_default(),
@@ -268,15 +406,35 @@ async fn trigger(
     }
 }
 
-fn time(field: &str, text: &str) -> Result<u64, Problem> {
-    format::parse_time(text).map_err(|problem| Problem::field(field, problem))
+/// Parses a time on the clock of a schedule, which is read only if the text has no offset.
+async fn time(http: &Http, schedule: &str, field: &str, text: &str) -> Result<u64, Problem> {
+    let invalid = |problem: String| Problem::field(field, problem);
+    let in_utc = format::parse_time(text).map_err(invalid)?;
+    if forms::time_in(text, || None).is_some() {
+        return Ok(in_utc);
+    }
+    let name = schedule.to_owned();
+    let reply = http
+        .schedules
+        .get(tonic::Request::new(v1::GetScheduleRequest { name }));
+    let zone = reply.await?.into_inner().schedule.unwrap_or_default().zone;
+    if zone.is_empty() {
+        return Ok(in_utc);
+    }
+    let zone = find_zone(&zone).map_err(|error| invalid(error.problem))?;
+    let since_1970 = forms::time(text, &zone)
+        .map_err(invalid)?
+        .duration_since(UNIX_EPOCH);
+    since_1970
+        .map(millis)
+        .map_err(|_| invalid(format!("{text:?} is before 1970")))
 }
 
 /// For which times to start runs.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackfillRequest {
-    /// First time. A time without an offset is in UTC.
+    /// First time. A time without an offset is in the time zone of the schedule.
     #[schema(value_type = String, format = DateTime)]
     from: TextOrLiteral,
     /// Last time, which is included. A date stands for its beginning.
@@ -300,9 +458,9 @@ async fn backfill(
     Body(request): Body<BackfillRequest>,
 ) -> ApiResult<RequestedRuns> {
     let message = v1::BackfillScheduleRequest {
+        from_unix_ms: time(&http, &name, "from", &request.from).await?,
+        to_unix_ms: time(&http, &name, "to", &request.to).await?,
         name,
-        from_unix_ms: time("from", &request.from)?,
-        to_unix_ms: time("to", &request.to)?,
         request_id: key.repeatable(),
         dry_run: request.dry_run,
     };

@@ -126,7 +126,12 @@ async fn set_current(
 pub struct Overview {
     open_runs: OpenRuns,
     workflows: Vec<WorkflowVersion>,
+    /// Workflows whose last three runs or more have failed or timed out, with the number of these runs.
+    failing_workflows: BTreeMap<String, u32>,
 }
+
+/// A workflow needs attention after this many failures in a row. The alert in `docker/alerts.yml` has the same number.
+const FAILING_FROM: u32 = 3;
 
 /// Number of open runs in each status.
 #[derive(Debug, Serialize, ToSchema)]
@@ -186,7 +191,12 @@ impl Overview {
     fn new(workflows: Vec<v1::WorkflowInfo>) -> Self {
         let mut versions: BTreeMap<(String, u32), v1::VersionInfo> = BTreeMap::new();
         let mut current = BTreeMap::new();
+        let mut failing_workflows = BTreeMap::new();
         for workflow in workflows {
+            if workflow.failures_in_a_row >= FAILING_FROM {
+                *failing_workflows.entry(workflow.name.clone()).or_default() +=
+                    workflow.failures_in_a_row;
+            }
             for part in workflow.versions {
                 let key = (workflow.name.clone(), part.version);
                 add_version(versions.entry(key).or_default(), part);
@@ -223,6 +233,7 @@ impl Overview {
         Self {
             open_runs,
             workflows: workflows.collect(),
+            failing_workflows,
         }
     }
 }

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use crate::{
     ids::{Name, RunId, Version},
     reply::Status,
+    time::{Millis, Timestamp},
 };
 
 /// Runs can be started only for workflows that have this row.
@@ -14,6 +15,41 @@ pub struct Workflow {
     /// The version that new runs take, except for those of the ramp.
     pub current: Version,
     pub ramp: Option<Ramp>,
+    /// `None` if no run has failed since one has completed, and below level `THIRD`.
+    pub failures: Option<Failures>,
+}
+
+/// The runs of a workflow that have failed or timed out since the last one has completed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Failures {
+    pub count: u32,
+    pub last: Timestamp,
+}
+
+impl Failures {
+    /// A workflow that nobody starts any more must not look broken for ever. One that runs daily must not look mended.
+    const REPORTED_FOR: Millis = Millis::from_secs(2 * 86_400);
+
+    /// The failures after a further run has ended with this status. A person's decision says nothing about the workflow.
+    pub fn after(before: Option<Self>, end: Status, now: Timestamp) -> Option<Self> {
+        if end == Status::Completed {
+            return None;
+        }
+        if !matches!(end, Status::Failed | Status::TimedOut) {
+            return before;
+        }
+        let count = before.map_or(0, |before| before.count).saturating_add(1);
+        Some(Self { count, last: now })
+    }
+
+    /// Their number, or 0 if the last one was long ago.
+    pub fn recent(self, now: Timestamp) -> u32 {
+        if now.since(self.last) <= Self::REPORTED_FOR {
+            self.count
+        } else {
+            0
+        }
+    }
 }
 
 impl Workflow {

@@ -43,6 +43,7 @@ fn schedule(overlap: Overlap) -> Schedule {
         overlap,
         catch_up: Millis(HOUR),
         jitter: Millis(0),
+        input_is_template: false,
     };
     Schedule::new(spec, time(0), Timestamp(0))
 }
@@ -52,8 +53,9 @@ fn pass(schedule: &mut Schedule, hours: u64, is_open: bool) -> bool {
     let passed = PassedTime {
         time: time(hours),
         next: time(hours + 1),
+        caught_up: Vec::new(),
     };
-    schedule.pass(passed, is_open, time(hours).at)
+    schedule.pass(&passed, is_open, time(hours).at)
 }
 
 /// A schedule whose first run is open when the next two times pass.
@@ -132,12 +134,13 @@ fn a_time_starts_no_run_once_its_catch_up_window_is_over() {
     let passed = PassedTime {
         time: time(0),
         next: time(5),
+        caught_up: Vec::new(),
     };
     let mut late = schedule(Overlap::Skip);
-    late.pass(passed, false, time(1).at);
+    late.pass(&passed, false, time(1).at);
     assert_eq!(late.waiting, [time(0)], "the window ends after this moment");
     let mut too_late = schedule(Overlap::Skip);
-    too_late.pass(passed, false, Timestamp(time(1).at.0 + 1));
+    too_late.pass(&passed, false, Timestamp(time(1).at.0 + 1));
     assert!(!too_late.has_waiting());
     assert_eq!(too_late.history[0].outcome, TimeOutcome::Missed);
     assert_eq!(too_late.history[0].missed_before, Some(time(5).at));
@@ -155,8 +158,9 @@ fn times_that_come_before_the_delayed_run_of_an_earlier_one_are_not_missed() {
         let passed = PassedTime {
             time: time(hours),
             next: time(hours + 1),
+            caught_up: Vec::new(),
         };
-        schedule.pass(passed, false, now);
+        schedule.pass(&passed, false, now);
     }
     assert_eq!(schedule.waiting.len(), 5);
     assert!(schedule.history.is_empty());
@@ -265,4 +269,74 @@ fn the_same_definition_is_recognized_although_its_attributes_are_in_another_orde
     assert_eq!(schedule.check_repeat(&same), Ok(()));
     same.start.attributes.pop();
     assert!(schedule.check_repeat(&same).is_err());
+}
+
+/// The times from hour 0 to this one are due, and those from `oldest` on are within the window.
+fn after_outage(schedule: &mut Schedule, oldest: u64, newest: u64) {
+    let passed = PassedTime {
+        time: time(0),
+        next: time(newest + 1),
+        caught_up: (oldest..=newest).map(time).collect(),
+    };
+    schedule.pass(&passed, false, time(newest).at);
+}
+
+fn past(first: u64, end: u64, outcome: TimeOutcome) -> PastTime {
+    PastTime {
+        time: time(first),
+        outcome,
+        missed_before: Some(time(end).at),
+    }
+}
+
+#[test]
+fn after_an_outage_skip_and_cancel_run_the_newest_time_and_say_why_not_the_others() {
+    for overlap in [Overlap::Skip, Overlap::Cancel] {
+        let mut schedule = schedule(overlap);
+        after_outage(&mut schedule, 2, 5);
+        assert_eq!(schedule.waiting, [time(5)]);
+        let left_out = [
+            past(0, 2, TimeOutcome::Missed),
+            past(2, 5, TimeOutcome::Superseded),
+        ];
+        assert_eq!(schedule.history, left_out);
+    }
+}
+
+#[test]
+fn after_an_outage_queue_runs_all_times_in_order_and_one_further_time_may_wait_behind_them() {
+    let mut schedule = schedule(Overlap::Queue);
+    after_outage(&mut schedule, 0, 3);
+    schedule.newest = schedule.take_first();
+    pass(&mut schedule, 4, true);
+    assert_eq!(schedule.history, []);
+    pass(&mut schedule, 5, true);
+    assert_eq!(schedule.waiting, [1, 2, 3, 4].map(time));
+    assert_eq!(schedule.history[0].outcome, TimeOutcome::Overlapped);
+}
+
+#[test]
+fn outages_add_no_times_to_a_schedule_that_has_the_maximum_of_waiting_ones() {
+    let mut schedule = schedule(Overlap::Queue);
+    schedule.waiting = vec![time(0); bounds::CAUGHT_UP_TIMES_MAX - 1];
+    after_outage(&mut schedule, 0, 3);
+    assert_eq!(schedule.waiting.len(), bounds::CAUGHT_UP_TIMES_MAX);
+    assert_eq!(schedule.history, [past(1, 4, TimeOutcome::Overlapped)]);
+}
+
+#[test]
+fn only_a_template_gets_the_time_of_each_run() {
+    let mut schedule = schedule(Overlap::Skip);
+    let text = br#"{"a":"{{month}}/{{date}}","b":"{{time}}"}"#;
+    schedule.spec.start.input = Bytes::from_static(text);
+    assert_eq!(schedule.start_of(time(0)).input, text[..]);
+    schedule.spec.input_is_template = true;
+    let filled = r#"{"a":"2026-12/2026-12-22","b":"2026-12-22T00:00:00+01:00"}"#;
+    assert_eq!(schedule.start_of(time(15)).input, filled);
+    assert_eq!(template::check(text), Ok(()));
+    let misspelled = template::check(br#""{{date}} {{day}}""#).unwrap_err();
+    assert!(
+        misspelled.contains("unknown placeholder at byte 10"),
+        "{misspelled}"
+    );
 }

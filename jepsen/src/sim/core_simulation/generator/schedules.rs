@@ -1,10 +1,14 @@
 //! Random commands about schedules, and the times that a node adds to those of its leader.
 
+use std::iter::successors;
+
 use bytes::Bytes;
 use holdfast_scheduler::{
+    commands::change_schedule::revision,
     entry::{
         ChangeSchedule, ClientCommand, Command, IfEnded, LeaderCommand, NewSchedule, Overlap,
-        PassedTime, RunSchedule, ScheduleChange, ScheduleSpec, ScheduledTime, Start, Timing,
+        PassedTime, RunSchedule, ScheduleChange, ScheduleSpec, ScheduleUpdate, ScheduledTime,
+        Start, Timing,
     },
     ids::{Digest, Name, RequestId, RunId},
     rows::TypedRows,
@@ -36,7 +40,7 @@ impl Generator {
                 let run = self.run_schedule(schedule);
                 return Command::Leader(LeaderCommand::RunSchedule(run));
             }
-            9..13 => ScheduleChange::Create(Box::new(self.new_schedule(&schedule))),
+            9..13 => self.define_schedule(&schedule),
             13 => ScheduleChange::Pause {
                 schedule,
                 reason: "lunch".to_owned(),
@@ -82,11 +86,48 @@ impl Generator {
         });
         // Earlier times are missed.
         let first = Timestamp(self.now.0.saturating_sub(CATCH_UP.0));
-        let passed = next.map(|time| PassedTime {
-            time,
-            next: time_after(time.at.max(first)),
+        let passed = next.map(|time| {
+            let oldest = if time.at < first {
+                time_after(first)
+            } else {
+                time
+            };
+            let all = successors(Some(oldest), |time| Some(time_after(time.at)));
+            let mut caught_up: Vec<ScheduledTime> =
+                all.take_while(|time| time.at <= self.now).collect();
+            let next = time_after(caught_up.last().unwrap_or(&time).at);
+            if caught_up == [time] {
+                caught_up.clear();
+            }
+            PassedTime {
+                time,
+                next,
+                caught_up,
+            }
         });
         RunSchedule { schedule, passed }
+    }
+
+    /// Creates a schedule, or updates one that exists. Some updates are outdated, and some lack the times that have passed.
+    fn define_schedule(&mut self, schedule: &Name) -> ScheduleChange {
+        let new = self.new_schedule(schedule);
+        let row = self.group().rows().schedule(schedule).ok().flatten();
+        let index = self.group().next_index().0;
+        let Some(row) = row.filter(|_| !index.is_multiple_of(3)) else {
+            return ScheduleChange::Create(Box::new(new));
+        };
+        let passed = self.run_schedule(schedule.clone()).passed;
+        ScheduleChange::Update(Box::new(ScheduleUpdate {
+            spec: new.spec,
+            revision: if index.is_multiple_of(7) {
+                Digest(0)
+            } else {
+                revision(&row)
+            },
+            passed: passed.filter(|passed| passed.time.at <= self.now && !index.is_multiple_of(5)),
+            next: new.next,
+            changes: None,
+        }))
     }
 
     /// Adds the times of schedules to the proposals of a leader.
@@ -134,6 +175,7 @@ impl Generator {
                 overlap: *self.dice.pick(&policies),
                 catch_up: CATCH_UP,
                 jitter: Millis(0),
+                input_is_template: false,
             },
             next: time_after(self.now),
             open_run: None,

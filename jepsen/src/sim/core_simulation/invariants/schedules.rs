@@ -1,9 +1,11 @@
 //! Invariants of schedules: no run starts before its time, none beside an open one, and no time is lost.
 
+use std::iter::successors;
+
 use holdfast_scheduler::{
     entry::Overlap,
     rows::{Key, Row},
-    values::schedule::{Schedule, ScheduleState},
+    values::schedule::{PastTime, Schedule, ScheduleState},
 };
 
 use super::{
@@ -30,7 +32,7 @@ impl InvariantChecker {
                 }
                 // A command writes its runs before its schedule.
                 (Key::Schedule(_), Some(Row::Schedule(before)), Some(Row::Schedule(after))) => {
-                    check_passed_time(before, after)?;
+                    check_passed_times(before, after)?;
                     let Some(newest) = after.newest.filter(|_| after.newest != before.newest)
                     else {
                         continue;
@@ -57,21 +59,30 @@ impl InvariantChecker {
     }
 }
 
-/// A time that has passed waits, has started a run, or is in the history with the reason why not.
-fn check_passed_time(before: &Schedule, after: &Schedule) -> Result<(), Violation> {
+/// Each time that has passed waits, has started a run, or is in the history with the reason why not. The schedules of the
+/// simulation keep their interval.
+fn check_passed_times(before: &Schedule, after: &Schedule) -> Result<(), Violation> {
     let (ScheduleState::Active(passed), ScheduleState::Active(next)) =
         (&before.state, &after.state)
     else {
         return Ok(());
     };
-    let is_known = after.waiting.contains(passed)
-        || after.newest.is_some_and(|run| run.time == *passed)
-        || after.history.iter().any(|past| past.time == *passed);
-    require!(
-        passed == next || is_known,
-        "S30",
-        "schedule {} has lost its time {passed}",
-        after.name()
-    );
+    let interval = before.spec.timing.interval();
+    let times = successors(Some(passed.at), |at| Some(at.after(interval)));
+    for at in times.take_while(|at| *at < next.at) {
+        let is_recorded = |past: &PastTime| {
+            let is_in_range = |end| (past.time.at..end).contains(&at);
+            past.time.at == at || past.missed_before.is_some_and(is_in_range)
+        };
+        let is_known = after.waiting.iter().any(|time| time.at == at)
+            || after.newest.is_some_and(|run| run.time.at == at)
+            || after.history.iter().any(is_recorded);
+        require!(
+            is_known,
+            "S30",
+            "schedule {} has lost its time {at}",
+            after.name()
+        );
+    }
     Ok(())
 }

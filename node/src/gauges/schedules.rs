@@ -1,0 +1,65 @@
+//! Gauges about schedules that start no runs, and about workflows whose runs all fail.
+
+use std::collections::BTreeMap;
+
+use holdfast_raft::Freshness;
+use holdfast_scheduler::{
+    rows::{Fault, ReadRows},
+    schedules,
+    time::Timestamp,
+    views,
+};
+
+use super::KnownLabels;
+use crate::{
+    labels::name_label, machine::SnapshotRows, partitions::Partition, schedule_times::Overdue,
+};
+
+/// The values by label. Of names that share a label, the worst one counts.
+#[derive(Default)]
+struct Values {
+    overdue_secs: BTreeMap<String, f64>,
+    failures: BTreeMap<String, f64>,
+}
+
+pub(super) async fn update(partition: &Partition, labels: &KnownLabels) {
+    let mut values = Values::default();
+    if let Some(now) = partition.clock.now() {
+        let replica = &partition.replica;
+        let read = replica.read(Freshness::Stale, move |rows| read(&SnapshotRows(rows), now));
+        let Ok((Ok(found), _)) = read.await else {
+            return; // The leader task needs the same rows, and logs the error.
+        };
+        values = found;
+    }
+    let group = partition.number;
+    labels.set(
+        ("holdfast_schedule_overdue_seconds", "schedule"),
+        group,
+        values.overdue_secs,
+    );
+    labels.set(
+        ("holdfast_workflow_failures_in_a_row", "workflow"),
+        group,
+        values.failures,
+    );
+}
+
+#[expect(clippy::cast_precision_loss, reason = "a gauge")]
+fn read<R: ReadRows + ?Sized>(rows: &R, now: Timestamp) -> Result<Values, Fault> {
+    let mut values = Values::default();
+    for schedule in schedules::all(rows)? {
+        // A label has a limited number of values, so schedules that were never overdue take none.
+        if let Some(overdue) = Overdue::find(rows, &schedule, now)? {
+            let label = name_label("schedule", schedule.name().as_str());
+            let worst = values.overdue_secs.entry(label).or_default();
+            *worst = worst.max(now.since(overdue.since).0 as f64 / 1000.0);
+        }
+    }
+    for workflow in views::workflows(rows)? {
+        let label = name_label("workflow", workflow.name.as_str());
+        let worst = values.failures.entry(label).or_default();
+        *worst = worst.max(f64::from(workflow.failures_in_a_row(now)));
+    }
+    Ok(values)
+}
