@@ -20,7 +20,9 @@ pub use self::{
     operations::{
         ChildSpec, Fallible, MapSpec, Operation, OperationKind, StepSpec, TimerSpec, Withdrawal,
     },
-    schedules::{ChangeSchedule, NewSchedule, PassedTime, RunSchedule, ScheduleChange},
+    schedules::{
+        ChangeSchedule, NewSchedule, PassedTime, RunSchedule, ScheduleChange, ScheduleUpdate,
+    },
     worker_commands::{
         Advance, Attach, AttemptOutcome, Progress, Report, ReturnLeases, SaveValue, StepResult,
         StorePart, WorkflowFailure,
@@ -213,6 +215,7 @@ pub enum CallKind {
     RevokeKey = 31,
     /// Nodes have made the change, and not a command.
     NodeChange = 32,
+    UpdateSchedule = 33,
 }
 
 /// An operator states the outcome of a step or an undo.

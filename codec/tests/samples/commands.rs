@@ -400,6 +400,7 @@ fn later_commands() -> Vec<Command> {
         .chain([Command::Client(RunAction::Delete.command(change()))])
         .chain(super::outside::commands())
         .chain([super::access::starter_command()])
+        .chain(super::schedules::third_level_commands())
         .collect()
 }
 

@@ -138,6 +138,7 @@ pub fn rows() -> Vec<(Key, Row)> {
         name: name("order"),
         current: Version(2),
         ramp: None,
+        failures: None,
     };
     rows.push((Key::Workflow(name("order")), Row::Workflow(workflow)));
     let version = VersionRow {
@@ -206,6 +207,7 @@ pub fn rows() -> Vec<(Key, Row)> {
     rows.push((Key::Deleted(run()), Row::Deleted(Status::Cancelled)));
     rows.push(super::outside::row());
     rows.push(super::access::starter_row());
+    rows.extend(super::schedules::third_level_rows());
     rows
 }
 
