@@ -218,3 +218,28 @@ tests:
         eval_time: 6m
         exp_samples:
           - { labels: 'ALERTS{alertname="HoldfastClockWrong", alertstate="firing", group="1", severity="warning"}', value: 1 }
+
+  - name: when all runs of a workflow fail, an alert fires also after an election, but not if some complete
+    interval: 1m
+    input_series:
+      - { series: 'holdfast_workflow_failures_in_a_row{group="1", instance="n1", workflow="report"}', values: "3x3 0x6" }
+      - { series: 'holdfast_workflow_failures_in_a_row{group="1", instance="n2", workflow="report"}', values: "0x3 3x6" }
+      - { series: 'holdfast_workflow_failures_in_a_row{group="1", instance="n1", workflow="order"}', values: "4 3 5 0 3 4 3 3 0 4" }
+      - { series: 'holdfast_workflow_failures_in_a_row{group="1", instance="n1", workflow="refund"}', values: "2x10" }
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="HoldfastWorkflowFails", alertstate="firing"}'
+        eval_time: 7m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="HoldfastWorkflowFails", alertstate="firing", severity="warning", workflow="report"}', value: 1 }
+
+  - name: when the run of a schedule is stuck, an alert fires, but not if it takes a few minutes too long
+    interval: 5m
+    input_series:
+      - { series: 'holdfast_schedule_overdue_seconds{group="1", instance="n1", schedule="daily"}', values: "0+300x5" }
+      - { series: 'holdfast_schedule_overdue_seconds{group="1", instance="n1", schedule="sync"}', values: "0 300 600 0 300 600" }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertname="HoldfastScheduleOverdue", alertstate="firing"}', eval_time: 14m, exp_samples: [] }
+      - expr: 'ALERTS{alertname="HoldfastScheduleOverdue", alertstate="firing"}'
+        eval_time: 21m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="HoldfastScheduleOverdue", alertstate="firing", schedule="daily", severity="warning"}', value: 1 }

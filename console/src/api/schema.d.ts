@@ -717,6 +717,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/schedules/{name}/update": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Change a schedule. It keeps its pause, its waiting runs and its history. */
+        post: operations["update_schedule"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/session": {
         parameters: {
             query?: never;
@@ -1252,7 +1269,7 @@ export interface components {
             dry_run?: boolean;
             /**
              * Format: date-time
-             * @description First time. A time without an offset is in UTC.
+             * @description First time. A time without an offset is in the time zone of the schedule.
              */
             from: string;
             /**
@@ -2085,6 +2102,10 @@ export interface components {
         Overlap: "skip" | "queue" | "allow" | "cancel";
         /** @description Counters of open runs over all partitions. */
         Overview: {
+            /** @description Workflows whose last three runs or more have failed or timed out, with the number of these runs. */
+            failing_workflows: {
+                [key: string]: number;
+            };
             open_runs: components["schemas"]["OpenRuns"];
             workflows: components["schemas"]["WorkflowVersion"][];
         };
@@ -2125,6 +2146,8 @@ export interface components {
             outcome: components["schemas"]["TimeOutcome"];
             /** @description ID of the run that belongs to this time. */
             run: string;
+            /** @description Set for missed times that were within the catch-up window, and of which only the newest one counted. */
+            superseded: boolean;
             /** Format: date-time */
             time: string;
         };
@@ -2537,6 +2560,8 @@ export interface components {
         Schedule: {
             /** @description Attributes of the runs. */
             attributes: components["schemas"]["BTreeMap"];
+            /** @description ID of the open run because of which the next one is overdue. */
+            blocking_run: string | null;
             /** @description A time that has passed longer ago than this starts no run. */
             catch_up: string;
             /** Format: date-time */
@@ -2545,13 +2570,22 @@ export interface components {
             cron: string | null;
             /** @description Interval between two times, such as `15m`. */
             every: string | null;
+            /** @description First time of the interval on the clock of the time zone, such as `2027-01-08T09:00:00`. */
+            from: string | null;
             /** @description Input of the runs. `null` in lists. */
             input: unknown;
+            /** @description Whether each run gets its time in place of the placeholders of the input. */
+            input_is_template: boolean;
             /** @description Each run starts up to this much later than its time. */
             jitter: string | null;
             name: string;
             /** @description The next times on the clock of the time zone: one in lists, ten for a single schedule, and none if it is paused. */
             next: string[];
+            /**
+             * Format: date-time
+             * @description Since when a run should have started. `null` if none is overdue.
+             */
+            overdue_since: string | null;
             overlap: components["schemas"]["Overlap"];
             /** @description Why it is paused. */
             pause_reason: string | null;
@@ -2574,7 +2608,7 @@ export interface components {
             waiting: number;
             /** @description Workflow of the runs. */
             workflow: string;
-            /** @description Time zone of the cron expression. */
+            /** @description Time zone of `cron` or `from`. */
             zone: string | null;
         };
         /** @description The schedule to create. Needs either `cron` or `every`. */
@@ -2585,14 +2619,20 @@ export interface components {
             catch_up?: string | null;
             /** @description Minute, hour, day of the month, month and day of the week, such as `0 9 * * MON-FRI`. */
             cron?: string | null;
-            /** @description Interval between two times, such as `15m`. Counted from 1970-01-01 UTC. */
+            /** @description Interval between two times, such as `15m`. Counted from `from`, or from 1970-01-01 UTC. */
             every?: string | null;
+            /** @description First time of the interval, such as `2027-01-08 09:00`. Whole days follow the clock of the time zone from then on. */
+            from?: string | null;
             /** @description Input of the runs. Passed on exactly as written. */
             input?: unknown;
+            /** @description Each run gets its time in place of `{{time}}`, `{{date}}` and `{{month}}` in the texts of the input. */
+            input_is_template?: boolean;
             /** @description Each run starts up to this much later than its time. Defaults to `0`. */
             jitter?: string | null;
             /** @description Run IDs begin with it, as in `report/2026-12-21T09:00:00+01:00`. */
             name: string;
+            /** @description If the schedule exists with another definition, it gets this one. */
+            or_update?: boolean;
             overlap?: components["schemas"]["Overlap"] | null;
             /**
              * Format: int32
@@ -2605,7 +2645,7 @@ export interface components {
             timeout?: string | null;
             /** @description Workflow of the runs. Each run uses the version that is current when it starts. */
             workflow: string;
-            /** @description Time zone of `cron`, such as `Europe/Berlin`. Defaults to UTC. */
+            /** @description Time zone of `cron` or `from`, such as `Europe/Berlin`. Defaults to UTC. */
             zone?: string | null;
         };
         /** @description All schedules. */
@@ -2806,9 +2846,35 @@ export interface components {
         TriggerRequest: {
             /**
              * Format: date-time
-             * @description Time in the run ID. Defaults to now. Choose it yourself to be able to repeat the request safely. Required with an `Idempotency-Key`.
+             * @description Time in the run ID. Without an offset it is in the time zone of the schedule. Defaults to now. Choose it yourself to be able to repeat the request safely. Required with an `Idempotency-Key`.
              */
             at?: string | null;
+        };
+        /** @description The fields of a schedule to change. Those that are left out stay as they are. */
+        UpdateScheduleRequest: {
+            attributes?: components["schemas"]["BTreeMap"] | null;
+            catch_up?: string | null;
+            /** @description Replaces an interval. */
+            cron?: string | null;
+            /** @description Replaces a cron expression. */
+            every?: string | null;
+            /** @description `null` removes it. */
+            from?: string | null;
+            /** @description `null` is an input as well. */
+            input?: unknown;
+            /** @description Whether the new `input` is a template. */
+            input_is_template?: boolean;
+            /** @description `null` removes it. */
+            jitter?: string | null;
+            overlap?: components["schemas"]["Overlap"] | null;
+            /** Format: int32 */
+            priority?: number | null;
+            /** @description `null` removes it. */
+            serial_key?: string | null;
+            /** @description `null` removes it. */
+            timeout?: string | null;
+            workflow?: string | null;
+            zone?: string | null;
         };
         /** @description A version of a workflow. */
         Version: {
@@ -2926,6 +2992,11 @@ export interface components {
              * @description Version of new runs.
              */
             current: number;
+            /**
+             * Format: u-int32
+             * @description Runs that have failed or timed out since the last one has completed. 0 if none has for two days.
+             */
+            failures_in_a_row: number;
             name: string;
             /** Format: u-int32 */
             partition: number;
@@ -4780,6 +4851,43 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["RequestedRuns"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    update_schedule: {
+        parameters: {
+            query?: never;
+            header?: {
+                "Idempotency-Key"?: string | null;
+            };
+            path: {
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["UpdateScheduleRequest"];
+            };
+        };
+        responses: {
+            /** @description A schedule, which starts runs at certain times. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Schedule"];
                 };
             };
             /** @description The request failed */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { scheduleOf, timesOf, timingFrom } from './schedules';
+import { isOverdue, scheduleOf, timesOf, timingFrom } from './schedules';
 
 test('a text that begins with two fields of numbers is a cron expression, and any other one is an interval', () => {
   expect(timingFrom('0 9 * * MON-FRI', 'UTC')).toEqual({ cron: '0 9 * * MON-FRI', zone: 'UTC' });
@@ -15,6 +15,15 @@ test('the ID of a run says which schedule has started it', () => {
 });
 
 test('the times of a schedule are described with their zone', () => {
-  expect(timesOf({ cron: '@daily', zone: 'UTC', every: null })).toBe('@daily in UTC');
-  expect(timesOf({ cron: null, zone: null, every: '15m' })).toBe('every 15m');
+  expect(timesOf({ cron: '@daily', zone: 'UTC', every: null, from: null })).toBe('@daily in UTC');
+  expect(timesOf({ cron: null, zone: null, every: '15m', from: null })).toBe('every 15m');
+  const from = '2027-01-08T09:00:00';
+  expect(timesOf({ cron: null, zone: 'UTC', every: '14d', from })).toBe(`every 14d from ${from} in UTC`);
+});
+
+test('a schedule needs attention once a run is overdue for 15 minutes', () => {
+  const overdue_since = '2026-12-21T09:00:00Z';
+  expect(isOverdue({ overdue_since }, Date.parse('2026-12-21T09:14:00Z'))).toBe(false);
+  expect(isOverdue({ overdue_since }, Date.parse('2026-12-21T09:16:00Z'))).toBe(true);
+  expect(isOverdue({ overdue_since: null }, Date.now())).toBe(false);
 });

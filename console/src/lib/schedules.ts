@@ -12,9 +12,19 @@ export function scheduleOf(run: string): string | null {
   return run.match(time)?.[1] ?? null;
 }
 
-/** `0 9 * * MON-FRI in Europe/Berlin`, or `every 15m`. */
-export function timesOf({ cron, zone, every }: Pick<Schedule, 'cron' | 'zone' | 'every'>): string {
-  return every ? `every ${every}` : `${cron} in ${zone}`;
+type Timing = Pick<Schedule, 'cron' | 'zone' | 'every' | 'from'>;
+
+/** `0 9 * * MON-FRI in Europe/Berlin`, `every 15m`, or `every 14d from 2027-01-08T09:00:00 in UTC`. */
+export function timesOf({ cron, zone, every, from }: Timing): string {
+  return `${cron ?? `every ${every}`}${from ? ` from ${from}` : ''}${zone ? ` in ${zone}` : ''}`;
+}
+
+/** The alert in `docker/alerts.yml` waits as long. */
+const OVERDUE_MS = 15 * 60_000;
+
+/** Whether a schedule should have started a run so long ago that it needs attention. */
+export function isOverdue({ overdue_since }: Pick<Schedule, 'overdue_since'>, nowMs: number): boolean {
+  return !!overdue_since && nowMs - Date.parse(overdue_since) > OVERDUE_MS;
 }
 
 /** A cron expression begins with `@` or with two fields without letters. Any other text is an interval. */
@@ -32,9 +42,10 @@ export const OVERLAP_LABELS: Record<Schedule['overlap'], string> = {
 type Outcome = Schedule['recent'][number]['outcome'];
 
 /** Why a time started no run. */
-export const REASONS: Record<Exclude<Outcome, 'started'>, string> = {
+export const REASONS: Record<Exclude<Outcome, 'started'> | 'superseded', string> = {
   overlapped: 'An earlier run was open.',
   missed: 'The time had passed too long ago.',
+  superseded: 'A newer time was due as well.',
   paused: 'The schedule was paused.',
   refused: 'Another run has its ID.',
 };

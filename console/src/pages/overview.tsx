@@ -1,6 +1,7 @@
 /** What needs attention, how much is running, and whether the cluster is healthy. */
 
 import type { Overview } from '../api/types';
+import { useRead } from '../api/use-read';
 import {
   AttentionItem,
   StuckRun,
@@ -21,10 +22,12 @@ import { OrUnknown } from '../components/unknown';
 import { href } from '../lib/base-path';
 import { replicationLag } from '../lib/cluster-summary';
 import { runsHref } from '../lib/filters';
+import { isOverdue, scheduleHref } from '../lib/schedules';
 import { OPEN_STATUSES, statusStyle } from '../lib/status';
 import { formatNumber, plural, sum, toNumber } from '../lib/text';
 
 const RUNS_SHOWN = 6;
+const SCHEDULES_INTERVAL_MS = 15_000;
 
 export function OverviewPage() {
   const overview = useOverview();
@@ -64,9 +67,47 @@ export function OverviewPage() {
   );
 }
 
-function Summary({ overview: { open_runs } }: { overview: Overview }) {
+/** A line for each schedule that starts no runs, and for each workflow whose runs all fail. */
+function useFailureItems({ failing_workflows }: Overview) {
+  const hasSchedules = useCluster().cluster.data?.groups.length === 1; // not with several partitions
+  const schedules = useRead(hasSchedules ? '/schedules' : null, {}, { everyMs: SCHEDULES_INTERVAL_MS });
+  const overdue = schedules.data?.schedules.filter((schedule) => isOverdue(schedule, Date.now())) ?? [];
+  return [
+    ...overdue.map(({ name, blocking_run, overdue_since }) => (
+      <AttentionItem
+        key={`schedule ${name}`}
+        badge={{ icon: 'alert', label: 'overdue' }}
+        name={<a href={scheduleHref(name)}>{name}</a>}
+        detail={
+          <>
+            This schedule starts no runs
+            {blocking_run && (
+              <>
+                {' '}
+                while <RunLink id={blocking_run} /> is open
+              </>
+            )}
+          </>
+        }
+      >
+        {overdue_since && <Ago at={overdue_since} />}
+      </AttentionItem>
+    )),
+    ...Object.entries(failing_workflows).map(([workflow, count]) => (
+      <AttentionItem
+        key={`workflow ${workflow}`}
+        badge={{ icon: 'alert', label: 'failing' }}
+        name={<a href={runsHref({ workflow })}>{workflow}</a>}
+        detail={`Its last ${plural(count, 'run')} have failed`}
+      />
+    )),
+  ];
+}
+
+function Summary({ overview }: { overview: Overview }) {
   const { summary, isKnown } = useAttention();
-  const open = sum(OPEN_STATUSES.map((status) => toNumber(open_runs[status])));
+  const hasFailures = useFailureItems(overview).length > 0;
+  const open = sum(OPEN_STATUSES.map((status) => toNumber(overview.open_runs[status])));
   return (
     <>
       {open ? plural(open, 'open run') : 'No open runs'}.{' '}
@@ -75,7 +116,7 @@ function Summary({ overview: { open_runs } }: { overview: Overview }) {
           <a href={href('/waits')}>{summary}</a>.
         </>
       ) : (
-        isKnown && 'Nothing needs attention.'
+        isKnown && !hasFailures && 'Nothing needs attention.'
       )}
     </>
   );
@@ -85,7 +126,8 @@ function NeedsAttention({ overview }: { overview: Overview }) {
   const stuck = useStuckRuns().data ?? [];
   const approvals = useApprovals().data?.waits ?? [];
   const stranded = overview.workflows.filter((version) => version.stranded);
-  const isEmpty = !stuck.length && !approvals.length && !stranded.length;
+  const failures = useFailureItems(overview);
+  const isEmpty = !failures.length && !stuck.length && !approvals.length && !stranded.length;
   return (
     <Section title="Needs attention" aside={!isEmpty && <a href={href('/waits')}>Review all</a>}>
       {isEmpty && (
@@ -95,6 +137,7 @@ function NeedsAttention({ overview }: { overview: Overview }) {
         </Empty>
       )}
       <ul class="items">
+        {failures}
         {stranded.map((version) => (
           <AttentionItem
             key={`${version.name}@${version.version}`}

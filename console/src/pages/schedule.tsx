@@ -68,7 +68,8 @@ const RECENT_COLUMNS: Column<Schedule['recent'][number]>[] = [
   {
     name: 'Run',
     kind: 'long',
-    cell: ({ run, outcome }) => (outcome === 'started' ? <RunLink id={run} /> : REASONS[outcome]),
+    cell: ({ run, outcome, superseded }) =>
+      outcome === 'started' ? <RunLink id={run} /> : REASONS[superseded ? 'superseded' : outcome],
   },
   { name: 'Time', kind: 'number', cell: ({ time }) => <Ago at={time} /> },
 ];
