@@ -101,7 +101,8 @@ pub fn past_time(text: &str) -> Result<SystemTime, String> {
 /// As [`past_time`], on the clock of the time zone with this name.
 pub fn past_time_in(text: &str, zone: &str) -> Result<SystemTime, String> {
     let time = time_in(text, PAST_TIMES, || {
-        TimeZone::get(zone).map_err(|_| {
+        let bundled = || jiff::tz::TimeZoneDatabase::bundled().get(zone);
+        TimeZone::get(zone).or_else(|_| bundled()).map_err(|_| {
             format!("this machine does not know the time zone {zone}; add the offset to the time, e.g. 2026-03-01T09:30+01:00")
         })
     });

@@ -128,7 +128,7 @@ pub use error::{
 };
 pub use names::{Data, Found, Probe, Signal, Step, Undo, View, Workflow};
 pub use profile::{Profile, Setting};
-pub use schedules::{NewSchedule, Overlap, Schedule};
+pub use schedules::{NewSchedule, Overlap, Schedule, ScheduledTime};
 pub use status::Status;
 pub use step_cx::StepCx;
 pub use waits::{OpenWait, Resolve, Waits};

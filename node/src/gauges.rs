@@ -3,6 +3,8 @@
 //! They slow down no command. Only the leader of a partition shows numbers that come from its rows. The other nodes
 //! show zero, so a sum over the nodes is right.
 
+mod schedules;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
@@ -59,6 +61,7 @@ pub(crate) async fn refresh(api: &Api, labels: &KnownLabels) {
         update_consensus(&partition, labels);
         let rows = async {
             update_runs(&partition, labels).await;
+            schedules::update(&partition, labels).await;
             update_limits(api, &partition, labels).await;
             update_work(api, &partition, labels).await;
         };

@@ -39,7 +39,7 @@ pub use requests::{
     optional_request_id, progress, queue, ramp, report, restart, restart_point, retire, retry,
     return_leases, run_id, save, set_limit, signal, start, token, version,
 };
-pub use schedules::schedule;
+pub use schedules::{overlap_to_wire, schedule, schedule_changes_digest, updated_schedule};
 
 /// A request that is refused before any command is proposed. The message names the field.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -175,6 +175,18 @@ spec:
           labels: { severity: warning }
           annotations:
             summary: "Step {{ $labels.step }} fails and is retried, and has not succeeded for 15 minutes; its runs stand still"
+        - alert: HoldfastWorkflowFails
+          # With many runs, three may fail in a row by chance, but not for long.
+          expr: max by (workflow) (holdfast_workflow_failures_in_a_row) >= 3
+          for: 5m
+          labels: { severity: warning }
+          annotations:
+            summary: "The last {{ $value }} runs of workflow {{ $labels.workflow }} have failed or timed out"
+        - alert: HoldfastScheduleOverdue
+          expr: max by (schedule) (holdfast_schedule_overdue_seconds) > 900
+          labels: { severity: warning }
+          annotations:
+            summary: "Schedule {{ $labels.schedule }} should have started a run {{ $value | humanizeDuration }} ago; usually its last run is still open"
         - alert: HoldfastUndoFails
           expr: |
             sum(increase(holdfast_undo_total{outcome="retried"}[10m])) > 0

@@ -243,6 +243,14 @@ pub static SECTIONS: [(&str, &[Metric]); 6] = [
                 "by `group`, `workflow` and `nearest`: child runs that wait for a workflow which no worker has registered, with the most similar name that is; alert above 0",
             ),
             gauge(
+                "holdfast_workflow_failures_in_a_row",
+                "by `group` and `workflow`: runs that have failed or timed out since the last one has completed, or 0 if none has for two days; alert from 3",
+            ),
+            gauge(
+                "holdfast_schedule_overdue_seconds",
+                "by `group` and `schedule`: time since a schedule should have started a run, usually because its last one is still open; alert above 15 minutes",
+            ),
+            gauge(
                 "holdfast_runs_without_wake_source",
                 "by `group`: runs that nothing would wake up. This is a bug if it is not 0; please report it",
             ),

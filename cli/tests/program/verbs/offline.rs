@@ -42,8 +42,8 @@ fn a_flag_or_a_command_that_other_programs_have_gets_a_tip() {
         ("limit set erp --concurrency -1", "need a positive number"),
         ("run list --since -2h", "use \"2h ago\""),
         (
-            "schedule update daily",
-            "\n\n  tip: to change a schedule, delete it and create it again\n\n",
+            "schedule edit daily",
+            "\n\n  tip: to change a schedule, use 'holdfast schedule update'\n\n",
         ),
         ("cluster remove n1", "tip: type a whole number"),
         (

@@ -147,6 +147,7 @@ const TABLE: &[(Needs, &[&str])] = &[
             "POST /api/v1/schedules/{name}/pause",
             "POST /api/v1/schedules/{name}/resume",
             "POST /api/v1/schedules/{name}/trigger",
+            "POST /api/v1/schedules/{name}/update",
             "holdfast.v1.Runs/Cancel",
             "holdfast.v1.Runs/Pause",
             "holdfast.v1.Runs/Restart",
@@ -161,6 +162,7 @@ const TABLE: &[(Needs, &[&str])] = &[
             "holdfast.v1.Schedules/Pause",
             "holdfast.v1.Schedules/Resume",
             "holdfast.v1.Schedules/Trigger",
+            "holdfast.v1.Schedules/Update",
         ],
     ),
     (
