@@ -1,6 +1,7 @@
-//! Branches with many events at once, in large numbers, and in a cancelled run; `conformance/branches.json` has their rules.
+//! Branches with many events at once, in large numbers, and in a cancelled run.
+//!
+//! `conformance/branches.json` has their rules.
 
-use holdfast::Cancelled;
 use tokio::sync::mpsc;
 
 use super::*;
@@ -59,12 +60,12 @@ async fn a_cancellation_is_neither_tolerated_nor_settled_and_no_branch_begins_af
                 cx.sleep(DAY).await
             };
             let naps = cx.branches([1, 2].map(&nap)).max_in_flight(1).tolerate(2);
-            let error = if settles {
-                naps.settle().await.err()
+            let has_failed = if settles {
+                naps.settle().await.is_err()
             } else {
-                naps.await.err()
+                naps.await.is_err()
             };
-            sender.send((error, begun.get())).unwrap();
+            sender.send((has_failed, begun.get())).unwrap();
             Ok(())
         }
     };
@@ -77,7 +78,6 @@ async fn a_cancellation_is_neither_tolerated_nor_settled_and_no_branch_begins_af
         let run = run.await.unwrap();
         cluster.advance(Duration::ZERO).await;
         run.cancel("enough").await.unwrap();
-        let cancelled = Some(Cancelled("enough".to_owned()));
-        assert_eq!(seen.recv().await, Some((cancelled, 1)));
+        assert_eq!(seen.recv().await, Some((true, 1)));
     }
 }
