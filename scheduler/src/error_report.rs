@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::{
+    commands::earlier_failures::first_failure,
     ids::{Name, RunId},
     reply::End,
     rows::{Fault, ReadRows, StatusClass},
@@ -16,8 +17,9 @@ use crate::{
 
 /// Runs that are checked of each class. That takes about ten milliseconds.
 const RUNS_MAX: usize = 1_000;
-/// The classes of runs that may have errors.
-const CLASSES: [StatusClass; 5] = [
+/// The classes of runs that may have errors. A completed one may have failed before a restart.
+const CLASSES: [StatusClass; 6] = [
+    StatusClass::Completed,
     StatusClass::Live,
     StatusClass::Paused,
     StatusClass::Quarantined,
@@ -63,18 +65,32 @@ impl ErrorReport {
         let mut report = Self::default();
         for class in CLASSES {
             let ids = views::newest_of_class(rows, class, RUNS_MAX)?;
-            report.has_more |= ids.len() == RUNS_MAX;
+            // The newest completed runs are an addition: no error in the others needs attention.
+            let counts = class != StatusClass::Completed;
+            report.has_more |= counts && ids.len() == RUNS_MAX;
             for id in ids {
                 let Some(run) = views::run(rows, &id)? else {
                     continue;
                 };
-                report.checked_runs += 1;
+                report.checked_runs += u64::from(counts);
+                let workflow = match &run {
+                    AnyRun::Live(run) => &run.workflow,
+                    AnyRun::Final(run) => &run.workflow,
+                };
+                if !is_selected(workflow) {
+                    continue;
+                }
+                if let Some(first) = first_failure(rows, &run)? {
+                    let kind = ErrorKind {
+                        workflow: workflow.clone(),
+                        step: None,
+                        code: Some(first.code),
+                    };
+                    report.add(kind, error(&first.message, &id, first.restarted, false));
+                }
                 match &run {
-                    AnyRun::Live(run) if is_selected(&run.workflow) => report.add_open_run(run),
-                    AnyRun::Final(run) if is_selected(&run.workflow) => {
-                        report.add_finished_run(run);
-                    }
-                    AnyRun::Live(_) | AnyRun::Final(_) => {}
+                    AnyRun::Live(run) => report.add_open_run(run),
+                    AnyRun::Final(run) => report.add_finished_run(run),
                 }
             }
         }

@@ -139,7 +139,7 @@ fn check_maps(run: &Run, violations: &mut Vec<String>) {
             ));
         }
         let (ended, again) = (map.done + map.failed, map.again.len());
-        let may_lack_items = map.failure.is_some() || run.is_ending();
+        let may_lack_items = map.early_end().is_some() || run.is_ending();
         if map.begun as usize != ended as usize + in_flight + again && !may_lack_items {
             let begun = map.begun;
             violations.push(format!(

@@ -89,7 +89,12 @@ pub const SECOND: FeatureLevel = FeatureLevel(4);
 /// - maps end with enough outputs or too many failures, and child runs have time limits;
 /// - waits accept failures as answers, and fail without heartbeats;
 /// - API keys can have the role `starter`, and the cluster can have a log filter for all nodes;
-/// - run ids, serial keys, and the names of limits, queues and attributes can be any printable text.
+/// - run ids, serial keys, and the names of limits, queues and attributes can be any printable text;
+/// - schedules are updated, have intervals with a first time, and fill the time of a run into its input;
+/// - after an outage, one command has all times of a schedule that are due;
+/// - workflows count their runs that fail in a row;
+/// - a step whose last attempt has panicked fails with `PANICKED`;
+/// - the journal of a new generation says how its run had failed.
 pub const THIRD: FeatureLevel = FeatureLevel(5);
 /// The newest level that this release supports.
 pub const NEWEST: FeatureLevel = THIRD;

@@ -22,7 +22,7 @@ const NO_CONCURRENCY: &str = "--concurrency must be at least 1; to hold the step
 pub enum Limit {
     /// Add or replace a limit; a rate or concurrency that is left out is removed
     #[command(
-        after_help = "Examples:\n  holdfast limit set netsuite --rate 10/s --burst 20 --concurrency 5\n  holdfast limit set erp --concurrency 2\n  holdfast limit set 'stripe:*' --rate 25/s"
+        after_help = "Examples:\n  holdfast limit set netsuite --rate 10/s --burst 20 --concurrency 5\n  holdfast limit set erp --concurrency 2\n  holdfast limit set 'stripe:*' --rate 20/s"
     )]
     Set {
         /// Name of the limit; 'stripe:*' sets one for each key, e.g. stripe:acct_42
@@ -113,6 +113,9 @@ async fn set(client: &Client, name: &str, spec: wire::LimitSpec) -> Result<(), F
     let reply = client.set_limit(request(name, spec)).await?;
     let previous = reply.previous.filter(|_| reply.existed);
     let previous = previous.map(|previous| (describe(&previous), command(name, &previous)));
+    if let Some(warning) = holdfast::LimitSpec::explain_small_burst(name, &spec) {
+        output::eprint(warning);
+    }
     let spec = describe(&spec);
     output::eprint(match previous {
         // Options that were not typed have lost their old values.

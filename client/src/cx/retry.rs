@@ -74,7 +74,7 @@ impl Retry {
     }
 
     /// Makes each delay this many times as long as the one before it, instead of twice as long. A factor below 1 counts
-    /// as 1.
+    /// as 1. Delays grow only up to the [`cap`](Retry::cap), so set that too if the first delay is long or fixed.
     #[must_use]
     #[expect(
         clippy::cast_possible_truncation,

@@ -48,6 +48,7 @@ export function openStepText(
   const texts: Record<string, string> = {
     leased: `attempt ${attempt} running`,
     backoff: `attempt ${attempt} failed, retrying in ${left}`,
+    polling: `polling, the next attempt in ${left}`,
     waits_for_limit: `waiting for limit ${limits.join(', ')}`,
     timer: `wakes up in ${left}`,
     wait: left ? `waiting · expires in ${left}` : 'waiting',

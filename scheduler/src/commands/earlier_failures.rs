@@ -1,15 +1,19 @@
 //! Lets the journal of a new generation say how its run had failed before, because the earlier journals are deleted.
 
+use std::sync::Arc;
+
 use crate::{
     apply_context::ApplyContext,
-    ids::{OperationNo, Seq},
+    ids::{Generation, OperationNo, RunId, Seq},
     levels,
-    reply::End,
+    reply::{End, JournalRow},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows},
+    time::Timestamp,
     values::{
-        run::{FinishedRun, Run},
+        run::{FinishedRun, KeptOperations, Run},
         step::truncated,
     },
+    views::AnyRun,
 };
 
 /// Begins each of these notes, and no other one.
@@ -26,9 +30,9 @@ pub fn note<R: Rows>(
     if context.level < levels::THIRD || earlier.forgotten {
         return Ok(());
     }
-    let first = first_note(context, earlier)?;
-    let first = first.filter(|(seq, _)| *seq >= copied_rows);
-    let first = first.map(|(_, note)| note);
+    let first = first_note(context, (&earlier.id, earlier.generation), kept_by(earlier))?;
+    let first = first.filter(|row| row.seq >= copied_rows);
+    let first = first.and_then(|row| row.note.clone());
     for note in first.into_iter().chain(describe_failure(earlier)) {
         context.append_journal(run, |row| row.note = Some(note));
     }
@@ -45,20 +49,56 @@ fn describe_failure(run: &FinishedRun) -> Option<String> {
     Some(truncated(&format!("{NOTE}{generation} had {failure}")))
 }
 
-/// The first of these notes in the journal of a run. All of them come before the operations that it has not kept.
-fn first_note<R: Rows>(
-    context: &ApplyContext<'_, R>,
-    run: &FinishedRun,
-) -> Result<Option<(Seq, String)>, Fault> {
-    let kept = run.restart.as_ref().and_then(|data| data.kept.last());
-    let first_new = kept.map_or(OperationNo(0), |kept| kept.below);
+/// The first failure of a run that was restarted since.
+pub struct FirstFailure {
+    pub code: String,
+    pub message: String,
+    pub restarted: Timestamp,
+}
+
+/// `None` if the run was not restarted after a failure, or if its journal has been folded or deleted since.
+pub fn first_failure<R: ReadRows + ?Sized>(
+    rows: &R,
+    run: &AnyRun,
+) -> Result<Option<FirstFailure>, Fault> {
+    let row = match run {
+        AnyRun::Live(run) => first_note(rows, (&run.id, run.generation), &run.kept)?,
+        AnyRun::Final(run) => first_note(rows, (&run.id, run.generation), kept_by(run))?,
+    };
+    Ok(row.and_then(|row| {
+        // Stored texts never change their form.
+        let (_, failure) = row.note.as_ref()?.split_once(" had failed [")?;
+        let (code, message) = failure.split_once("]: ")?;
+        Some(FirstFailure {
+            code: code.to_owned(),
+            message: message.to_owned(),
+            restarted: row.at,
+        })
+    }))
+}
+
+fn kept_by(run: &FinishedRun) -> &[KeptOperations] {
+    run.restart.as_ref().map_or(&[], |data| &data.kept)
+}
+
+/// The row with the first of these notes in the journal of a run. All of them come before the operations that it has not
+/// kept.
+fn first_note<R: ReadRows + ?Sized>(
+    rows: &R,
+    (id, generation): (&RunId, Generation),
+    kept: &[KeptOperations],
+) -> Result<Option<Arc<JournalRow>>, Fault> {
+    if generation == Generation(1) {
+        return Ok(None);
+    }
+    let first_new = kept.last().map_or(OperationNo(0), |kept| kept.below);
     let mut found = None;
-    let first = Key::Journal(run.id.clone(), run.generation, Seq(0));
+    let first = Key::Journal(id.clone(), generation, Seq(0));
     let journal = KeyRange::starting_at(first, PrefixDepth::Two);
-    context.scan(&journal, &mut |_, row| {
+    rows.scan(&journal, &mut |_, row| {
         let Row::Journal(row) = row else { return false };
-        let note = row.note.as_ref().filter(|note| note.starts_with(NOTE));
-        found = note.map(|note| (row.seq, note.clone()));
+        let is_note = row.note.as_ref().is_some_and(|note| note.starts_with(NOTE));
+        found = is_note.then(|| Arc::clone(&row));
         let mut operations = row.operations.iter();
         found.is_none() && operations.all(|operation| operation.number < first_new)
     })?;

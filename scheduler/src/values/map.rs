@@ -134,7 +134,7 @@ impl Map {
     }
 
     /// How the map ends if it needs no further items.
-    fn early_end(&self) -> Option<Outcome> {
+    pub fn early_end(&self) -> Option<Outcome> {
         let has_enough = self.spec.enough.is_some_and(|enough| self.done >= enough);
         self.failure
             .clone()

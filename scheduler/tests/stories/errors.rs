@@ -66,3 +66,31 @@ fn a_report_says_that_there_are_more_runs_than_it_has_checked() {
     all.merge(ErrorReport::read(&story.rows, None).unwrap());
     assert_eq!((all.checked_runs, all.has_more), (1_000, true));
 }
+
+#[test]
+fn the_first_failure_of_a_restarted_run_stays_in_the_list_also_after_it_has_completed() {
+    let mut story = Story::new();
+    let worker = story.worker("w1");
+    let id = story.start("order-1");
+    let mut driver = story.drive(&id, worker);
+    story.advance(&mut driver, vec![], vec![fail("REJECTED")]);
+    let listed = |story: &Story| {
+        let groups = ErrorReport::read(&story.rows, None)
+            .unwrap()
+            .groups
+            .into_iter();
+        let groups =
+            groups.map(|(kind, errors)| (kind.code, errors.message, errors.count, errors.open));
+        groups.collect::<Vec<_>>()
+    };
+    let before = listed(&story);
+    assert_eq!(before.len(), 1);
+    super::restarts::restart(&mut story, &id, None, "again");
+    assert_eq!(listed(&story), before);
+    let mut driver = story.drive(&id, worker);
+    story.advance(&mut driver, vec![], vec![complete()]);
+    assert_eq!(
+        (story.status(&id), listed(&story)),
+        (Status::Completed, before)
+    );
+}
