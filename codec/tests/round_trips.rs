@@ -105,14 +105,21 @@ fn sendable(mut operation: Operation) -> Operation {
             spec.inline &= spec.queue.is_none();
             spec.output_shape = None; // the driver knows it from the workflow's code
         }
-        OperationKind::Child(spec) => (spec.parent, spec.refusal) = (None, None),
+        OperationKind::Child(spec) => {
+            (spec.parent, spec.refusal) = (None, None);
+            spec.timeout = nonzero(spec.timeout);
+        }
         OperationKind::Timer(TimerSpec::At(at)) => *at = (*at).max(Timestamp(1)),
         OperationKind::Wait {
             timeout,
             ask,
             shape,
+            fallible,
             ..
         } => {
+            if let Some(fallible) = fallible {
+                fallible.heartbeat = nonzero(fallible.heartbeat);
+            }
             *shape = None; // the driver knows it from the workflow's code
             *timeout = nonzero(*timeout);
             *ask = ask.take().filter(|ask| !ask.is_empty());

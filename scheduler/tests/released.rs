@@ -187,9 +187,14 @@ fn names_in(folder: &Path) -> Vec<String> {
     names.collect()
 }
 
+/// Released patterns of names in paths, and the one that has replaced them. It matches everything that they match.
+const NARROW_PATTERNS: [&str; 2] = ["^[!-~]{1,200}$", "^[A-Za-z0-9._:@/~*-]{1,200}$"];
+const PRINTABLE: &str = r"^[^\\x00-\\x1F\\x7F-\\x9F]{1,200}$";
+
 /// Returns the released facts of a file that are not true any more.
 fn lost_in(file: &str, facts: Parser, released: &Path, corrected: &Facts) -> Vec<String> {
-    let released = facts(&read(released));
+    let widen = |text: String, pattern| text.replace(pattern, PRINTABLE);
+    let released = facts(&NARROW_PATTERNS.into_iter().fold(read(released), widen));
     assert!(
         released.len() > 5,
         "{file} was not understood: {released:?}"

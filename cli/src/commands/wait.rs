@@ -57,7 +57,9 @@ pub enum Wait {
         actor: Actor,
     },
     /// Show that the side that will answer is alive
-    #[command(after_help = "Examples:\n  holdfast wait heartbeat 3f0c…")]
+    #[command(
+        after_help = "Examples:\n  holdfast wait heartbeat 3f0c…\n  holdfast wait heartbeat 3f0c… --endpoints n1:7100"
+    )]
     Heartbeat {
         /// Token of the wait
         #[arg(value_parser = NonEmptyStringValueParser::new())]

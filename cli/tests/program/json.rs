@@ -125,7 +125,10 @@ async fn cluster_with_runs() -> (TestCluster, Process) {
     for line in [
         // Before the feature level rises, schedules wait for it, and runs have no warnings.
         "schedule create rare --workflow order --input plain --every 1000d --attr customer=ada",
-        "run start order plain --id done --attr customer=ada --attr gift+wrap=true --wait",
+        &format!(
+            "run start order plain --id done --attr customer=ada --attr greeting={} --wait",
+            "x".repeat(201)
+        ),
         "run start order asks --id asks",
         "limit set payments --rate 5/250ms --burst 20",
         "limit set erp --concurrency 2",
@@ -175,7 +178,7 @@ async fn json_output_equals_the_response_of_the_http_api() {
         );
     }
     let warnings = &get(&test, "runs/done").await["warnings"];
-    assert_eq!(warnings[0]["left_out"], "attribute gift+wrap");
+    assert_eq!(warnings[0]["left_out"], "attribute greeting");
     let export = json_output(&test, "run export asks");
     let journal = get(&test, "runs/asks/journal?payloads=true").await;
     assert_eq!(export["journal"], journal["rows"]);

@@ -843,7 +843,7 @@ function nameOf(e){
 return`undo`in e?e.undo:e.name}
 function openStepText({name:e,state:t,attempt:n,due:r,limits:i,last_error:a,items:o},s){
 let c=r&&formatDuration(Date.parse(r)-s);
-return`${e}: ${{leased:`attempt ${n} running`,backoff:`attempt ${n} failed, retrying in ${c}`,waits_for_limit:`waiting for limit ${i.join(`, `)}`,timer:`wakes up in ${c}`,wait:c?`waiting · expires in ${c}`:`waiting`,...o&&{map:`${itemsText(o)} · ${formatNumber(o.in_flight)} in progress`}}[t]??stateLabel(t)}${a?`: ${a}`:``}`}
+return`${e}: ${{leased:`attempt ${n} running`,backoff:`attempt ${n} failed, retrying in ${c}`,polling:`polling, the next attempt in ${c}`,waits_for_limit:`waiting for limit ${i.join(`, `)}`,timer:`wakes up in ${c}`,wait:c?`waiting · expires in ${c}`:`waiting`,...o&&{map:`${itemsText(o)} · ${formatNumber(o.in_flight)} in progress`}}[t]??stateLabel(t)}${a?`: ${a}`:``}`}
 function itemsText({all:e,done:t,failed:n}){
 return joined([`${formatNumber(t)} of ${formatNumber(e)} items done`,n>0&&`${formatNumber(n)} failed`])}
 function missingStepText({name:e},t,n){
@@ -1156,8 +1156,22 @@ k(`figcaption`,null,
 k(`strong`,null,plural(sum(t),`run`),` completed`),i>0&&`, ${formatNumber(i)} failed or cancelled`)))}
 function bars(e,t){
 return e.map((e,n)=>e?`M${n*4+2} ${LINE}v${(e*t).toFixed(1)}`:``).join(``)}
-// src/pages/overview.tsx
-var RUNS_SHOWN=6;
+// src/lib/schedules.ts
+function scheduleHref(e){
+return href(pathWith(`/schedules/{name}`,{name:e}))}
+function scheduleOf(e){
+return e.match(/^(.+)\/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{3})?[-+]\d\d:\d\d$/)?.[1]??null}
+function timesOf({cron:e,zone:t,every:n,from:r}){
+return`${e??`every ${n}`}${r?` from ${r}`:``}${t?` in ${t}`:``}`}
+var OVERDUE_MS=9e5;
+function isOverdue({overdue_since:e},t){
+return!!e&&t-Date.parse(e)>OVERDUE_MS}
+function timingFrom(e,t){
+return/@|^[^a-z]+ [^a-z ]/i.test(e)?{cron:e,zone:t}:{every:e}}
+var OVERLAP_LABELS={skip:`Start no run`,queue:`Start one run after it`,allow:`Start a run at the same time`,cancel:`Cancel it, and then start a run`},
+REASONS={overlapped:`An earlier run was open.`,missed:`The time had passed too long ago.`,superseded:`A newer time was due as well.`,paused:`The schedule was paused.`,refused:`Another run has its ID.`},
+RUNS_SHOWN=6,
+SCHEDULES_INTERVAL_MS=15e3;
 function OverviewPage(){
 let e=useOverview();
 return k($,null,
@@ -1173,18 +1187,23 @@ k(`div`,null,
 k(EndedRunsChart,null),
 k(Nodes,null),
 k(Workflows,{overview:e}))))))}
-function Summary({overview:{open_runs:e}}){
+function useFailureItems({failing_workflows:e}){
+return[...(useRead(useCluster().cluster.data?.groups.length===1?`/schedules`:null,{},{everyMs:SCHEDULES_INTERVAL_MS}).data?.schedules.filter(e=>isOverdue(e,Date.now()))??[]).map(({name:e,blocking_run:t,overdue_since:n})=>k(AttentionItem,{key:`schedule ${e}`,badge:{icon:`alert`,label:`overdue`},name:k(`a`,{href:scheduleHref(e)},e),detail:k($,null,`This schedule starts no runs`,t&&k($,null,` `,`while `,
+k(RunLink,{id:t}),` is open`))},n&&k(Ago,{at:n}))),...Object.entries(e).map(([e,t])=>k(AttentionItem,{key:`workflow ${e}`,badge:{icon:`alert`,label:`failing`},name:k(`a`,{href:runsHref({workflow:e})},e),detail:`Its last ${plural(t,`run`)} have failed`}))]}
+function Summary({overview:e}){
 let{summary:t,isKnown:n}=useAttention(),
-r=sum(OPEN_STATUSES.map(t=>toNumber(e[t])));
-return k($,null,r?plural(r,`open run`):`No open runs`,`.`,` `,t?k($,null,
-k(`a`,{href:href(`/waits`)},t),`.`):n&&`Nothing needs attention.`)}
+r=useFailureItems(e).length>0,
+i=sum(OPEN_STATUSES.map(t=>toNumber(e.open_runs[t])));
+return k($,null,i?plural(i,`open run`):`No open runs`,`.`,` `,t?k($,null,
+k(`a`,{href:href(`/waits`)},t),`.`):n&&!r&&`Nothing needs attention.`)}
 function NeedsAttention({overview:e}){
 let t=useStuckRuns().data??[],
 n=useApprovals().data?.waits??[],
 r=e.workflows.filter(e=>e.stranded),
-i=!t.length&&!n.length&&!r.length;
-return k(Section,{title:`Needs attention`,aside:!i&&k(`a`,{href:href(`/waits`)},`Review all`)},i&&k(Empty,null,`Nothing needs attention. Stuck runs, pending approvals and workflow versions without a worker appear here.`),
-k(`ul`,{class:`items`},r.map(e=>k(AttentionItem,{key:`${e.name}@${e.version}`,badge:{icon:`alert`,label:`no worker`},name:k(VersionLink,{version:e}),detail:`${plural(e.open_runs,`open run`)}, but no worker for this version on queue ${e.queue}`})),t.slice(0,RUNS_SHOWN).map(e=>k(StuckRun,{key:e.id,run:e})),n.slice(0,RUNS_SHOWN).map(({run_id:e,signal:t,ask:n,since:r})=>k(AttentionItem,{key:`${e} ${t}`,badge:{icon:`hourglass`,label:`approval`},name:k(RunLink,{id:e}),detail:n},
+i=useFailureItems(e),
+a=!i.length&&!t.length&&!n.length&&!r.length;
+return k(Section,{title:`Needs attention`,aside:!a&&k(`a`,{href:href(`/waits`)},`Review all`)},a&&k(Empty,null,`Nothing needs attention. Stuck runs, pending approvals and workflow versions without a worker appear here.`),
+k(`ul`,{class:`items`},i,r.map(e=>k(AttentionItem,{key:`${e.name}@${e.version}`,badge:{icon:`alert`,label:`no worker`},name:k(VersionLink,{version:e}),detail:`${plural(e.open_runs,`open run`)}, but no worker for this version on queue ${e.queue}`})),t.slice(0,RUNS_SHOWN).map(e=>k(StuckRun,{key:e.id,run:e})),n.slice(0,RUNS_SHOWN).map(({run_id:e,signal:t,ask:n,since:r})=>k(AttentionItem,{key:`${e} ${t}`,badge:{icon:`hourglass`,label:`approval`},name:k(RunLink,{id:e}),detail:n},
 k(Ago,{at:r})))))}
 function OpenRuns({overview:{open_runs:e}}){
 return k(`ul`,{class:`counts`,"aria-label":`Open runs by status`},OPEN_STATUSES.map(t=>{
@@ -1272,18 +1291,8 @@ k(`div`,{class:`run-facts`},e),permits(`operator`)&&k(`div`,{class:`actions`,rol
 function CommonFacts({of:e}){
 return k($,null,e.serial_key&&k(`span`,null,`serial key `,e.serial_key),e.priority!==0&&k(`span`,null,`priority `,e.priority),Object.entries(e.attributes).map(([e,t])=>k(`a`,{key:e,class:`filter`,href:runsHref({attribute:attributeFilter(e,t)})},e,` `,
 k(`strong`,null,String(t)))))}
-// src/lib/schedules.ts
-function scheduleHref(e){
-return href(pathWith(`/schedules/{name}`,{name:e}))}
-function scheduleOf(e){
-return e.match(/^(.+)\/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{3})?[-+]\d\d:\d\d$/)?.[1]??null}
-function timesOf({cron:e,zone:t,every:n}){
-return n?`every ${n}`:`${e} in ${t}`}
-function timingFrom(e,t){
-return/@|^[^a-z]+ [^a-z ]/i.test(e)?{cron:e,zone:t}:{every:e}}
-var OVERLAP_LABELS={skip:`Start no run`,queue:`Start one run after it`,allow:`Start a run at the same time`,cancel:`Cancel it, and then start a run`},
-REASONS={overlapped:`An earlier run was open.`,missed:`The time had passed too long ago.`,paused:`The schedule was paused.`,refused:`Another run has its ID.`},
-GATHER_MS=20,
+// src/api/decoder.ts
+var GATHER_MS=20,
 TOGETHER_MAX=100,
 TIMEOUT_MS=1e4,
 waiting=[];
@@ -1864,7 +1873,7 @@ let{waiting:t,pause_reason:n}=e;
 return joined([capitalize(timesOf(e)),n&&`paused: ${n}`,t>0&&`${plural(t,`run`)} waiting for an earlier one`])}
 var RECENT_COLUMNS=[
 {name:`Result`,cell:({outcome:e})=>e===`started`?k(Badge,{label:`Started`}):k(Badge,{icon:`cross`,tone:`neutral`,label:`Not started`})},
-{name:`Run`,kind:`long`,cell:({run:e,outcome:t})=>t===`started`?k(RunLink,{id:e}):REASONS[t]},
+{name:`Run`,kind:`long`,cell:({run:e,outcome:t,superseded:n})=>t===`started`?k(RunLink,{id:e}):REASONS[n?`superseded`:t]},
 {name:`Time`,kind:`number`,cell:({time:e})=>k(Ago,{at:e})}];
 function ScheduleDetails({schedule:e}){
 let{next:t,recent:n,input:r}=e;

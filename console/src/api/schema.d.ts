@@ -872,6 +872,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/waits/{token}/heartbeat": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Show that the side that will answer is alive. Refused once the wait has ended. */
+        post: operations["send_wait_heartbeat"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/waits/{token}/reject": {
         parameters: {
             query?: never;
@@ -881,7 +898,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Reject a request. Only where a plain yes or no is enough. */
+        /** Reject a request. Only where a plain yes or no is enough, or where a failure is a valid answer. */
         post: operations["reject"];
         delete?: never;
         options?: never;
@@ -1233,7 +1250,7 @@ export interface components {
          * @description How an attempt has ended.
          * @enum {string}
          */
-        AttemptOutcome: "done" | "retryable" | "terminal" | "throttled" | "stopped" | "absent" | "unsure";
+        AttemptOutcome: "done" | "retryable" | "not_yet" | "terminal" | "throttled" | "stopped" | "absent" | "unsure";
         /** @description An attempt that has to stop. */
         AttemptToStop: {
             lease: string;
@@ -1443,7 +1460,7 @@ export interface components {
              * @description `over` if there are no further attempts.
              * @enum {string}
              */
-            state: "scheduled" | "leased" | "backoff" | "waits_for_limit" | "held" | "over";
+            state: "scheduled" | "leased" | "backoff" | "polling" | "waits_for_limit" | "held" | "over";
             step: string;
             workflow: string;
         } | {
@@ -2084,7 +2101,7 @@ export interface components {
             schema: unknown;
             /** @description Session of the worker that holds the lease. */
             session: string | null;
-            /** @description `scheduled`, `leased`, `backoff`, `waits_for_limit` or `held` for a step, `timer`, `wait`, or `map`. */
+            /** @description `scheduled`, `leased`, `backoff`, `polling`, `waits_for_limit` or `held` for a step, `timer`, `wait`, or `map`. */
             state: string;
         };
         /** @description Outcome of an operation. */
@@ -2129,7 +2146,7 @@ export interface components {
              * @description Size of the value that the undo has saved, or else of the one that its step had saved. 0 if there is none.
              */
             saved_bytes: number;
-            /** @description `owed` (not started), `withdrawn` (runs whenever the run ends), `waits_for_step`, `scheduled`, `leased`, `backoff`, `waits_for_limit` or `held`. */
+            /** @description `owed` (not started), `withdrawn` (runs whenever the run ends), `waits_for_step`, `scheduled`, `leased`, `backoff`, `polling`, `waits_for_limit` or `held`. */
             state: string;
             /** @description Name of the step to undo. */
             step: string;
@@ -2280,6 +2297,8 @@ export interface components {
         RejectRequest: {
             /** @description Who rejects. Stored in the journal. */
             by?: string | null;
+            /** @description Makes the answer a failure with this code, such as `OUT_OF_STOCK`. Only for `fallible` waits. */
+            code?: string | null;
             /** @description Passed to the workflow and stored in the journal. */
             reason?: string | null;
         };
@@ -2325,7 +2344,8 @@ export interface components {
         ReportRequest: {
             /**
              * Format: u-int32
-             * @description Delay before the next attempt, for `retryable` and `throttled`. By default, the retry policy of the step decides.
+             * @description Delay before the next attempt, for `retryable`, `throttled` and `not_yet`. By default, the retry policy of the step
+             *     decides, and `not_yet` waits a second.
              */
             after_ms?: number;
             /** @description Error code that the workflow sees, for `terminal`. `STEP_FAILED` by default. */
@@ -2399,7 +2419,7 @@ export interface components {
          * @description What a key permits.
          * @enum {string}
          */
-        Role: "viewer" | "operator" | "worker" | "admin";
+        Role: "viewer" | "operator" | "worker" | "admin" | "starter";
         /** @description A run with all its details. */
         Run: {
             /** @description Answers to waits, newest last. */
@@ -2724,7 +2744,7 @@ export interface components {
              * @description When to start. Defaults to now. A time without an offset is in UTC.
              */
             at?: string | null;
-            /** @description Values to search by, at most eight. */
+            /** @description Values to search by, at most eight. A number such as `12.5` is stored as a text. */
             attributes?: components["schemas"]["BTreeMap"];
             /** @description Digest of the input, for clients that compute their own. */
             digest?: string | null;
@@ -2765,6 +2785,8 @@ export interface components {
             status: components["schemas"]["Status"] | null;
             /** Format: u-int32 */
             version: number;
+            /** @description The attributes of this request that cannot be stored, each with the reason. Absent if there are none. */
+            warnings: components["schemas"]["Warning"][];
         };
         /** @description How much of a state a node has copied. */
         StateCopy: {
@@ -2912,6 +2934,8 @@ export interface components {
              * @description When the wait times out. `null` if it never does.
              */
             due: string | null;
+            /** @description Whether a failure with a code is a valid answer. */
+            fallible: boolean;
             run_id: string;
             /** @description JSON Schema of the answer. `null` if unknown. */
             schema: unknown;
@@ -5216,6 +5240,37 @@ export interface operations {
                 "application/json": components["schemas"]["AnswerRequest"] | null;
             };
         };
+        responses: {
+            /** @description A changed run. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Changed"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    send_wait_heartbeat: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                token: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
         responses: {
             /** @description A changed run. */
             200: {

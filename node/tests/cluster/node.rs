@@ -108,7 +108,8 @@ async fn the_feature_level_does_not_rise_before_an_operator_releases_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_role_starter_and_a_common_log_filter_are_refused_until_the_upgrade_is_complete() {
+async fn the_role_starter_templates_and_a_common_log_filter_are_refused_until_the_upgrade_is_complete()
+ {
     let folder = tempfile::tempdir().unwrap();
     let (node, channel, _) = start_with_held_level(folder.path()).await;
     let key = v1::CreateKeyRequest {
@@ -128,6 +129,21 @@ async fn the_role_starter_and_a_common_log_filter_are_refused_until_the_upgrade_
         value: "debug".into(),
         request_id: "r1".into(),
     };
+    let schedule = v1::CreateScheduleRequest {
+        name: "report".into(),
+        start: Some(v1::StartRequest {
+            workflow: "order".into(),
+            input: r#""{{date}}""#.into(),
+            ..Default::default()
+        }),
+        every_ms: 60_000,
+        input_is_template: true,
+        request_id: "r2".into(),
+        ..Default::default()
+    };
+    let mut schedules = v1::schedules_client::SchedulesClient::new(channel.clone());
+    let refused = schedules.create(schedule).await.unwrap_err();
+    assert!(refused.message().contains("need a newer"), "{refused}");
     let refused = ClusterClient::new(channel).set(filter).await.unwrap_err();
     assert!(
         refused.message().contains("all nodes needs a newer"),
