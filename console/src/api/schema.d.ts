@@ -2785,7 +2785,7 @@ export interface components {
             status: components["schemas"]["Status"] | null;
             /** Format: u-int32 */
             version: number;
-            /** @description The attributes of this request that cannot be stored, each with the reason. Absent if there are none. */
+            /** @description The attributes of this request that cannot be stored, each with the reason. */
             warnings: components["schemas"]["Warning"][];
         };
         /** @description How much of a state a node has copied. */

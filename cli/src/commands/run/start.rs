@@ -8,6 +8,7 @@ use holdfast::{
     wire::{RunStatus, StartReply},
 };
 use holdfast_proto::forms;
+use holdfast_proto::resources::runs::Warning;
 use serde_json::Value;
 
 use super::{explanation, print_result, watch::watch};
@@ -217,10 +218,12 @@ async fn status(run: &AnyRun, reply: &StartReply) -> Result<Status, Failure> {
 }
 
 fn print_started(run: &AnyRun, reply: &StartReply, status: Status, format: Format) {
+    let warnings = reply.warnings.iter().cloned();
+    let warnings: Vec<Warning> = warnings.map(Warning::from).collect();
     match format {
         Format::Json | Format::Jsonl => output::print(serde_json::json!({
             "id": run.id(), "generation": reply.generation, "version": reply.version,
-            "created": reply.created, "status": json::status(status), "run": null,
+            "created": reply.created, "status": json::status(status), "run": null, "warnings": warnings,
         })),
         Format::Table | Format::Id => output::print(run.id()),
     }

@@ -162,9 +162,7 @@ pub struct Started {
     status: Option<Status>,
     /// The ended run, if requested with `Prefer: wait` and if it ended in time.
     run: Option<Run>,
-    /// The attributes of this request that cannot be stored, each with the reason. Absent if there are none.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[schema(required = false)]
+    /// The attributes of this request that cannot be stored, each with the reason.
     warnings: Vec<Warning>,
 }
 
