@@ -256,6 +256,8 @@ struct ObservedRun {
     kept_below: OperationNo,
     /// The operations of the earlier generation that the kept rows may contain.
     earlier_operations: BTreeMap<OperationNo, ObservedOperation>,
+    /// The signals that the earlier generation was not seen to receive. Its last rows may be deleted in their own entry.
+    earlier_signals: BTreeMap<Name, VecDeque<Bytes>>,
     /// The run that waits for it.
     parent: Option<(RunId, Generation)>,
     /// What its workflow function has returned.

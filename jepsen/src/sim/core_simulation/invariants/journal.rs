@@ -398,6 +398,16 @@ fn keep_row(run: &mut ObservedRun, id: &RunId, row: &JournalRow) -> Result<(), V
         if let Some(operation) = run.operations.get_mut(number) {
             operation.outcome = Some(row.position);
             operation.is_done |= matches!(outcome, Outcome::Done(_));
+            if let (OperationRequest::Wait(name, ..), Outcome::Done(payload), None) =
+                (&operation.request, outcome, &operation.received)
+                && let Some(signals) = run.earlier_signals.get_mut(name)
+                && signals.front() == Some(payload)
+            {
+                operation.received = signals
+                    .pop_front()
+                    .map(|signal| (run.signals_taken, signal));
+                run.signals_taken += 1;
+            }
         }
     }
     Ok(())

@@ -320,6 +320,7 @@ impl InvariantChecker {
             kept_below,
             signals_taken: earlier.signals_taken,
             earlier_operations: earlier.operations,
+            earlier_signals: earlier.buffered_signals,
             ..ObservedRun::new(earlier.digest, earlier.workflow, generation)
         };
         self.runs.insert(id.clone(), restarted);
@@ -555,6 +556,7 @@ impl ObservedRun {
             signals_taken: 0,
             resumed_at: 0,
             kept_rows: 0,
+            earlier_signals: BTreeMap::new(),
             kept_below: OperationNo(0),
             earlier_operations: BTreeMap::new(),
             parent: None,

@@ -5,6 +5,7 @@ use std::iter::successors;
 use holdfast_scheduler::{
     entry::Overlap,
     rows::{Key, Row},
+    time::Timestamp,
     values::schedule::{PastTime, Schedule, ScheduleState},
 };
 
@@ -32,7 +33,7 @@ impl InvariantChecker {
                 }
                 // A command writes its runs before its schedule.
                 (Key::Schedule(_), Some(Row::Schedule(before)), Some(Row::Schedule(after))) => {
-                    check_passed_times(before, after)?;
+                    check_passed_times(before, after, self.now)?;
                     let Some(newest) = after.newest.filter(|_| after.newest != before.newest)
                     else {
                         continue;
@@ -61,7 +62,11 @@ impl InvariantChecker {
 
 /// Each time that has passed waits, has started a run, or is in the history with the reason why not. The schedules of the
 /// simulation keep their interval.
-fn check_passed_times(before: &Schedule, after: &Schedule) -> Result<(), Violation> {
+fn check_passed_times(
+    before: &Schedule,
+    after: &Schedule,
+    now: Timestamp,
+) -> Result<(), Violation> {
     let (ScheduleState::Active(passed), ScheduleState::Active(next)) =
         (&before.state, &after.state)
     else {
@@ -69,7 +74,8 @@ fn check_passed_times(before: &Schedule, after: &Schedule) -> Result<(), Violati
     };
     let interval = before.spec.timing.interval();
     let times = successors(Some(passed.at), |at| Some(at.after(interval)));
-    for at in times.take_while(|at| *at < next.at) {
+    // An update may replace a time that is still to come.
+    for at in times.take_while(|at| *at < next.at && *at <= now) {
         let is_recorded = |past: &PastTime| {
             let is_in_range = |end| (past.time.at..end).contains(&at);
             past.time.at == at || past.missed_before.is_some_and(is_in_range)
