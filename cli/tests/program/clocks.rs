@@ -61,6 +61,7 @@ async fn clocks_that_jump_ahead_delete_nothing_and_start_nothing_before_an_opera
     let backups = || {
         let files = fs::read_dir(to.join("backups")).into_iter().flatten();
         let mut ids: Vec<_> = files.flatten().map(|file| file.file_name()).collect();
+        ids.retain(|id| !id.to_string_lossy().contains('#')); // it is still being written, and will be renamed
         ids.sort();
         ids
     };
@@ -91,6 +92,6 @@ async fn clocks_that_jump_ahead_delete_nothing_and_start_nothing_before_an_opera
         (newer.count() >= 2).then_some(())
     })
     .await;
-    assert!(backups().contains(&first), "{:?}", backups());
+    assert!(backups().contains(&first), "{first:?}: {:?}", backups());
     assert_eq!(done.result_within(TIMEOUT).await.unwrap(), 0);
 }

@@ -37,6 +37,7 @@ use holdfast_scheduler::{
     reply::{Advanced, JournalRow, Reply, Status},
     rows::{Key, RetentionClass, Row},
     time::Timestamp,
+    values::run::FinishedRun,
     values::{
         run::{Run, Session},
         step::SavedValue,
@@ -121,10 +122,15 @@ impl Observation<'_> {
         let continues = new_generations
             .next()
             .is_some_and(|(_, generation)| generation.0 > 1);
+        !continues && self.may_collect_id(finished)
+    }
+
+    /// Whether the entry collects ids as old as that of this run.
+    pub(super) fn may_collect_id(&self, finished: &FinishedRun) -> bool {
         let is_expired = |collect: &CollectExpiredRuns| {
             finished.ended_steadily() < collect.cutoff(RetentionClass::Id, &finished.workflow)
         };
-        finished.forgotten && !continues && self.has_collect(is_expired)
+        finished.forgotten && self.has_collect(is_expired)
     }
 
     /// Whether a person deletes this run or one above it, and the digest of its id stays.
