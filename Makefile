@@ -65,7 +65,7 @@ chaos: ## simulates the core and whole clusters, then tests real processes under
 	$(program)
 	$(harness)
 	( $(simulated); $(simulator); $(simulate) core --seeds 0..50000 --for $(or $(FOR),45s)
-	  $(simulate_clusters) --scenario all; $(simulate_clusters) --seeds 0..150 --for 45s )
+	  $(simulate_clusters) --scenario all; $(simulate_clusters) --seeds 0..150 --for 45 )
 	$(jepsen) run --bin $(bin) --profile $(or $(PROFILE),ci) --seed $(or $(SEED),42)
 sim: ## simulates the core (SEEDS=0..100000) and whole clusters (CLUSTERS=0..200)
 	@$(ready)
