@@ -27,7 +27,7 @@ pub struct Failures {
 }
 
 impl Failures {
-    /// A workflow that nobody starts any more must not look broken for ever. One that runs daily must not look mended.
+    /// This is longer than a day, so that a daily workflow is reported between its runs. An unused one is not reported.
     const REPORTED_FOR: Millis = Millis::from_secs(2 * 86_400);
 
     /// The failures after a further run has ended with this status. A person's decision says nothing about the workflow.
