@@ -26,13 +26,14 @@ const POLICY: &str = "default-src 'self'; frame-ancestors 'none'; connect-src 's
 const ASSETS: &str = "assets/";
 /// The first parts of the paths of all pages, as `console/src/app.tsx` has them. A run ID follows
 /// `runs`, and may contain dots.
-const PAGES: [&str; 9] = [
+const PAGES: [&str; 10] = [
     "",
     "cluster",
     "errors",
     "limits",
     "runs",
     "schedules",
+    "start",
     "waits",
     "workers",
     "workflows",

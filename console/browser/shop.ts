@@ -1,0 +1,132 @@
+/** Three empty nodes for the tests of one file, with workers of `client/examples/checkout.rs` whose steps fail on request. */
+import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { promisify } from 'node:util';
+import { expect, test } from '@playwright/test';
+import type { Run, Status } from '../src/api/types';
+import { call } from './api';
+import { PROGRAM } from './cluster';
+
+const WORKER = join(dirname(PROGRAM), 'examples', 'checkout');
+const PATIENCE = { timeout: 30_000 };
+
+export interface Cart {
+  customer: string;
+  lines: { sku: string; units: number }[];
+  delivery: 'Standard' | 'Express';
+  review: boolean;
+  note?: string;
+}
+
+export class Shop {
+  /** The address of the first node. */
+  api = '';
+  readonly nodes: { api: string; process: ChildProcess }[] = [];
+  private workers: ChildProcess[] = [];
+  private folder = '';
+
+  async open() {
+    this.folder = mkdtempSync(join(tmpdir(), 'holdfast-console-'));
+    const free = await freeAddresses(9);
+    const peers: string[] = [];
+    for (const id of ['1', '2', '3']) {
+      const [api = '', peer = '', admin = ''] = free.splice(0, 3);
+      const options = ['--node-id', id, '--data', join(this.folder, id), '--api', api, '--peer', peer];
+      const marks = ['--set', 'disk.soft=0', '--set', 'disk.hard=0'];
+      const process = spawn(PROGRAM, ['serve', ...options, '--admin', admin, ...marks], { stdio: 'ignore' });
+      this.nodes.push({ api: `http://${api}`, process });
+      peers.push(peer);
+    }
+    this.api = this.nodes[0]?.api ?? '';
+    await expect(() => Promise.all(this.nodes.map(({ api }) => fetch(api)))).toPass(PATIENCE);
+    await this.holdfast('cluster', 'init', '--peers', peers.join(','));
+  }
+
+  async close() {
+    await Promise.all([...this.workers, ...this.nodes.map(({ process }) => process)].map(kill));
+    rmSync(this.folder, { recursive: true, force: true });
+  }
+
+  /** Runs the command line against this cluster, and returns its output. */
+  async holdfast(...command: string[]): Promise<string> {
+    return (await promisify(execFile)(PROGRAM, command, { env: this.environment() })).stdout;
+  }
+
+  /** Starts a worker with these versions of `checkout`, and returns once the cluster knows it. */
+  async startWorker(...versions: ('1' | '2' | '2-as-1')[]) {
+    const ids = async () => (await this.holdfast('worker', 'list', '-o', 'id')).split('\n');
+    const before = await ids();
+    this.workers.push(
+      spawn(WORKER, [this.folder, ...versions], { env: this.environment(), stdio: 'ignore' }),
+    );
+    await expect
+      .poll(async () => (await ids()).some((id) => id && !before.includes(id)), PATIENCE)
+      .toBe(true);
+  }
+
+  /** Lets the workers hand their runs back and end. */
+  async stopWorkers() {
+    const stopping = this.workers.splice(0);
+    await Promise.all(stopping.map((worker) => worker.kill('SIGTERM') && once(worker, 'exit')));
+  }
+
+  /** Makes each attempt of the step fail. With a code, the step is not retried. */
+  breakStep(step: string, message: string, code?: string) {
+    const draft = join(this.folder, 'draft');
+    writeFileSync(draft, code ? `${code}\n${message}` : message);
+    renameSync(draft, join(this.folder, step));
+  }
+
+  mendStep(step: string) {
+    rmSync(join(this.folder, step), { force: true });
+  }
+
+  /** Starts a checkout, with its customer as an attribute. */
+  async start(id: string, changes: Partial<Cart> = {}) {
+    const lines = [{ sku: 'widget', units: 1 }];
+    const input: Cart = { customer: 'ada', lines, delivery: 'Standard', review: false, ...changes };
+    await call(this.api, '/runs', {
+      workflow: 'checkout',
+      id,
+      input,
+      attributes: { customer: input.customer },
+    });
+  }
+
+  run(id: string): Promise<Run> {
+    return call(this.api, `/runs/${encodeURIComponent(id)}`);
+  }
+
+  /** Waits until the run has this status. */
+  async expectStatus(id: string, status: Status) {
+    await expect.poll(async () => (await this.run(id)).status, PATIENCE).toBe(status);
+  }
+
+  private environment() {
+    return { ...process.env, HOLDFAST_ENDPOINTS: this.nodes.map(({ api }) => new URL(api).host).join(',') };
+  }
+}
+
+/** A shop that is open while the tests of the calling file or group run. */
+export function useShop(): Shop {
+  const shop = new Shop();
+  test.beforeAll(() => shop.open());
+  test.afterAll(() => shop.close());
+  return shop;
+}
+
+async function freeAddresses(count: number): Promise<string[]> {
+  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'));
+  await Promise.all(servers.map((server) => once(server, 'listening')));
+  const addresses = servers.map((server) => `127.0.0.1:${(server.address() as AddressInfo).port}`);
+  await Promise.all(servers.map((server) => once(server.close(), 'close')));
+  return addresses;
+}
+
+async function kill(child: ChildProcess) {
+  if (child.kill('SIGKILL')) await once(child, 'exit');
+}
