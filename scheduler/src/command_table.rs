@@ -8,8 +8,8 @@ use std::borrow::Cow;
 use crate::{
     commands::{change_schedule::digest_of, idempotency::digest},
     entry::{
-        AnswerKind, CallKind, ChangeRun, ChangeSchedule, ClientCommand, CompleteStep, KeyChange,
-        LimitSpec, RampVersion, RestartRun, RetryNow, ScheduleChange, SetLimit, StatedOutcome,
+        AnswerKind, ChangeRun, ChangeSchedule, ClientCommand, CompleteStep, KeyChange, LimitSpec,
+        RampVersion, RestartRun, RetryNow, ScheduleChange, SetLimit, StatedOutcome,
     },
     ids::{Digest, FeatureLevel, Name, RequestId, RunId, Version},
     levels,
@@ -86,6 +86,37 @@ pub fn changes_run(name: &str) -> bool {
         "move",
     ];
     others.contains(&name) || RunAction::ALL.iter().any(|action| action.name() == name)
+}
+
+/// The kinds of calls that are remembered. For each target, one idempotency key can be used once for
+/// each kind.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum CallKind {
+    /// With `IfEnded::ReturnResult`, only starts that have begun a run are remembered. The others change nothing.
+    Start = 1,
+    Cancel = 2,
+    Terminate = 3,
+    Pause = 4,
+    Resume = 5,
+    Retry = 6,
+    CompleteStep = 7,
+    Move = 8,
+    Restart = 9,
+    SetLimit = 20,
+    SetSetting = 21,
+    Deploy = 22,
+    RampVersion = 23,
+    RetireVersion = 24,
+    CreateSchedule = 25,
+    PauseSchedule = 26,
+    ResumeSchedule = 27,
+    TriggerSchedule = 28,
+    BackfillSchedule = 29,
+    DeleteSchedule = 30,
+    RevokeKey = 31,
+    /// Nodes have made the change, and not a command.
+    NodeChange = 32,
+    UpdateSchedule = 33,
 }
 
 /// A change of a run that needs nothing but a reason. All layers handle these alike, so a new one needs little more

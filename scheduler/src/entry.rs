@@ -30,7 +30,7 @@ pub use self::{
 };
 
 // Parts of commands that also decide something are defined beside that code.
-pub use crate::command_table::RunAction;
+pub use crate::command_table::{CallKind, RunAction};
 pub use crate::values::{
     api_keys::{KeyHash, NodeSecret, Role},
     child::ChildRefusal,
@@ -185,37 +185,6 @@ pub struct NewKey {
     pub grace: Millis,
     /// The secret of all nodes. Only that of the first key is used.
     pub node_secret: NodeSecret,
-}
-
-/// The kinds of calls that are remembered. For each target, one idempotency key can be used once for
-/// each kind.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum CallKind {
-    /// With `IfEnded::ReturnResult`, only starts that have begun a run are remembered. The others change nothing.
-    Start = 1,
-    Cancel = 2,
-    Terminate = 3,
-    Pause = 4,
-    Resume = 5,
-    Retry = 6,
-    CompleteStep = 7,
-    Move = 8,
-    Restart = 9,
-    SetLimit = 20,
-    SetSetting = 21,
-    Deploy = 22,
-    RampVersion = 23,
-    RetireVersion = 24,
-    CreateSchedule = 25,
-    PauseSchedule = 26,
-    ResumeSchedule = 27,
-    TriggerSchedule = 28,
-    BackfillSchedule = 29,
-    DeleteSchedule = 30,
-    RevokeKey = 31,
-    /// Nodes have made the change, and not a command.
-    NodeChange = 32,
-    UpdateSchedule = 33,
 }
 
 /// An operator states the outcome of a step or an undo.

@@ -81,12 +81,14 @@ macro_rules! change {
         /// Returns `Refused` with the code HF2002 if the status of the run does not allow this, `NotFound` if there is
         /// no such run, and `Unavailable` if no node answers: repeat the call then.
         pub async fn $name(&self, reason: &str) -> Result<Status, ClientError> {
+            use runs_service::{Reply, calls, runs};
+            calls! { $call(ChangeRequest) -> ChangeReply; }
             let request = v1::ChangeRequest {
                 run_id: self.id.clone(),
                 reason: reason.to_owned(),
                 request_id: self.request_id(),
             };
-            let reply = runs_service::$call(&self.caller, request).await?;
+            let reply = $call(&self.caller, request).await?;
             Ok(Status::of(reply.status()))
         }
     )* };

@@ -17,7 +17,7 @@ use crate::{
     error::ClientError,
 };
 
-type Reply<'a, T> = BoxFuture<'a, Result<T, ClientError>>;
+pub(super) type Reply<'a, T> = BoxFuture<'a, Result<T, ClientError>>;
 
 macro_rules! calls {
     ($($name:ident($request:ident) -> $reply:ident;)*) => { $(
@@ -30,13 +30,9 @@ macro_rules! calls {
         }
     )* };
 }
+pub(super) use calls;
 
 calls! {
-    cancel(ChangeRequest) -> ChangeReply;
-    terminate(ChangeRequest) -> ChangeReply;
-    pause(ChangeRequest) -> ChangeReply;
-    resume(ChangeRequest) -> ChangeReply;
-    delete(ChangeRequest) -> ChangeReply;
     retry(RetryRequest) -> ChangeReply;
     restart(RestartRequest) -> StartReply;
     preview_restart(RestartRequest) -> RestartPreview;
@@ -47,7 +43,7 @@ calls! {
 }
 
 /// Answers can have large payloads.
-fn runs(channel: Channel) -> RunsClient<Channel> {
+pub(super) fn runs(channel: Channel) -> RunsClient<Channel> {
     RunsClient::new(channel).max_decoding_message_size(LARGE_MESSAGE_BYTES_MAX)
 }
 
