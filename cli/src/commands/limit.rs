@@ -3,10 +3,7 @@
 use std::time::Duration;
 
 use holdfast::{Client, ClientError, wire};
-use holdfast_proto::{
-    forms,
-    resources::{format, limits},
-};
+use holdfast_proto::{forms, resources::limits};
 
 use crate::{
     output::{self, Exit, Failure, Format, shell_operand, shell_word},
@@ -182,28 +179,21 @@ async fn remove(client: &Client, name: &str) -> Result<(), Failure> {
 
 /// Writes the command that sets a limit to these numbers.
 fn command(name: &str, spec: &wire::LimitSpec) -> String {
+    let spec = limits::LimitSpec::from(*spec);
     let burst = spec.burst.max(1); // a node stores 0 as 1
-    let rate = format::rate(spec.rate_count, spec.rate_per_ms);
-    let rate = rate.map(|rate| format!("--rate {rate} --burst {burst}"));
-    let concurrency = spec.concurrency;
-    let concurrency = (concurrency > 0).then(|| format!("--concurrency {concurrency}"));
+    let rate = spec
+        .rate
+        .map(|rate| format!("--rate {rate} --burst {burst}"));
+    let concurrency = spec
+        .concurrency
+        .map(|count| format!("--concurrency {count}"));
     let options: Vec<String> = rate.into_iter().chain(concurrency).collect();
     let name = shell_word(name);
     format!("holdfast limit set {name} {}", options.join(" "))
 }
 
-/// Writes the numbers of a limit, such as `10/s, burst 20, 5 at a time`.
 fn describe(spec: &wire::LimitSpec) -> String {
-    let burst = spec.burst.max(1); // a node stores 0 as 1
-    let rate = format::rate(spec.rate_count, spec.rate_per_ms);
-    let rate = rate.map(|rate| format!("{rate}, burst {burst}"));
-    let concurrency = (spec.concurrency > 0).then(|| format!("{} at a time", spec.concurrency));
-    let parts: Vec<String> = [rate, concurrency].into_iter().flatten().collect();
-    if parts.is_empty() {
-        "unlimited".to_owned()
-    } else {
-        parts.join(", ")
-    }
+    limits::LimitSpec::from(*spec).to_string()
 }
 
 fn print(format: Format, reply: &wire::ListLimitsReply) {

@@ -100,11 +100,9 @@ function editColumn(onEdit: (limit: Limit) => void): Column<Limit>[] {
   return [{ name: 'Edit', kind: 'action', cell }];
 }
 
-function rateOf({ rate, burst, concurrency, family, for_each_key }: Limit): string {
-  const parts = [rate, rate && burst && `burst ${burst}`, concurrency && `${concurrency} at a time`];
-  const numbers = parts.filter(Boolean).join(', ') || 'unlimited';
-  if (for_each_key) return `${numbers} · for each key`;
-  return family ? `${numbers} · from ${family}` : numbers;
+function rateOf({ description, family, for_each_key }: Limit): string {
+  if (for_each_key) return `${description} · for each key`;
+  return family ? `${description} · from ${family}` : description;
 }
 
 function LimitStatus({ limit }: { limit: Limit }) {

@@ -1,5 +1,7 @@
 //! Rate and concurrency limits.
 
+use std::fmt;
+
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -19,6 +21,8 @@ pub struct Limit {
     burst: u32,
     /// Steps that may run at the same time. `null` if unlimited.
     concurrency: Option<u32>,
+    /// The three numbers in words, such as `10/s, burst 20, 5 at a time`.
+    description: String,
     /// Steps that the rate allows to start now.
     available: f64,
     /// Steps that are running under the limit.
@@ -50,6 +54,7 @@ impl From<v1::LimitInfo> for Limit {
             partition: limit.partition,
             name: limit.name,
             declared: limit.declared,
+            description: spec.to_string(),
             rate: spec.rate,
             burst: spec.burst,
             concurrency: spec.concurrency,
@@ -71,11 +76,11 @@ impl From<v1::LimitInfo> for Limit {
 #[schema(as = Form)]
 pub struct LimitSpec {
     /// Such as `10/s`. `null` if unlimited.
-    rate: Option<String>,
+    pub rate: Option<String>,
     /// Steps that may start at once after a quiet period.
-    burst: u32,
+    pub burst: u32,
     /// Steps that may run at the same time. `null` if unlimited.
-    concurrency: Option<u32>,
+    pub concurrency: Option<u32>,
 }
 
 impl From<v1::LimitSpec> for LimitSpec {
@@ -84,6 +89,19 @@ impl From<v1::LimitSpec> for LimitSpec {
             rate: format::rate(spec.rate_count, spec.rate_per_ms),
             burst: spec.burst,
             concurrency: (spec.concurrency > 0).then_some(spec.concurrency),
+        }
+    }
+}
+
+/// Writes the numbers in words, such as `10/s, burst 20, 5 at a time`.
+impl fmt::Display for LimitSpec {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let burst = self.burst.max(1); // a node stores 0 as 1
+        match (&self.rate, self.concurrency) {
+            (Some(rate), Some(count)) => write!(f, "{rate}, burst {burst}, {count} at a time"),
+            (Some(rate), None) => write!(f, "{rate}, burst {burst}"),
+            (None, Some(count)) => write!(f, "{count} at a time"),
+            (None, None) => f.write_str("unlimited"),
         }
     }
 }
