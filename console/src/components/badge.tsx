@@ -1,6 +1,5 @@
 /** Icons and badges. Icons are drawn here because few fonts have all of them, and always stand beside a label. */
-import type { Status } from '../api/types';
-import { type BadgeStyle, type IconName, statusStyle } from '../lib/status';
+import { type BadgeStyle, type IconName, type ShownStatus, statusStyle } from '../lib/status';
 
 const PATHS: Record<IconName, string> = {
   check: 'M3 8.5 6.5 12 13 4.5',
@@ -11,6 +10,7 @@ const PATHS: Record<IconName, string> = {
   alert: 'M8 2.5v7M8 12.9v.1',
   cross: 'M4 4l8 8M12 4l-8 8',
   rewind: 'M11 3.5v9L3.5 8z',
+  retry: 'M13 9.5A5.2 5.2 0 1 1 12.3 5M13 2v3.5H9.5',
 };
 
 export function Icon({ name }: { name: IconName }) {
@@ -31,6 +31,6 @@ export function Badge({ icon = 'check', tone = 'success', label }: Partial<Badge
   );
 }
 
-export function StatusBadge({ status }: { status: Status }) {
+export function StatusBadge({ status }: { status: ShownStatus }) {
   return <Badge {...statusStyle(status)} />;
 }

@@ -9,9 +9,10 @@ export type IconName =
   | 'pause'
   | 'alert'
   | 'cross'
-  | 'rewind';
-/** `attention` is the only warm colour. It means that a person has to act. */
-export type Tone = 'success' | 'active' | 'neutral' | 'attention' | 'error';
+  | 'rewind'
+  | 'retry';
+/** `attention` means that a person has to act. `retrying` means that something fails, but may heal by itself. */
+export type Tone = 'success' | 'active' | 'neutral' | 'attention' | 'retrying' | 'error';
 
 export interface BadgeStyle {
   label: string;
@@ -39,6 +40,8 @@ const ENDED: Record<Exclude<Status, OpenStatus>, Look> = {
   timed_out: ['cross', 'error'],
 };
 
+const RETRYING: Look = ['retry', 'retrying'];
+
 export const OPEN_STATUSES = Object.keys(OPEN) as OpenStatus[];
 export const ENDED_STATUSES = Object.keys(ENDED) as (keyof typeof ENDED)[];
 
@@ -53,7 +56,14 @@ export function isStatus(text: string | undefined): text is Status {
   return text !== undefined && (isEnded(text) || Object.hasOwn(OPEN, text));
 }
 
-export function statusStyle(status: Status): BadgeStyle {
-  const [icon, tone] = { ...OPEN, ...ENDED }[status];
+/** For the API, `retrying` is an activity of a run with one of the other statuses. */
+export type ShownStatus = Status | 'retrying';
+
+export function shownStatus(run: { status: Status; activity?: string | null }): ShownStatus {
+  return run.activity === 'retrying' ? 'retrying' : run.status;
+}
+
+export function statusStyle(status: ShownStatus): BadgeStyle {
+  const [icon, tone] = { ...OPEN, ...ENDED, retrying: RETRYING }[status];
   return { label: status.replace('_', ' '), icon, tone };
 }
