@@ -1,5 +1,6 @@
 /** Versions of workflows, and which new runs use them. */
-import type { Workflow } from '../api/types';
+import type { Status, Workflow } from '../api/types';
+import { href, pathWith } from './base-path';
 
 type Version = Pick<Workflow, 'current' | 'ramp'> & { version: number };
 
@@ -12,4 +13,23 @@ export function versionOf({ workflow, version }: { workflow: string; version: nu
 export function newRunsOf({ current, ramp, version }: Version): string {
   if (version === current) return ramp ? `Default, ${100 - ramp.percent}%` : 'Default';
   return ramp?.version === version ? `${ramp.percent}%` : '';
+}
+
+export function workflowHref(name: string): string {
+  return href(pathWith('/workflows/{name}', { name }));
+}
+
+/** A run has a `reason`, and a run in a list with `explain=true` has a `sentence`. */
+interface Explained {
+  status: Status;
+  reason?: string | null;
+  sentence?: string | null;
+}
+
+/**
+ * Whether a run is quarantined because the code of the workers does not fit its journal. Resuming it does not help, and the page of its
+ * workflow says what does. Nodes store these words, so they do not change.
+ */
+export function needsOtherCode({ status, reason, sentence }: Explained): boolean {
+  return status === 'quarantined' && /^(quarantined: )?replay diverged at /.test(reason ?? sentence ?? '');
 }
