@@ -83,9 +83,14 @@ export class CachedRead<T> {
 
 const cache = new Map<string, CachedRead<unknown>>();
 
-export function cachedRead<P extends PathOf<'get'>>(path: P, params: Params<'get', P>) {
+/** `load` is for answers that take several requests. */
+export function cachedRead<P extends PathOf<'get'>>(
+  path: P,
+  params: Params<'get', P>,
+  load = () => read(path, params),
+) {
   const key = pathWith(path, params);
-  const found = cache.get(key) ?? new CachedRead<unknown>(() => read(path, params));
+  const found = cache.get(key) ?? new CachedRead<unknown>(load);
   // The map is in the order of last use.
   cache.delete(key);
   cache.set(key, found);

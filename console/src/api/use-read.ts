@@ -17,9 +17,10 @@ export function useRead<P extends PathOf<'get'>>(
   path: P | null,
   params: Params<'get', P>,
   refresh: Refresh = {},
+  load?: () => Promise<Answer<'get', P>>,
 ): Reading<Answer<'get', P>> {
   const key = path && pathWith(path, params);
-  const cached = useMemo(() => path && cachedRead(path, params), [key]);
+  const cached = useMemo(() => path && cachedRead(path, params, load), [key]);
   useEffect(() => cached?.use(refresh), [cached]);
   const state = cached?.state.value;
   return { data: state?.data, error: state?.error, refresh: () => cached?.refresh() };

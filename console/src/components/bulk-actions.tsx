@@ -1,152 +1,141 @@
-/** One action for all open runs of a list. The runs are listed first, then changed a few at a time. */
+/** The confirmation of an action for many runs. It says what takes effect again, and which runs are left out. */
 
-import { useState } from 'preact/hooks';
-import { ApiError, read } from '../api/client';
-import { permits } from '../api/session';
-import type { RunSummary, Status } from '../api/types';
-import { describeFilters, type Filters, hasIdLike } from '../lib/filters';
-import { isEnded, OPEN_STATUSES, STUCK_STATUSES } from '../lib/status';
+import { signal } from '@preact/signals';
+import { useEffect, useState } from 'preact/hooks';
+import { BulkChange, RUNS_MAX } from '../api/bulk-change';
+import { refreshReads } from '../api/cached-read';
+import type { RunSummary } from '../api/types';
+import { ACTIONS, type BulkAction, countOf } from '../lib/bulk';
+import { eachFilter, type Filters, labelOf } from '../lib/filters';
 import { capitalize, formatNumber, plural } from '../lib/text';
-import { changeRun, type RunAction } from '../run/actions';
-import { Button } from './button';
+import { workflowHref } from '../lib/versions';
 import { Dialog, OnClose } from './dialog';
-import { ReasonField, SelectField, textOf } from './fields';
+import { ReasonField, textOf } from './fields';
 import { perform } from './notice';
+import '../style/runs.css';
 
-const PAGE_SIZE = 500;
-const RUNS_MAX = 10_000;
-const CONCURRENT_CHANGES = 8;
+const NAMED_MAX = 12;
 
-type Action = Extract<RunAction, 'resume' | 'retry' | 'cancel'>;
-const ACTIONS: Record<Action, { pastTense: string; statuses: Status[] }> = {
-  resume: { pastTense: 'Resumed', statuses: STUCK_STATUSES },
-  retry: { pastTense: 'Retried', statuses: OPEN_STATUSES },
-  cancel: { pastTense: 'Cancelled', statuses: OPEN_STATUSES },
+interface Request {
+  change: BulkChange;
+  onDone?: () => void;
+}
+
+const request = signal<Request>();
+
+/** Asks whether to change all runs that match the filters, or those of them that are selected. The page needs a `BulkConfirmation`. */
+export function confirmForAll(
+  action: BulkAction,
+  filters: Filters,
+  selected?: RunSummary[],
+  onDone?: () => void,
+) {
+  request.value = { change: new BulkChange(action, filters, selected), onDone };
+}
+
+const close = () => {
+  request.value = undefined;
 };
 
-export function BulkActions({ filters }: { filters: Filters }) {
-  const [runs, setRuns] = useState<RunSummary[]>();
-  if (!permits('operator') || statusesOf(filters).every(isEnded)) return null;
-  const list = () =>
-    perform(
-      'list the runs',
-      async () => {
-        const found = await openRuns(filters);
-        if (found.length) setRuns(found);
-        return found.length;
-      },
-      (found) => {
-        if (found === RUNS_MAX) return `The first ${plural(found, 'open run')} of this list`;
-        return found ? `${plural(found, 'open run')} in this list` : 'No open runs in this list';
-      },
-    );
+export function BulkConfirmation() {
+  useEffect(() => close, []);
   return (
-    <p class="more">
-      <Button onClick={list}>Bulk actions…</Button>
-      <OnClose.Provider value={() => setRuns(undefined)}>
-        {runs && <BulkDialog filters={filters} runs={runs} />}
-      </OnClose.Provider>
-    </p>
+    <OnClose.Provider value={close}>{request.value && <Confirmation {...request.value} />}</OnClose.Provider>
   );
 }
 
-interface DialogProps {
-  filters: Filters;
-  runs: RunSummary[];
-}
-
-function BulkDialog({ filters, runs }: DialogProps) {
-  const [done, setDone] = useState(0);
-  const runsFor = (action: Action) => runs.filter((run) => ACTIONS[action].statuses.includes(run.status));
-  const actions = (Object.keys(ACTIONS) as Action[]).filter((action) => runsFor(action).length);
-  const [action, setAction] = useState(actions[0] ?? 'cancel');
-  const count = plural(runsFor(action).length, 'run');
-  const matched = plural(runs.length, 'run');
-  const scope =
-    runs.length === RUNS_MAX
-      ? `Applies to the first ${matched}. Repeat it for the others.`
-      : `Applies to the ${matched} matched now.`;
-  const submit = (form: FormData) => {
-    const body = action === 'retry' ? {} : { reason: textOf(form, 'reason') };
-    const ids = runsFor(action).map((run) => run.id);
-    return perform(
-      `${action} ${count}`,
-      () => changeEach(ids, (id) => changeRun(id, action, body), setDone),
-      (unchanged) => {
-        const changed = `${ACTIONS[action].pastTense} ${plural(ids.length - unchanged, 'run')}`;
-        return unchanged ? `${changed}, ${formatNumber(unchanged)} unchanged.` : `${changed}.`;
-      },
-    );
+function Confirmation({ change, onDone }: Request) {
+  const [isPlanned, setIsPlanned] = useState(false);
+  const [error, setError] = useState<Error>();
+  useEffect(() => {
+    change.plan().then(() => setIsPlanned(true), setError);
+    return () => {
+      change.isStopped = true;
+    };
+  }, []);
+  const { action, remaining, changed, unclear } = change;
+  const verb = capitalize(action);
+  const runs = [...changed, ...unclear, ...remaining];
+  const isReady = isPlanned && runs.length > 0;
+  const submit = async (form: FormData) => {
+    if (!isReady) return false;
+    const apply = () => change.apply(textOf(form, 'reason') || 'from the console');
+    const isDone = await perform(`${action} all runs`, apply, () => resultOf(change));
+    refreshReads();
+    if (isDone) onDone?.();
+    // This dialog may be closed, and another one open.
+    return isDone && !change.isStopped;
   };
   return (
     <Dialog
-      title="Bulk actions"
-      action={`${capitalize(action)} ${count}`}
+      title={isReady ? `${verb} ${countOf(runs)}?` : ACTIONS[action].label}
+      action={remaining.length ? `${verb} ${countOf(remaining)}` : 'Finish'}
       dismiss="Close"
-      isDangerous
+      isDangerous={action === 'restart' || action === 'cancel'}
       onSubmit={submit}
     >
-      <p>Filters: {describeFilters(filters)}</p>
-      <SelectField
-        label="Action"
-        options={actions.map((action) => [
-          action,
-          `${capitalize(action)}: ${formatNumber(runsFor(action).length)} of ${formatNumber(runs.length)}`,
-        ])}
-        value={action}
-        onChoose={(action) => setAction(action as Action)}
-        hint={done ? `${formatNumber(done)} done` : scope}
-      />
-      {action !== 'retry' && <ReasonField />}
+      <div class={isReady ? 'plan' : 'plan unready'} aria-live="polite">
+        <p class="faint">{eachFilter(change.filters).map(labelOf).join(' · ')}</p>
+        {error && <p class="error">Could not check the runs: {error.message}</p>}
+        {isPlanned && <Plan change={change} runs={runs} />}
+      </div>
+      {!error && <Progress change={change} isPlanned={isPlanned} />}
+      {action !== 'restart' && action !== 'retry' && <ReasonField />}
     </Dialog>
   );
 }
 
-function statusesOf({ status }: Filters): Status[] {
-  if (status === 'stuck') return STUCK_STATUSES;
-  return status ? [status] : OPEN_STATUSES;
+function Plan({
+  change: { action, effects, leftOut, isCut },
+  runs,
+}: {
+  change: BulkChange;
+  runs: RunSummary[];
+}) {
+  return (
+    <>
+      <p>{runs.length ? ACTIONS[action].note : `There is no run to ${action}.`}</p>
+      <ul>
+        {[...effects]
+          .sort(([, one], [, other]) => other.runs.size - one.runs.size)
+          .map(([key, { about, runs }]) => (
+            <li key={key}>
+              <strong>
+                {about.text} for {countOf([...runs])}.
+              </strong>{' '}
+              <span class="caution">{about.warning}</span>
+            </li>
+          ))}
+        {[...leftOut].map(([key, { about, runs }]) => (
+          <li key={key}>
+            Leaves out {namesOf([...runs], 3)}: {about.message}.{' '}
+            {about.needsDeploy && <a href={workflowHref(key)}>Fix the deploy</a>}
+          </li>
+        ))}
+      </ul>
+      {isCut && <p>These are the newest {formatNumber(RUNS_MAX)} runs. More may match.</p>}
+      <p class="faint id">{namesOf(runs, NAMED_MAX)}</p>
+    </>
+  );
 }
 
-/** The open runs of a list, each of them once, even if its status changes in the meantime. */
-async function openRuns(filters: Filters): Promise<RunSummary[]> {
-  const { find, ...query } = filters;
-  const runs = new Map<string, RunSummary>();
-  for (const status of statusesOf(filters)) {
-    let page_token: string | undefined;
-    do {
-      const page = await read('/runs', { ...query, status, page_size: PAGE_SIZE, page_token });
-      for (const run of page.runs) if (hasIdLike(run, find)) runs.set(run.id, run);
-      page_token = page.next_page_token ?? undefined;
-    } while (page_token && runs.size < RUNS_MAX);
-  }
-  return [...runs.values()].slice(0, RUNS_MAX);
+function Progress({ change, isPlanned }: { change: BulkChange; isPlanned: boolean }) {
+  const { done, all } = change.progress.value;
+  if (!isPlanned) return <p class="loading">Checking the runs… {all > 0 && `${done} of ${all}`}</p>;
+  return change.changed.length || change.unclear.length ? <p class="hint">{resultOf(change)}</p> : null;
 }
 
-/** The codes of refusals that concern a single run. All others, such as that of an expired API key, concern the remaining runs as well. */
-const REFUSED_BY_RUN = /^HF(2|3003|4007)/;
+/** `a, b and 7 more`. */
+function namesOf(runs: RunSummary[], max: number): string {
+  const names = runs.slice(0, max).map((run) => run.id);
+  return names.join(', ') + (runs.length > max ? ` and ${formatNumber(runs.length - max)} more` : '');
+}
 
-/** Returns how many runs stayed as they were. */
-async function changeEach(
-  ids: string[],
-  change: (id: string) => Promise<unknown>,
-  onProgress: (done: number) => void,
-): Promise<number> {
-  let [next, done, unchanged] = [0, 0, 0];
-  const changeRemaining = async () => {
-    while (next < ids.length) {
-      const id = ids[next++] as string;
-      try {
-        await change(id);
-      } catch (error) {
-        if (!(error instanceof ApiError && REFUSED_BY_RUN.test(error.code))) {
-          next = ids.length;
-          throw error;
-        }
-        unchanged++;
-      }
-      onProgress(++done);
-    }
-  };
-  await Promise.all(Array.from({ length: CONCURRENT_CHANGES }, changeRemaining));
-  return unchanged;
+function resultOf({ action, changed, remaining, unclear, leftOut }: BulkChange): string {
+  const sentences = [`${ACTIONS[action].pastTense} ${countOf(changed)}.`];
+  if (remaining.length) sentences.push(`${plural(remaining.length, 'run remains', 'runs remain')}.`);
+  if (unclear.length) sentences.push(`There was no clear answer for ${namesOf(unclear, NAMED_MAX)}.`);
+  for (const { about, runs } of [...leftOut.values()].slice(-3))
+    sentences.push(`Left out ${namesOf([...runs], 3)}: ${about.message}.`);
+  return sentences.join(' ');
 }

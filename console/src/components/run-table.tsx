@@ -4,6 +4,7 @@ import { RUN_DETAILS } from '../api/refresh';
 import type { Params, RunSummary } from '../api/types';
 import { useRead } from '../api/use-read';
 import { runHref } from '../lib/filters';
+import { shownStatus } from '../lib/status';
 import { capitalize } from '../lib/text';
 import { versionOf } from '../lib/versions';
 import { StatusBadge } from './badge';
@@ -13,15 +14,24 @@ import { type Column, type RowGroup, Table } from './table';
 import { Ago, Duration } from './time';
 
 const COLUMNS: Column<RunSummary>[] = [
-  { name: 'Status', cell: (run) => <StatusBadge status={run.status} /> },
-  { name: 'Run', cell: (run) => <RunLink id={run.id} /> },
+  { name: 'Status', kind: 'run-status', cell: (run) => <StatusBadge status={shownStatus(run)} /> },
+  { name: 'Run', kind: 'run-id', cell: (run) => <RunLink id={run.id} /> },
   {
     name: 'Status detail',
     kind: 'long',
     cell: (run) => <p class="detail">{capitalize(run.sentence ?? '')}</p>,
   },
-  { name: 'Workflow', kind: 'wide faint', cell: versionOf },
-  { name: 'Started', kind: 'number', cell: (run) => <Ago at={run.started} /> },
+  { name: 'Workflow', kind: 'run-workflow wide faint', cell: versionOf },
+  {
+    name: 'Started',
+    kind: 'number',
+    // The link that covers the row would hide the tooltip with the exact time.
+    cell: (run) => (
+      <a class="above" href={runHref(run.id)} tabIndex={-1}>
+        <Ago at={run.started} />
+      </a>
+    ),
+  },
   {
     name: 'Duration',
     kind: 'number wide faint',
@@ -33,10 +43,13 @@ interface Props {
   caption: string;
   runs: RunSummary[] | RowGroup<RunSummary>[];
   empty?: string | undefined;
+  /** A column before the others. */
+  first?: Column<RunSummary>;
 }
 
-export function RunTable({ runs, ...props }: Props) {
-  return <Table kind="runs" columns={COLUMNS} rows={runs} keyOf={(run) => run.id} {...props} />;
+export function RunTable({ runs, first, ...props }: Props) {
+  const columns = first ? [first, ...COLUMNS] : COLUMNS;
+  return <Table kind="runs" columns={columns} rows={runs} keyOf={(run) => run.id} {...props} />;
 }
 
 interface SectionProps {

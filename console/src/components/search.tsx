@@ -1,33 +1,25 @@
-/**
- * The search field for runs. A whole ID opens its run. Part of an ID or an attribute lists all matching runs; on the list itself, this
- * happens while the user types.
- */
-import { useEffect, useRef } from 'preact/hooks';
+/** The search field for runs. A whole ID opens its run. Anything else becomes a filter of the list. */
 import { useLocation } from 'preact-iso/router';
 import { read } from '../api/client';
 import { pathOf } from '../lib/base-path';
-import { filtersFrom, parseSearch, runHref, runsHref } from '../lib/filters';
+import { type Filters, filtersFrom, parseSearch, runHref, runsHref, withFilters } from '../lib/filters';
+
+/** The filters in the address of the page. The router itself keeps only one value of each name. */
+export function useFilters(): Filters {
+  const { path, url } = useLocation();
+  return pathOf(path) === '/runs' ? filtersFrom(new URL(url, location.href).search) : {};
+}
 
 export function Search() {
-  const { route, path, query } = useLocation();
-  const isOnList = pathOf(path) === '/runs';
-  const filters = isOnList ? filtersFrom(query) : {};
-  const field = useRef<HTMLInputElement>(null);
-  const text = filters.attribute || filters.find || '';
-  useEffect(() => {
-    // Does not change the field while the user types.
-    if (field.current && field.current !== document.activeElement) field.current.value = text;
-  }, [text]);
+  const { route } = useLocation();
+  const filters = useFilters();
   const submit = async (event: SubmitEvent) => {
     event.preventDefault();
     const form = event.target as HTMLFormElement;
-    const id = String(new FormData(form).get('find')).trim();
-    if (await exists(id)) {
-      form.reset();
-      route(runHref(id));
-    } else route(runsHref({ ...filters, ...parseSearch(id) }));
+    const text = String(new FormData(form).get('find')).trim();
+    form.reset();
+    route((await exists(text)) ? runHref(text) : runsHref(withFilters(filters, [parseSearch(text)])));
   };
-  const filter = (text: string) => isOnList && route(runsHref({ ...filters, ...parseSearch(text) }), true);
   return (
     <form class="search" role="search" onSubmit={submit}>
       <input
@@ -39,8 +31,6 @@ export function Search() {
         placeholder="Find a run"
         autocomplete="off"
         spellcheck={false}
-        ref={field}
-        onInput={(event) => filter(event.currentTarget.value)}
       />
       <kbd aria-hidden="true">/</kbd>
     </form>

@@ -14,16 +14,21 @@ export function pathOf(address: string): string {
   return address.slice(PREFIX.length) || '/';
 }
 
-/** Fills in the path, as in `/runs/{id}`, and puts all other values into the query. Empty values and `false` are left out. */
+/**
+ * Fills in the path, as in `/runs/{id}`, and puts all other values into the query. An array repeats its parameter. Empty values and
+ * `false` are left out.
+ */
 export function pathWith(template: string, params: object): string {
   let path = template;
   const query = new URLSearchParams();
   for (const [name, value] of Object.entries(params)) {
     if (path.includes(`{${name}}`)) path = path.replace(`{${name}}`, segment(String(value)));
-    else if (value != null && value !== '' && value !== false) query.set(name, String(value));
+    else for (const item of [value].flat().filter(isSet)) query.append(name, String(item));
   }
   return query.size ? `${path}?${query}` : path;
 }
+
+const isSet = (value: unknown) => value != null && value !== '' && value !== false;
 
 /** Browsers take `.` and `..` for relative paths, even if they are escaped. So a space follows them, which nodes ignore. */
 function segment(value: string): string {

@@ -1,53 +1,120 @@
 /** The filters of the list of runs. They are part of the page's address, so a link to a list shows the same runs. */
-import type { RunSummary, Status } from '../api/types';
+import type { Params, Status } from '../api/types';
 import { href, pathWith } from './base-path';
 import type { JsonText } from './json';
-import { isStatus } from './status';
-import { joined } from './text';
+import { isStatus, STUCK_STATUSES } from './status';
 
+type StatusFilter = Status | 'stuck';
+
+/** The names are those of the API. A run needs one of the statuses, and all of the attributes. */
 export interface Filters {
-  status?: Status | 'stuck' | undefined;
-  workflow?: string | undefined;
-  version?: number | undefined;
+  status?: StatusFilter | StatusFilter[];
+  activity?: 'retrying';
+  workflow?: string;
+  version?: number;
+  step?: string;
+  code?: string;
+  /** The key of a row of causes. */
+  cause?: string;
   /** Such as `customer=ada`. */
-  attribute?: string | undefined;
-  /** Part of an ID. */
-  find?: string | undefined;
+  attribute?: string | string[];
+  /** Times are those of RFC 3339, or such as `1h ago`. */
+  started_after?: string;
+  started_before?: string;
+  ended_after?: string;
+  ended_before?: string;
+  /** A part of the ID or of the error message. */
+  text?: string;
 }
 
-export function filtersFrom(query: Record<string, string | undefined>): Filters {
-  const { status, workflow, version, attribute, find } = query;
+export type FilterName = keyof Filters;
+/** One value of a filter, as in an address. */
+export type Filter = [name: FilterName, value: string];
+
+/** In the order in which addresses and the page have them. */
+const NAMES: FilterName[] = [
+  'status',
+  'activity',
+  'workflow',
+  'version',
+  'step',
+  'code',
+  'cause',
+  'attribute',
+  'started_after',
+  'started_before',
+  'ended_after',
+  'ended_before',
+  'text',
+];
+
+/** Reads the query of an address. Released addresses have `find` for `text`. */
+export function filtersFrom(search: string | string[][]): Filters {
+  const query = new URLSearchParams(search);
+  const all = (name: string) => [...new Set(query.getAll(name))].filter(Boolean);
+  const last: Filters = Object.fromEntries(NAMES.map((name) => [name, all(name).at(-1)]));
+  const version = Number(last.version);
   return {
-    status: status === 'stuck' || isStatus(status) ? status : undefined,
-    workflow,
-    version: workflow && Number(version) > 0 ? Number(version) : undefined,
-    attribute,
-    find,
+    ...last,
+    status: all('status').filter((status) => status === 'stuck' || isStatus(status)) as StatusFilter[],
+    activity: last.activity === 'retrying' ? last.activity : undefined,
+    version: last.workflow && version > 0 ? version : undefined,
+    attribute: all('attribute'),
+    text: last.text ?? all('find').at(-1),
   };
 }
 
-export function runsHref(filters: Filters): string {
-  return href(pathWith('/runs', filters));
+export function eachFilter(filters: Filters): Filter[] {
+  return NAMES.flatMap((name) =>
+    [filters[name]].flat().flatMap((value): Filter[] => (value ? [[name, String(value)]] : [])),
+  );
 }
 
-/** The filters for people, such as `status paused · workflow order`. */
-export function describeFilters({ status, workflow, version, attribute, find }: Filters): string {
-  const filters = joined([
-    status && `status ${status}`,
-    workflow && `workflow ${workflow}`,
-    version !== undefined && `version ${version}`,
-    attribute,
-    find && `ID with ${find}`,
-  ]);
-  return filters || 'none, so these are all open runs';
+/** A filter takes the place of this other one, because hardly any run would match both. */
+const REPLACES: Partial<Record<FilterName, FilterName>> = {
+  workflow: 'version',
+  status: 'activity',
+  activity: 'status',
+};
+
+/** Statuses and attributes are added. Other filters replace those of their name. */
+export function withFilters(filters: Filters, added: Filter[]): Filters {
+  const kept = eachFilter(filters).filter(([name]) => !added.some(([other]) => REPLACES[other] === name));
+  return filtersFrom([...kept, ...added]);
+}
+
+export function withoutFilter(filters: Filters, [name, value]: Filter): Filters {
+  return filtersFrom(eachFilter(filters).filter((other) => other[0] !== name || other[1] !== value));
+}
+
+export function runsHref(filters: Filters): string {
+  return href(pathWith('/runs', filtersFrom(eachFilter(filters))));
+}
+
+/** Empty if the runs may have any status. */
+export function statusesOf({ status = [] }: Filters): Status[] {
+  return [...new Set([status].flat().flatMap((one) => (one === 'stuck' ? STUCK_STATUSES : [one])))];
+}
+
+/** The parameters of the API for these filters. */
+export function queryOf(filters: Filters): Params<'get', '/runs'> {
+  return { ...filters, status: statusesOf(filters) } as never;
+}
+
+const DATE = { dateStyle: 'medium', timeStyle: 'short' } satisfies Intl.DateTimeFormatOptions;
+
+/** A filter for people, such as `status failed` or `ended after 1h ago`. */
+export function labelOf([name, value]: Filter): string {
+  if (name === 'attribute') return value;
+  if (name === 'activity') return `status ${value}`;
+  if (name === 'text') return `ID or error with “${value}”`;
+  if (name === 'status') return `status ${value.replace('_', ' ')}`;
+  const isDate = name.includes('_') && /^\d{4}-/.test(value) && Date.parse(value);
+  return `${name.replace('_', ' ')} ${isDate ? new Date(value).toLocaleString('en-GB', DATE) : value}`;
 }
 
 export function runHref(id: string): string {
   return href(pathWith('/runs/{id}', { id }));
-}
-
-export function hasIdLike(run: RunSummary, find: string | undefined): boolean {
-  return !find || run.id.toLowerCase().includes(find.toLowerCase());
 }
 
 /** The filter for an attribute. A string that could be read as a number or a boolean is quoted. */
@@ -64,10 +131,8 @@ function isJson(text: string): boolean {
   }
 }
 
-/** The filter for a search text: an attribute such as `customer=ada`, or else part of an ID. */
-export function parseSearch(text: string): Pick<Filters, 'attribute' | 'find'> {
+/** The filter for a search text: an attribute such as `customer=ada`, or else a text. */
+export function parseSearch(text: string): Filter {
   const trimmed = text.trim();
-  return /^[^=]+=./.test(trimmed)
-    ? { attribute: trimmed, find: undefined }
-    : { attribute: undefined, find: trimmed };
+  return [/^[^=]+=./.test(trimmed) ? 'attribute' : 'text', trimmed];
 }
