@@ -97,7 +97,8 @@ export class BulkChange {
     const query = { ...queryOf({ ...this.filters, status }), page_size: RUNS_MAX };
     const { runs, next_page_token } = await readRuns(query, () => !this.isStopped);
     this.isCut = !!next_page_token;
-    return runs;
+    // This saves a request for each healthy run.
+    return runs.filter((run) => this.action !== 'retry' || run.retrying || run.status === 'paused');
   }
 
   private async effectsOn(run: RunSummary): Promise<Effect[]> {
@@ -124,7 +125,12 @@ export class BulkChange {
 
   private leaveOut(run: RunSummary, why: LeftOut) {
     // Each workflow needs a deploy of its own, and messages of the API name their run.
-    addTo(this.leftOut, why.needsDeploy ? run.workflow : why.message.replace(` ${run.id} `, ' '), why, run);
+    addTo(
+      this.leftOut,
+      why.needsDeploy ? run.workflow : why.message.replaceAll(` ${run.id} `, ' '),
+      why,
+      run,
+    );
   }
 
   /** Takes the runs from the queue, a few at a time. It throws the first error that concerns all runs, once no request is on its way. */

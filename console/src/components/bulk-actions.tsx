@@ -135,7 +135,16 @@ function resultOf({ action, changed, remaining, unclear, leftOut }: BulkChange):
   const sentences = [`${ACTIONS[action].pastTense} ${countOf(changed)}.`];
   if (remaining.length) sentences.push(`${plural(remaining.length, 'run remains', 'runs remain')}.`);
   if (unclear.length) sentences.push(`There was no clear answer for ${namesOf(unclear, NAMED_MAX)}.`);
-  for (const { about, runs } of [...leftOut.values()].slice(-3))
-    sentences.push(`Left out ${namesOf([...runs], 3)}: ${about.message}.`);
+  const groups = [...leftOut.values()];
+  if (groups.length > 3)
+    sentences.push(
+      `Left out ${namesOf(
+        groups.flatMap(({ runs }) => [...runs]),
+        3,
+      )}.`,
+    );
+  else
+    for (const { about, runs } of groups)
+      sentences.push(`Left out ${namesOf([...runs], 3)}: ${about.message}.`);
   return sentences.join(' ');
 }

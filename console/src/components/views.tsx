@@ -7,6 +7,10 @@ import { preference } from './preference';
 
 /** Stored as a query, in which each name has the query of its filters. */
 const stored = preference('views', '');
+// Otherwise, this tab would overwrite the views that another one has saved.
+addEventListener('storage', ({ key, newValue }) => {
+  if (key === 'holdfast.views') stored.value = newValue ?? '';
+});
 
 /** Without filters, the view is deleted. */
 function store(name: string, filters?: Filters) {
@@ -41,7 +45,7 @@ export function Views({ filters }: { filters: Filters }) {
   return (
     <nav class="views" aria-label="Views">
       {views.map((view) => (
-        <a key={view.name} class="filter" href={view.address} aria-current={view === current}>
+        <a key={view.name} href={view.address} aria-current={view === current}>
           {view.name}
         </a>
       ))}
