@@ -3,10 +3,13 @@
 //! Each run is changed under an id that follows from the id of the batch. A batch that is repeated therefore continues
 //! where it stopped, and changes nothing twice. It stores nothing itself.
 
+use std::collections::HashSet;
+
 use futures::{Stream, StreamExt, stream};
+use holdfast_proto::{codes, v1};
 
 use crate::{
-    client::{Client, Run, Runs},
+    client::{Client, RestartFrom, Run, Runs},
     debug::show_fields,
     error::ClientError,
     status::Status,
@@ -29,6 +32,30 @@ pub enum Each {
     Signal(String, serde_json::Value),
     /// Sends the run a signal with this name and JSON text.
     SignalText(String, String),
+    /// Pauses the run, for this reason.
+    Pause(String),
+    /// Restarts a finished run from what has failed, as [`Run::restart_from_failure`] does.
+    RestartFromFailure,
+    /// Restarts a finished run from this step, as [`Run::restart_from`] does.
+    RestartFrom(String),
+    /// Restarts a finished run from its beginning, as [`Run::restart`] does.
+    Restart,
+}
+
+impl Each {
+    fn restart_point(&self) -> Option<RestartFrom<'_>> {
+        match self {
+            Self::RestartFromFailure => Some(RestartFrom::Failure),
+            Self::RestartFrom(step) => Some(RestartFrom::Step(step)),
+            Self::Restart => Some(RestartFrom::Beginning),
+            Self::Cancel(_)
+            | Self::Resume(_)
+            | Self::Retry(_)
+            | Self::Signal(..)
+            | Self::SignalText(..)
+            | Self::Pause(_) => None,
+        }
+    }
 }
 
 /// One change of many runs. See [`Client::batch`].
@@ -69,6 +96,10 @@ impl Batch {
     pub fn fits(&self, status: Status) -> bool {
         match self.each {
             Each::Resume(_) => matches!(status, Status::Paused | Status::Quarantined),
+            Each::Pause(_) => {
+                !status.is_final() && !matches!(status, Status::Paused | Status::Quarantined)
+            }
+            Each::RestartFromFailure | Each::RestartFrom(_) | Each::Restart => status.is_final(),
             Each::Cancel(_) | Each::Retry(_) | Each::Signal(..) | Each::SignalText(..) => {
                 !status.is_final()
             }
@@ -77,27 +108,53 @@ impl Batch {
 
     /// Returns the ids of the runs in a list that the change makes sense for, up to this number.
     ///
+    /// A restart selects only runs that have failed or timed out, unless the list is limited to other statuses. It leaves
+    /// out a child whose parent it selects, because the parent starts its child again.
+    ///
     /// # Errors
-    /// Returns `Refused` if the list is limited to a workflow or a parent with an empty name, since that would select
+    /// Returns `Refused` if the list is limited by an empty name, to no statuses or to version 0, since that would select
     /// all runs. Otherwise returns the errors of [`Runs::page`].
     pub async fn find(&self, runs: Runs, at_most: usize) -> Result<Vec<String>, ClientError> {
         if runs.has_empty_filter() {
             return Err(ClientError::Refused {
                 code: "HF3002".to_owned(),
-                message: "the name of the workflow or of the parent is empty, which would select all runs; leave the filter out if you mean them"
+                message: "the name of the workflow or of the parent is empty, no status is given, or the version is 0, which would select all runs; leave the filter out if you mean them"
                     .to_owned(),
             });
         }
+        let is_restart = self.each.restart_point().is_some();
+        let needs_failure = is_restart && !runs.has_status_filter();
         let mut runs = runs.page_size(500);
-        let mut found = Vec::new();
-        while found.len() < at_most
+        if needs_failure {
+            runs = runs.statuses([Status::Failed, Status::TimedOut]);
+        }
+        let (mut found, mut ids) = (Vec::new(), HashSet::new());
+        // A parent is older than its children, so a restart has to read the list to its end.
+        while (is_restart || found.len() < at_most)
             && let Some(page) = runs.page().await?
         {
             let fitting = page.into_iter().filter(|run| self.fits(run.status));
-            found.extend(fitting.map(|run| run.id));
+            for run in fitting.filter(|run| ids.insert(run.id.clone())) {
+                found.push((run.id, run.parent.filter(|_| is_restart)));
+            }
         }
-        found.truncate(at_most);
-        Ok(found)
+        found.retain(|(_, parent)| parent.as_ref().is_none_or(|parent| !ids.contains(parent)));
+        Ok(found.into_iter().take(at_most).map(|(id, _)| id).collect())
+    }
+
+    /// Says for each of these runs what its restart would repeat, or why it would be refused, and changes nothing. The
+    /// stream is empty if the change is not a restart.
+    pub fn preview_restarts(
+        &self,
+        runs: Vec<String>,
+    ) -> impl Stream<Item = (String, Result<v1::RestartPreview, ClientError>)> + Unpin {
+        let from = self.each.restart_point();
+        let runs = runs.into_iter().filter_map(move |id| Some((id, from?)));
+        let previews = stream::iter(runs).map(move |(id, from)| async move {
+            let preview = self.client.run_json(&id).preview_restart(from).await;
+            (id, preview)
+        });
+        Box::pin(previews.buffered(AT_ONCE))
     }
 
     /// Changes these runs, several at the same time. The stream returns each run when it is done, with its status
@@ -130,6 +187,33 @@ impl Batch {
                 let run = run(&format!("signal-{name}"));
                 run.signal_text(name, value).send().await
             }
+            Each::Pause(reason) => run("pause").pause(reason).await,
+            Each::RestartFromFailure => {
+                let run = run("restart");
+                verify_knows_failures(&run).await?;
+                status_after(run.restart_from_failure().await?).await
+            }
+            Each::RestartFrom(step) => status_after(run("restart").restart_from(step).await?).await,
+            Each::Restart => status_after(run("restart").restart().await?).await,
         }
+    }
+}
+
+/// A node of an older release would restart the run from its beginning, and repeat all of its effects. A preview succeeds
+/// only if there is none in the cluster.
+async fn verify_knows_failures(run: &Run<serde_json::Value>) -> Result<(), ClientError> {
+    match run.preview_restart(RestartFrom::Failure).await {
+        // This batch may have restarted it before. Otherwise the restart is refused, too.
+        Err(ClientError::Refused { code, .. }) if code == codes::RUN_ENDED.id => Ok(()),
+        preview => preview.map(drop),
+    }
+}
+
+async fn status_after(
+    (run, reply): (Run<serde_json::Value>, v1::StartReply),
+) -> Result<Status, ClientError> {
+    match reply.status() {
+        v1::RunStatus::Unspecified => run.status().await,
+        status => Ok(Status::of(status)),
     }
 }

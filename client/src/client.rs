@@ -14,7 +14,7 @@ mod start;
 
 pub use builder::ClientBuilder;
 pub use run::{RestartFrom, Run};
-pub use runs::{RunSummary, Runs};
+pub use runs::{ListedError, RunSummary, Runs};
 pub use settle::Settle;
 pub use signal::Outgoing;
 pub use start::{Ended, Start};

@@ -267,7 +267,10 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
     }
 
     pub fn store_run(&mut self, run: impl Into<Arc<Run>>) {
-        let run = run.into();
+        let mut run = run.into();
+        if self.level >= levels::THIRD && run.has_outdated_marks() {
+            Arc::make_mut(&mut run).mark_failing(self.now);
+        }
         self.put(Key::Run(run.id.clone()), Row::Run(run));
     }
 
@@ -311,6 +314,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
         let since_start = |due: Timestamp| due.since(run.started);
         let timeout = run.timeout.or(run.due.map(since_start));
         let is_whole = run.folded.first_row == Seq(0);
+        let failed_step = run.failed_step(&end).cloned();
         let restart = RestartData {
             undos: run.undos,
             kept: run.kept,
@@ -329,6 +333,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
             ended: self.now,
             jumped: self.now.since(self.steady_now),
             end,
+            failed_step,
             journal_rows: run.next_seq,
             // After a newer lease, not even a repeat of the old Advance gets its reply.
             last_advance: run

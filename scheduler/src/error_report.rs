@@ -1,51 +1,65 @@
-//! Groups the errors of runs by workflow, step and code.
+//! Groups the errors of runs by their causes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    commands::earlier_failures::first_failure,
+    commands::earlier_failures::{FirstFailure, first_failure},
     ids::{Name, RunId},
-    reply::End,
+    reply::Status,
     rows::{Fault, ReadRows, StatusClass},
     time::Timestamp,
-    values::{
-        run::{FinishedRun, Mode, Run},
-        step::Attempts,
-    },
-    views::{self, AnyRun},
+    values::cause::Cause,
+    views::{self, AnyRun, Filter, RunError},
 };
 
-/// Runs that are checked of each class. That takes about ten milliseconds.
-const RUNS_MAX: usize = 1_000;
-/// The classes of runs that may have errors. A completed one may have failed before a restart.
-const CLASSES: [StatusClass; 6] = [
-    StatusClass::Completed,
-    StatusClass::Live,
-    StatusClass::Paused,
-    StatusClass::Quarantined,
-    StatusClass::Undoing,
-    StatusClass::Failed,
+/// The classes of runs that may have errors, and how many of the newest runs are checked. A thousand take about ten
+/// milliseconds. The first two are empty most of the time, and an outage fills them. A completed run may have failed
+/// before a restart.
+const CLASSES: [(StatusClass, usize); 7] = [
+    (StatusClass::Retrying, 5_000),
+    (StatusClass::Paused, 5_000),
+    (StatusClass::Quarantined, 1_000),
+    (StatusClass::Undoing, 1_000),
+    (StatusClass::Failed, 1_000),
+    (StatusClass::Live, 1_000),
+    (StatusClass::Completed, 1_000),
 ];
 
 /// What the errors of one group have in common.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ErrorKind {
     pub workflow: Name,
-    /// `None` if the workflow code itself failed.
+    /// As in `RunError`. It is not known of an earlier failure.
     pub step: Option<Name>,
-    /// `None` for steps that are still retried, which have only a message.
-    pub code: Option<String>,
+    pub subject: Subject,
 }
 
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Subject {
+    /// Errors that runs have now, or have ended with.
+    Cause(Cause),
+    /// The code with which runs had failed before they were restarted.
+    EarlierFailure(String),
+}
+
+/// The counts are those of runs, however many steps of a run have this error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ErrorGroup {
+    /// `None` as long as no step has failed for good.
+    pub code: Option<String>,
     /// The newest message.
     pub message: String,
     pub count: u64,
-    /// The number of errors in runs that have not ended.
+    /// Runs that have not ended.
     pub open: u64,
+    pub retrying: u64,
+    pub paused: u64,
+    pub quarantined: u64,
+    pub failed: u64,
     pub first: Timestamp,
     pub last: Timestamp,
+    /// The earliest retry that waits for its time.
+    pub next_try: Option<Timestamp>,
     /// The run with the newest error.
     pub example: RunId,
 }
@@ -54,44 +68,33 @@ pub struct ErrorGroup {
 pub struct ErrorReport {
     pub groups: BTreeMap<ErrorKind, ErrorGroup>,
     pub checked_runs: u64,
-    /// Whether there are older runs that were not checked.
+    /// Whether older runs that were not checked may have errors.
     pub has_more: bool,
 }
 
 impl ErrorReport {
-    /// Checks the newest runs of one workflow, or of all.
-    pub fn read<R: ReadRows + ?Sized>(rows: &R, workflow: Option<&Name>) -> Result<Self, Fault> {
-        let is_selected = |name: &Name| workflow.is_none_or(|selected| selected == name);
-        let mut report = Self::default();
-        for class in CLASSES {
-            let ids = views::newest_of_class(rows, class, RUNS_MAX)?;
-            // The newest completed runs are an addition: no error in the others needs attention.
-            let counts = class != StatusClass::Completed;
-            report.has_more |= counts && ids.len() == RUNS_MAX;
+    /// Checks the newest runs. Of the filter, only the workflow and the reader count.
+    pub fn read<R: ReadRows + ?Sized>(rows: &R, filter: &Filter) -> Result<Self, Fault> {
+        let has_retrying_index = views::has_retrying_index(rows)?;
+        let (mut report, mut checked) = (Self::default(), BTreeSet::new());
+        for (class, max) in CLASSES {
+            let mut ids = views::newest_of_class(rows, class, max + 1)?;
+            // Earlier failures are an addition, because they need no attention.
+            let is_addition =
+                class == StatusClass::Completed || class == StatusClass::Live && has_retrying_index;
+            report.has_more |= !is_addition && ids.len() > max;
+            ids.truncate(max);
+            ids.retain(|id| checked.insert(id.clone()));
             for id in ids {
-                let Some(run) = views::run(rows, &id)? else {
+                report.checked_runs += u64::from(class != StatusClass::Completed);
+                let run = views::run(rows, &id)?;
+                let Some(run) = run.filter(|run| filter.has_workflow(run.workflow())) else {
                     continue;
                 };
-                report.checked_runs += u64::from(counts);
-                let workflow = match &run {
-                    AnyRun::Live(run) => &run.workflow,
-                    AnyRun::Final(run) => &run.workflow,
-                };
-                if !is_selected(workflow) {
-                    continue;
+                if let Some(failure) = first_failure(rows, &run)? {
+                    report.add_earlier_failure(&id, &run, failure);
                 }
-                if let Some(first) = first_failure(rows, &run)? {
-                    let kind = ErrorKind {
-                        workflow: workflow.clone(),
-                        step: None,
-                        code: Some(first.code),
-                    };
-                    report.add(kind, error(&first.message, &id, first.restarted, false));
-                }
-                match &run {
-                    AnyRun::Live(run) => report.add_open_run(run),
-                    AnyRun::Final(run) => report.add_finished_run(run),
-                }
+                report.add_run(&id, &run, filter.reader.hides_quotes);
             }
         }
         Ok(report)
@@ -106,54 +109,39 @@ impl ErrorReport {
         }
     }
 
-    fn add_open_run(&mut self, run: &Run) {
-        for (_, step) in run.steps() {
-            self.add_attempts(run, step.handler_name(), &step.attempts);
-        }
-        for undo in &run.undos {
-            if let Some(attempts) = &undo.attempts {
-                self.add_attempts(run, &undo.undo, attempts);
-            }
-        }
-        let (code, message) = match &run.mode {
-            Mode::Quarantined { evidence, .. } => (None, evidence),
-            Mode::Undoing {
-                end: End::Failed { code, message },
-            } => (Some(code.clone()), message),
-            Mode::Undoing { .. } | Mode::Paused { .. } | Mode::Live | Mode::Scheduled { .. } => {
-                return;
-            }
-        };
-        let kind = ErrorKind {
-            workflow: run.workflow.clone(),
-            step: None,
-            code,
-        };
-        self.add(kind, error(message, &run.id, run.started, true));
-    }
-
-    fn add_attempts(&mut self, run: &Run, step: &Name, attempts: &Attempts) {
-        if attempts.last_error.is_empty() {
-            return;
-        }
-        let kind = ErrorKind {
-            workflow: run.workflow.clone(),
-            step: Some(step.clone()),
-            code: None,
-        };
-        let at = attempts.state.since().unwrap_or(run.started);
-        self.add(kind, error(&attempts.last_error, &run.id, at, true));
-    }
-
-    fn add_finished_run(&mut self, run: &FinishedRun) {
-        if let End::Failed { code, message } = &run.end {
+    fn add_run(&mut self, id: &RunId, run: &AnyRun, hides_quotes: bool) {
+        let mut of_run = Self::default();
+        for error in views::errors(run, hides_quotes) {
             let kind = ErrorKind {
-                workflow: run.workflow.clone(),
-                step: None,
-                code: Some(code.clone()),
+                workflow: run.workflow().clone(),
+                step: error.step.clone(),
+                subject: Subject::Cause(error.cause),
             };
-            self.add(kind, error(message, &run.id, run.ended, false));
+            of_run.add(kind, ErrorGroup::of(id, error));
         }
+        let is = |status| u64::from(run.status() == status);
+        for (kind, group) in of_run.groups {
+            let group = ErrorGroup {
+                count: 1,
+                open: u64::from(matches!(run, AnyRun::Live(_))),
+                retrying: group.retrying.min(1),
+                paused: is(Status::Paused),
+                quarantined: is(Status::Quarantined),
+                failed: is(Status::Failed),
+                ..group
+            };
+            self.add(kind, group);
+        }
+    }
+
+    fn add_earlier_failure(&mut self, id: &RunId, run: &AnyRun, failure: FirstFailure) {
+        let kind = ErrorKind {
+            workflow: run.workflow().clone(),
+            step: None,
+            subject: Subject::EarlierFailure(failure.code.clone()),
+        };
+        let group = ErrorGroup::new(id, Some(failure.code), failure.message, failure.restarted);
+        self.add(kind, group);
     }
 
     fn add(&mut self, kind: ErrorKind, group: ErrorGroup) {
@@ -161,23 +149,46 @@ impl ErrorReport {
             self.groups.insert(kind, group);
             return;
         };
+        known.code = known.code.take().or(group.code);
         known.count += group.count;
         known.open += group.open;
+        known.retrying += group.retrying;
+        known.paused += group.paused;
+        known.quarantined += group.quarantined;
+        known.failed += group.failed;
         known.first = known.first.min(group.first);
+        known.next_try = known.next_try.into_iter().chain(group.next_try).min();
         if group.last > known.last {
             (known.last, known.message, known.example) = (group.last, group.message, group.example);
         }
     }
 }
 
-/// A group with a single error.
-fn error(message: &str, run: &RunId, at: Timestamp, is_open: bool) -> ErrorGroup {
-    ErrorGroup {
-        message: message.to_owned(),
-        count: 1,
-        open: u64::from(is_open),
-        first: at,
-        last: at,
-        example: run.clone(),
+impl ErrorGroup {
+    /// A group with a single error.
+    fn new(run: &RunId, code: Option<String>, message: String, at: Timestamp) -> Self {
+        Self {
+            code,
+            message,
+            count: 1,
+            open: 0,
+            retrying: 0,
+            paused: 0,
+            quarantined: 0,
+            failed: 0,
+            first: at,
+            last: at,
+            next_try: None,
+            example: run.clone(),
+        }
+    }
+
+    fn of(run: &RunId, error: RunError) -> Self {
+        Self {
+            retrying: u64::from(error.is_retried),
+            first: error.first,
+            next_try: error.next_try,
+            ..Self::new(run, error.code, error.message, error.last)
+        }
     }
 }

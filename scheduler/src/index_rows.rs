@@ -64,6 +64,7 @@ fn index_run<R: Rows>(
         index_new_run(context, run);
     }
     index_questions(context, change);
+    index_retrying(context, before, after);
     let attributes = after.map(|run| &run.attributes);
     let attributes = attributes.or(finished.map(|finished| &finished.attributes));
     if let (Some(before), Some(attributes)) = (before, attributes) {
@@ -271,6 +272,30 @@ fn index_status<R: Rows>(
     if let Some(class) = new_class {
         context.put(Key::ByClass(class, started, run.id.clone()), Row::Mark);
     }
+}
+
+fn index_retrying<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    before: Option<&Run>,
+    after: Option<&Run>,
+) {
+    let (before, after) = (before.and_then(retrying_key), after.and_then(retrying_key));
+    if before == after {
+        return;
+    }
+    if let Some(key) = before {
+        context.delete(key);
+    }
+    if let Some(key) = after {
+        context.put(key, Row::Mark);
+    }
+}
+
+/// The key under which a run is found while it is retrying.
+pub fn retrying_key(run: &Run) -> Option<Key> {
+    let started = NewestFirst::from_time(run.started);
+    run.is_indexed_as_retrying()
+        .then(|| Key::ByClass(StatusClass::Retrying, started, run.id.clone()))
 }
 
 fn index_new_run<R: Rows>(context: &mut ApplyContext<'_, R>, run: &Run) {

@@ -307,6 +307,7 @@ fn check_run_indexes<R: ReadRows + ?Sized>(
     let mut expected = BTreeSet::new();
     for run in runs {
         expected.extend(index_keys(AnyRun::Live(run.clone()).summary()));
+        expected.extend(index_rows::retrying_key(run));
     }
     let mut found = BTreeSet::new();
     let (name, version) = (Name::from_stored(""), Version(0));

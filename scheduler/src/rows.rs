@@ -161,6 +161,8 @@ pub enum StatusClass {
     Cancelled = 7,
     Terminated = 8,
     TimedOut = 9,
+    /// No status, but runs that are also in `Live` or `Undoing` (`Run::is_indexed_as_retrying`).
+    Retrying = 10,
 }
 
 impl From<Status> for StatusClass {

@@ -8,6 +8,10 @@ mod limits;
 mod open_operations;
 mod open_runs;
 mod questions;
+mod run_counts;
+mod run_errors;
+mod run_filter;
+mod run_indexes;
 mod run_lists;
 mod workflows;
 
@@ -34,11 +38,15 @@ pub use self::{
     open_operations::{ItemCounts, OpenView, attempt_state, open_operations, undo_state},
     open_runs::{open_runs, open_runs_after},
     questions::{QuestionStart, QuestionView, question, questions, questions_of},
-    run_lists::{Filter, PageStart, count_paused, list, list_any},
+    run_counts::{Counter, Counts, EndedCounts, VersionCounts},
+    run_errors::{RunError, errors},
+    run_filter::{ErrorFilter, Filter, Reader, TimeRange},
+    run_lists::{PageStart, count_paused, list, list_any},
     workflows::{MissingWorkflow, WorkflowView, missing_workflows, unknown_workflow, workflows},
 };
 pub(crate) use self::{
     open_operations::{open_step, open_undo},
+    run_indexes::has_retrying_index,
     run_lists::newest_of_class,
 };
 
@@ -90,6 +98,8 @@ impl AnyRun {
                 workflow: run.workflow.clone(),
                 version: run.version,
                 status: run.status(),
+                is_retrying: run.is_retrying(),
+                error: None,
                 started: run.started,
                 starts: run.starts_at(),
                 ended: None,
@@ -103,6 +113,8 @@ impl AnyRun {
                 workflow: run.workflow.clone(),
                 version: run.version,
                 status: run.end.status(),
+                is_retrying: false,
+                error: None,
                 started: run.started,
                 starts: None,
                 ended: Some(run.ended),
@@ -122,6 +134,10 @@ pub struct Summary {
     pub workflow: Name,
     pub version: Version,
     pub status: Status,
+    /// Whether a step or an undo has failed and is retried.
+    pub is_retrying: bool,
+    /// Set only in lists, which know what their reader may see of it.
+    pub error: Option<RunError>,
     /// For a run that has not begun, the time at which it was created.
     pub started: Timestamp,
     /// Set until the start time of a scheduled run.

@@ -1,10 +1,13 @@
 //! `holdfast batch`: applies one change to many runs, after it has counted them and asked for confirmation.
 
+mod restarts;
+
 use std::{collections::HashSet, path::PathBuf, pin::pin};
 
 use clap::builder::{NonEmptyStringValueParser, TypedValueParser};
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 use holdfast::{Client, ClientError, Each, Status};
+use holdfast_proto::codes;
 use serde_json::Value;
 
 use super::{
@@ -41,6 +44,17 @@ pub enum Batch {
         #[command(flatten)]
         selection: Selection,
     },
+    /// Pause runs until they are resumed
+    #[command(
+        after_help = "Examples:\n  holdfast batch pause --activity retrying --step charge-payment --reason 'the bank is down'\n  holdfast batch pause --workflow order --dry-run"
+    )]
+    Pause {
+        /// Stored with the runs
+        #[arg(long, default_value = "", hide_default_value = true)]
+        reason: String,
+        #[command(flatten)]
+        selection: Selection,
+    },
     /// Resume paused and quarantined runs
     #[command(
         after_help = "Examples:\n  holdfast batch resume --workflow order --dry-run\n  holdfast batch resume --status paused --reason 'ERP is back'"
@@ -54,12 +68,27 @@ pub enum Batch {
     },
     /// Retry failed steps now
     #[command(
-        after_help = "Examples:\n  holdfast batch retry --workflow order\n  holdfast batch retry --status paused --step charge-payment"
+        after_help = "Examples:\n  holdfast batch retry --workflow order\n  holdfast batch retry --status paused --step charge-payment",
+        mut_arg("step", |step| step.help("Retry only steps with this name"))
     )]
     Retry {
-        /// Retry only steps with this name
-        #[arg(long, value_parser = NonEmptyStringValueParser::new().try_map(parse::step_name))]
-        step: Option<String>,
+        #[command(flatten)]
+        selection: Selection,
+    },
+    /// Restart runs that have failed or timed out, or those with another --status
+    #[command(
+        after_help = "Examples:\n  holdfast batch restart --attr customer=ada --dry-run\n  holdfast batch restart --step charge-payment --ended-after 2h"
+    )]
+    Restart {
+        /// Repeat only what has failed or was undone [default]
+        #[arg(long, conflicts_with_all = ["from", "from_beginning"])]
+        from_failure: bool,
+        /// Keep the results before the step with this name
+        #[arg(long, value_name = "STEP", conflicts_with = "from_beginning", value_parser = NonEmptyStringValueParser::new().try_map(parse::step_name))]
+        from: Option<String>,
+        /// Keep no results
+        #[arg(long)]
+        from_beginning: bool,
         #[command(flatten)]
         selection: Selection,
     },
@@ -84,10 +113,10 @@ pub struct Selection {
     #[command(flatten)]
     filter: Filter,
     /// All runs, instead of a filter
-    #[arg(long, conflicts_with_all = ["status", "workflow", "attr", "parent"])]
+    #[arg(long)]
     all: bool,
     /// Runs in this file, or - for stdin, one id per line, instead of a filter
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["status", "workflow", "attr", "parent", "all"])]
+    #[arg(long, value_name = "FILE", conflicts_with = "all")]
     runs: Option<PathBuf>,
     /// Maximum number of runs
     #[arg(long, default_value_t = 100_000)]
@@ -110,30 +139,61 @@ impl Selection {
         if self.limit == 0 {
             return Err(Failure::usage("--limit must be at least 1"));
         }
-        if self.all || self.runs.is_some() || !self.filter.is_empty() {
-            return Ok(());
+        let mut filter = self.filter.clone();
+        if verb == "retry" {
+            filter.step = None; // it also says what is retried in the runs
         }
-        Err(Failure::usage(format!(
-            "batch {verb} needs a filter: --workflow, --status, --attr or --parent; or --all for every run"
-        )))
+        let instead = if self.all { "--all" } else { "--runs" };
+        match (self.all || self.runs.is_some(), filter.is_empty()) {
+            (true, false) => Err(Failure::usage(format!(
+                "{instead} cannot be used with a filter; leave out {instead} or {filter}"
+            ))),
+            (false, _) if self.filter.is_empty() => Err(Failure::usage(format!(
+                "batch {verb} needs a filter, such as --workflow, --status, --attr or --parent; or --all for every run"
+            ))),
+            _ => Ok(()),
+        }
     }
 
     /// The filter as it has to be typed.
     fn flags(&self) -> String {
         match &self.runs {
             Some(file) => format!("--runs {}", file.display()),
-            None if self.all => "--all".to_owned(),
+            None if self.filter.is_empty() => "--all".to_owned(),
             None => self.filter.to_string(),
         }
     }
 
     /// The selected runs, and at least one more if there are more than the limit.
-    async fn find(&self, client: &Client, batch: &holdfast::Batch) -> Result<Vec<String>, Failure> {
+    async fn find(
+        &mut self,
+        client: &Client,
+        batch: &holdfast::Batch,
+        verb: &str,
+    ) -> Result<Vec<String>, Failure> {
         if let Some(file) = &self.runs {
             return Ok(without_repeats(ids_in_file(file)?));
         }
+        match self.find_by_filter(client, batch).await {
+            // An older node does not know this filter. A retry names its step, so it changes no other runs without it.
+            Err(error)
+                if is_unknown_call(&error) && verb == "retry" && self.filter.step.is_some() =>
+            {
+                self.filter.step = None;
+                Ok(self.find_by_filter(client, batch).await?)
+            }
+            found => Ok(found?),
+        }
+    }
+
+    async fn find_by_filter(
+        &mut self,
+        client: &Client,
+        batch: &holdfast::Batch,
+    ) -> Result<Vec<String>, ClientError> {
+        self.filter.resolve_types(client).await?;
         let at_most = self.limit.saturating_add(1);
-        Ok(batch.find(self.filter.runs(client), at_most).await?)
+        batch.find(self.filter.runs(client), at_most).await
     }
 }
 
@@ -160,7 +220,24 @@ impl Batch {
         let (verb, change, selection) = match self {
             Self::Cancel { reason, selection } => ("cancel", Each::Cancel(reason), selection),
             Self::Resume { reason, selection } => ("resume", Each::Resume(reason), selection),
-            Self::Retry { step, selection } => ("retry", Each::Retry(step), selection),
+            Self::Pause { reason, selection } => ("pause", Each::Pause(reason), selection),
+            Self::Retry { selection } => {
+                let step = selection.filter.step.clone();
+                ("retry", Each::Retry(step), selection)
+            }
+            Self::Restart {
+                from,
+                from_beginning,
+                selection,
+                ..
+            } => {
+                let change = match from {
+                    Some(step) => Each::RestartFrom(step),
+                    None if from_beginning => Each::Restart,
+                    None => Each::RestartFromFailure,
+                };
+                ("restart", change, selection)
+            }
             Self::Signal {
                 name,
                 payload,
@@ -203,20 +280,19 @@ async fn apply(
     format: Format,
 ) -> Result<(), Failure> {
     selection.check(verb)?;
-    selection.filter.resolve_types(client).await?;
-    let flags = selection.flags();
     let typed_id = selection.id.take();
     let id = typed_id.clone().unwrap_or_else(Client::request_id);
     let batch = client.batch(&id, change);
-    if let Some(status) = selection.filter.status()
-        && !batch.fits(status)
-    {
-        let status = words::status(status);
+    let statuses = &selection.filter.status;
+    if !statuses.is_empty() && !statuses.iter().any(|status| batch.fits(*status)) {
+        let statuses: Vec<String> = statuses.iter().copied().map(words::status).collect();
+        let status = statuses.join(" or ");
         output::eprint(format!("{verb}: not possible for runs that are {status}"));
         print_json(format, Vec::new());
         return Ok(());
     }
-    let mut runs = selection.find(client, &batch).await?;
+    let mut runs = selection.find(client, &batch, verb).await?;
+    let flags = selection.flags();
     let has_more = runs.len() > selection.limit;
     runs.truncate(selection.limit);
     if selection.dry_run && selection.runs.is_some() {
@@ -231,6 +307,9 @@ async fn apply(
     }
     if count == 0 {
         selection.filter.report_unknown_workflow(client).await;
+    }
+    for line in restarts::describe(batch.preview_restarts(runs.clone())).await? {
+        output::eprint(line);
     }
     if count == 0 || selection.dry_run {
         print_json(format, Vec::new());
@@ -375,6 +454,11 @@ fn is_refused_by_run(error: &ClientError) -> bool {
     }
 }
 
+/// Whether a node of an older release may have answered, which does not know a call or a filter.
+fn is_unknown_call(error: &ClientError) -> bool {
+    matches!(error, ClientError::Refused { code, .. } if code == codes::INVALID_INPUT.id)
+}
+
 /// Writes a line such as `2 runs match --workflow order: order-2, order-1`.
 fn describe(runs: &[String], flags: &str) -> String {
     match runs.len() {
@@ -437,13 +521,8 @@ mod tests {
         let advice = how_to_continue(&left, "b1");
         let (_, flags) = advice.split_once("with --runs ").unwrap();
         let (file, _) = flags.split_once(" --id b1 ").unwrap();
-        let command = |filter: &str| {
-            let line =
-                format!("holdfast batch signal reload --limit 4 --id b1 --runs {file}{filter}");
-            Cli::try_parse_from(line.split(' ')).map(drop)
-        };
-        assert!(command("").is_ok());
-        assert!(command(" --workflow order").is_err());
+        let line = format!("holdfast batch signal reload --limit 4 --id b1 --runs {file}");
+        assert!(Cli::try_parse_from(line.split(' ')).is_ok());
         let saved = ids_in_file(Path::new(file)).unwrap();
         std::fs::remove_file(file).unwrap();
         assert_eq!(saved, left);
@@ -464,6 +543,38 @@ mod tests {
         let outcome = record(changes, &progress, interrupted, Format::Table).await;
         assert_eq!(outcome.left(runs.to_vec()), ["order-2"]);
         assert_eq!((outcome.refused, outcome.error.is_some()), (1, true));
+    }
+
+    #[test]
+    fn a_batch_needs_either_a_filter_or_all_runs_or_a_file() {
+        #[derive(Parser)]
+        struct Flags {
+            #[command(flatten)]
+            selection: Selection,
+        }
+        let is_accepted = |verb, flags: &str| {
+            let flags = Flags::try_parse_from([verb].into_iter().chain(flags.split(' ')));
+            flags.is_ok_and(|flags| flags.selection.check(verb).is_ok())
+        };
+        for filter in [
+            "--workflow order",
+            "--ended-after 1h",
+            "--text ada",
+            "--step charge",
+        ] {
+            assert!(is_accepted("cancel", filter), "{filter}");
+            assert!(
+                !is_accepted("cancel", &format!("--all {filter}")),
+                "{filter}"
+            );
+            assert!(
+                !is_accepted("cancel", &format!("--runs ids {filter}")),
+                "{filter}"
+            );
+        }
+        assert!(!is_accepted("cancel", "--yes"));
+        assert!(is_accepted("retry", "--all --step charge"));
+        assert!(is_accepted("retry", "--runs ids --step charge"));
     }
 
     #[test]

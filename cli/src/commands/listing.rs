@@ -1,13 +1,17 @@
 //! Filters and limits that commands for lists and batches share.
 
-use std::{fmt, io::IsTerminal};
+use std::{fmt, io::IsTerminal, time::SystemTime};
 
-use clap::builder::NonEmptyStringValueParser;
+use clap::{
+    builder::{NonEmptyStringValueParser, TypedValueParser},
+    value_parser,
+};
 use holdfast::{Attribute, Client, ClientError, Runs, Status, wire};
 
 use crate::{
-    json, output,
-    parse::{self, NamedAttribute},
+    json,
+    output::{self, shell_word},
+    parse::{self, NamedAttribute, Since},
     words,
 };
 
@@ -18,32 +22,108 @@ const PAGE_SIZE_MAX: usize = 500;
 const WORKFLOWS_LISTED_MAX: usize = 10;
 
 /// Which runs. Empty values are refused, because an unset shell variable must not select all runs.
-#[derive(clap::Args)]
+#[derive(Clone, clap::Args)]
 pub struct Filter {
-    /// Only runs with this status
-    #[arg(long, value_parser = parse::status)]
-    status: Option<Status>,
+    /// Only runs with this status (repeatable)
+    #[arg(long, value_delimiter = ',', value_parser = parse::status)]
+    pub status: Vec<Status>,
+    /// Only runs in which a step has failed and is retried
+    #[arg(long, value_parser = ["retrying"])]
+    activity: Option<String>,
     /// Only runs of this workflow
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     workflow: Option<String>,
+    /// Only runs of this version of the workflow
+    #[arg(long, requires = "workflow", value_parser = value_parser!(u32).range(1..))]
+    version: Option<u32>,
     /// Only runs with this attribute, e.g. customer=ada (repeatable)
     #[arg(long, value_parser = parse::attribute)]
     attr: Vec<NamedAttribute>,
     /// Only the children of this run
     #[arg(long, value_name = "RUN", value_parser = NonEmptyStringValueParser::new())]
     parent: Option<String>,
+    /// Only runs in which this step fails, or that it has let fail
+    #[arg(long, value_parser = NonEmptyStringValueParser::new().try_map(parse::step_name))]
+    pub step: Option<String>,
+    /// Only runs that have failed with this error code
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+    code: Option<String>,
+    /// Only runs whose error has this cause, as in -o json
+    #[arg(long, value_name = "KEY", value_parser = NonEmptyStringValueParser::new())]
+    cause: Option<String>,
+    /// Only runs started since this time, e.g. 24h or 2026-03-01
+    #[arg(long, value_name = "TIME", value_parser = past_time)]
+    started_after: Option<PastTime>,
+    /// Only runs started before this time
+    #[arg(long, value_name = "TIME", value_parser = past_time)]
+    started_before: Option<PastTime>,
+    /// Only runs ended since this time
+    #[arg(long, value_name = "TIME", value_parser = past_time)]
+    ended_after: Option<PastTime>,
+    /// Only runs ended before this time
+    #[arg(long, value_name = "TIME", value_parser = past_time)]
+    ended_before: Option<PastTime>,
+    /// Only runs with this text in their id or error message
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+    text: Option<String>,
 }
 
+#[derive(Clone)]
+struct PastTime {
+    typed: String,
+    time: Since,
+}
+
+fn past_time(text: &str) -> Result<PastTime, String> {
+    let typed = text.to_owned();
+    parse::since(text).map(|time| PastTime { typed, time })
+}
+
+/// Adds a filter to a list.
+type AddFilter<T> = fn(Runs, T) -> Runs;
+
 impl Filter {
-    pub fn is_empty(&self) -> bool {
-        self.status.is_none()
-            && self.workflow.is_none()
-            && self.attr.is_empty()
-            && self.parent.is_none()
+    /// The flags with a text as their value.
+    fn texts(&self) -> impl Iterator<Item = (&str, &str, AddFilter<&str>)> {
+        let flags: [(_, _, AddFilter<&str>); 7] = [
+            ("activity", &self.activity, |runs, _| runs.retrying()),
+            ("workflow", &self.workflow, Runs::workflow),
+            ("parent", &self.parent, Runs::parent),
+            ("step", &self.step, Runs::step),
+            ("code", &self.code, Runs::code),
+            ("cause", &self.cause, Runs::cause),
+            ("text", &self.text, Runs::text),
+        ];
+        let flags = flags.into_iter();
+        flags.filter_map(|(flag, value, add)| Some((flag, value.as_deref()?, add)))
     }
 
-    pub fn status(&self) -> Option<Status> {
-        self.status
+    /// The flags with a time as their value.
+    fn times(&self) -> impl Iterator<Item = (&str, &PastTime, AddFilter<SystemTime>)> {
+        let flags: [(_, _, AddFilter<SystemTime>); 4] = [
+            ("started-after", &self.started_after, Runs::started_after),
+            ("started-before", &self.started_before, Runs::started_before),
+            ("ended-after", &self.ended_after, Runs::ended_after),
+            ("ended-before", &self.ended_before, Runs::ended_before),
+        ];
+        let flags = flags.into_iter();
+        flags.filter_map(|(flag, value, add)| Some((flag, value.as_ref()?, add)))
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.to_string().is_empty()
+    }
+
+    /// Whether runs are selected by their errors.
+    pub fn is_about_errors(&self) -> bool {
+        let flags = [
+            &self.activity,
+            &self.step,
+            &self.code,
+            &self.cause,
+            &self.text,
+        ];
+        flags.iter().any(|flag| flag.is_some())
     }
 
     /// Says why no run matches if the workflow is unknown. Its name may be misspelt, or have a version as in tables.
@@ -77,19 +157,18 @@ impl Filter {
     }
 
     fn without_attributes(&self, client: &Client) -> Runs {
-        let runs = client.runs();
-        let runs = match self.status {
-            Some(status) => runs.status(status),
-            None => runs,
-        };
-        let runs = match &self.workflow {
-            Some(workflow) => runs.workflow(workflow),
-            None => runs,
-        };
-        match &self.parent {
-            Some(parent) => runs.parent(parent),
-            None => runs,
+        let mut runs = client.runs();
+        if !self.status.is_empty() {
+            runs = runs.statuses(self.status.iter().copied());
         }
+        if let Some(version) = self.version {
+            runs = runs.version(version);
+        }
+        let runs = self
+            .texts()
+            .fold(runs, |runs, (_, text, add)| add(runs, text));
+        self.times()
+            .fold(runs, |runs, (_, at, add)| add(runs, at.time.time()))
     }
 
     /// Uses the alternative of a value, such as a text that looks like a number, if only runs with that one exist. If there
@@ -145,16 +224,19 @@ impl fmt::Display for Filter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let status = self.status.iter();
         let status = status.map(|status| format!("--status {}", json::status(*status)));
-        let workflow = self.workflow.iter();
-        let workflow = workflow.map(|workflow| format!("--workflow {workflow}"));
+        let texts = self.texts().map(|(flag, text, _)| (flag, text));
+        let times = self
+            .times()
+            .map(|(flag, time, _)| (flag, time.typed.as_str()));
+        let others = texts.chain(times);
+        let others = others.map(|(flag, value)| format!("--{flag} {}", shell_word(value)));
+        let version = self.version.map(|version| format!("--version {version}"));
         let attributes = self.attr.iter();
         let attributes = attributes.map(|attribute| format!("--attr {attribute}"));
-        let parent = self.parent.iter();
-        let parent = parent.map(|parent| format!("--parent {parent}"));
         let flags: Vec<String> = status
-            .chain(workflow)
+            .chain(others)
+            .chain(version)
             .chain(attributes)
-            .chain(parent)
             .collect();
         f.write_str(&flags.join(" "))
     }

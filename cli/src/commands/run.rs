@@ -37,7 +37,7 @@ pub enum Run {
     #[command(
         after_help = "Examples:\n  holdfast run list --status paused\n  holdfast run list --workflow order -o jsonl"
     )]
-    List(list::List),
+    List(Box<list::List>),
     /// Show the details of a run
     #[command(
         after_help = "Examples:\n  holdfast run show order-1001\n  holdfast run show order-1001 --journal --payloads"

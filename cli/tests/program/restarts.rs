@@ -126,3 +126,45 @@ async fn a_refunded_charge_is_made_again_and_a_parcel_without_an_answer_keeps_it
     test.call("run restart one --request-id r1")
         .exits_with(0, &["(generation 2)"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_batch_says_what_takes_effect_again_and_restarts_the_failed_runs_of_a_customer() {
+    let (test, _worker) = cluster_with_worker().await;
+    for (run, customer) in [("o1", "ada"), ("o2", "ada"), ("o3", "eve")] {
+        test.call(&format!(
+            "run start order null --id {run} --attr customer={customer}"
+        ))
+        .exits_with(0, &[]);
+        test.wait_status(run, Status::Failed).await;
+    }
+    test.call("run list --step ship --code GAVE_UP --ended-after 1h")
+        .exits_with(0, &["ERROR", "o3", "ship: [GAVE_UP] no answer"]);
+    let batch = "batch restart --attr customer=ada";
+    let effects = [
+        "restart: 2 runs match --attr customer=ada: o2, o1",
+        "charge runs again for 2 runs\n",
+        "ship runs again for 2 runs; in 2 it had no clear answer",
+    ];
+    test.call(&format!("{batch} --dry-run"))
+        .exits_with(0, &effects);
+    test.call(batch).exits_with(2, &effects);
+    assert_eq!(test.records().of("o1", "ship").count(), 1);
+    test.call(&format!("{batch} --from-failure --yes"))
+        .exits_with(0, &["restart: 2 changed, 0 not changed"]);
+    for run in ["o1", "o2"] {
+        test.wait_status(run, Status::Completed).await;
+        assert_eq!(
+            keys(&test.records(), run, "ship").len(),
+            1,
+            "it restarts from the failure"
+        );
+    }
+    test.call(&format!("{batch} --yes"))
+        .exits_with(0, &["restart: no runs match"]);
+    assert_eq!(test.call("run list --status failed -o id").stdout, "o3\n");
+    let twice = "charge runs again for 2 runs; in 2 it had completed";
+    test.call(&format!(
+        "{batch} --status completed --from-beginning --dry-run"
+    ))
+    .exits_with(0, &[twice]);
+}

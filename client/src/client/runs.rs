@@ -5,7 +5,10 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use holdfast_proto::v1::{self, runs_client::RunsClient};
+use holdfast_proto::{
+    codes,
+    v1::{self, runs_client::RunsClient},
+};
 
 use crate::{
     attribute::{self, Attribute},
@@ -20,7 +23,7 @@ use crate::{
 pub struct Runs {
     caller: Caller,
     request: v1::ListRequest,
-    /// A filter was set to an empty text. The cluster then lists all runs.
+    /// A filter was set to an empty text or list. The cluster then lists all runs.
     has_empty_filter: bool,
     is_done: bool,
 }
@@ -56,6 +59,28 @@ pub struct RunSummary {
     pub serial_key: Option<String>,
     /// The priority of the run. See [`Start::priority`](crate::Start::priority).
     pub priority: i32,
+    /// Whether a step or an undo has failed and is retried. That includes the time of its next attempt.
+    pub is_retrying: bool,
+    /// The error that the run has now, or has failed with. Of several, it is one that the filters select.
+    pub error: Option<ListedError>,
+}
+
+/// The error of a run in a list.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct ListedError {
+    /// The step or undo. It is `None` if the workflow function itself failed, or if the run is quarantined.
+    pub step: Option<String>,
+    /// The error code. It is `None` until a step has failed for good.
+    pub code: Option<String>,
+    /// The first 300 bytes of the message.
+    pub message: String,
+    /// The key with which [`Runs::cause`] lists the runs that have the same cause.
+    pub cause: String,
+    /// When the first attempt failed.
+    pub since: SystemTime,
+    /// When the next attempt is made, if it waits for that time.
+    pub next_try: Option<SystemTime>,
 }
 
 impl Runs {
@@ -71,6 +96,83 @@ impl Runs {
     /// Lists only runs with this status.
     pub fn status(mut self, status: Status) -> Self {
         self.request.status = status.to_wire().into();
+        self.with_filter(|filter| filter.statuses.clear())
+    }
+
+    /// Lists only runs with one of these statuses.
+    pub fn statuses(mut self, statuses: impl IntoIterator<Item = Status>) -> Self {
+        let statuses: Vec<Status> = statuses.into_iter().collect();
+        if let [only] = statuses[..] {
+            return self.status(only);
+        }
+        self.has_empty_filter |= statuses.is_empty();
+        self.request.status = v1::RunStatus::Unspecified.into();
+        let statuses = statuses.iter().map(|status| i32::from(status.to_wire()));
+        self.with_filter(|filter| filter.statuses = statuses.collect())
+    }
+
+    pub(crate) fn has_status_filter(&self) -> bool {
+        let filter = self.request.filter.as_ref();
+        self.request.status != 0 || filter.is_some_and(|filter| !filter.statuses.is_empty())
+    }
+
+    /// Lists only runs in which a step or an undo has failed and is retried. That includes the time of its next attempt.
+    pub fn retrying(self) -> Self {
+        self.with_filter(|filter| filter.retrying = true)
+    }
+
+    /// Lists only runs in which this step or undo fails now, or that have failed because of it.
+    pub fn step(self, name: &str) -> Self {
+        self.with_filter(|filter| filter.step = Some(name.to_owned()))
+    }
+
+    /// Lists only runs that have failed with this error code, or that undo their steps before they do.
+    pub fn code(self, code: &str) -> Self {
+        self.with_filter(|filter| filter.code = Some(code.to_owned()))
+    }
+
+    /// Lists only runs whose error has this cause. See [`ListedError::cause`].
+    pub fn cause(self, key: &str) -> Self {
+        self.with_filter(|filter| filter.cause = Some(key.to_owned()))
+    }
+
+    /// Lists only runs that started at this time or later.
+    pub fn started_after(self, time: SystemTime) -> Self {
+        self.with_filter(|filter| filter.started_after_unix_ms = Some(unix_ms(time)))
+    }
+
+    /// Lists only runs that started before this time.
+    pub fn started_before(self, time: SystemTime) -> Self {
+        self.with_filter(|filter| filter.started_before_unix_ms = Some(unix_ms(time)))
+    }
+
+    /// Lists only runs that ended at this time or later.
+    pub fn ended_after(self, time: SystemTime) -> Self {
+        self.with_filter(|filter| filter.ended_after_unix_ms = Some(unix_ms(time)))
+    }
+
+    /// Lists only runs that ended before this time.
+    pub fn ended_before(self, time: SystemTime) -> Self {
+        self.with_filter(|filter| filter.ended_before_unix_ms = Some(unix_ms(time)))
+    }
+
+    /// Lists only runs with this text in their id or error message, in any letter case. If the API key does not permit to
+    /// see payloads, a message is searched up to its first quotation mark.
+    pub fn text(self, text: &str) -> Self {
+        self.with_filter(|filter| filter.text = Some(text.to_owned()))
+    }
+
+    fn with_filter(mut self, change: impl FnOnce(&mut v1::RunFilter)) -> Self {
+        let mut filter = self.request.filter.take().unwrap_or_default();
+        change(&mut filter);
+        self.request.filter = Some(filter).filter(|filter| *filter != v1::RunFilter::default());
+        self
+    }
+
+    /// Lists only runs of this version. It needs [`workflow`](Self::workflow) as well.
+    pub fn version(mut self, version: u32) -> Self {
+        self.request.version = version;
+        self.has_empty_filter |= version == 0;
         self
     }
 
@@ -120,10 +222,11 @@ impl Runs {
         self
     }
 
-    /// Returns the next page, and `None` after the last one.
+    /// Returns the next page, and `None` after the last one. A page may be short or empty although others follow.
     ///
     /// # Errors
-    /// Returns `Unavailable` if no node answers: request the page again then.
+    /// Returns `Unavailable` if no node answers: request the page again then. Returns `Refused` if a filter is invalid,
+    /// or if a node of an older release has answered that does not know it.
     pub async fn page(&mut self) -> Result<Option<Vec<RunSummary>>, ClientError> {
         let page = self.raw_page().await?;
         Ok(page.map(|runs| runs.into_iter().map(summary).collect()))
@@ -132,20 +235,58 @@ impl Runs {
     /// Works like [`page`](Self::page), and returns the raw messages, see [`wire`](crate::wire).
     ///
     /// # Errors
-    /// Returns `Unavailable` if no node answers: request the page again then.
+    /// Returns the errors of [`page`](Self::page).
     pub async fn raw_page(&mut self) -> Result<Option<Vec<v1::RunSummary>>, ClientError> {
         if self.is_done {
             return Ok(None);
         }
         let send = |channel, request| async move { RunsClient::new(channel).list(request).await };
         let page = self.caller.call(None, self.request.clone(), send).await?;
+        verify_understood(self.request.filter.as_ref(), page.filter)?;
         self.is_done = page.next_page_token.is_empty();
         self.request.page_token = page.next_page_token;
-        // A node of an older release does not know this filter, and returns all runs.
-        let parent = &self.request.parent_run_id;
-        let is_wanted = |run: &v1::RunSummary| parent.is_empty() || run.parent_run_id == *parent;
-        Ok(Some(page.runs.into_iter().filter(is_wanted).collect()))
+        let runs = page.runs.into_iter().filter(|run| self.is_wanted(run));
+        Ok(Some(runs.collect()))
     }
+
+    /// Applies the filters that work with nodes of all releases, although older ones do not know them.
+    fn is_wanted(&self, run: &v1::RunSummary) -> bool {
+        let parent = &self.request.parent_run_id;
+        (parent.is_empty() || run.parent_run_id == *parent)
+            && self.request.filter.as_ref().is_none_or(|filter| {
+                (filter.statuses.is_empty() || filter.statuses.contains(&run.status))
+                    && run.started_unix_ms >= filter.started_after_unix_ms()
+            })
+    }
+}
+
+/// A node ignores the filters that it does not know, and a batch would then change too many runs.
+fn verify_understood(
+    sent: Option<&v1::RunFilter>,
+    understood: Option<v1::RunFilter>,
+) -> Result<(), ClientError> {
+    let Some(sent) = sent else {
+        return Ok(());
+    };
+    let applied = v1::RunFilter {
+        statuses: sent.statuses.clone(),
+        started_after_unix_ms: sent.started_after_unix_ms,
+        ..understood.unwrap_or_default()
+    };
+    if applied == *sent {
+        return Ok(());
+    }
+    Err(ClientError::Refused {
+        code: codes::INVALID_INPUT.id.to_owned(),
+        message: "a node of an older release has answered, which does not know a filter of this list and would select too many runs; upgrade it, or filter by status, workflow, version, attribute or parent"
+            .to_owned(),
+    })
+}
+
+/// Times before 1970 are as early as those of all runs.
+fn unix_ms(time: SystemTime) -> u64 {
+    let since_1970 = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since_1970.as_millis()).unwrap_or(u64::MAX)
 }
 
 fn summary(run: v1::RunSummary) -> RunSummary {
@@ -163,5 +304,14 @@ fn summary(run: v1::RunSummary) -> RunSummary {
         parent: (!run.parent_run_id.is_empty()).then_some(run.parent_run_id),
         serial_key: Some(run.serial_key).filter(|key| !key.is_empty()),
         priority: run.priority,
+        is_retrying: run.retrying,
+        error: run.error.map(|error| ListedError {
+            step: Some(error.step).filter(|step| !step.is_empty()),
+            code: Some(error.code).filter(|code| !code.is_empty()),
+            message: error.message,
+            cause: error.cause,
+            since: time(error.since_unix_ms),
+            next_try: (error.next_try_unix_ms > 0).then(|| time(error.next_try_unix_ms)),
+        }),
     }
 }

@@ -8,9 +8,8 @@ use std::{
 };
 
 use bytes::Bytes;
-use holdfast_codec::{
-    rows::status_from_number,
-    wire::{self, BadRequest, describe, large, payloads::UnreadablePayload, spellings, waits},
+use holdfast_codec::wire::{
+    self, BadRequest, describe, large, payloads::UnreadablePayload, spellings, waits,
 };
 use holdfast_proto::{
     codes::{self, Code},
@@ -20,11 +19,11 @@ use holdfast_scheduler::{
     commands::restart_run::plan::preview_restart,
     entry::{ClientCommand, Command, RunAction, Start},
     explain,
-    ids::{Fence, RunId, Seq, Version},
+    ids::{Fence, RunId, Seq},
     leader::Input,
     reply::{Rejected, Reply},
     rows::Fault,
-    views::{self, AnyRun, Filter},
+    views::{self, AnyRun},
 };
 use prost::Message;
 use tonic::Status;
@@ -308,24 +307,12 @@ impl State {
     }
 
     fn list(&self, request: v1::ListRequest) -> Result<v1::ListReply, Status> {
-        let status = u32::try_from(request.status).unwrap_or_default();
-        let workflow = (!request.workflow.is_empty())
-            .then(|| wire::name("workflow", &request.workflow))
-            .transpose();
-        let parent = (!request.parent_run_id.is_empty())
-            .then(|| wire::run_id(&request.parent_run_id))
-            .transpose();
-        let filter = Filter {
-            status: status_from_number(status).ok(),
-            workflow: workflow.map_err(bad_request)?,
-            version: (request.version != 0).then_some(Version(request.version)),
-            attributes: wire::attributes(request.attributes).map_err(bad_request)?,
-            parent: parent.map_err(bad_request)?,
-        };
+        let filter = wire::lists::filter(&request).map_err(bad_request)?;
         let (runs, _) = views::list(&self.rows, &filter, &None, usize::MAX).expect(READABLE);
         Ok(v1::ListReply {
             positions: vec![self.position()],
             runs: runs.iter().map(describe::summary).collect(),
+            filter: request.filter,
             ..v1::ListReply::default()
         })
     }

@@ -420,6 +420,7 @@ calls! {
     start: wire::StartRequest => wire::StartReply = |script, request| script.starts.answer(request);
     get: wire::GetRequest => wire::GetReply = |script, request| script.gets.answer(request);
     list: wire::ListRequest => wire::ListReply = |script, request| script.lists.answer(request);
+    count: wire::ListRequest => wire::CountReply = not_scripted;
     journal: wire::JournalRequest => wire::JournalReply = not_scripted;
     explain: wire::ExplainRequest => wire::ExplainReply = not_scripted;
     result: wire::ResultRequest => wire::GetReply = |script, request| script.results.answer(request);

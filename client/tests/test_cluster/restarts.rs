@@ -1,6 +1,7 @@
-//! The journal of a restarted run says how the run had failed.
+//! Restarts of single runs and in batches, and what the journal says about earlier failures.
 
-use holdfast::{Ended, Run, StepError};
+use futures::StreamExt;
+use holdfast::{Each, Ended, Run, StepError};
 
 use super::*;
 
@@ -66,4 +67,48 @@ async fn the_journal_has_the_first_and_the_last_failure_however_a_run_is_restart
             assert_eq!(journal.matches(note).count(), 1, "{ways:?}: {journal}");
         }
     }
+}
+
+#[tokio::test]
+async fn a_batch_restarts_the_failed_runs_once_and_leaves_children_to_their_parents() {
+    const FAMILY: Workflow<(), ()> = Workflow::new("family");
+    let cluster = TestCluster::new();
+    let client = cluster.client();
+    let worker = Worker::new(&client, "subscriptions")
+        .workflow(FAMILY, async |cx: Cx, ()| {
+            Ok(cx.child(SUBSCRIBE, ()).await?)
+        })
+        .workflow(SUBSCRIBE, subscribe)
+        .step(FIRST, async |_, ()| Ok(()))
+        .step(SECOND, async |_, ()| Ok(()));
+    cluster.spawn(worker).await;
+    let completed = client.start(SUBSCRIBE, "completed", ()).await.unwrap();
+    completed.result().await.unwrap();
+    cluster.fail_times(SECOND, 99, StepError::terminal("DECLINED", "no"));
+    let ada = client.start(SUBSCRIBE, "ada", ()).await.unwrap();
+    let family = client.start(FAMILY, "family", ()).await.unwrap();
+    ada.result().await.unwrap_err();
+    family.result().await.unwrap_err();
+
+    let mut in_step = client.runs().step("second").code("DECLINED");
+    assert_eq!(in_step.page().await.unwrap().unwrap().len(), 2);
+    let batch = client.batch("b1", Each::RestartFromFailure);
+    for _ in 0..2 {
+        let mut found = batch.find(client.runs(), 9).await.unwrap();
+        found.sort();
+        assert_eq!(found, ["ada", "family"]);
+        let changed: Vec<_> = batch.change(found).collect().await;
+        assert!(
+            changed.iter().all(|(_, status)| status.is_ok()),
+            "{changed:?}"
+        );
+        for id in ["ada", "family"] {
+            let run = client.run_json(id);
+            run.result().await.unwrap_err();
+            let summary = run.describe().await.unwrap().summary.unwrap();
+            assert_eq!(summary.generation, 2, "{id}");
+        }
+    }
+    let completed = client.runs().status(holdfast::Status::Completed);
+    assert_eq!(batch.find(completed, 9).await.unwrap(), ["completed"]);
 }

@@ -208,5 +208,6 @@ numbered! {
         7 => Cancelled,
         8 => Terminated,
         9 => TimedOut,
+        10 => Retrying,
     }
 }

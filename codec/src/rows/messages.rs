@@ -13,10 +13,10 @@ use holdfast_scheduler::{
         limit::{Limit, Scope},
         map::Map,
         run::{
-            Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, DriverLease, Failures,
-            FinishedRun, FoldedJournal, KeptOperations, KeySource, LastAdvance, Mode, NumberedCall,
-            OpenKind, OpenOperation, OpenOperations, PartitionRow, Question, Ramp, RestartData,
-            ResumeState, Run, Session, UnansweredStep, VersionRow, Workflow,
+            Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, DriverLease, FailedStep,
+            Failures, FinishedRun, FoldedJournal, KeptOperations, KeySource, LastAdvance, Mode,
+            NumberedCall, OpenKind, OpenOperation, OpenOperations, PartitionRow, Question, Ramp,
+            RestartData, ResumeState, Run, Session, UnansweredStep, VersionRow, Workflow,
         },
         run_order::SerialPlace,
         step::{
@@ -67,6 +67,7 @@ message! {
         52 => children_to_end,
         53 => withdrawn_children,
         54 => has_undoable_children,
+        60 => failed_steps,
         70 => maps,
         72 => folded,
         _ => order,
@@ -99,12 +100,14 @@ message! {
         36 => restart,
         50 => parent_run,
         51 => kept_for_parent,
+        60 => failed_step,
         _ => order,
         90 => warnings,
         95 => reports,
         110 => jumped,
     }
     RestartData { 1 => undos, 2 => kept, 3 => protocol, 4 => unanswered }
+    FailedStep { 1 => step, 2 => code, 3 => since }
     KeptOperations { 1 => below, 2 => generation }
     KeySource { 1 => generation, 2 => operation }
     ParentRun {
@@ -217,6 +220,7 @@ message! {
         10 => progress,
         11 => saved,
         12 => lost,
+        60 => failing_since,
     }
     StepLease { 1 => session, 2 => fence, 3 => since }
     SavedValue { 1 => value, 2 => fence, 3 => number }

@@ -4,7 +4,6 @@ use bytes::Bytes;
 
 use holdfast_proto::v1;
 use holdfast_scheduler::{
-    error_report::{ErrorGroup, ErrorKind},
     explain,
     ids::{LimitName, Name, PayloadId, RunId, Token},
     reply::End,
@@ -39,6 +38,8 @@ pub fn summary(run: &Summary) -> v1::RunSummary {
         attributes: run.attributes.iter().map(wire::attribute_to_wire).collect(),
         parent_run_id: optional_text(run.parent.as_ref(), |parent| parent.run.to_string()),
         parent_entry: run.parent.as_ref().map_or(0, |parent| parent.operation.0),
+        retrying: run.is_retrying,
+        error: run.error.as_ref().map(wire::lists::run_error),
         serial_key: serial_key(&run.order),
         priority: run.order.priority.0,
         starts_unix_ms: run.starts.map_or(0, |starts| starts.0),
@@ -343,20 +344,5 @@ pub fn limit(partition: u32, view: &LimitView, now: Timestamp) -> v1::LimitInfo 
         next_admission_unix_ms: limit.next_admission(now).map_or(0, |at| at.0),
         family: optional_text(family.as_ref(), LimitName::to_string),
         for_each_key: limit.scope == Scope::Family,
-    }
-}
-
-/// Errors with the same workflow, step and code.
-pub fn error_group((kind, errors): (ErrorKind, ErrorGroup)) -> v1::ErrorInfo {
-    v1::ErrorInfo {
-        workflow: kind.workflow.to_string(),
-        step: optional_text(kind.step.as_ref(), Name::to_string),
-        code: kind.code.unwrap_or_default(),
-        message: errors.message,
-        count: errors.count,
-        open: errors.open,
-        first_unix_ms: errors.first.0,
-        last_unix_ms: errors.last.0,
-        example: errors.example.to_string(),
     }
 }

@@ -6,6 +6,7 @@
 mod answers;
 pub mod describe;
 pub mod large;
+pub mod lists;
 pub mod offers;
 pub mod payloads;
 mod replies;

@@ -5,6 +5,7 @@ mod children;
 mod cluster_calls;
 mod commands;
 mod deploys;
+mod failing_steps;
 mod limit_families;
 mod log_names;
 mod maps;

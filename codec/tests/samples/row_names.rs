@@ -128,6 +128,7 @@ named!(CLASSES, class(StatusClass),
     StatusClass::Cancelled => "class cancelled",
     StatusClass::Terminated => "class terminated",
     StatusClass::TimedOut => "class timed out",
+    StatusClass::Retrying => "class retrying",
 );
 
 /// The samples of rows must have all of these names.

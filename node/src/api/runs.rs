@@ -3,6 +3,7 @@
 mod end;
 mod filters;
 mod journal;
+mod lists;
 mod read;
 mod restart;
 pub(super) mod routes;
@@ -23,7 +24,6 @@ use holdfast_proto::{trace::TRACEPARENT, v1};
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
     entry::{ClientCommand, RunAction},
-    error_report::ErrorReport,
     explain,
     ids::Seq,
     levels,
@@ -33,7 +33,7 @@ use holdfast_scheduler::{
 
 use self::{
     end::{deadline, subscribe},
-    filters::{filters, optional_workflow, step_filter},
+    filters::step_filter,
     journal::Page,
     read::latest_time,
     watch::RunWatch,
@@ -98,6 +98,7 @@ grpc_service! {
         start(v1::StartRequest) -> v1::StartReply;
         get(v1::GetRequest) -> v1::GetReply;
         list(v1::ListRequest) -> v1::ListReply;
+        count(v1::ListRequest) -> v1::CountReply;
         journal(v1::JournalRequest) -> v1::JournalReply;
         explain(v1::ExplainRequest) -> v1::ExplainReply;
         result(v1::ResultRequest) -> v1::GetReply;
@@ -125,42 +126,6 @@ impl RunsApi {
         request: Request<v1::GetRequest>,
     ) -> Result<Response<v1::GetReply>, Status> {
         let reply = self.describe_for(request.into_inner()).await?;
-        Ok(Response::new(reply))
-    }
-
-    async fn list(
-        &self,
-        request: Request<v1::ListRequest>,
-    ) -> Result<Response<v1::ListReply>, Status> {
-        let request = request.into_inner();
-        let (filters, caller) = (filters(&request)?, Caller::current());
-        let limit = pages::page_size(request.page_size);
-        let (first, mut after) = pages::runs_start(&request.page_token)?;
-        let mut reply = v1::ListReply::default();
-        let partitions = self.0.partitions_for(Hop::First)?;
-        let last = partitions.last().map_or(0, |partition| partition.number);
-        for partition in partitions.iter().filter(|p| p.number >= first) {
-            let room = limit - reply.runs.len();
-            let (filters, from) = (filters.clone(), after.take());
-            let freshness = freshness(partition.number, request.stale, None);
-            let read = self.0.read(partition, freshness, move |rows| {
-                views::list_any(rows, &filters, &from, room)
-            });
-            let ((page, next), position) = read.await?;
-            reply.positions.push(position);
-            let page = page
-                .iter()
-                .filter(|run| caller.permits_workflow(run.workflow.as_str()));
-            reply.runs.extend(page.map(describe::summary));
-            if let Some((started, run)) = next {
-                reply.next_page_token = pages::runs_token(partition.number, started, &run);
-                break;
-            }
-            if reply.runs.len() >= limit && partition.number != last {
-                reply.next_page_token = pages::partition_token(partition.number + 1);
-                break;
-            }
-        }
         Ok(Response::new(reply))
     }
 
@@ -371,37 +336,6 @@ impl RunsApi {
         self.0
             .propose(&partition, command, &call, change_reply)
             .await
-    }
-
-    async fn list_errors(
-        &self,
-        request: Request<v1::ListErrorsRequest>,
-    ) -> Result<Response<v1::ListErrorsReply>, Status> {
-        let freshness = requested_freshness(&request);
-        let workflow = optional_workflow(&request.into_inner().workflow)?;
-        let (mut all, mut positions) = (ErrorReport::default(), Vec::new());
-        for partition in self.0.partitions_for(Hop::First)? {
-            let workflow = workflow.clone();
-            let read = self.0.read(&partition, freshness, move |rows| {
-                ErrorReport::read(rows, workflow.as_ref())
-            });
-            let (found, position) = read.await?;
-            all.merge(found);
-            positions.push(position);
-        }
-        let (looked_at, complete) = (all.checked_runs, !all.has_more);
-        let caller = Caller::current();
-        let errors = all.groups.into_iter();
-        let errors = errors.filter(|(kind, _)| caller.permits_workflow(kind.workflow.as_str()));
-        let mut errors: Vec<_> = errors.map(describe::error_group).collect();
-        errors.sort_by_key(|error| std::cmp::Reverse(error.count));
-        caller.hide_quotes(&mut errors);
-        Ok(Response::new(v1::ListErrorsReply {
-            positions,
-            errors,
-            looked_at,
-            complete,
-        }))
     }
 
     async fn list_steps(

@@ -5,6 +5,7 @@
 mod cluster;
 mod documentation;
 mod events;
+mod filters;
 #[expect(dead_code, reason = "shared with the other tests")]
 #[path = "../harness/mod.rs"]
 mod harness;

@@ -22,6 +22,8 @@ pub struct RunSummary {
     /// 0 for a child run that waits for the first worker of its workflow.
     version: u32,
     status: Status,
+    /// Whether a step or an undo has failed and is retried. That includes the time of its next attempt.
+    retrying: bool,
     /// Start time.
     #[schema(format = DateTime)]
     started: String,
@@ -39,6 +41,8 @@ pub struct RunSummary {
     serial_key: Option<String>,
     /// From -100 to 100. The highest comes first.
     priority: i32,
+    /// The error that the run has now, or has failed with. Of several, it is one that the filters select.
+    error: Option<RunError>,
     /// Why the run is in this state, if requested with `explain=true`.
     pub sentence: Option<String>,
 }
@@ -58,7 +62,41 @@ impl From<v1::RunSummary> for RunSummary {
             parent: format::optional_text(run.parent_run_id),
             serial_key: format::optional_text(run.serial_key),
             priority: run.priority,
+            retrying: run.retrying,
+            error: run.error.map(RunError::from),
             sentence: None,
+        }
+    }
+}
+
+/// The error of a run in a list.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct RunError {
+    /// The step or undo. `null` if the workflow function itself failed, or if the run is quarantined.
+    step: Option<String>,
+    /// `null` until a step has failed for good.
+    code: Option<String>,
+    /// The first 300 bytes.
+    message: String,
+    /// Opaque key for the filter `cause`, which lists the runs with the same cause.
+    cause: String,
+    /// When the first attempt failed.
+    #[schema(format = DateTime)]
+    since: String,
+    /// `null` unless a retry waits for its time.
+    #[schema(format = DateTime)]
+    next_try: Option<String>,
+}
+
+impl From<v1::RunError> for RunError {
+    fn from(error: v1::RunError) -> Self {
+        Self {
+            step: format::optional_text(error.step),
+            code: format::optional_text(error.code),
+            message: error.message,
+            cause: error.cause,
+            since: format::time(error.since_unix_ms),
+            next_try: format::optional_time(error.next_try_unix_ms),
         }
     }
 }
@@ -74,6 +112,8 @@ pub struct Run {
     /// 0 for a child run that waits for the first worker of its workflow.
     version: u32,
     status: Status,
+    /// Whether a step or an undo has failed and is retried. That includes the time of its next attempt.
+    retrying: bool,
     /// Start time.
     #[schema(format = DateTime)]
     started: String,
@@ -142,6 +182,7 @@ impl From<v1::RunDescription> for Run {
             workflow: summary.workflow,
             version: summary.version,
             status: summary.status,
+            retrying: summary.retrying,
             started: summary.started,
             starts: summary.starts,
             ended: summary.ended,
@@ -405,7 +446,7 @@ impl From<v1::OpenWait> for Wait {
 }
 
 /// Status of a run.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Status {
     /// Starts later.
@@ -435,7 +476,7 @@ pub enum Status {
 }
 
 /// Each status with its wire form.
-const STATUSES: [(Status, v1::RunStatus); 12] = [
+pub const STATUSES: [(Status, v1::RunStatus); 12] = [
     (Status::Scheduled, v1::RunStatus::Scheduled),
     (Status::Ready, v1::RunStatus::Ready),
     (Status::Running, v1::RunStatus::Running),

@@ -68,8 +68,11 @@ fn finish_body_attempt<R: Rows>(
         AttemptOutcome::Stopped => {
             decide_lost_step(context, run, operation, "its attempt was stopped")
         }
-        AttemptOutcome::Terminal { .. } => {
+        AttemptOutcome::Terminal { code, .. } => {
             let failed = failed_outcome(run, operation, outcome);
+            if context.level >= levels::THIRD {
+                run.remember_failed_step(operation, code, context.now);
+            }
             close_step(context, run, operation)?;
             Ok(Some(failed))
         }
@@ -260,6 +263,9 @@ pub fn fail_step<R: Rows>(
     code: &str,
     message: String,
 ) -> Result<Outcome, Fault> {
+    if context.level >= levels::THIRD {
+        run.remember_failed_step(operation, code, context.now);
+    }
     let code = code.to_owned();
     let step = run.step(operation);
     let attempts = step.map_or(1, |step| step.attempts.failures);

@@ -121,7 +121,7 @@ pub fn due_keys<R: ReadRows + ?Sized>(
 }
 
 /// The workflows that have runs of this class in `Key::ByWorkflowEnd`. Reads one row for each.
-fn workflows_with_index<R: ReadRows + ?Sized>(
+pub(crate) fn workflows_with_index<R: ReadRows + ?Sized>(
     rows: &R,
     class: RetentionClass,
 ) -> Result<Vec<Name>, Fault> {
@@ -206,6 +206,7 @@ fn without_data(run: FinishedRun) -> FinishedRun {
     };
     FinishedRun {
         end,
+        failed_step: None,
         timeout: None,
         last_advance: None,
         reports: Vec::new(),

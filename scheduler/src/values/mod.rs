@@ -3,6 +3,7 @@
 pub mod api_keys;
 pub mod attribute;
 pub mod audit;
+pub mod cause;
 pub mod child;
 pub mod cluster_call;
 pub mod ended_operations;

@@ -6,6 +6,7 @@
 //! `memory_indexes`).
 
 mod calls;
+mod failing_steps;
 mod finished_run;
 mod folded_journal;
 mod items;
@@ -40,6 +41,7 @@ use crate::{
 };
 
 pub use calls::{Call, CallNumbers, NumberedCall};
+pub use failing_steps::FailedStep;
 pub use finished_run::{FinishedRun, KeptOperations, KeySource, RestartData, UnansweredStep};
 pub use folded_journal::FoldedJournal;
 pub use partition::PartitionRow;
@@ -97,6 +99,8 @@ pub struct Run {
     /// The workers whose code could not replay the journal. They do not get the run again before it has completed a step,
     /// or a person has resumed it.
     pub refused_by: Vec<SessionId>,
+    /// Some of the steps that have failed for good, the newest first. Empty below level `THIRD`.
+    pub failed_steps: Vec<FailedStep>,
     /// Panics of the workflow code in a row.
     pub panics: u32,
     /// Changes that the first release remembers here. Later releases use rows of their own
@@ -328,6 +332,7 @@ impl Run {
             cached: None,
             suspects: Vec::new(),
             refused_by: Vec::new(),
+            failed_steps: Vec::new(),
             panics: 0,
             requests: Vec::new(),
             reports: Vec::new(),

@@ -59,6 +59,8 @@ pub struct Attempts {
     /// The time in attempts and backoffs, which `RetryPolicy::give_up_after` limits.
     pub spent: Millis,
     pub last_error: String,
+    /// When the first error occurred, whether a person has requested a retry since or not. `None` below level `THIRD`.
+    pub failing_since: Option<Timestamp>,
     /// The newest progress that an attempt recorded.
     pub progress: Option<Bytes>,
     /// The newest value that an attempt saved.
@@ -96,6 +98,7 @@ impl Attempts {
             failures: 0,
             spent: Millis(0),
             last_error: String::new(),
+            failing_since: None,
             progress: None,
             saved: None,
             lost: None,

@@ -2,68 +2,34 @@
 
 use std::cmp::Reverse;
 
-use super::{Summary, run};
-use crate::{
-    ids::{Name, RunId, Version},
-    reply::Status,
-    rows::{Fault, Key, KeyRange, NewestFirst, PrefixDepth, ReadRows, StatusClass, TypedRows},
-    time::Timestamp,
-    values::attribute::Attribute,
+use super::{
+    Filter, Summary, run,
+    run_indexes::{CHECKED_MAX, Candidates, Index, classes, ended_in},
 };
-
-/// Which runs a list contains. All conditions have to match.
-#[derive(Debug, Clone, Default)]
-pub struct Filter {
-    pub status: Option<Status>,
-    pub workflow: Option<Name>,
-    pub version: Option<Version>,
-    pub attributes: Vec<(Name, Attribute)>,
-    /// Only the children of this run.
-    pub parent: Option<RunId>,
-}
-
-impl Filter {
-    fn matches(&self, run: &Summary) -> bool {
-        let has_attribute =
-            |(name, value): &(Name, Attribute)| run.attributes.get(name) == Some(value);
-        self.status.is_none_or(|status| run.status == status)
-            && self.workflow.as_ref().is_none_or(|n| run.workflow == *n)
-            && self.version.is_none_or(|version| run.version == version)
-            && self.attributes.iter().all(has_attribute)
-            && self.parent.as_ref().is_none_or(|parent| {
-                let of_run = run.parent.as_ref();
-                of_run.is_some_and(|of_run| of_run.run == *parent)
-            })
-    }
-}
+use crate::{
+    ids::RunId,
+    rows::{Fault, ReadRows, StatusClass, TypedRows},
+    time::Timestamp,
+};
 
 /// A page of runs begins after this one.
 pub type PageStart = Option<(Timestamp, RunId)>;
 
-/// Runs that are checked for one page. If few of them match the filter, the page is short and the
-/// list goes on.
-const CHECKED_MAX: usize = 5_000;
-
-/// A page of runs, newest first, and the start of the next page.
+/// A page of runs, newest first, and the start of the next page. If few of the checked runs match the filter, the page is
+/// short and the list goes on.
 pub fn list<R: ReadRows + ?Sized>(
     rows: &R,
     filter: &Filter,
     after: &PageStart,
     limit: usize,
 ) -> Result<(Vec<Summary>, PageStart), Fault> {
-    let (candidates, mut next) = candidates(rows, filter, after, limit)?;
+    let Candidates { runs, mut next } = candidates(rows, filter, after, CHECKED_MAX.max(limit))?;
     let mut page = Vec::new();
-    for (started, id) in candidates {
-        let Some(run) = run(rows, &id)? else {
-            continue;
-        };
-        let summary = run.summary();
-        if filter.matches(&summary) {
-            page.push(summary);
-            if page.len() == limit {
-                next = Some((started, id));
-                break;
-            }
+    for (started, id) in runs {
+        page.extend(run(rows, &id)?.and_then(|run| filter.select(&run)));
+        if page.len() == limit {
+            next = Some((started, id));
+            break;
         }
     }
     Ok((page, next))
@@ -91,59 +57,60 @@ pub fn list_any<R: ReadRows + ?Sized>(
     Ok((page, end.map(|(Reverse(started), id)| (started, id))))
 }
 
-type Candidates = (Vec<(Timestamp, RunId)>, PageStart);
-
-/// Runs from the narrowest index, and where to continue if there are too many.
+/// At most `max` runs from the narrowest indexes, in the order of the list.
 fn candidates<R: ReadRows + ?Sized>(
     rows: &R,
     filter: &Filter,
     after: &PageStart,
-    limit: usize,
+    max: usize,
 ) -> Result<Candidates, Fault> {
-    let count_max = CHECKED_MAX.max(limit);
-    let mut found = Vec::new();
-    rows.scan(&narrowest_index(filter, after), &mut |key, _| {
-        let (Key::ByClass(_, started, id)
-        | Key::ByWorkflow(_, _, started, id)
-        | Key::ByAttribute(_, _, started, id)
-        | Key::ByParent(_, started, id)
-        | Key::ByTime(started, id)) = key
-        else {
-            return false;
-        };
-        found.push((started.time(), id));
-        found.len() < count_max
-    })?;
-    let next = if found.len() >= count_max {
-        found.last().cloned()
-    } else {
-        None
-    };
-    Ok((found, next))
+    let read = |index: Index| index.candidates(rows, filter, after, max);
+    if let Some(index) = Index::narrow(filter).next() {
+        return read(index);
+    }
+    if let Some(ids) = ended_in(rows, filter.ended)? {
+        let mut ended = Candidates::default();
+        for id in ids {
+            let found = rows.finished(&id)?.map(|run| (run.started, id));
+            let is_left = |run: &_| after.as_ref().is_none_or(|last| place(last) < place(run));
+            ended.runs.extend(found.filter(is_left));
+        }
+        return Ok(merge(vec![ended], max));
+    }
+    let is_narrowed_by_class = !filter.statuses.is_empty()
+        || filter.error.is_set()
+        || filter.ended.is_set()
+        || filter.text.is_some();
+    if is_narrowed_by_class {
+        let classes = classes(rows, filter)?.into_iter().map(Index::Class);
+        return Ok(merge(classes.map(read).collect::<Result<_, _>>()?, max));
+    }
+    match (&filter.workflow, filter.version) {
+        (Some(name), Some(version)) => read(Index::Version(name.clone(), version)),
+        _ => read(Index::Time),
+    }
 }
 
-fn narrowest_index(filter: &Filter, after: &PageStart) -> KeyRange {
-    let (started, id) = match after {
-        Some((started, id)) => (NewestFirst::from_time(*started), id.clone()),
-        None => (NewestFirst::from_number(0), RunId::from_stored("")),
-    };
-    if let Some(parent) = &filter.parent {
-        let start = Key::ByParent(parent.clone(), started, id);
-        return KeyRange::after(start, PrefixDepth::One);
+/// What a list is sorted by.
+fn place((started, id): &(Timestamp, RunId)) -> (Reverse<Timestamp>, RunId) {
+    (Reverse(*started), id.clone())
+}
+
+fn merge(parts: Vec<Candidates>, max: usize) -> Candidates {
+    let (mut runs, mut ends) = (Vec::new(), Vec::new());
+    for part in parts {
+        runs.extend(part.runs);
+        ends.extend(part.next);
     }
-    if let Some((name, value)) = filter.attributes.first() {
-        let start = Key::ByAttribute(name.clone(), value.clone(), started, id);
-        return KeyRange::after(start, PrefixDepth::Two);
+    runs.sort_by_cached_key(place);
+    runs.dedup();
+    if runs.len() > max {
+        ends.push(runs[max - 1].clone());
     }
-    if let Some(status) = filter.status {
-        let start = Key::ByClass(StatusClass::from(status), started, id);
-        return KeyRange::after(start, PrefixDepth::One);
-    }
-    if let (Some(name), Some(version)) = (&filter.workflow, filter.version) {
-        let start = Key::ByWorkflow(name.clone(), version, started, id);
-        return KeyRange::after(start, PrefixDepth::Two);
-    }
-    KeyRange::after(Key::ByTime(started, id), PrefixDepth::Kind)
+    // Behind the first end, the runs of some part are missing.
+    let next = ends.into_iter().min_by_key(place);
+    runs.retain(|run| next.as_ref().is_none_or(|next| place(run) <= place(next)));
+    Candidates { runs, next }
 }
 
 /// Returns at most `limit` runs with a status of this class, newest first.
@@ -152,18 +119,8 @@ pub(crate) fn newest_of_class<R: ReadRows + ?Sized>(
     class: StatusClass,
     limit: usize,
 ) -> Result<Vec<RunId>, Fault> {
-    let mut ids = Vec::new();
-    let newest = NewestFirst::from_number(0);
-    let first = Key::ByClass(class, newest, RunId::from_stored(""));
-    let all = KeyRange::starting_at(first, PrefixDepth::One);
-    rows.scan(&all, &mut |key, _| {
-        let Key::ByClass(_, _, id) = key else {
-            return false;
-        };
-        ids.push(id);
-        ids.len() < limit
-    })?;
-    Ok(ids)
+    let found = Index::Class(class).candidates(rows, &Filter::default(), &None, limit)?;
+    Ok(found.runs.into_iter().map(|(_, id)| id).collect())
 }
 
 /// How many runs the system and people have paused. Counts the newest `limit` paused runs.

@@ -1,6 +1,6 @@
 //! The list of errors that users see, grouped by step and code.
 
-use holdfast_scheduler::error_report::ErrorReport;
+use holdfast_scheduler::{error_report::ErrorReport, views::Filter};
 
 use super::*;
 
@@ -19,11 +19,11 @@ fn errors_are_grouped_by_step_and_code_with_the_latest_run() {
     let id = story.start("order-3");
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], vec![fail("REJECTED")]);
-    let errors = ErrorReport::read(&story.rows, None).unwrap();
+    let errors = ErrorReport::read(&story.rows, &Filter::default()).unwrap();
     assert_eq!((errors.checked_runs, errors.has_more), (3, false));
     let groups = errors.groups.iter().map(|(kind, errors)| {
         let step = kind.step.as_ref().map(Name::as_str);
-        let (code, example) = (kind.code.as_deref(), errors.example.as_str());
+        let (code, example) = (errors.code.as_deref(), errors.example.as_str());
         (step, code, errors.count, errors.open, example)
     });
     assert_eq!(
@@ -33,8 +33,11 @@ fn errors_are_grouped_by_step_and_code_with_the_latest_run() {
             (Some("charge"), None, 2, 2, "order-2"),
         ]
     );
-    let other_workflow = name("invoice");
-    let errors = ErrorReport::read(&story.rows, Some(&other_workflow)).unwrap();
+    let other_workflow = Filter {
+        workflow: Some(name("invoice")),
+        ..Filter::default()
+    };
+    let errors = ErrorReport::read(&story.rows, &other_workflow).unwrap();
     assert!(errors.groups.is_empty());
 }
 
@@ -48,7 +51,7 @@ fn the_reports_of_partitions_are_added_up_with_the_newest_error_as_example() {
         let mut driver = partition.drive(&id, worker);
         partition.wait(failed_after);
         partition.advance(&mut driver, vec![], vec![fail("REJECTED")]);
-        all.merge(ErrorReport::read(&partition.rows, None).unwrap());
+        all.merge(ErrorReport::read(&partition.rows, &Filter::default()).unwrap());
     }
     assert_eq!((all.checked_runs, all.has_more), (3, false));
     let (_, errors) = all.groups.pop_first().unwrap();
@@ -57,13 +60,14 @@ fn the_reports_of_partitions_are_added_up_with_the_newest_error_as_example() {
 
 #[test]
 fn a_report_says_that_there_are_more_runs_than_it_has_checked() {
-    let mut story = Story::new();
+    // Without the index of retrying runs, any open run may have an error.
+    let mut story = Story::with_level(holdfast_scheduler::levels::SECOND);
     story.worker("w1");
     let starts = (0..1_001).map(|number| start(&format!("order-{number}"), "1"));
     let starts = starts.map(|start| Command::Client(ClientCommand::Start(start)));
     story.apply_commands(story.epoch, starts.collect());
     let mut all = ErrorReport::default();
-    all.merge(ErrorReport::read(&story.rows, None).unwrap());
+    all.merge(ErrorReport::read(&story.rows, &Filter::default()).unwrap());
     assert_eq!((all.checked_runs, all.has_more), (1_000, true));
 }
 
@@ -75,12 +79,12 @@ fn the_first_failure_of_a_restarted_run_stays_in_the_list_also_after_it_has_comp
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], vec![fail("REJECTED")]);
     let listed = |story: &Story| {
-        let groups = ErrorReport::read(&story.rows, None)
+        let groups = ErrorReport::read(&story.rows, &Filter::default())
             .unwrap()
             .groups
             .into_iter();
         let groups =
-            groups.map(|(kind, errors)| (kind.code, errors.message, errors.count, errors.open));
+            groups.map(|(_, errors)| (errors.code, errors.message, errors.count, errors.open));
         groups.collect::<Vec<_>>()
     };
     let before = listed(&story);

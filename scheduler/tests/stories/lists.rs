@@ -66,7 +66,7 @@ fn a_list_has_the_runs_that_match_all_conditions_with_the_newest_first() {
         ..filter.clone()
     };
     let status = |status, filter: &Filter| Filter {
-        status: Some(status),
+        statuses: vec![status],
         ..filter.clone()
     };
     let newer_orders = version(2, &orders);
@@ -134,6 +134,8 @@ fn a_list_shows_the_same_facts_of_a_run_before_and_after_its_end() {
         workflow: name("order"),
         version: Version(1),
         status: Status::Ready,
+        is_retrying: false,
+        error: None,
         started: story.now,
         starts: None,
         ended: None,

@@ -1,6 +1,6 @@
 //! `holdfast run list`: lists runs, once or as a table that refreshes.
 
-use holdfast::{Client, Runs, Status, wire};
+use holdfast::{Client, Status, wire};
 use holdfast_proto::resources::runs::RunSummary;
 
 use crate::{
@@ -11,7 +11,8 @@ use crate::{
 };
 
 const STUCK: [Status; 2] = [Status::Quarantined, Status::Paused];
-const HEADER: [&str; 4] = ["RUN", "WORKFLOW", "STATUS", "STARTED"];
+const HEADER: [&str; 5] = ["RUN", "WORKFLOW", "STATUS", "STARTED", "ERROR"];
+const ERROR_CHARACTERS_MAX: usize = 80;
 
 #[derive(clap::Args)]
 pub struct List {
@@ -21,7 +22,7 @@ pub struct List {
     #[arg(long, conflicts_with = "status")]
     stuck: bool,
     /// Only runs started within this time, e.g. 24h, or since this date
-    #[arg(long, value_parser = parse::since)]
+    #[arg(long, conflicts_with = "started_after", value_parser = parse::since)]
     since: Option<Since>,
     #[command(flatten)]
     limit: Limit,
@@ -32,12 +33,18 @@ pub struct List {
 
 impl List {
     pub async fn call(mut self, client: &Client, format: Format) -> Result<(), Failure> {
+        if self.stuck {
+            self.filter.status = STUCK.to_vec();
+        }
         self.filter.resolve_types(client).await?;
+        let columns = HEADER.len() - usize::from(!self.filter.is_about_errors());
+        let header = &HEADER[..columns];
+        let cells = |run: &wire::RunSummary| cells(run).into_iter().take(columns).collect();
         if self.watch {
             let lines = async || {
                 let mut runs = self.find(client).await?;
                 let has_more = self.limit.truncate(&mut runs);
-                let mut lines = output::table(&HEADER, &runs, cells);
+                let mut lines = output::table(header, &runs, cells);
                 lines.extend(has_more.then(|| self.limit.more()));
                 Ok::<_, Failure>(lines)
             };
@@ -45,7 +52,7 @@ impl List {
         }
         let mut runs = self.find(client).await?;
         let has_more = self.limit.truncate(&mut runs);
-        output::print_resources::<RunSummary, _>(format, &HEADER, &runs, cells);
+        output::print_resources::<RunSummary, _>(format, header, &runs, cells);
         if has_more {
             self.limit.report_more();
         } else if runs.is_empty() {
@@ -56,33 +63,15 @@ impl List {
 
     /// All matching runs, or at least one more than the limit.
     async fn find(&self, client: &Client) -> Result<Vec<wire::RunSummary>, Failure> {
-        if !self.stuck {
-            return self.collect(client, self.filter.runs(client)).await;
+        let mut runs = self.filter.runs(client).page_size(self.limit.page_size());
+        if let Some(since) = self.since {
+            runs = runs.started_after(since.time());
         }
         let mut found = Vec::new();
-        for status in STUCK {
-            let runs = self.filter.runs(client).status(status);
-            found.extend(self.collect(client, runs).await?);
-        }
-        Ok(found)
-    }
-
-    async fn collect(&self, client: &Client, runs: Runs) -> Result<Vec<wire::RunSummary>, Failure> {
-        let mut runs = runs.page_size(self.limit.page_size());
-        let since = self.since.map(Since::time);
-        let since_unix_ms = since.map_or(0, time::to_unix_ms);
-        // With several partitions the list begins again with the newest run of each.
-        let is_sorted = self.since.is_none() || client.topology().await?.partitions <= 1;
-        let mut found = Vec::new();
-        while let Some(page) = runs.raw_page().await? {
-            let page_len = page.len();
-            let before = found.len();
-            let is_wanted = |run: &wire::RunSummary| run.started_unix_ms >= since_unix_ms;
-            found.extend(page.into_iter().filter(is_wanted));
-            let has_older = found.len() - before < page_len;
-            if self.limit.is_exceeded_by(found.len()) || (is_sorted && has_older) {
-                break;
-            }
+        while !self.limit.is_exceeded_by(found.len())
+            && let Some(page) = runs.raw_page().await?
+        {
+            found.extend(page);
         }
         Ok(found)
     }
@@ -97,5 +86,18 @@ fn cells(run: &wire::RunSummary) -> Vec<String> {
             0 => time::display(run.started_unix_ms),
             starts => format!("starts {}", time::date(starts)),
         },
+        run.error.as_ref().map(describe_error).unwrap_or_default(),
     ]
+}
+
+/// Writes a text such as `charge: [DECLINED] the card has expired`.
+fn describe_error(error: &wire::RunError) -> String {
+    let step = (!error.step.is_empty()).then(|| format!("{}: ", error.step));
+    let code = (!error.code.is_empty()).then(|| format!("[{}] ", error.code));
+    let message = output::one_line(&error.message);
+    let mut text: String = step.into_iter().chain(code).chain([message]).collect();
+    if let Some((end, _)) = text.char_indices().nth(ERROR_CHARACTERS_MAX) {
+        text.replace_range(end.., "…");
+    }
+    text
 }

@@ -152,7 +152,7 @@ async fn a_batch_counts_the_matching_runs_and_changes_each_once() {
     test.call("run pause eve-1").exits_with(0, &[]);
     test.call("batch resume --yes").fails_with(
         2,
-        "batch resume needs a filter: --workflow, --status, --attr or --parent; or --all for every run",
+        "batch resume needs a filter, such as --workflow, --status, --attr or --parent; or --all for every run",
     );
     let no_workflow = "a value is required for '--workflow <WORKFLOW>' but none was supplied";
     test.call_args(&["batch", "resume", "--workflow", "", "--yes"])
@@ -165,6 +165,34 @@ async fn a_batch_counts_the_matching_runs_and_changes_each_once() {
         .fails_with(5, "run ada-2: cancelled SPAN ago");
     test.call(&format!("batch cancel {of_ada} --yes"))
         .exits_with(0, &["no runs match --workflow order"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_batch_pauses_the_runs_that_match() {
+    let (test, _worker) = cluster_with_worker().await;
+    start_waiting(&test, "Ada-1").await;
+    start_waiting(&test, "eve-1").await;
+    let pause = "batch pause --text ada --started-after 1h --reason lunch --yes";
+    test.call(pause).exits_with(
+        0,
+        &[
+            "pause: 1 run matches --text ada --started-after 1h: Ada-1",
+            "1 changed",
+        ],
+    );
+    test.call(pause).exits_with(0, &["pause: no runs match"]);
+    test.call("run explain Ada-1").exits_with(0, &["lunch"]);
+    let listed = |filter: &str| test.call(&format!("run list {filter} -o id")).stdout;
+    assert_eq!(listed("--status paused,failed"), "Ada-1\n");
+    assert_eq!(listed("--status paused --status waiting"), "eve-1\nAda-1\n");
+    for filter in [
+        "--activity retrying",
+        "--started-before 1h",
+        "--ended-after 1h",
+        "--workflow order --version 9",
+    ] {
+        assert_eq!(listed(filter), "", "{filter}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

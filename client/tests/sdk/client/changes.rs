@@ -157,6 +157,71 @@ async fn a_batch_for_a_workflow_without_a_name_selects_no_runs() {
 }
 
 #[tokio::test]
+async fn a_batch_selects_no_runs_if_a_node_has_ignored_a_filter() {
+    let node = Node::start().await;
+    let client = node.client().await;
+    let batch = client.batch("b1", Each::Cancel("shop closed".to_owned()));
+    let only_step = wire::RunFilter {
+        step: Some("charge".to_owned()),
+        ..Default::default()
+    };
+    let both = wire::RunFilter {
+        retrying: true,
+        ..only_step.clone()
+    };
+    for (understood, is_refused) in [(None, true), (Some(only_step), true), (Some(both), false)] {
+        node.script.lists.then(Ok(wire::ListReply {
+            filter: understood,
+            ..Default::default()
+        }));
+        let found = batch.find(client.runs().retrying().step("charge"), 9).await;
+        let why = found
+            .err()
+            .map(|error| error.to_string())
+            .unwrap_or_default();
+        assert_eq!(why.contains("older release"), is_refused, "{why}");
+    }
+    assert!(batch.find(client.runs().statuses([]), 9).await.is_err());
+}
+
+#[tokio::test]
+async fn several_statuses_and_a_first_start_time_also_work_with_an_older_node() {
+    let node = Node::start().await;
+    let client = node.client().await;
+    let run = |id: &str, status: wire::RunStatus, started_unix_ms| wire::RunSummary {
+        run_id: id.to_owned(),
+        status: status.into(),
+        started_unix_ms,
+        ..Default::default()
+    };
+    node.script.lists.then(Ok(wire::ListReply {
+        runs: vec![
+            run("waits", wire::RunStatus::Waiting, 9),
+            run("paused", wire::RunStatus::Paused, 5),
+            run("old", wire::RunStatus::Paused, 4),
+        ],
+        ..Default::default()
+    }));
+    let runs = client
+        .runs()
+        .statuses([Status::Paused, Status::Quarantined]);
+    let mut runs = runs.started_after(std::time::UNIX_EPOCH + Duration::from_millis(5));
+    let page = runs.page().await.unwrap().unwrap();
+    assert!(matches!(&page[..], [run] if run.id == "paused"), "{page:?}");
+}
+
+#[tokio::test]
+async fn a_batch_restarts_nothing_from_a_failure_at_a_node_that_has_no_previews() {
+    let node = Node::start().await;
+    let client = node.client().await;
+    node.script.restarts.then(Ok(started()));
+    let batch = client.batch("b1", Each::RestartFromFailure);
+    let changed: Vec<_> = batch.change(vec!["order-1".to_owned()]).collect().await;
+    assert!(changed[0].1.is_err());
+    assert!(node.script.restarts.requests().is_empty());
+}
+
+#[tokio::test]
 async fn a_step_can_be_completed_or_failed_by_hand() {
     let node = Node::start().await;
     let client = node.client().await;

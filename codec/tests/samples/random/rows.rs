@@ -17,10 +17,10 @@ use holdfast_scheduler::{
         limit::{Limit, Scope},
         map::Map,
         run::{
-            Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, DriverLease, FinishedRun,
-            FoldedJournal, KeptOperations, KeySource, LastAdvance, Mode, NumberedCall, OpenKind,
-            OpenOperation, PartitionRow, Question, Ramp, RestartData, ResumeState, Run, Session,
-            UnansweredStep, VersionRow, Workflow,
+            Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, DriverLease, FailedStep,
+            FinishedRun, FoldedJournal, KeptOperations, KeySource, LastAdvance, Mode, NumberedCall,
+            OpenKind, OpenOperation, PartitionRow, Question, Ramp, RestartData, ResumeState, Run,
+            Session, UnansweredStep, VersionRow, Workflow,
         },
         run_order::SerialPlace,
         step::{
@@ -156,6 +156,7 @@ impl Choices {
                 ended: self.time(),
                 jumped: self.span(),
                 end: self.end(),
+                failed_step: self.maybe(Self::failed_step),
                 journal_rows: Seq(self.n32()),
                 last_advance: self.maybe(Self::last),
                 reports: self.list(Self::fence),
@@ -347,6 +348,7 @@ impl Choices {
             cached: self.maybe(Self::cached),
             suspects: self.list(Self::process),
             refused_by: self.list(Self::session),
+            failed_steps: self.list(Self::failed_step),
             panics: self.n32(),
             requests: self.list(Self::request),
             reports: self.list(Self::fence),
@@ -545,6 +547,14 @@ impl Choices {
         OpenOperation { key, kind }
     }
 
+    fn failed_step(&mut self) -> FailedStep {
+        FailedStep {
+            step: self.name(),
+            code: Digest(self.n64()),
+            since: self.time(),
+        }
+    }
+
     fn attempts(&mut self) -> Attempts {
         Attempts {
             state: match self.below(5) {
@@ -567,6 +577,7 @@ impl Choices {
             count: self.n32(),
             failures: self.n32(),
             spent: self.span(),
+            failing_since: self.maybe(Self::time),
             last_error: self.text(),
             progress: self.maybe(Self::bytes),
             saved: self.maybe(|choices| SavedValue {

@@ -2,29 +2,21 @@
 
 use tonic::Status;
 
-use holdfast_codec::{rows::status_from_number, wire};
-use holdfast_proto::{names, v1};
+use holdfast_codec::wire::lists;
+use holdfast_proto::v1;
 use holdfast_scheduler::{
-    ids::{Name, RunId, Version},
     reply::Status as RunStatus,
     steps::StepFilter,
     values::attribute::Attribute,
-    views::Filter,
+    views::{Filter, Reader},
 };
 
 use crate::api::{access::Caller, status};
 
 /// The status with this number on the wire. 0 stands for none.
 pub(super) fn parse_status(number: i32) -> Result<Option<RunStatus>, Status> {
-    if number == 0 {
-        return Ok(None);
-    }
-    let status = u32::try_from(number)
-        .ok()
-        .and_then(|number| status_from_number(number).ok());
-    status
-        .map(Some)
-        .ok_or_else(|| status::invalid("status", format!("unknown value {number}")))
+    let status = (number != 0).then(|| lists::status(number));
+    status.transpose().map_err(status::bad_request)
 }
 
 pub(super) fn step_filter(number: i32) -> Result<StepFilter, Status> {
@@ -35,21 +27,6 @@ pub(super) fn step_filter(number: i32) -> Result<StepFilter, Status> {
         Ok(v1::StepFilter::Overdue) => Ok(StepFilter::Overdue),
         Err(_) => Err(status::invalid("filter", format!("unknown value {number}"))),
     }
-}
-
-/// The workflow that a list is restricted to. An empty text stands for all workflows, or for the
-/// only one that the caller's API key is meant for.
-pub(super) fn optional_workflow(text: &str) -> Result<Option<Name>, Status> {
-    let caller = Caller::current();
-    if text.is_empty() {
-        return Ok(match caller.key().map(|key| &key.workflows[..]) {
-            Some([only]) => Some(only.clone()),
-            _ => None,
-        });
-    }
-    let workflow = wire::name("workflow", text).map_err(status::bad_request)?;
-    caller.verify_workflow(workflow.as_str())?;
-    Ok(Some(workflow))
 }
 
 /// The filter of a request. Earlier releases have stored the texts of attributes as they were sent, so a second filter has
@@ -68,27 +45,27 @@ pub(super) fn filters(request: &v1::ListRequest) -> Result<Vec<Filter>, Status> 
     Ok(vec![normal, as_sent])
 }
 
-fn filter(request: &v1::ListRequest) -> Result<Filter, Status> {
-    let version = (request.version != 0).then_some(Version(request.version));
-    if version.is_some() && request.workflow.is_empty() {
-        return Err(status::invalid("version", "requires workflow as well"));
+/// The filter of a request, with what the caller may see.
+pub(super) fn filter(request: &v1::ListRequest) -> Result<Filter, Status> {
+    let mut filter = lists::filter(request).map_err(status::bad_request)?;
+    let caller = Caller::current();
+    if let Some(workflow) = &filter.workflow {
+        caller.verify_workflow(workflow.as_str())?;
+    } else if let Some([only]) = caller.key().map(|key| &key.workflows[..]) {
+        filter.workflow = Some(only.clone()); // a workflow has an index of its own
     }
-    let attributes = wire::attributes(request.attributes.clone());
-    let parent = names::normalize(&request.parent_run_id);
-    let parent = (!request.parent_run_id.is_empty()).then(|| RunId::new(&parent));
-    let parent = parent.transpose();
-    let parent = parent.map_err(|problem| status::invalid("parent", problem))?;
-    Ok(Filter {
-        status: parse_status(request.status)?,
-        workflow: optional_workflow(&request.workflow)?,
-        version,
-        attributes: attributes.map_err(status::bad_request)?,
-        parent,
-    })
+    filter.reader = Reader {
+        workflows: caller.workflow_limits(),
+        hides_quotes: !caller.sees_payloads(),
+    };
+    Ok(filter)
 }
 
 #[cfg(test)]
 mod tests {
+    use holdfast_proto::error_texts::ErrorTexts;
+    use holdfast_scheduler::values::cause::first_quote;
+
     use super::*;
 
     #[test]
@@ -96,5 +73,20 @@ mod tests {
         assert!(parse_status(0).unwrap().is_none());
         assert_eq!(parse_status(8).unwrap(), Some(RunStatus::Completed));
         assert!(parse_status(99).is_err());
+    }
+
+    #[test]
+    fn filters_see_as_much_of_a_message_as_replies_show() {
+        for character in (' '..='~').chain(['„', '“', '«', '’']) {
+            for text in [
+                format!("card{character}4242"),
+                format!("card {character}4242"),
+            ] {
+                let mut shown = text.clone();
+                shown.cut_at_quotes();
+                let searched = &text[..first_quote(&text).unwrap_or(text.len())];
+                assert_eq!(searched, shown.trim_end_matches('…'));
+            }
+        }
     }
 }

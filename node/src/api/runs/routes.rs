@@ -2,6 +2,8 @@
 
 pub(in crate::api) mod attributes;
 pub(in crate::api) mod changes;
+pub(in crate::api) mod counts;
+mod filters;
 mod journal;
 mod restart;
 mod start_request;
@@ -22,13 +24,15 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 use holdfast_proto::{
-    forms::{AttributeFilter, attribute},
     resources::runs::{Run, RunSummary, Status},
     v1,
 };
 use holdfast_raft::Freshness;
 
-use self::start_request::{StartRequest, Started};
+use self::{
+    filters::{Activity, FilterParams, with_filters},
+    start_request::{StartRequest, Started},
+};
 use super::{ExactStartTime, traceparent};
 use crate::{
     api::http::{
@@ -49,6 +53,7 @@ pub fn routes() -> OpenApiRouter<Arc<Http>> {
         .routes(routes!(result))
         .merge(restart::routes())
         .merge(changes::routes())
+        .merge(counts::routes())
         .merge(journal::routes())
         .merge(steps::routes())
         .merge(views::routes())
@@ -123,38 +128,20 @@ fn location(id: &str) -> String {
     path
 }
 
-/// The filters of a list of runs.
-#[derive(Debug, Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
-#[into_params(parameter_in = Query)]
-struct ListParams {
-    /// Only runs with this status.
-    status: Option<Status>,
-    /// Only runs of this workflow.
-    workflow: Option<String>,
-    /// Only runs of this version. Requires `workflow`.
-    version: Option<u32>,
-    /// Only runs with this attribute, such as `customer=ada` or `cents=4200`. May be repeated: a run then needs all of them.
-    #[serde(default)]
-    #[param(value_type = Option<String>)]
-    attribute: Vec<String>,
-    /// Only the children of this run.
-    parent: Option<String>,
-    /// Runs per page: 50 by default, at most 500. `limit` is an alias.
-    #[serde(alias = "limit")]
-    page_size: Option<u32>,
-    /// `next_page_token` of the previous page.
-    page_token: Option<String>,
-    /// Return only these fields of each run, separated by commas. Clients that are generated from this document need all of them.
-    fields: Option<String>,
-    /// Add a sentence to each run that explains its state.
-    #[serde(default)]
-    explain: bool,
-    /// Return the data of this node, even if it may be out of date.
-    #[serde(default)]
-    stale: bool,
-    /// Return data at least as recent as this position, which is the `x-holdfast-position` header of an earlier response.
-    at_least: Option<String>,
+with_filters! {
+    /// The filters of a list of runs, and which page and fields to return.
+    struct ListParams {
+        /// Runs per page: 50 by default, at most 500. `limit` is an alias.
+        #[serde(alias = "limit")]
+        page_size: Option<u32>,
+        /// `next_page_token` of the previous page.
+        page_token: Option<String>,
+        /// Return only these fields of each run, separated by commas. Clients that are generated from this document need all of them.
+        fields: Option<String>,
+        /// Add a sentence to each run that explains its state.
+        #[serde(default)]
+        explain: bool,
+    }
 }
 
 /// A page of runs, newest first.
@@ -172,27 +159,14 @@ async fn list(
     State(http): State<Arc<Http>>,
     Params(params): Params<ListParams>,
 ) -> ApiResult<Runs> {
-    // In the message, 0 stands for all versions.
-    if params.version == Some(0) {
-        return Err(Problem::field("version", "the first version is 1"));
-    }
-    let freshness = http.freshness(params.stale, params.at_least.as_deref());
-    let freshness = freshness.await?;
-    let filters = params.attribute.iter().map(|text| attribute(text));
-    let filters: Result<Vec<AttributeFilter>, String> = filters.collect();
-    let filters = filters.map_err(|problem| Problem::field("attribute", problem))?;
-    let status = params.status.map(v1::RunStatus::from);
+    let filters = FilterParams::from(&params);
     let message = v1::ListRequest {
-        status: status.unwrap_or_default().into(),
-        workflow: params.workflow.unwrap_or_default(),
-        version: params.version.unwrap_or_default(),
         page_size: params.page_size.unwrap_or_default(),
         page_token: params.page_token.unwrap_or_default(),
-        stale: freshness == Freshness::Stale,
-        attributes: filters.iter().map(|filter| filter.typed.clone()).collect(),
-        parent_run_id: params.parent.unwrap_or_default(),
+        ..http.list_request(filters).await?
     };
-    let page = http.list_runs(message, filters).await?;
+    let page = http.runs.list(tonic::Request::new(message)).await?;
+    let page = page.into_inner();
     let mut runs: Vec<RunSummary> = page.runs.into_iter().map(RunSummary::from).collect();
     if params.explain {
         let explained = runs.into_iter().map(|run| http.with_explanation(run));
@@ -209,44 +183,6 @@ async fn list(
 }
 
 impl Http {
-    /// Lists runs with these attributes.
-    ///
-    /// A value such as `4711` may be a number or a text.
-    /// It is used as a text if no run has the number.
-    async fn list_runs(
-        &self,
-        mut message: v1::ListRequest,
-        filters: Vec<AttributeFilter>,
-    ) -> Result<v1::ListReply, Problem> {
-        let page = self.runs.list(tonic::Request::new(message.clone())).await?;
-        let page = page.into_inner();
-        let has_runs = !page.runs.is_empty() || !page.next_page_token.is_empty();
-        if has_runs || filters.iter().all(|filter| filter.alternative.is_none()) {
-            return Ok(page);
-        }
-        for (attribute, filter) in message.attributes.iter_mut().zip(filters) {
-            if let Some(alternative) = filter.alternative
-                && !self.has_run_with(filter.typed, message.stale).await?
-            {
-                *attribute = alternative;
-            }
-        }
-        let page = self.runs.list(tonic::Request::new(message)).await?;
-        Ok(page.into_inner())
-    }
-
-    async fn has_run_with(&self, attribute: v1::Attribute, stale: bool) -> Result<bool, Problem> {
-        let message = v1::ListRequest {
-            attributes: vec![attribute],
-            page_size: 1,
-            stale,
-            ..v1::ListRequest::default()
-        };
-        let page = self.runs.list(tonic::Request::new(message)).await?;
-        let page = page.into_inner();
-        Ok(!page.runs.is_empty() || !page.next_page_token.is_empty())
-    }
-
     /// Adds the sentence that explains a run's state,
     /// unless the run has been deleted since it was listed.
     async fn with_explanation(&self, mut run: RunSummary) -> RunSummary {

@@ -16,11 +16,14 @@ use holdfast_proto::{
 };
 use holdfast_raft::Freshness;
 
-use crate::api::http::{
-    Http,
-    extract::{Body, Id, IdempotencyKey, Params, ReadParams},
-    format,
-    response::{ApiResult, JsonResponse, Problem},
+use crate::api::{
+    http::{
+        Http,
+        extract::{Body, Id, IdempotencyKey, Params, ReadParams},
+        format,
+        response::{ApiResult, JsonResponse, Problem},
+    },
+    runs::routes::counts::{Count, number},
 };
 
 pub fn routes() -> OpenApiRouter<Arc<Http>> {
@@ -125,6 +128,8 @@ async fn set_current(
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Overview {
     open_runs: OpenRuns,
+    /// Open runs in which a step or an undo has failed and is retried. They are also counted under their statuses.
+    retrying: Count,
     workflows: Vec<WorkflowVersion>,
     /// Workflows whose last three runs or more have failed or timed out, with the number of these runs.
     failing_workflows: BTreeMap<String, u32>,
@@ -162,7 +167,7 @@ pub struct WorkflowVersion {
     by_status: BTreeMap<String, String>,
 }
 
-/// Count open runs by status and workflow version. This is fast, because it reads only counters.
+/// Count open runs by status and workflow version. This is fast, because it reads only counters and the runs that are retrying.
 #[utoipa::path(get, path = "/overview", tag = "overview", params(ReadParams), responses((status = 200, body = Overview)))]
 async fn overview(
     State(http): State<Arc<Http>>,
@@ -182,13 +187,14 @@ impl Http {
         let mut request = tonic::Request::new(v1::ListWorkflowsRequest {});
         request.extensions_mut().insert(freshness);
         let reply = self.workflows.list(request).await?.into_inner();
-        Ok((Overview::new(reply.workflows), reply.positions))
+        let retrying = self.count_retrying(freshness).await?;
+        Ok((Overview::new(reply.workflows, retrying), reply.positions))
     }
 }
 
 impl Overview {
     /// Adds up the counters of all partitions.
-    fn new(workflows: Vec<v1::WorkflowInfo>) -> Self {
+    fn new(workflows: Vec<v1::WorkflowInfo>, retrying: Count) -> Self {
         let mut versions: BTreeMap<(String, u32), v1::VersionInfo> = BTreeMap::new();
         let mut current = BTreeMap::new();
         let mut failing_workflows = BTreeMap::new();
@@ -232,6 +238,7 @@ impl Overview {
         });
         Self {
             open_runs,
+            retrying,
             workflows: workflows.collect(),
             failing_workflows,
         }
@@ -275,13 +282,13 @@ pub struct Errors {
     complete: bool,
 }
 
-/// Errors with the same workflow, step and code.
+/// Errors with the same cause: the same workflow, step and code, or without a code the same message apart from numbers and quoted parts.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct ErrorKind {
     workflow: String,
     /// `null` if the workflow function itself failed.
     step: Option<String>,
-    /// `null` if the error has no code, as in a step that is retried.
+    /// `null` if the error has no code, as in a step that is retried. `GAVE_UP` and `PANICKED` do not separate errors from those without one.
     code: Option<String>,
     /// Message of the newest error.
     message: String,
@@ -289,7 +296,7 @@ pub struct ErrorKind {
     count: u32,
     /// Number of these runs that are still open.
     open: u32,
-    /// Time of the oldest error.
+    /// When the first attempt failed.
     #[schema(format = DateTime)]
     first: String,
     /// Time of the newest error.
@@ -297,6 +304,19 @@ pub struct ErrorKind {
     last: String,
     /// ID of the newest run with this error.
     example: String,
+    /// Opaque key, with which `GET /runs?cause=` lists these runs. `null` for the earlier failures of runs that were restarted.
+    cause: Option<String>,
+    /// Number of these runs that retry the step.
+    retrying: u32,
+    /// Number of these runs that are paused.
+    paused: u32,
+    /// Number of these runs that are quarantined.
+    quarantined: u32,
+    /// Number of these runs that have failed.
+    failed: u32,
+    /// The earliest retry that waits for its time.
+    #[schema(format = DateTime)]
+    next_try: Option<String>,
 }
 
 impl From<v1::ErrorInfo> for ErrorKind {
@@ -306,16 +326,22 @@ impl From<v1::ErrorInfo> for ErrorKind {
             step: format::optional_text(error.step),
             code: format::optional_text(error.code),
             message: error.message,
-            count: count(error.count),
-            open: count(error.open),
+            count: number(error.count),
+            open: number(error.open),
             first: format::time(error.first_unix_ms),
             last: format::time(error.last_unix_ms),
             example: error.example,
+            cause: format::optional_text(error.cause),
+            retrying: number(error.retrying),
+            paused: number(error.paused),
+            quarantined: number(error.quarantined),
+            failed: number(error.failed),
+            next_try: format::optional_time(error.next_try_unix_ms),
         }
     }
 }
 
-/// List the errors of recent runs by workflow, step and code.
+/// List the errors of recent runs by their causes.
 #[utoipa::path(get, path = "/errors", tag = "overview", params(ErrorsParams), responses((status = 200, body = Errors)))]
 async fn errors(
     State(http): State<Arc<Http>>,
@@ -327,13 +353,8 @@ async fn errors(
     let reply = http.runs.list_errors(request.await?).await?.into_inner();
     let body = Errors {
         errors: reply.errors.into_iter().map(ErrorKind::from).collect(),
-        looked_at: count(reply.looked_at),
+        looked_at: number(reply.looked_at),
         complete: reply.complete,
     };
     Ok(JsonResponse::new(reply.positions, body))
-}
-
-/// Only some thousand runs are examined, so these counts are small enough for JSON numbers.
-fn count(count: u64) -> u32 {
-    u32::try_from(count).unwrap_or(u32::MAX)
 }

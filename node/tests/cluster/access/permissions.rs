@@ -67,6 +67,9 @@ async fn a_viewer_sees_only_what_its_key_permits_and_answers_with_a_token() {
     let runs = with_key(Some(&other), v1::ListRequest::default());
     let runs = cluster.runs(0).list(runs).await.unwrap();
     assert!(runs.get_ref().runs.is_empty());
+    let counts = with_key(Some(&other), v1::ListRequest::default());
+    let counts = cluster.runs(0).count(counts).await.unwrap();
+    assert!(counts.get_ref().versions.is_empty());
     let answer = v1::ResolveRequest {
         token: "7".repeat(32),
         by: "eve".into(),
@@ -133,6 +136,13 @@ async fn a_viewer_sees_no_part_of_a_payload_that_an_error_quotes() {
         v1::ListStepsRequest::default(),
         v1::ListErrorsRequest::default(),
     );
+    let with_text = |text: &str| v1::ListRequest {
+        filter: Some(v1::RunFilter {
+            text: Some(text.to_owned()),
+            ..v1::RunFilter::default()
+        }),
+        ..v1::ListRequest::default()
+    };
     for (key, sees_payloads) in [(&viewer, false), (&admin, true)] {
         let (mut runs, key) = (cluster.runs(0), Some(key));
         let replies = [
@@ -144,7 +154,15 @@ async fn a_viewer_sees_no_part_of_a_payload_that_an_error_quotes() {
                 "{:?}",
                 runs.list_errors(with_key(key, errors.clone())).await
             ),
+            format!("{:?}", runs.list(with_key(key, with_text("type"))).await),
         ];
+        let found = runs.list(with_key(key, with_text("secret"))).await.unwrap();
+        assert_eq!(found.get_ref().runs.len(), usize::from(sees_payloads));
+        let counts = runs
+            .count(with_key(key, with_text("secret")))
+            .await
+            .unwrap();
+        assert_eq!(counts.get_ref().versions.len(), usize::from(sees_payloads));
         for reply in replies {
             assert!(reply.contains("invalid type: string"), "{reply}");
             assert_eq!(reply.contains("secret"), sees_payloads, "{reply}");

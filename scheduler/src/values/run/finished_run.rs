@@ -1,6 +1,6 @@
 //! `FinishedRun`: what is kept of a run that has ended, and what a restart of it needs.
 
-use super::{Answer, LastAdvance};
+use super::{Answer, FailedStep, LastAdvance};
 use crate::{
     ids::{
         Digest, Fence, Generation, Name, OperationNo, ParentSpan, Protocol, RunId, Seq, StepKey,
@@ -31,6 +31,8 @@ pub struct FinishedRun {
     /// How far the group clock had jumped in total when the run ended.
     pub jumped: Millis,
     pub end: End,
+    /// The step whose error the run has failed with. `None` also if it failed below level `THIRD`.
+    pub failed_step: Option<FailedStep>,
     /// The number of rows in the journal.
     pub journal_rows: Seq,
     pub last_advance: Option<LastAdvance>,

@@ -1,0 +1,137 @@
+//! Lists and counts the runs that match a filter, and groups their errors.
+
+use std::cmp::Reverse;
+
+use tonic::{Request, Response, Status};
+
+use holdfast_codec::wire::lists;
+use holdfast_proto::v1;
+use holdfast_raft::Freshness;
+use holdfast_scheduler::{
+    error_report::ErrorReport,
+    views::{self, Counter, Counts, Filter},
+};
+
+use super::{
+    RunsApi,
+    filters::{filter, filters},
+};
+use crate::{
+    api::{Hop, access::Caller, describe, freshness, pages, requested_freshness},
+    partitions::Partition,
+};
+
+impl RunsApi {
+    pub(super) async fn list(
+        &self,
+        request: Request<v1::ListRequest>,
+    ) -> Result<Response<v1::ListReply>, Status> {
+        let request = request.into_inner();
+        let filters = filters(&request)?;
+        let limit = pages::page_size(request.page_size);
+        let (first, mut after) = pages::runs_start(&request.page_token)?;
+        let mut reply = v1::ListReply {
+            filter: request.filter,
+            ..v1::ListReply::default()
+        };
+        let partitions = self.0.partitions_for(Hop::First)?;
+        let last = partitions.last().map_or(0, |partition| partition.number);
+        for partition in partitions.iter().filter(|p| p.number >= first) {
+            let room = limit - reply.runs.len();
+            let (filters, from) = (filters.clone(), after.take());
+            let freshness = freshness(partition.number, request.stale, None);
+            let read = self.0.read(partition, freshness, move |rows| {
+                views::list_any(rows, &filters, &from, room)
+            });
+            let ((page, next), position) = read.await?;
+            reply.positions.push(position);
+            reply.runs.extend(page.iter().map(describe::summary));
+            if let Some((started, run)) = next {
+                reply.next_page_token = pages::runs_token(partition.number, started, &run);
+                break;
+            }
+            if reply.runs.len() >= limit && partition.number != last {
+                reply.next_page_token = pages::partition_token(partition.number + 1);
+                break;
+            }
+        }
+        Ok(Response::new(reply))
+    }
+
+    pub(super) async fn count(
+        &self,
+        request: Request<v1::ListRequest>,
+    ) -> Result<Response<v1::CountReply>, Status> {
+        let request = request.into_inner();
+        let filters = filters(&request)?;
+        let (mut counts, mut positions) = (Counts::default(), Vec::new());
+        for partition in self.0.partitions_for(Hop::First)? {
+            let freshness = freshness(partition.number, request.stale, None);
+            let mut first = None;
+            for filter in filters.clone() {
+                let position;
+                (counts, position) = self
+                    .add_counts(&partition, freshness, filter, counts)
+                    .await?;
+                first.get_or_insert(position);
+            }
+            positions.extend(first);
+        }
+        Ok(Response::new(v1::CountReply {
+            positions,
+            filter: request.filter,
+            ..lists::counts(counts, &filters[0])
+        }))
+    }
+
+    async fn add_counts(
+        &self,
+        partition: &Partition,
+        freshness: Freshness,
+        filter: Filter,
+        counts: Counts,
+    ) -> Result<(Counts, v1::Position), Status> {
+        let read = self.0.read(partition, freshness, move |rows| {
+            let mut counter = Counter::new(rows, filter, counts)?;
+            counter.advance(rows).map(|()| counter)
+        });
+        let (mut counter, position) = read.await?;
+        while !counter.is_done() {
+            let read = self.0.read(partition, Freshness::Stale, move |rows| {
+                counter.advance(rows).map(|()| counter)
+            });
+            (counter, _) = read.await?;
+        }
+        Ok((counter.into_counts(), position))
+    }
+
+    pub(super) async fn list_errors(
+        &self,
+        request: Request<v1::ListErrorsRequest>,
+    ) -> Result<Response<v1::ListErrorsReply>, Status> {
+        let freshness = requested_freshness(&request);
+        let filter = filter(&v1::ListRequest {
+            workflow: request.into_inner().workflow,
+            ..v1::ListRequest::default()
+        })?;
+        let (mut all, mut positions) = (ErrorReport::default(), Vec::new());
+        for partition in self.0.partitions_for(Hop::First)? {
+            let filter = filter.clone();
+            let read = self.0.read(&partition, freshness, move |rows| {
+                ErrorReport::read(rows, &filter)
+            });
+            let (found, position) = read.await?;
+            all.merge(found);
+            positions.push(position);
+        }
+        let mut errors: Vec<_> = all.groups.into_iter().map(lists::error_group).collect();
+        errors.sort_by_key(|error| Reverse(error.count));
+        Caller::current().hide_quotes(&mut errors); // those of earlier failures
+        Ok(Response::new(v1::ListErrorsReply {
+            positions,
+            errors,
+            looked_at: all.checked_runs,
+            complete: !all.has_more,
+        }))
+    }
+}

@@ -1,0 +1,116 @@
+//! The errors that a run has now, or has ended with.
+
+use super::AnyRun;
+use crate::{
+    ids::Name,
+    reply::End,
+    time::Timestamp,
+    values::{
+        cause::{Cause, first_quote},
+        run::{FailedStep, Mode, Run},
+    },
+};
+
+/// An error as one reader may see it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RunError {
+    /// The step or undo. `None` if the workflow function itself failed, or if the run is quarantined.
+    pub step: Option<Name>,
+    /// `None` until a step has failed for good.
+    pub code: Option<String>,
+    pub message: String,
+    pub cause: Cause,
+    /// When the first attempt failed.
+    pub first: Timestamp,
+    pub last: Timestamp,
+    /// Whether there is a next attempt without a person.
+    pub is_retried: bool,
+    /// Set while that attempt waits for its time.
+    pub next_try: Option<Timestamp>,
+}
+
+impl RunError {
+    fn new(
+        workflow: &Name,
+        step: Option<&Name>,
+        code: Option<&str>,
+        message: &str,
+        at: Timestamp,
+    ) -> Self {
+        Self {
+            step: step.cloned(),
+            code: code.map(str::to_owned),
+            message: message.to_owned(),
+            cause: Cause::new(workflow, step, code, message),
+            first: at,
+            last: at,
+            is_retried: false,
+            next_try: None,
+        }
+    }
+
+    fn hide_quotes(&mut self) {
+        self.cause = self.cause.up_to_quote();
+        if let Some(at) = first_quote(&self.message) {
+            self.message.replace_range(at.., "…");
+        }
+    }
+}
+
+/// The errors of open steps and undos come first. With `hides_quotes`, nothing in the result depends on what follows the
+/// first quotation mark of a message.
+pub fn errors(run: &AnyRun, hides_quotes: bool) -> Vec<RunError> {
+    let mut errors = match run {
+        AnyRun::Live(run) => errors_of_open_run(run),
+        AnyRun::Final(run) => {
+            let step = run.failed_step.as_ref();
+            Vec::from_iter(failure(&run.workflow, &run.end, step, run.ended))
+        }
+    };
+    if hides_quotes {
+        errors.iter_mut().for_each(RunError::hide_quotes);
+    }
+    errors
+}
+
+fn errors_of_open_run(run: &Run) -> Vec<RunError> {
+    let workflow = &run.workflow;
+    let mut errors = Vec::new();
+    for (step, attempts) in run.failing() {
+        let last = attempts.state.since().or(attempts.failing_since);
+        let last = last.unwrap_or(run.started);
+        let is_retried = run.retries(attempts);
+        errors.push(RunError {
+            first: attempts.failing_since.unwrap_or(last),
+            is_retried,
+            next_try: attempts.retry_at().filter(|_| is_retried),
+            ..RunError::new(workflow, Some(step), None, &attempts.last_error, last)
+        });
+    }
+    if let Mode::Quarantined { evidence, .. } = &run.mode {
+        errors.push(RunError::new(workflow, None, None, evidence, run.started));
+    }
+    if let Some(end) = run.planned_end() {
+        let step = run.failed_step(end);
+        let at = step.map_or(run.started, |step| step.since);
+        errors.extend(failure(workflow, end, step, at));
+    }
+    errors
+}
+
+fn failure(
+    workflow: &Name,
+    end: &End,
+    step: Option<&FailedStep>,
+    at: Timestamp,
+) -> Option<RunError> {
+    let End::Failed { code, message } = end else {
+        return None;
+    };
+    let own_message = step.and_then(|step| step.own_message(message));
+    let (name, message) = (step.map(|step| &step.step), own_message.unwrap_or(message));
+    Some(RunError {
+        first: step.map_or(at, |step| step.since),
+        ..RunError::new(workflow, name, Some(code), message, at)
+    })
+}

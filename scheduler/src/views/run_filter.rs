@@ -1,0 +1,123 @@
+//! Which runs a list or a count contains.
+
+use std::collections::BTreeSet;
+
+use super::{AnyRun, RunError, Summary, errors};
+use crate::{
+    ids::{Name, RunId, Version},
+    reply::Status,
+    time::Timestamp,
+    values::{attribute::Attribute, cause::Cause},
+};
+
+/// All conditions have to match.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Filter {
+    /// Any of these. Empty for all.
+    pub statuses: Vec<Status>,
+    pub workflow: Option<Name>,
+    pub version: Option<Version>,
+    pub attributes: Vec<(Name, Attribute)>,
+    /// Only the children of this run.
+    pub parent: Option<RunId>,
+    pub started: TimeRange,
+    pub ended: TimeRange,
+    pub error: ErrorFilter,
+    /// A part of the ID or of an error message, in lower case.
+    pub text: Option<String>,
+    pub reader: Reader,
+}
+
+/// Conditions that one error of the run has to match together.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ErrorFilter {
+    pub is_retried: bool,
+    pub step: Option<Name>,
+    pub code: Option<String>,
+    pub cause: Option<Cause>,
+}
+
+/// What the caller may see. Nothing else decides whether a run matches.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Reader {
+    /// `None` permits all.
+    pub workflows: Option<BTreeSet<Name>>,
+    /// Whether error messages end at their first quotation mark.
+    pub hides_quotes: bool,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct TimeRange {
+    /// The first time in the range.
+    pub from: Option<Timestamp>,
+    /// The first time after the range.
+    pub until: Option<Timestamp>,
+}
+
+impl TimeRange {
+    pub(super) fn is_set(self) -> bool {
+        self != Self::default()
+    }
+
+    pub(super) fn contains(self, time: Timestamp) -> bool {
+        self.from.is_none_or(|from| from <= time) && self.until.is_none_or(|until| time < until)
+    }
+}
+
+impl ErrorFilter {
+    pub(super) fn is_set(&self) -> bool {
+        *self != Self::default()
+    }
+
+    fn matches(&self, error: &RunError) -> bool {
+        (error.is_retried || !self.is_retried)
+            && (self.step.is_none() || self.step == error.step)
+            && (self.code.is_none() || self.code == error.code)
+            && self.cause.is_none_or(|cause| cause.matches(error.cause))
+    }
+}
+
+impl Filter {
+    /// The run as a list shows it, if it matches. Its error is the first one that the filter selects.
+    pub(super) fn select(&self, run: &AnyRun) -> Option<Summary> {
+        let mut summary = Some(run.summary()).filter(|run| self.matches_summary(run))?;
+        let has_text_in_id = self.has_text(summary.id.as_str());
+        let mut errors = errors(run, self.reader.hides_quotes).into_iter();
+        summary.error = errors.find(|error| {
+            self.error.matches(error) && (has_text_in_id || self.has_text(&error.message))
+        });
+        let needs_error = self.error.is_set() || !has_text_in_id;
+        (summary.error.is_some() || !needs_error).then_some(summary)
+    }
+
+    fn matches_summary(&self, run: &Summary) -> bool {
+        let has_attribute =
+            |(name, value): &(Name, Attribute)| run.attributes.get(name) == Some(value);
+        let parent = run.parent.as_ref().map(|parent| &parent.run);
+        self.has_status(run.status)
+            && self.has_version(&run.workflow, run.version)
+            && self.attributes.iter().all(has_attribute)
+            && (self.parent.is_none() || self.parent.as_ref() == parent)
+            && self.started.contains(run.started)
+            && (!self.ended.is_set() || run.ended.is_some_and(|at| self.ended.contains(at)))
+    }
+
+    pub fn has_status(&self, status: Status) -> bool {
+        self.statuses.is_empty() || self.statuses.contains(&status)
+    }
+
+    pub(crate) fn has_workflow(&self, workflow: &Name) -> bool {
+        let permitted = self.reader.workflows.as_ref();
+        self.workflow.as_ref().is_none_or(|own| own == workflow)
+            && permitted.is_none_or(|permitted| permitted.contains(workflow))
+    }
+
+    pub(super) fn has_version(&self, workflow: &Name, version: Version) -> bool {
+        self.has_workflow(workflow) && self.version.is_none_or(|own| own == version)
+    }
+
+    pub(super) fn has_text(&self, searched: &str) -> bool {
+        let text = self.text.as_ref();
+        text.is_none_or(|text| searched.to_lowercase().contains(text))
+    }
+}
