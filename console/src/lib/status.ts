@@ -59,8 +59,8 @@ export function isStatus(text: string | undefined): text is Status {
 /** For the API, `retrying` is an activity of a run with one of the other statuses. */
 export type ShownStatus = Status | 'retrying';
 
-export function shownStatus(run: { status: Status; activity?: string | null }): ShownStatus {
-  return run.activity === 'retrying' ? 'retrying' : run.status;
+export function shownStatus(run: { status: Status; retrying?: boolean }): ShownStatus {
+  return run.retrying ? 'retrying' : run.status;
 }
 
 export function statusStyle(status: ShownStatus): BadgeStyle {
