@@ -1,5 +1,6 @@
 /** The entry point of the console. */
 import { render } from 'preact';
+import { watchAddress } from './api/address';
 import { startDiscovery } from './api/discovery';
 import { startEvents } from './api/events';
 import { restoreSession } from './api/sign-in';
@@ -14,5 +15,6 @@ import './style/run.css';
 restoreSession().then(() => {
   startEvents();
   startDiscovery();
+  watchAddress();
   render(<App />, document.body);
 });

@@ -49,7 +49,8 @@ export async function read<P extends PathOf<'get'>>(
 ): Promise<Answer<'get', P>> {
   try {
     const answer = await send<Answer<'get', P>>('get', pathWith(path, params), {}, signal);
-    hasNoLeader.value = false;
+    // Nodes describe the cluster without a leader, too.
+    if (!path.startsWith('/cluster')) hasNoLeader.value = false;
     return answer;
   } catch (error) {
     if (!(error instanceof ApiError && error.code === 'HF1001')) throw error;

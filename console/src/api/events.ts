@@ -6,6 +6,7 @@
  */
 import { effect, signal, untracked } from '@preact/signals';
 import { EventParser, type Message } from '../lib/event-parser';
+import { SilenceTimeout } from '../lib/silence';
 import { apiUrl, currentNode, leaveNode } from './nodes';
 import { authorization, currentToken, endIfRefused, needsSignIn } from './session';
 import type { EventFields } from './types';
@@ -38,6 +39,8 @@ export const watchedRun = signal<string | null>(null);
 const TYPES_FOR_ALL_RUNS =
   'run.status,wait.opened,wait.closed,limit.closed,worker.attached,worker.ended,leader.changed';
 const RECONNECT_AFTER_MS = 400;
+/** A node sends a comment every 15 s, so a longer silence means that the connection is gone. */
+const SILENCE_MAX_MS = 20_000;
 /** After this time a hidden tab gives up its connection. */
 const HIDDEN_MS = 20_000;
 
@@ -87,11 +90,14 @@ async function open(node: string, run: string | null) {
   if (needsPast || lastId) query.set('from', needsPast ? 'oldest' : lastId);
   const opened = { node, stop: new AbortController() };
   stream = opened;
+  const silence = new SilenceTimeout(SILENCE_MAX_MS);
+  const signal = AbortSignal.any([opened.stop.signal, silence.signal]);
   try {
-    await receiveAll(`${apiUrl(node)}/events?${query}`, opened.stop.signal);
+    await receiveAll(`${apiUrl(node)}/events?${query}`, signal, silence);
   } catch {
-    // A broken connection is treated like one that has ended.
+    // A broken or silent connection is treated like one that has ended.
   }
+  silence.stop();
   // After a refusal there is no stream until the user has signed in.
   if (stream !== opened) return;
   close();
@@ -104,7 +110,7 @@ async function open(node: string, run: string | null) {
 }
 
 /** Receives events until the stream ends. An `EventSource` cannot send the token of the session. */
-async function receiveAll(url: string, signal: AbortSignal) {
+async function receiveAll(url: string, signal: AbortSignal, silence: SilenceTimeout) {
   const token = currentToken();
   const response = await fetch(url, { headers: authorization(token), signal });
   if (!response.ok) {
@@ -117,6 +123,7 @@ async function receiveAll(url: string, signal: AbortSignal) {
   for (;;) {
     const { done, value } = await reader.read();
     if (done || signal.aborted) return;
+    silence.restart();
     parser.receive(decoder.decode(value, { stream: true })).forEach(receive);
   }
 }

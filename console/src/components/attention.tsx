@@ -1,9 +1,9 @@
 /** What needs attention: pending approvals and stuck runs. */
 import type { ComponentChildren } from 'preact';
-import { isRunChange, isWaitChange, RUN_DETAILS } from '../api/refresh';
+import type { ClusterEvent } from '../api/events';
+import { isLeaderChange, isRunChange, isWaitChange, RUN_DETAILS } from '../api/refresh';
 import type { OpenStatus, Overview, RunSummary } from '../api/types';
 import { type Reading, useRead } from '../api/use-read';
-import type { Filters } from '../lib/filters';
 import { type BadgeStyle, STUCK_STATUSES, statusStyle } from '../lib/status';
 import { capitalize, listOf, plural, sum, toNumber } from '../lib/text';
 import { Badge } from './badge';
@@ -13,8 +13,10 @@ const APPROVALS_MAX = 100;
 const STUCK_MAX = 50;
 const INTERVAL_MS = 15_000;
 
-export function useOverview() {
-  return useRead('/overview', {}, { on: isRunChange, everyMs: INTERVAL_MS });
+/** Every page reads this for its menu, and so learns when the cluster has no leader. */
+export function useOverview(everyMs = INTERVAL_MS) {
+  const on = (event: ClusterEvent) => isRunChange(event) || isLeaderChange(event);
+  return useRead('/overview', {}, { on, everyMs });
 }
 
 /** The oldest pending approvals of all runs, or of this one. */
@@ -22,11 +24,10 @@ export function useApprovals(run?: string) {
   return useRead('/waits', { run, page_size: APPROVALS_MAX }, { on: isWaitChange, everyMs: INTERVAL_MS });
 }
 
-/** Stuck runs that match the filters: quarantined ones first, then paused ones. */
-export function useStuckRuns(filters: Filters = {}): Reading<RunSummary[]> {
-  const { find, ...query } = filters;
+/** Stuck runs: quarantined ones first, then paused ones. */
+export function useStuckRuns(): Reading<RunSummary[]> {
   const useRuns = (status: OpenStatus) =>
-    useRead('/runs', { ...query, status, page_size: STUCK_MAX, explain: true }, RUN_DETAILS);
+    useRead('/runs', { status, page_size: STUCK_MAX, explain: true }, RUN_DETAILS);
   const [quarantined, paused] = [useRuns('quarantined'), useRuns('paused')];
   return {
     data: quarantined.data && paused.data && [...quarantined.data.runs, ...paused.data.runs],
@@ -91,7 +92,7 @@ export function AttentionItem({ badge: { icon, label }, name, detail, children }
   return (
     <li>
       <Badge icon={icon} label={label} tone="attention" />
-      <span class="item-text">
+      <span class="item-text clamped">
         {name} <span class="detail">{detail}</span>
       </span>
       {children}

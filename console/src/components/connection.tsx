@@ -20,8 +20,8 @@ export function ConnectionStatus() {
 }
 
 function statusOf(reconnected: string | null): [string, string] {
-  if (connection.value === 'lost') return ['lost', 'Connection lost. Trying other nodes…'];
-  if (hasNoLeader.value) return ['lost', `No leader. Showing data of n${answeredBy.value}.`];
+  if (connection.value === 'lost') return ['lost', 'Connection lost'];
+  if (hasNoLeader.value) return ['lost', 'No leader'];
   if (reconnected) return ['live', `Reconnected to n${reconnected}`];
   if (connection.value === 'live') return ['live', `Connected to n${answeredBy.value ?? '…'}`];
   return ['', 'Connecting…'];

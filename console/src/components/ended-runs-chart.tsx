@@ -1,72 +1,50 @@
 /** The runs that ended in the last minute, with a bar for each second: completed ones above the line, all others below. */
 
-import { useEffect } from 'preact/hooks';
-import { read } from '../api/client';
-import { onEvent } from '../api/events';
-import { EndedRunsCounter } from '../lib/ended-runs';
-import { isEnded } from '../lib/status';
-import { formatNumber, plural, sum } from '../lib/text';
+import type { Answer } from '../api/types';
+import { useRead } from '../api/use-read';
+import { formatNumber, plural } from '../lib/text';
+import { Loaded } from './loaded';
 import { Section } from './section';
 import { now } from './time';
 
 const SECONDS = 60;
 const [HEIGHT, LINE] = [64, 50];
-/** How many of the newest runs are read for the minute before the page was opened. */
-const PAST_RUNS = 200;
-
-const openedAt = Date.now();
-const counter = new EndedRunsCounter(SECONDS);
-
-function countIfEnded(status: string | undefined, endedAt: number) {
-  if (isEnded(status)) counter.add(endedAt, status === 'completed' ? status : 'other');
-}
-
-onEvent(({ type, status, at = '' }) => {
-  const changedAt = Date.parse(at);
-  if (type === 'run.status' && changedAt >= openedAt) countIfEnded(status, changedAt);
-});
-
-let hasPast = false;
-async function readPast() {
-  if (hasPast) return;
-  hasPast = true;
-  const { runs } = await read('/runs', { page_size: PAST_RUNS, fields: 'status,ended' });
-  for (const { status, ended } of runs) {
-    const endedAt = Date.parse(ended ?? '');
-    if (endedAt < openedAt) countIfEnded(status, endedAt);
-  }
-  now.value = Date.now(); // Updates the chart.
-}
+const INTERVAL_MS = 2_000;
 
 export function EndedRunsChart() {
-  useEffect(() => {
-    // Without the past, the chart starts with the runs that end from now on.
-    readPast().catch(() => {});
-  }, []);
-  const seconds = counter.until(now.value);
-  const completed = seconds.map((second) => second.completed);
-  const other = seconds.map((second) => second.other);
-  const most = Math.max(4, ...completed, ...other);
-  const others = sum(other);
+  const counts = useRead('/run-counts', { ended_after: `${SECONDS}s ago` }, { everyMs: INTERVAL_MS });
   return (
     <Section title="Completed in the last minute">
-      <figure class="chart">
-        <svg viewBox={`0 0 ${SECONDS * 4} ${HEIGHT}`} preserveAspectRatio="none" aria-hidden="true">
-          <path class="chart-line" d={`M0 ${LINE}h${SECONDS * 4}`} />
-          <path class="chart-completed" d={bars(completed, (2 - LINE) / most)} />
-          <path class="chart-other" d={bars(other, (HEIGHT - LINE) / most)} />
-        </svg>
-        <figcaption>
-          <strong>{plural(sum(completed), 'run')} completed</strong>
-          {others > 0 && `, ${formatNumber(others)} failed or cancelled`}
-        </figcaption>
-      </figure>
+      <Loaded reading={counts} what="ended runs">
+        {(data) => <Chart counts={data} />}
+      </Loaded>
     </Section>
   );
 }
 
-function bars(counts: number[], scale: number): string {
-  return counts
-    .map((count, index) => (count ? `M${index * 4 + 2} ${LINE}v${(count * scale).toFixed(1)}` : ''))
-    .join('');
+function Chart({ counts: { total, by_status, by_second } }: { counts: Answer<'get', '/run-counts'> }) {
+  const { count, exact } = by_status.completed;
+  const others = total.count - count;
+  const most = Math.max(4, ...by_second.flatMap(({ completed, other }) => [completed, other]));
+  const bars = (kind: 'completed' | 'other', height: number) =>
+    by_second
+      .map((runs) => {
+        const age = Math.max(0, Math.floor((now.value - Date.parse(runs.second)) / 1_000));
+        return `M${(SECONDS - age) * 4 - 2} ${LINE}v${((runs[kind] * height) / most).toFixed(1)}`;
+      })
+      .join('');
+  return (
+    <figure class="chart">
+      <svg viewBox={`0 0 ${SECONDS * 4} ${HEIGHT}`} preserveAspectRatio="none" aria-hidden="true">
+        <path class="chart-line" d={`M0 ${LINE}h${SECONDS * 4}`} />
+        <path class="chart-completed" d={bars('completed', 2 - LINE)} />
+        <path class="chart-other" d={bars('other', HEIGHT - LINE)} />
+      </svg>
+      <figcaption>
+        {!exact && 'At least '}
+        <strong>{plural(count, 'run')} completed</strong>
+        {others > 0 && `, ${formatNumber(others)} failed or cancelled`}
+      </figcaption>
+    </figure>
+  );
 }

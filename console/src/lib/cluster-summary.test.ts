@@ -5,8 +5,19 @@ import { clusterSummary } from './cluster-summary';
 test('a node that answers, but whose replica has stopped, counts as down', () => {
   const cluster = { groups: [{ leader: '1' }] } as Cluster;
   const nodes = [
-    { node: '1', reachable: true, failure: null },
+    { node: '1', voter: true, reachable: true, failure: null },
     { node: '2', reachable: true, failure: 'HF6004: do not replace this node' },
   ] as Node[];
   expect(clusterSummary(cluster, nodes)).toBe('Degraded: 1 of 2 nodes up, n2 down, n1 is leader');
+});
+
+test('a lost majority is not called an election, and learners do not count', () => {
+  const cluster = { groups: [{ leader: null }] } as Cluster;
+  const nodes = [
+    { node: '1', voter: true, reachable: true },
+    { node: '2', voter: true, reachable: false },
+    { node: '3', voter: true, reachable: false },
+    { node: '4', voter: false, reachable: true },
+  ] as Node[];
+  expect(clusterSummary(cluster, nodes)).toBe('No majority: n2 and n3 are down, and 2 of 3 nodes are needed');
 });

@@ -3,13 +3,28 @@ import type { Cluster, Node, Partition } from '../api/types';
 import { listOf, plural, toNumber } from './text';
 
 export function clusterSummary({ groups: partitions }: Cluster, nodes: Node[]): string {
+  const lost = lostMajority(nodes);
+  if (lost) return `No majority: ${lost}`;
   if (partitions.some((partition) => partition.leader === null))
     return 'No leader: the nodes are electing one. No data is lost.';
   const leaders = [...new Set(partitions.map((partition) => `n${partition.leader}`))];
-  const down = nodes.filter((node) => !node.reachable || node.failure).map((node) => `n${node.node}`);
+  const down = namesOfDown(nodes);
   const up = `${nodes.length - down.length} of ${nodes.length} nodes up`;
   const leading = `${listOf(leaders)} ${leaders.length === 1 ? 'is leader' : 'are leaders'}`;
   return down.length ? `Degraded: ${up}, ${listOf(down)} down, ${leading}` : `Healthy: ${up}, ${leading}`;
+}
+
+/** `n2 and n3 are down, and 2 of 3 nodes are needed`. `null` while a majority of the voters is up. */
+export function lostMajority(nodes: Node[]): string | null {
+  const voters = nodes.filter((node) => node.voter);
+  const down = namesOfDown(voters);
+  const needed = Math.floor(voters.length / 2) + 1;
+  if (!down.length || voters.length - down.length >= needed) return null;
+  return `${listOf(down)} ${down.length === 1 ? 'is' : 'are'} down, and ${needed} of ${voters.length} nodes are needed`;
+}
+
+function namesOfDown(nodes: Node[]): string[] {
+  return nodes.filter((node) => !node.reachable || node.failure).map((node) => `n${node.node}`);
 }
 
 /** How far the log of a node is behind, according to the leaders. `null` if that is unknown. */

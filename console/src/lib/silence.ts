@@ -27,7 +27,8 @@ export class SilenceTimeout {
     clearTimeout(this.timer);
   }
 
-  private restart() {
+  /** Is called for each part of the answer. */
+  restart() {
     this.stop();
     this.timer = setTimeout(() => this.controller.abort(), this.ms);
   }

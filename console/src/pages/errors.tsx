@@ -1,32 +1,41 @@
-/** Errors by workflow, step and code: one cause is one row, however many runs it affects. */
+/** Errors by cause: one cause is one row, however many runs it affects. */
 import { useLocation } from 'preact-iso/router';
 import { RUN_DETAILS } from '../api/refresh';
 import type { ErrorReport } from '../api/types';
 import { useRead } from '../api/use-read';
+import { statesOf } from '../components/causes';
 import { Loaded } from '../components/loaded';
 import { PageHeader } from '../components/page-header';
 import { RunLink } from '../components/run-table';
 import { type Column, Table } from '../components/table';
 import { Ago } from '../components/time';
 import { runsHref } from '../lib/filters';
-import { formatNumber, plural } from '../lib/text';
+import { plural } from '../lib/text';
 
 const COLUMNS: Column<ErrorReport['errors'][number]>[] = [
   {
     name: 'Runs',
-    kind: 'number',
-    cell: ({ count, open }) => (
-      <>
-        <strong>{formatNumber(count)}</strong>
-        {open > 0 && <span class="faint"> {formatNumber(open)} open</span>}
-      </>
-    ),
+    cell: (error) => {
+      const runs = <strong>{plural(error.count, 'run')}</strong>;
+      // These runs no longer have the error, so there is no list of them.
+      if (!error.cause)
+        return (
+          <>
+            {runs} <span class="faint">restarted since</span>
+          </>
+        );
+      return (
+        <>
+          <a data-row href={runsHref({ cause: error.cause })}>
+            {runs}
+          </a>{' '}
+          <span class="faint">{statesOf(error)}</span>
+        </>
+      );
+    },
   },
-  {
-    name: 'Workflow',
-    cell: ({ workflow }) => <a href={runsHref({ status: 'failed', workflow })}>{workflow}</a>,
-  },
-  { name: 'Step', cell: ({ step }) => (step ? <strong>{step}</strong> : 'workflow code') },
+  { name: 'Workflow', cell: ({ workflow }) => workflow },
+  { name: 'Step', kind: 'whole', cell: ({ step }) => (step ? <strong>{step}</strong> : 'workflow code') },
   {
     name: 'Code and message',
     kind: 'long',
@@ -54,7 +63,9 @@ export function ErrorsPage() {
               caption="Errors, most frequent first"
               columns={COLUMNS}
               rows={errors}
-              keyOf={({ workflow, step, code }) => `${workflow} ${step} ${code}`}
+              keyOf={({ cause, workflow, step, code, example }) =>
+                cause ?? `${workflow} ${step} ${code} ${example}`
+              }
               empty="No errors."
             />
           )}

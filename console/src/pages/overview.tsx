@@ -1,6 +1,11 @@
-/** What needs attention, how much is running, and whether the cluster is healthy. */
+/** What is broken, what needs attention, how much is running, and whether the cluster is healthy. */
 
+import { useEffect } from 'preact/hooks';
+import { hasNoLeader } from '../api/client';
+import { connection } from '../api/events';
+import { RUN_DETAILS } from '../api/refresh';
 import type { Overview } from '../api/types';
+import { type Causes, FAILURES_INTERVAL_MS, useCauses } from '../api/use-causes';
 import { useRead } from '../api/use-read';
 import {
   AttentionItem,
@@ -11,8 +16,11 @@ import {
   useStuckRuns,
 } from '../components/attention';
 import { Icon } from '../components/badge';
+import { BulkConfirmation } from '../components/bulk-actions';
+import { CauseRows } from '../components/causes';
 import { EndedRunsChart } from '../components/ended-runs-chart';
-import { Empty, Loaded } from '../components/loaded';
+import { FirstSteps } from '../components/first-steps';
+import { Loaded } from '../components/loaded';
 import { NodeStatus, useCluster } from '../components/node-status';
 import { PageHeader } from '../components/page-header';
 import { RunLink, RunsSection } from '../components/run-table';
@@ -20,39 +28,41 @@ import { Section } from '../components/section';
 import { Ago } from '../components/time';
 import { OrUnknown } from '../components/unknown';
 import { href } from '../lib/base-path';
+import { RECENT_MINUTES } from '../lib/causes';
 import { replicationLag } from '../lib/cluster-summary';
-import { runsHref } from '../lib/filters';
+import { type Filters, runsHref } from '../lib/filters';
 import { isOverdue, scheduleHref } from '../lib/schedules';
-import { OPEN_STATUSES, statusStyle } from '../lib/status';
+import { OPEN_STATUSES, type ShownStatus, statusStyle } from '../lib/status';
 import { formatNumber, plural, sum, toNumber } from '../lib/text';
+import '../style/causes.css';
 
 const RUNS_SHOWN = 6;
 const SCHEDULES_INTERVAL_MS = 15_000;
 
 export function OverviewPage() {
-  const overview = useOverview();
+  const overview = useOverview(FAILURES_INTERVAL_MS);
+  const causes = useCauses();
+  const newest = useRead('/runs', { page_size: RUNS_SHOWN, explain: true }, RUN_DETAILS).data;
+  const hasNoRuns = newest?.runs.length === 0 && !newest.next_page_token;
+  // The last page may have read it less often.
+  useEffect(overview.refresh, []);
   return (
     <>
-      <PageHeader title="Overview">{overview.data && <Summary overview={overview.data} />}</PageHeader>
+      <PageHeader title="Overview">
+        {overview.data && <Summary overview={overview.data} causes={causes.data} />}
+      </PageHeader>
+      <Loaded reading={causes} what="the causes of errors">
+        {(data) => <CauseRows causes={data} />}
+      </Loaded>
+      <BulkConfirmation />
       <Loaded reading={overview} what="the overview">
         {(data) => (
           <>
-            <OpenRuns overview={data} />
+            {!hasNoRuns && <OpenRuns overview={data} />}
             <div class="columns">
               <div>
                 <NeedsAttention overview={data} />
-                <RunsSection
-                  title="Newest runs"
-                  query={{ page_size: RUNS_SHOWN }}
-                  link={<a href={href('/runs')}>All runs</a>}
-                  empty="No runs yet."
-                />
-                <RunsSection
-                  title="Recent failures"
-                  query={{ status: 'failed', page_size: RUNS_SHOWN }}
-                  link={<a href={href('/errors')}>Errors by cause</a>}
-                  empty="No failed runs."
-                />
+                {hasNoRuns ? <FirstSteps /> : <RecentRuns />}
               </div>
               <div>
                 <EndedRunsChart />
@@ -63,6 +73,24 @@ export function OverviewPage() {
           </>
         )}
       </Loaded>
+    </>
+  );
+}
+
+function RecentRuns() {
+  return (
+    <>
+      <RunsSection
+        title="Newest runs"
+        query={{ page_size: RUNS_SHOWN }}
+        link={<a href={href('/runs')}>All runs</a>}
+      />
+      <RunsSection
+        title="Recent failures"
+        query={{ status: ['failed'], page_size: RUNS_SHOWN }}
+        link={<a href={href('/errors')}>Errors by cause</a>}
+        empty="No failed runs."
+      />
     </>
   );
 }
@@ -104,22 +132,47 @@ function useFailureItems({ failing_workflows }: Overview) {
   ];
 }
 
-function Summary({ overview }: { overview: Overview }) {
+/** Runs that have timed out have no error, and so no cause. */
+const RECENTLY_FAILED = {
+  status: ['failed', 'timed_out'],
+  ended_after: `${RECENT_MINUTES}m ago`,
+} satisfies Filters;
+
+function Summary({ overview, causes }: { overview: Overview; causes: Causes | undefined }) {
   const { summary, isKnown } = useAttention();
-  const hasFailures = useFailureItems(overview).length > 0;
+  const failed = useRead('/run-counts', RECENTLY_FAILED, { everyMs: FAILURES_INTERVAL_MS }).data?.total;
+  const others =
+    useFailureItems(overview).length + overview.workflows.filter((version) => version.stranded).length;
   const open = sum(OPEN_STATUSES.map((status) => toNumber(overview.open_runs[status])));
+  const { retrying } = overview;
+  const problems = [
+    retrying.count > 0 && [
+      runsHref({ activity: 'retrying' }),
+      `${countOf(retrying)} ${retrying.count === 1 ? 'is' : 'are'} retrying`,
+    ],
+    !!failed?.count && [
+      runsHref(RECENTLY_FAILED),
+      `${countOf(failed)} failed in the last ${RECENT_MINUTES} minutes`,
+    ],
+    !!summary && [href('/waits'), summary],
+  ].filter((problem) => problem !== false);
+  const isLive = connection.value === 'live' && !hasNoLeader.value;
+  const isWell = isLive && isKnown && failed && causes?.current.length === 0 && !problems.length && !others;
   return (
     <>
       {open ? plural(open, 'open run') : 'No open runs'}.{' '}
-      {summary ? (
-        <>
-          <a href={href('/waits')}>{summary}</a>.
-        </>
-      ) : (
-        isKnown && !hasFailures && 'Nothing needs attention.'
-      )}
+      {problems.map(([link, text]) => (
+        <span key={link}>
+          <a href={link}>{text}</a>.{' '}
+        </span>
+      ))}
+      {isWell && 'Nothing needs attention.'}
     </>
   );
+}
+
+function countOf({ count, exact }: Overview['retrying']): string {
+  return formatNumber(count) + (exact ? '' : '+');
 }
 
 function NeedsAttention({ overview }: { overview: Overview }) {
@@ -127,15 +180,12 @@ function NeedsAttention({ overview }: { overview: Overview }) {
   const approvals = useApprovals().data?.waits ?? [];
   const stranded = overview.workflows.filter((version) => version.stranded);
   const failures = useFailureItems(overview);
-  const isEmpty = !failures.length && !stuck.length && !approvals.length && !stranded.length;
+  if (!failures.length && !stuck.length && !approvals.length && !stranded.length) return null;
   return (
-    <Section title="Needs attention" aside={!isEmpty && <a href={href('/waits')}>Review all</a>}>
-      {isEmpty && (
-        <Empty>
-          Nothing needs attention. Stuck runs, pending approvals and workflow versions without a worker appear
-          here.
-        </Empty>
-      )}
+    <Section
+      title="Needs attention"
+      aside={stuck.length + approvals.length > 0 && <a href={href('/waits')}>Review all</a>}
+    >
       <ul class="items">
         {failures}
         {stranded.map((version) => (
@@ -164,21 +214,29 @@ function NeedsAttention({ overview }: { overview: Overview }) {
   );
 }
 
-function OpenRuns({ overview: { open_runs } }: { overview: Overview }) {
+function OpenRuns({ overview: { open_runs, retrying } }: { overview: Overview }) {
   return (
     <ul class="counts" aria-label="Open runs by status">
-      {OPEN_STATUSES.map((status) => {
-        const { label, icon, tone } = statusStyle(status);
-        const runs = toNumber(open_runs[status]);
-        return (
-          <li key={status} class={runs ? `tone-${tone}` : 'none'}>
-            <a href={runsHref({ status })}>
-              <strong>{formatNumber(runs)}</strong> <Icon name={icon} /> {label}
-            </a>
-          </li>
-        );
-      })}
+      <Count status="retrying" runs={retrying} />
+      {OPEN_STATUSES.map((status) => (
+        <Count key={status} status={status} runs={{ count: toNumber(open_runs[status]), exact: true }} />
+      ))}
     </ul>
+  );
+}
+
+function Count({ status, runs }: { status: ShownStatus; runs: Overview['retrying'] }) {
+  const { label, icon, tone } = statusStyle(status);
+  const isRetrying = status === 'retrying';
+  return (
+    <li class={runs.count ? `tone-${tone}` : 'none'}>
+      <a
+        href={runsHref(isRetrying ? { activity: status } : { status })}
+        title={isRetrying ? 'These runs also count under their status, such as waiting.' : undefined}
+      >
+        <strong>{countOf(runs)}</strong> <Icon name={icon} /> {label}
+      </a>
+    </li>
   );
 }
 
