@@ -18,7 +18,7 @@ export function currentCauses({ errors }: ErrorReport, nowMs: number): Cause[] {
   const isRecent = (last: string) => nowMs - Date.parse(last) < RECENT_MINUTES * 60_000;
   const urgency = ({ retrying, open }: Cause) => (retrying ? 2 : Math.sign(open));
   return errors
-    .filter((error): error is Cause => error.cause !== null && (error.open > 0 || isRecent(error.last)))
+    .filter((error): error is Cause => !!error.cause && (error.open > 0 || isRecent(error.last)))
     .sort((a, b) => urgency(b) - urgency(a));
 }
 

@@ -4,6 +4,7 @@ import { useEffect } from 'preact/hooks';
 import { hasNoLeader } from '../api/client';
 import { connection } from '../api/events';
 import { RUN_DETAILS } from '../api/refresh';
+import { permits } from '../api/session';
 import type { Overview } from '../api/types';
 import { type Causes, FAILURES_INTERVAL_MS, useCauses } from '../api/use-causes';
 import { useRead } from '../api/use-read';
@@ -37,13 +38,15 @@ import { formatNumber, plural, sum, toNumber } from '../lib/text';
 import '../style/causes.css';
 
 const RUNS_SHOWN = 6;
+/** During an upgrade, the page may switch to a node that does not count retrying runs. */
+const UNKNOWN = { count: 0, exact: false };
 const SCHEDULES_INTERVAL_MS = 15_000;
 
 export function OverviewPage() {
   const overview = useOverview(FAILURES_INTERVAL_MS);
   const causes = useCauses();
   const newest = useRead('/runs', { page_size: RUNS_SHOWN, explain: true }, RUN_DETAILS).data;
-  const hasNoRuns = newest?.runs.length === 0 && !newest.next_page_token;
+  const isFirstUse = permits('operator') && newest?.runs.length === 0 && !newest.next_page_token;
   // The last page may have read it less often.
   useEffect(overview.refresh, []);
   return (
@@ -58,11 +61,11 @@ export function OverviewPage() {
       <Loaded reading={overview} what="the overview">
         {(data) => (
           <>
-            {!hasNoRuns && <OpenRuns overview={data} />}
+            {!isFirstUse && <OpenRuns overview={data} />}
             <div class="columns">
               <div>
                 <NeedsAttention overview={data} />
-                {hasNoRuns ? <FirstSteps /> : <RecentRuns />}
+                {isFirstUse ? <FirstSteps /> : <RecentRuns />}
               </div>
               <div>
                 <EndedRunsChart />
@@ -84,6 +87,7 @@ function RecentRuns() {
         title="Newest runs"
         query={{ page_size: RUNS_SHOWN }}
         link={<a href={href('/runs')}>All runs</a>}
+        empty="No runs yet."
       />
       <RunsSection
         title="Recent failures"
@@ -144,7 +148,7 @@ function Summary({ overview, causes }: { overview: Overview; causes: Causes | un
   const others =
     useFailureItems(overview).length + overview.workflows.filter((version) => version.stranded).length;
   const open = sum(OPEN_STATUSES.map((status) => toNumber(overview.open_runs[status])));
-  const { retrying } = overview;
+  const { retrying = UNKNOWN } = overview;
   const problems = [
     retrying.count > 0 && [
       runsHref({ activity: 'retrying' }),
@@ -214,7 +218,7 @@ function NeedsAttention({ overview }: { overview: Overview }) {
   );
 }
 
-function OpenRuns({ overview: { open_runs, retrying } }: { overview: Overview }) {
+function OpenRuns({ overview: { open_runs, retrying = UNKNOWN } }: { overview: Overview }) {
   return (
     <ul class="counts" aria-label="Open runs by status">
       <Count status="retrying" runs={retrying} />
