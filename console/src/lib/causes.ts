@@ -58,7 +58,9 @@ export class HealingWatch {
       const open = current?.open ?? 0;
       if (open < followed.open) followed.leftAt = nowMs;
       const isShown = nowMs - (followed.leftAt ?? 0) < HEALED_FOR_MS;
-      if (nowMs - followed.seenAt > REMEMBERED_FOR_MS || !(open || isShown)) this.followed.delete(key);
+      // The runs of an earlier outage say nothing about the next one.
+      const isOver = open ? !followed.open : !isShown;
+      if (isOver || nowMs - followed.seenAt > REMEMBERED_FOR_MS) this.followed.delete(key);
       else if (isShown && !current?.retrying) healed.push(await this.outcomeOf(followed));
       followed.open = open;
     }
@@ -74,8 +76,7 @@ export class HealingWatch {
     }
     const query = { cause: cause.cause, status: OPEN_STATUSES, fields: 'id,started' };
     const runs = await this.listRuns(query, FOLLOWED_MAX);
-    // The runs of an earlier outage say nothing about this one.
-    const earlier = known?.open ? known.lists.slice(-1) : [];
+    const earlier = known?.lists.slice(-1) ?? [];
     this.followed.set(cause.cause, { cause, seenAt: nowMs, open: cause.open, lists: [...earlier, runs] });
   }
 
