@@ -25,6 +25,7 @@ import { RunsPage } from './pages/runs';
 import { SchedulePage } from './pages/schedule';
 import { SchedulesPage } from './pages/schedules';
 import { SignInPage } from './pages/sign-in';
+import { StartPage } from './pages/start';
 import { WorkersPage } from './pages/workers';
 import { WorkflowsPage } from './pages/workflows';
 
@@ -48,6 +49,7 @@ export function App() {
           <Route path={href('/')} component={OverviewPage} />
           <Route path={href('/runs')} component={RunsPage} />
           <Route path={href('/runs/:id')} component={RunPage} />
+          <Route path={href('/start')} component={StartPage} />
           <Route path={href('/waits')} component={InboxPage} />
           <Route path={href('/errors')} component={ErrorsPage} />
           <Route path={href('/workers')} component={WorkersPage} />

@@ -1,22 +1,21 @@
-/** An approval or a question that a run waits for, and the dialog that responds to it. */
+/** An approval or a question that a run waits for, and the dialog that responds to one or several of them. */
 import { useState } from 'preact/hooks';
-import { change } from '../api/client';
+import { change, isTemporary } from '../api/client';
 import { permits } from '../api/session';
 import type { Approval } from '../api/types';
 import { typedJson } from '../lib/json';
 import { withResponder } from '../lib/responder';
-import { capitalize } from '../lib/text';
+import { capitalize, plural } from '../lib/text';
 import { Icon } from './badge';
 import { Dialog, DialogButton } from './dialog';
 import { NameField, ReasonField, textOf } from './fields';
 import { JsonField } from './json-field';
 import { perform } from './notice';
-import { RunLink } from './run-table';
 import { Ago, Until } from './time';
 import { ValueForm, valueFrom } from './value-form';
 
 export type Decision = 'approve' | 'reject' | 'answer';
-const PAST_TENSE = { approve: 'Approved', reject: 'Rejected', answer: 'Answered' };
+export const PAST_TENSE = { approve: 'Approved', reject: 'Rejected', answer: 'Answered' };
 
 /** A workflow that expects a value of its own takes neither a yes nor a no. */
 export function decisionsFor(approval: Approval): Decision[] {
@@ -24,7 +23,7 @@ export function decisionsFor(approval: Approval): Decision[] {
 }
 
 export function ApprovalCard({ approval }: { approval: Approval }) {
-  const { ask, run_id, since, due } = approval;
+  const { ask, since, due } = approval;
   return (
     <article class="approval" aria-label={ask}>
       <span class="tone-attention">
@@ -33,7 +32,7 @@ export function ApprovalCard({ approval }: { approval: Approval }) {
       <div>
         <h3>{ask}</h3>
         <p class="faint">
-          <RunLink id={run_id} /> · requested <Ago at={since} />
+          Requested <Ago at={since} />
           {due && (
             <>
               {' · expires '}
@@ -42,20 +41,39 @@ export function ApprovalCard({ approval }: { approval: Approval }) {
           )}
         </p>
       </div>
-      {permits('operator') && (
-        <div class="buttons">
-          {decisionsFor(approval).map((decision) => (
-            <DialogButton
-              key={decision}
-              class={decision === 'reject' ? '' : 'primary'}
-              dialog={<DecisionDialog approval={approval} decision={decision} />}
-            >
-              {capitalize(decision)}…
-            </DialogButton>
-          ))}
-        </div>
-      )}
+      <DecisionButtons approvals={[approval]} />
     </article>
+  );
+}
+
+export interface Answer {
+  approval: Approval;
+  decision: Decision;
+  by: string;
+}
+
+interface ButtonsProps {
+  /** At least one. Several ones have to take a yes or a no. */
+  approvals: Approval[];
+  onAnswer?: (answer: Answer) => void;
+}
+
+export function DecisionButtons({ approvals, onAnswer }: ButtonsProps) {
+  const [first] = approvals;
+  if (!first || !permits('operator')) return null;
+  return (
+    <div class="buttons">
+      {decisionsFor(first).map((decision) => (
+        <DialogButton
+          key={decision}
+          class={decision === 'reject' ? '' : 'primary'}
+          aria-keyshortcuts={decision[0]}
+          dialog={<DecisionDialog {...{ approvals, decision, onAnswer }} />}
+        >
+          {capitalize(decision)}…
+        </DialogButton>
+      ))}
+    </div>
   );
 }
 
@@ -64,17 +82,58 @@ interface DecisionProps {
   decision: Decision;
 }
 
-function DecisionDialog({ approval: current, decision }: DecisionProps) {
-  // Stays as it was when the dialog opened. After the response of another person, the run may ask another question under the same name.
-  const [approval] = useState(current);
+function DecisionDialog({ approvals, decision, onAnswer }: ButtonsProps & { decision: Decision }) {
+  // They stay as they were when the dialog opened. After the response of another person, a run may ask another question under the same name.
+  const [left, setLeft] = useState(approvals);
+  const [first] = left;
+  if (!first) return null;
+  const verb = capitalize(decision);
+  const count = plural(left.length, 'request');
+  const submitAll = (form: FormData) => {
+    const by = textOf(form, 'by');
+    const sendAll = async () => {
+      const failed: Approval[] = [];
+      let reason = '';
+      for (const [index, approval] of left.entries()) {
+        try {
+          await send(approval, decision, form, by);
+          onAnswer?.({ approval, decision, by });
+        } catch (error) {
+          reason ||= `${approval.run_id}: ${(error as Error).message}`;
+          failed.push(approval);
+          if (!isTemporary(error)) continue;
+          // The others would wait as long for the cluster.
+          failed.push(...left.slice(index + 1));
+          break;
+        }
+      }
+      if (!failed.length) return;
+      setLeft(failed);
+      throw new Error(`${left.length - failed.length} done, ${failed.length} left. ${reason}`);
+    };
+    return perform(`${decision} all`, sendAll, () => `${PAST_TENSE[decision]} ${count} as ${by}.`);
+  };
+  const submitOne = async (form: FormData) => {
+    const isDone = await decide(first, decision, form);
+    if (isDone) onAnswer?.({ approval: first, decision, by: textOf(form, 'by') });
+    return isDone;
+  };
+  const isOne = left.length === 1;
   return (
     <Dialog
-      title={approval.ask}
-      action={capitalize(decision)}
+      title={isOne ? first.ask : `${verb} ${count}?`}
+      action={isOne ? verb : `${verb} ${count}`}
       isDangerous={decision === 'reject'}
-      onSubmit={(form) => decide(approval, decision, form)}
+      onSubmit={isOne ? submitOne : submitAll}
     >
-      <DecisionFields approval={approval} decision={decision} />
+      <ul class="detail">
+        {left.map(({ run_id, signal, ask }) => (
+          <li key={run_id + signal}>
+            <span class="id">{run_id}</span> {!isOne && ask}
+          </li>
+        ))}
+      </ul>
+      <DecisionFields approval={first} decision={decision} />
     </Dialog>
   );
 }
@@ -94,7 +153,7 @@ export function DecisionFields({ approval, decision }: DecisionProps) {
           />
         </details>
       )}
-      {decision === 'reject' && <ReasonField />}
+      {decision === 'reject' && <ReasonField isFirst />}
     </>
   );
 }

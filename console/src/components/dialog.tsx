@@ -3,6 +3,7 @@
 import { type ButtonHTMLAttributes, type ComponentChildren, createContext } from 'preact';
 import { useContext, useEffect, useRef, useState } from 'preact/hooks';
 import { Button } from './button';
+import { DialogNotices, dismissDialogErrors } from './notice';
 
 /** What the dialog inside calls when it closes. */
 export const OnClose = createContext(() => {});
@@ -50,23 +51,43 @@ export function Dialog({
   useEffect(() => dialog.current?.showModal(), []);
   const submit = async (event: SubmitEvent) => {
     event.preventDefault();
+    if (isBusy) return;
+    dismissDialogErrors();
     setIsBusy(true);
     const hasSucceeded = await onSubmit(new FormData(event.target as HTMLFormElement));
     setIsBusy(false);
     if (hasSucceeded) onClose();
   };
+  const close = () => {
+    dismissDialogErrors();
+    onClose();
+  };
   return (
-    <dialog ref={dialog} onClose={onClose} aria-labelledby="dialog-title">
+    <dialog ref={dialog} onClose={close} aria-labelledby="dialog-title">
       <form onSubmit={submit}>
         <h2 id="dialog-title">{title}</h2>
         {children}
+        <DialogNotices />
         <div class="buttons">
-          <button type="submit" class={isDangerous ? 'danger' : 'primary'} disabled={isBusy}>
-            {isBusy ? 'Sending…' : action}
-          </button>
+          <SubmitButton {...{ isBusy, isDangerous }}>{action}</SubmitButton>
           <Button onClick={() => dialog.current?.close()}>{dismiss}</Button>
         </div>
       </form>
     </dialog>
+  );
+}
+
+interface SubmitProps {
+  isBusy: boolean;
+  isDangerous?: boolean;
+  children: string;
+}
+
+/** A disabled button would lose the focus. So this one only looks disabled, and its form ignores it while it is busy. */
+export function SubmitButton({ isBusy, isDangerous, children }: SubmitProps) {
+  return (
+    <button type="submit" class={isDangerous ? 'danger' : 'primary'} aria-disabled={isBusy}>
+      {isBusy ? 'Sending…' : children}
+    </button>
   );
 }

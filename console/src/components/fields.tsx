@@ -1,18 +1,25 @@
-/** The form fields of dialogs. */
+/** The form fields of dialogs and pages. */
 import type { ComponentChildren, InputHTMLAttributes } from 'preact';
 import { useId } from 'preact/hooks';
 import { preference } from './preference';
 
-interface Labels {
+export interface Labels {
   label: string;
   hint?: string | null;
+  /** Whether the value differs from that of an earlier run. */
+  isChanged?: boolean | undefined;
 }
 
 /** A control with a label above it and a hint below it. */
-export function Field({ label, hint, control }: Labels & { control: (id: string) => ComponentChildren }) {
+export function Field({
+  label,
+  hint,
+  isChanged,
+  control,
+}: Labels & { control: (id: string) => ComponentChildren }) {
   const id = useId();
   return (
-    <div class="field">
+    <div class={isChanged ? 'field changed' : 'field'}>
       <label for={id}>{label}</label>
       {control(id)}
       {hint && (
@@ -24,10 +31,14 @@ export function Field({ label, hint, control }: Labels & { control: (id: string)
   );
 }
 
-export function TextField({ label, hint, ...input }: Labels & InputHTMLAttributes<HTMLInputElement>) {
-  return (
-    <Field label={label} hint={hint} control={(id) => <input id={id} autocomplete="off" {...input} />} />
-  );
+export function TextField({
+  label,
+  hint,
+  isChanged,
+  ...input
+}: Labels & InputHTMLAttributes<HTMLInputElement>) {
+  const control = (id: string) => <input id={id} autocomplete="off" {...input} />;
+  return <Field {...{ label, hint, isChanged, control }} />;
 }
 
 /** The value and the label of a choice. */
@@ -41,7 +52,7 @@ interface SelectProps extends Labels {
   onChoose?: (value: string) => void;
 }
 
-export function SelectField({ label, hint, options, onChoose, ...select }: SelectProps) {
+export function SelectField({ label, hint, isChanged, options, onChoose, ...select }: SelectProps) {
   const control = (id: string) => (
     <select id={id} {...select} onChange={(event) => onChoose?.(event.currentTarget.value)}>
       {options.map(([value, label]) => (
@@ -51,7 +62,7 @@ export function SelectField({ label, hint, options, onChoose, ...select }: Selec
       ))}
     </select>
   );
-  return <Field label={label} hint={hint} control={control} />;
+  return <Field {...{ label, hint, isChanged, control }} />;
 }
 
 /** The first choice where there is no default. */
@@ -73,9 +84,18 @@ export function NameField() {
   );
 }
 
-export function ReasonField({ required = false }: { required?: boolean }) {
+/** With `isFirst`, the dialog begins at this field if the name of the user is known. */
+export function ReasonField({ required = false, isFirst = false }) {
   const hint = required ? 'Stored with the run.' : 'Optional. Stored with the run.';
-  return <TextField name="reason" label="Reason" hint={hint} required={required} />;
+  return (
+    <TextField
+      name="reason"
+      label="Reason"
+      hint={hint}
+      required={required}
+      autofocus={isFirst && !!userName.peek()}
+    />
+  );
 }
 
 export function textOf(form: FormData, name: string): string {
@@ -85,15 +105,17 @@ export function textOf(form: FormData, name: string): string {
 interface CheckboxProps {
   label: string;
   isChecked: boolean;
+  isDisabled?: boolean;
   onToggle: (isChecked: boolean) => void;
 }
 
-export function Checkbox({ label, isChecked, onToggle }: CheckboxProps) {
+export function Checkbox({ label, isChecked, isDisabled, onToggle }: CheckboxProps) {
   return (
     <label class="choice">
       <input
         type="checkbox"
         checked={isChecked}
+        disabled={isDisabled}
         onChange={(event) => onToggle(event.currentTarget.checked)}
       />
       {label}

@@ -1,37 +1,39 @@
 /** A field for JSON that shows syntax errors while the user types. */
-import { useRef, useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { typedJson } from '../lib/json';
-import { Field } from './fields';
+import { Field, type Labels } from './fields';
 
-interface Props {
-  name: string;
-  label: string;
-  hint?: string;
+interface Props extends Labels {
+  name?: string;
   required?: boolean;
+  /** Without these two, the field keeps its text itself. */
+  text?: string;
+  onText?: (text: string) => void;
 }
 
-export function JsonField({ name, label, hint = 'JSON', required = false }: Props) {
+const ROWS_MAX = 16;
+
+export function JsonField({ name, required = false, text, onText, hint, ...labels }: Props) {
   const field = useRef<HTMLTextAreaElement>(null);
-  const [error, setError] = useState('');
-  const check = () => {
-    const found = syntaxError(field.current?.value ?? '');
-    field.current?.setCustomValidity(found);
-    setError(found);
-  };
+  const [ownText, setOwnText] = useState('');
+  const value = text ?? ownText;
+  const error = syntaxError(value);
+  useLayoutEffect(() => field.current?.setCustomValidity(error), [error]);
   const control = (id: string) => (
     <textarea
       ref={field}
       id={id}
       name={name}
       class="code"
-      rows={2}
+      rows={Math.max(2, value.split('\n', ROWS_MAX).length)}
       required={required}
       spellcheck={false}
       aria-invalid={error !== ''}
-      onInput={check}
+      value={value}
+      onInput={(event) => (onText ?? setOwnText)(event.currentTarget.value)}
     />
   );
-  return <Field label={label} hint={error || hint} control={control} />;
+  return <Field {...labels} hint={error || hint || 'JSON'} control={control} />;
 }
 
 /** Empty if the JSON is valid. `required` decides whether the field may be empty. */

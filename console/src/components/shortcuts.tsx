@@ -3,7 +3,9 @@
 import { signal } from '@preact/signals';
 import { useEffect, useRef } from 'preact/hooks';
 import { useLocation } from 'preact-iso/router';
+import { permits } from '../api/session';
 import { href } from '../lib/base-path';
+import { startHref } from '../lib/start-link';
 import { PAGES } from '../pages/menu';
 import { Button } from './button';
 import { Checkbox } from './fields';
@@ -16,7 +18,10 @@ const setting = preference('keys', 'on');
 export const isHelpOpen = signal(false);
 
 function isTyping(target: EventTarget | null): boolean {
-  return target instanceof HTMLElement && target.closest('input, textarea, select, dialog') !== null;
+  return (
+    target instanceof HTMLElement &&
+    target.closest('input:not([type=checkbox]), textarea, select, dialog') !== null
+  );
 }
 
 export function Shortcuts() {
@@ -32,9 +37,10 @@ export function Shortcuts() {
       else if (key === 'g') lastG = Date.now();
       else if (key === 'j') moveFocus(1);
       else if (key === 'k') moveFocus(-1);
+      else if (key === 'n' && permits('operator')) route(startHref());
       else if (key === '?') isHelpOpen.value = true;
       else if (key === '/') document.querySelector<HTMLElement>('#find')?.focus();
-      else return;
+      else if (!pressControl(key)) return;
       event.preventDefault();
     };
     addEventListener('keydown', press);
@@ -43,10 +49,23 @@ export function Shortcuts() {
   return isHelpOpen.value ? <Help /> : null;
 }
 
+/** Clicks the control that has this key: that for all selected rows, or else that of the row with the focus. Returns whether there is one. */
+function pressControl(key: string): boolean {
+  const selector = `[aria-keyshortcuts="${CSS.escape(key)}"]`;
+  const control =
+    document.querySelector<HTMLElement>(`[data-selection] ${selector}`) ??
+    document.activeElement?.closest('article')?.querySelector<HTMLElement>(selector);
+  control?.click();
+  return !!control;
+}
+
 /** Focuses the next or the previous row. If the page is still loading, it focuses the first one later. */
 function moveFocus(by: 1 | -1) {
   const rows = [...document.querySelectorAll<HTMLElement>('main [data-row]')];
-  const current = rows.indexOf(document.activeElement as HTMLElement);
+  const focused = document.activeElement;
+  const current = rows.indexOf(
+    (focused?.closest('article')?.querySelector('[data-row]') ?? focused) as HTMLElement,
+  );
   const row = rows[current < 0 ? 0 : Math.min(rows.length - 1, Math.max(0, current + by))];
   if (row) row.focus();
   else if (document.querySelector('main .loading')) focusFirstRow();
@@ -80,6 +99,10 @@ function Help() {
         <Shortcut keys={['/']} action="Find a run" />
         <Shortcut keys={['j', 'k']} action="Next or previous row" />
         <Shortcut keys={['Enter']} action="Open the selected row" />
+        <Shortcut keys={['x']} action="Select the approval" />
+        <Shortcut keys={['a']} action="Approve or answer" />
+        <Shortcut keys={['r']} action="Reject" />
+        <Shortcut keys={['n']} action="Start a run" />
         {PAGES.map((page) => (
           <Shortcut key={page.key} keys={['g', page.key]} action={`Go to ${page.name}`} />
         ))}

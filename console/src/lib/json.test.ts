@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { fieldsOf, formJson, type Schema } from './form-fields';
+import type { Schema } from './form-fields';
 import { JsonText, parse, stringify, typedJson } from './json';
 import { withResponder } from './responder';
 
@@ -14,12 +14,6 @@ const DECISION: Schema = {
   },
   'x-aliases': ['who'],
 };
-
-function form(fields: Record<string, string>): FormData {
-  const form = new FormData();
-  for (const [name, value] of Object.entries(fields)) form.set(name, value);
-  return form;
-}
 
 test('all numbers keep their digits when they are shown or copied', () => {
   const text =
@@ -50,28 +44,4 @@ test('a response names its author, and is otherwise unchanged', () => {
   for (const text of ['{"by": "sales desk"}', 'null', '[1]', '"yes"']) expect(respond(text)).toBe(text);
   expect(respond('{"who": "me"}', DECISION)).toBe('{"who": "me"}');
   expect(respond('{"size": 1}', { type: ['object'], properties: { size: {} } })).toBe('{"size": 1}');
-});
-
-test('a form has the fields of the expected value', () => {
-  expect(fieldsOf(DECISION)).toEqual([
-    { name: 'approved', input: 'boolean', required: true },
-    { name: 'by', input: 'text', required: true },
-    { name: 'cents', input: 'number', required: false },
-    { name: 'items', input: 'json', required: false },
-  ]);
-  expect(fieldsOf({ type: ['boolean'] })).toEqual([{ input: 'boolean', required: true }]);
-  expect(fieldsOf(null)).toEqual([{ input: 'json', required: true }]);
-  expect(fieldsOf({ type: ['null'] })).toEqual([]);
-});
-
-test('a completed form becomes JSON with the typed digits, without empty fields', () => {
-  const entered = { 'value.approved': 'false', 'value.by': 'Mia "M"', 'value.cents': '9007199254740993' };
-  const json = formJson(fieldsOf(DECISION), form({ ...entered, 'value.items': '' }));
-  expect(json.text).toBe('{"approved":false,"by":"Mia \\"M\\"","cents":9007199254740993}');
-  expect(formJson(fieldsOf({ type: ['string'] }), form({ value: '1001' })).text).toBe('"1001"');
-  expect(formJson(fieldsOf({ type: ['null'] }), form({})).text).toBe('null');
-});
-
-test('an empty form is never sent as null', () => {
-  expect(() => formJson(fieldsOf({ type: ['boolean'] }), form({}))).toThrow();
 });

@@ -2,13 +2,15 @@
 
 import { useRef, useState } from 'preact/hooks';
 import { permits } from '../api/session';
-import { ApprovalCard } from '../components/approval';
+import type { RunSummary } from '../api/types';
+import { ApprovalList } from '../components/approval-list';
 import { StuckRun, useApprovals, useAttention, useStuckRuns } from '../components/attention';
 import { Button } from '../components/button';
 import { Empty, Loaded } from '../components/loaded';
 import { PageHeader } from '../components/page-header';
 import { resume } from '../components/pause';
 import { Section } from '../components/section';
+import { needsOtherCode, workflowHref } from '../lib/versions';
 import { changeRun, retry } from '../run/actions';
 
 export function InboxPage() {
@@ -22,22 +24,9 @@ export function InboxPage() {
   return (
     <>
       <PageHeader title="Inbox">{isKnown && (summary || 'Nothing needs attention.')}</PageHeader>
-      <section class="approvals">
-        <h2>Pending approvals</h2>
-        <Loaded reading={approvals} what="approvals">
-          {({ waits, next_page_token }) => (
-            <>
-              {waits.map((approval) => (
-                <ApprovalCard key={`${approval.run_id} ${approval.signal}`} approval={approval} />
-              ))}
-              {!waits.length && <Empty>No pending approvals.</Empty>}
-              {next_page_token && (
-                <Empty>Showing the oldest {waits.length}. More appear as you respond to these.</Empty>
-              )}
-            </>
-          )}
-        </Loaded>
-      </section>
+      <Loaded reading={approvals} what="approvals">
+        {({ waits, next_page_token }) => <ApprovalList pending={waits} hasMore={!!next_page_token} />}
+      </Loaded>
       <Section title="Stuck runs">
         <Loaded reading={stuck} what="stuck runs">
           {(runs) =>
@@ -45,12 +34,7 @@ export function InboxPage() {
               <ul class="items" onPointerMove={() => setIsHeld(true)} onPointerLeave={() => setIsHeld(false)}>
                 {runs.map((run) => (
                   <StuckRun key={run.id} run={run}>
-                    {permits('operator') && (
-                      <span class="buttons">
-                        <Button onClick={() => resume(run.id, changeRun)}>Resume</Button>
-                        {run.status === 'paused' && <Button onClick={() => retry(run.id)}>Retry now</Button>}
-                      </span>
-                    )}
+                    {permits('operator') && <Remedies run={run} />}
                   </StuckRun>
                 ))}
               </ul>
@@ -64,5 +48,15 @@ export function InboxPage() {
         </Loaded>
       </Section>
     </>
+  );
+}
+
+function Remedies({ run }: { run: RunSummary }) {
+  if (needsOtherCode(run)) return <a href={workflowHref(run.workflow)}>Fix the deploy</a>;
+  return (
+    <span class="buttons">
+      <Button onClick={() => resume(run.id, changeRun)}>Resume</Button>
+      {run.status === 'paused' && <Button onClick={() => retry(run.id)}>Retry now</Button>}
+    </span>
   );
 }
