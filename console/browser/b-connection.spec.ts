@@ -42,7 +42,10 @@ test.describe('with nodes that hang', () => {
       await open(page, `http://${own?.api}/`);
       for (const { api, process } of shop.nodes) if (api !== `http://${own?.api}`) process.kill('SIGSTOP');
       const banner = page.locator('.banner');
-      await expect(banner).toContainText(/lost its majority n\d and n\d are down, and 2 of 3/, PATIENCE);
+      await expect(banner).toContainText(
+        /lost its majority n\d and n\d are down or cut off, and 2 of 3/,
+        PATIENCE,
+      );
       await expect(page.locator('.summary')).not.toContainText('Nothing needs attention');
       for (const name of ['Runs', 'Workers', 'Schedules', 'Cluster']) {
         await page.getByRole('link', { name, exact: true }).click();

@@ -45,7 +45,7 @@ function NoLeader() {
   return (
     <>
       <strong>The cluster has {lost ? 'lost its majority' : 'no leader'}</strong> {lost && `${lost}. `}
-      Runs stand still until there is a leader. This page shows the last state that n{answeredBy.value} knows.
+      Without a leader, runs stand still. This page shows the last state that n{answeredBy.value} knows.
     </>
   );
 }

@@ -19,5 +19,7 @@ test('a lost majority is not called an election, and learners do not count', () 
     { node: '3', voter: true, reachable: false },
     { node: '4', voter: false, reachable: true },
   ] as Node[];
-  expect(clusterSummary(cluster, nodes)).toBe('No majority: n2 and n3 are down, and 2 of 3 nodes are needed');
+  expect(clusterSummary(cluster, nodes)).toBe(
+    'No majority: n2 and n3 are down or cut off, and 2 of 3 nodes are needed',
+  );
 });

@@ -14,13 +14,13 @@ export function clusterSummary({ groups: partitions }: Cluster, nodes: Node[]): 
   return down.length ? `Degraded: ${up}, ${listOf(down)} down, ${leading}` : `Healthy: ${up}, ${leading}`;
 }
 
-/** `n2 and n3 are down, and 2 of 3 nodes are needed`. `null` while a majority of the voters is up. */
+/** `n2 and n3 are down or cut off, and 2 of 3 nodes are needed`. `null` while a majority of the voters is up. */
 export function lostMajority(nodes: Node[]): string | null {
   const voters = nodes.filter((node) => node.voter);
   const down = namesOfDown(voters);
   const needed = Math.floor(voters.length / 2) + 1;
   if (!down.length || voters.length - down.length >= needed) return null;
-  return `${listOf(down)} ${down.length === 1 ? 'is' : 'are'} down, and ${needed} of ${voters.length} nodes are needed`;
+  return `${listOf(down)} ${down.length === 1 ? 'is' : 'are'} down or cut off, and ${needed} of ${voters.length} nodes are needed`;
 }
 
 function namesOfDown(nodes: Node[]): string[] {
