@@ -191,9 +191,9 @@ test('hundreds of runs are one row, and all of them count as completed in the la
   await expectGoodLooks(page, 'overview-many');
 });
 
-test('a viewer sees the causes, and no buttons', async ({ page, request }) => {
+test('a viewer sees the causes without what they quote, and no buttons', async ({ page, request }) => {
   const [admin, viewer] = [`hf_${'5a'.repeat(32)}`, `hf_${'7b'.repeat(32)}`];
-  shop.breakStep('charge-card', 'connection refused');
+  shop.breakStep('charge-card', 'no answer for card "4242"');
   await shop.start('seen');
   await call(shop.api, '/keys', { name: 'ada', role: 'admin', key: admin });
   const headers = { authorization: `Bearer ${admin}` };
@@ -204,6 +204,6 @@ test('a viewer sees the causes, and no buttons', async ({ page, request }) => {
   await page.goto(shop.api);
   await page.getByLabel('API key').fill(viewer);
   await page.getByRole('button', { name: 'Sign in' }).click();
-  await expect(rows(page).first()).toContainText(/charge-card.*1 checkout retrying.*View runs/);
+  await expect(rows(page).first()).toContainText(/no answer for card ….*1 checkout retrying.*View runs/);
   await expect(rows(page).getByRole('button')).toHaveCount(0);
 });

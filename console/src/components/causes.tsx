@@ -51,8 +51,14 @@ function BrokenRow({ cause, isComplete }: { cause: Cause; isComplete: boolean })
         <CauseName cause={cause} />
         <p>
           {!isComplete && 'At least '}
-          <strong>{runsOf(cause.count, cause.workflow)}</strong> {statesOf(cause)} · since{' '}
-          <Since at={cause.first} />
+          <strong>{runsOf(cause.count, cause.workflow)}</strong> {statesOf(cause)}
+          {/* Nodes do not know when a run was quarantined. */}
+          {!cause.quarantined && (
+            <>
+              {' '}
+              · since <Since at={cause.first} />
+            </>
+          )}
           {retrying > 0 && <> · next try {next_try ? <Until at={next_try} /> : 'now'}</>}
           {!open && (
             <>

@@ -72,6 +72,16 @@ test('runs that leave one after the other are all counted, once the last one has
   expect(await see(13 * MINUTE, [], some)).toEqual([{ continued: 2, stopped: 1, isPartial: false }]);
 });
 
+test('the first runs to continue still count when the others take long', async () => {
+  const see = await outage();
+  const runs = all('waiting', 'charge');
+  for (const [left, id] of ['a', 'b'].entries()) {
+    runs[left] = run(id, 'completed');
+    await see(11 * MINUTE, [{ ...REFUSED, open: 2 - left, last: at(1 + left) }], runs);
+  }
+  expect(await see(11 * MINUTE, [], all('completed'))).toEqual(THREE_CONTINUED);
+});
+
 test('the runs of an earlier outage do not heal the next one', async () => {
   const see = await outage();
   await see(11 * MINUTE, [], all('completed'));

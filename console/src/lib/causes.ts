@@ -36,7 +36,7 @@ interface Followed {
   cause: Cause;
   seenAt: number;
   open: number;
-  /** Its runs after each of its last two failures. After the last one, some may have left before they were listed. */
+  /** Its runs at the last two times that others joined them. Earlier ones may have left long before the cause ends. */
   lists: RunSummary[][];
   /** When runs last left it. */
   leftAt?: number;
@@ -76,12 +76,14 @@ export class HealingWatch {
     }
     const query = { cause: cause.cause, status: OPEN_STATUSES, fields: 'id,started' };
     const runs = await this.listRuns(query, FOLLOWED_MAX);
-    const earlier = known?.lists.slice(-1) ?? [];
-    this.followed.set(cause.cause, { cause, seenAt: nowMs, open: cause.open, lists: [...earlier, runs] });
+    const earlier = known?.lists ?? [];
+    const ids = idsOf(earlier);
+    const lists = runs.every((run) => ids.has(run.id)) ? earlier : [...earlier.slice(-1), runs];
+    this.followed.set(cause.cause, { cause, seenAt: nowMs, open: cause.open, lists });
   }
 
   private async outcomeOf({ cause, lists }: Followed): Promise<Healed> {
-    const ids = new Set(lists.flat().map((run) => run.id));
+    const ids = idsOf(lists);
     const starts = lists.flat().map((run) => Date.parse(run.started));
     if (!ids.size) return { cause, continued: 0, stopped: 0, isPartial: true };
     const query = {
@@ -97,6 +99,10 @@ export class HealingWatch {
     const isPartial = decided.length < ids.size || ids.size >= FOLLOWED_MAX;
     return { cause, continued, stopped: decided.length - continued, isPartial };
   }
+}
+
+function idsOf(lists: RunSummary[][]): Set<string> {
+  return new Set(lists.flat().map((run) => run.id));
 }
 
 /** Another error of the same step is no progress. */
