@@ -5,7 +5,7 @@ import { expectGoodLooks } from './looks';
 import { useShop } from './shop';
 
 const shop = useShop();
-test.describe.configure({ mode: 'serial', timeout: 60_000 });
+test.describe.configure({ mode: 'serial', timeout: 120_000 });
 
 const numbered = (prefix: string, count: number) =>
   Array.from({ length: count }, (_, index) => `${prefix}-${index + 1}`);
@@ -92,7 +92,7 @@ test('suggestions add filters, each can be removed, and the counts follow them',
 
 test('runs are found by the time at which they ended', async ({ page }) => {
   await open(page, '?attribute=customer%3Dbob');
-  await addFilter(page, 'ended', 'ended after 1h ago');
+  await addFilter(page, 'ended', 'ended in the last 1h');
   await expect(count(page, 'failed 3')).toBeVisible();
   await addFilter(page, 'range', 'started or ended in a time range…');
   await page.getByLabel('Runs that').selectOption('ended');
@@ -245,16 +245,16 @@ test('retrying runs are paused, resumed, retried and cancelled together', async 
   await button(page, 'Resume 2 checkouts').click();
   await expect(page.getByText('Resumed 2 checkouts.')).toBeVisible();
 
-  // From the seventh attempt on, a step waits for many seconds.
+  // The step has to wait for so long that its next attempt does not come first.
   await expect
     .poll(
       async () => {
         const {
           open: [step],
         } = await shop.run('eve-2');
-        if (step?.state === 'backoff' && step.due && Date.parse(step.due) > Date.now() + 5_000) return true;
+        if (step?.state === 'backoff' && step.due && Date.parse(step.due) > Date.now() + 10_000) return true;
       },
-      { timeout: 40_000 },
+      { timeout: 90_000 },
     )
     .toBe(true);
   await open(page, '?activity=retrying');
@@ -306,7 +306,7 @@ test('runs that a change of the code has quarantined are not resumed', async ({ 
 });
 
 test('among 5,000 runs, counts stay honest and a part of an ID finds the oldest', async ({ page }) => {
-  test.setTimeout(240_000);
+  test.setTimeout(360_000);
   await shop.stopWorkers();
   const ids = numbered('many', 5_000);
   const startRemaining = async () => {

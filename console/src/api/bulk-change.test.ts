@@ -106,11 +106,3 @@ test('no further run is changed after a stop', async () => {
   await applying;
   expect([bulk.changed.length, bulk.remaining.length]).toEqual([6, 14]);
 });
-
-test('runs are called by their workflow only if its name has a simple plural', () => {
-  const count = (...workflows: string[]) => countOf(workflows.map((workflow) => ({ workflow })));
-  expect(count('order', 'order')).toBe('2 orders');
-  expect(count('delivery', 'delivery')).toBe('2 runs of delivery');
-  expect(count('send-mail')).toBe('1 run of send-mail');
-  expect(count('order', 'refund')).toBe('2 runs');
-});

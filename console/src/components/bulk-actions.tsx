@@ -7,7 +7,7 @@ import { refreshReads } from '../api/cached-read';
 import type { RunSummary } from '../api/types';
 import { ACTIONS, type BulkAction, countOf } from '../lib/bulk';
 import { eachFilter, type Filters, labelOf } from '../lib/filters';
-import { capitalize, formatNumber, plural } from '../lib/text';
+import { capitalize, formatNumber, joined, plural } from '../lib/text';
 import { workflowHref } from '../lib/versions';
 import { Dialog, OnClose } from './dialog';
 import { ReasonField, textOf } from './fields';
@@ -57,6 +57,8 @@ function Confirmation({ change, onDone }: Request) {
   const verb = capitalize(action);
   const runs = [...changed, ...unclear, ...remaining];
   const isReady = isPlanned && runs.length > 0;
+  // The key of a cause means nothing to a person.
+  const filters = eachFilter({ ...change.filters, cause: undefined });
   const submit = async (form: FormData) => {
     if (!isReady) return false;
     const apply = () => change.apply(textOf(form, 'reason') || 'from the console');
@@ -75,7 +77,7 @@ function Confirmation({ change, onDone }: Request) {
       onSubmit={submit}
     >
       <div class={isReady ? 'plan' : 'plan unready'} aria-live="polite">
-        <p class="faint">{eachFilter(change.filters).map(labelOf).join(' · ')}</p>
+        <p class="faint">{filters.length > 0 && `Filters: ${joined(filters.map(labelOf))}`}</p>
         {error && <p class="error">Could not check the runs: {error.message}</p>}
         {isPlanned && <Plan change={change} runs={runs} />}
       </div>

@@ -41,7 +41,7 @@ export function RunList({ filters, latest, allMatching }: Props) {
   const canChange = permits('operator');
   const checkboxes: Column<RunSummary> = {
     name: 'Selected',
-    kind: 'tick',
+    kind: 'run-select',
     cell: ({ id }) => (
       <label class="above">
         <input

@@ -55,6 +55,6 @@ export function StatusCounts({ filters: { status = [], activity, ...others } }: 
 function countOf({ total, retrying, by_status }: Counts, choice: Choice): Count {
   if (choice === 'all') return total;
   if (choice === 'retrying') return retrying;
-  const parts = (choice === 'stuck' ? STUCK_STATUSES : [choice]).map((status) => by_status[status]);
+  const parts = (choice === 'stuck' ? STUCK_STATUSES : [choice]).flatMap((status) => by_status[status] ?? []);
   return { count: sum(parts.map((part) => part.count)), exact: parts.every((part) => part.exact) };
 }

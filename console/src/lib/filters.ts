@@ -96,19 +96,21 @@ export function statusesOf({ status = [] }: Filters): Status[] {
   return [...new Set([status].flat().flatMap((one) => (one === 'stuck' ? STUCK_STATUSES : [one])))];
 }
 
-/** The parameters of the API for these filters. */
+/** The parameters of the API for these filters. Its types do not say that `status` and `attribute` may be repeated. */
 export function queryOf(filters: Filters): Params<'get', '/runs'> {
   return { ...filters, status: statusesOf(filters) } as never;
 }
 
 const DATE = { dateStyle: 'medium', timeStyle: 'short' } satisfies Intl.DateTimeFormatOptions;
 
-/** A filter for people, such as `status failed` or `ended after 1h ago`. */
+/** A filter for people, such as `status failed` or `ended in the last 1h`. */
 export function labelOf([name, value]: Filter): string {
   if (name === 'attribute') return value;
   if (name === 'activity') return `status ${value}`;
   if (name === 'text') return `ID or error with “${value}”`;
   if (name === 'status') return `status ${value.replace('_', ' ')}`;
+  if (name.endsWith('_after') && value.endsWith(' ago'))
+    return `${name.replace('_after', '')} in the last ${value.slice(0, -4)}`;
   const isDate = name.includes('_') && /^\d{4}-/.test(value) && Date.parse(value);
   return `${name.replace('_', ' ')} ${isDate ? new Date(value).toLocaleString('en-GB', DATE) : value}`;
 }

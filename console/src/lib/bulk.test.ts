@@ -1,0 +1,35 @@
+import { expect, test } from 'vitest';
+import type { Run } from '../api/types';
+import { countOf, effectsOfRestart, effectsOnOpenRun } from './bulk';
+
+const RUN = {
+  status: 'paused',
+  open: [
+    { name: 'ship', state: 'held' },
+    { name: 'mail', state: 'backoff' },
+    { name: 'print', state: 'leased' },
+  ],
+  undos: [{ step: 'charge', undo: 'refund', state: 'owed' }],
+} as Run;
+
+test('each action names the steps or undos that it starts', () => {
+  const texts = (action: 'retry' | 'resume' | 'cancel') =>
+    effectsOnOpenRun(action, RUN).map(({ text }) => text);
+  expect(texts('retry')).toEqual(['ship runs again', 'mail runs again']);
+  expect(texts('resume')).toEqual(['ship runs again']);
+  expect(texts('cancel')).toEqual(['refund undoes charge']);
+  expect(() => effectsOnOpenRun('retry', { ...RUN, open: [] })).toThrow('no step waits');
+});
+
+test('a restart says if the version changes, or if it cannot know all that runs again', () => {
+  const effects = effectsOfRestart({ repeated: [], incomplete: true, earlier_version: 1, version: 2 });
+  expect(effects.map(({ text }) => text)).toEqual(['Other steps may run again', 'v2 replaces v1']);
+});
+
+test('runs are called by their workflow only if its name has a simple plural', () => {
+  const count = (...workflows: string[]) => countOf(workflows.map((workflow) => ({ workflow })));
+  expect(count('order', 'order')).toBe('2 orders');
+  expect(count('delivery', 'delivery')).toBe('2 runs of delivery');
+  expect(count('send-mail')).toBe('1 run of send-mail');
+  expect(count('order', 'refund')).toBe('2 runs');
+});
