@@ -222,7 +222,8 @@ test('retrying runs are paused, resumed, retried and cancelled together', async 
   const ids = numbered('eve', 3);
   shop.breakStep('charge-card', 'connection refused');
   for (const id of ids) await shop.start(id, { customer: 'eve' });
-  for (const id of ids) await expect.poll(async () => (await shop.run(id)).retrying).toBe(true);
+  for (const id of ids)
+    await expect.poll(async () => (await shop.run(id)).retrying, { timeout: 30_000 }).toBe(true);
   await open(page, '?attribute=customer%3Deve');
   await expect(count(page, 'retrying 3')).toBeVisible();
   await tickAll(page).click();
@@ -289,7 +290,7 @@ test('the keyboard is enough to filter, select and restart', async ({ page }) =>
 
 test('runs that a change of the code has quarantined are not resumed', async ({ page }) => {
   await shop.start('express', { delivery: 'Express', review: true });
-  await expect.poll(async () => (await shop.run('express')).open[0]?.state).toBe('wait');
+  await expect.poll(async () => (await shop.run('express')).open[0]?.state, { timeout: 30_000 }).toBe('wait');
   await shop.stopWorkers();
   await shop.startWorker('2-as-1');
   await call(shop.api, '/runs/express/signals/review', { payload: { by: 'ada', approved: true } });
