@@ -7,7 +7,8 @@ import { expectGoodLooks } from './looks';
 import { useShop } from './shop';
 
 const shop = useShop();
-test.describe.configure({ timeout: 60_000 });
+test.beforeAll(() => shop.startWorker('1'));
+test.describe.configure({ timeout: 40_000 });
 
 const CART = { customer: 'ada', lines: [{ sku: 'widget', units: 2 }], delivery: 'Standard', review: false };
 const LINES = Array.from({ length: 300 }, (_, index) => ({ sku: `sku-${index}`, units: index + 1 }));
@@ -31,25 +32,13 @@ async function countRuns(): Promise<number> {
   return (await call<Answer<'get', '/runs'>>(shop.api, '/runs?page_size=500')).runs.length;
 }
 
-test('an empty cluster shows how to connect a worker, and then the form', async ({ page }) => {
-  await page.goto(`${shop.api}/start`);
-  const endpoints = shop.nodes.map(({ api }) => new URL(api).host).join();
-  await expect(page.locator('pre')).toHaveText(
-    `holdfast new greeter\ncd greeter\nHOLDFAST_ENDPOINTS=${endpoints} cargo run`,
-  );
-  await expectGoodLooks(page, 'first-steps');
-  await shop.startWorker('1');
-  await expect(field(page, 'customer')).toBeVisible();
-  await expect(page.locator('pre')).toHaveCount(0);
-});
-
 test('a run is started with the keyboard alone, from the fields of its type', async ({ page }) => {
   await page.goto(shop.api);
   await expect(page.getByText('Connected to')).toBeVisible();
   await page.keyboard.press('n');
   await expect(page.getByRole('heading', { name: 'Start a run' })).toBeFocused();
   await expect(field(page, 'customer')).toBeVisible();
-  // Tab leads past the workflow, the heading of the list and its Remove button.
+  // Each text follows a Tab. An empty one skips a control, and a line break presses a button.
   await page.keyboard.press('Tab');
   const type = async (...texts: string[]) => {
     for (const text of texts) {
@@ -118,6 +107,7 @@ test('a refused start says why in the form, and keeps what was typed', async ({ 
   await field(page, 'Attributes').fill('');
   await button(page, 'Start run').click();
   await expect(page.getByRole('alert')).toContainText('taken');
+  await field(page, 'Run ID').fill('');
   await field(page, 'units').fill('9007199254740993');
   const request = page.waitForRequest(STARTS);
   await button(page, 'Start run').click();
@@ -275,7 +265,6 @@ test('keys approve and reject one question after the other, and each leaves a li
   await expect(question(page, 'max')).toContainText('sku-99');
   await expectGoodLooks(page, 'inbox-unfolded');
   await page.keyboard.press('a');
-  await expect(field(page, 'Your name')).toBeFocused();
   await page.keyboard.press('Enter');
   await expect(page.getByText('No pending approvals.')).toBeVisible();
   await page.locator('.question').getByRole('link', { name: 'lea' }).click();

@@ -83,7 +83,8 @@ export function ApprovalList({ pending, hasMore }: { pending: Approval[]; hasMor
                 <Ago at={since} />
                 {due && (
                   <>
-                    , expires <Until at={due} />
+                    <br />
+                    expires <Until at={due} />
                   </>
                 )}
               </p>

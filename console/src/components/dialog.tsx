@@ -1,7 +1,7 @@
 /** Dialogs with a form. They are the browser's own, which keep the focus inside and close on Escape. */
 
 import { type ButtonHTMLAttributes, type ComponentChildren, createContext } from 'preact';
-import { useContext, useEffect, useRef, useState } from 'preact/hooks';
+import { useContext, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { Button } from './button';
 import { DialogNotices, dismissDialogErrors } from './notice';
 
@@ -48,7 +48,8 @@ export function Dialog({
   const onClose = useContext(OnClose);
   const dialog = useRef<HTMLDialogElement>(null);
   const [isBusy, setIsBusy] = useState(false);
-  useEffect(() => dialog.current?.showModal(), []);
+  // At once, so that the next key of a fast typist goes to the dialog.
+  useLayoutEffect(() => dialog.current?.showModal(), []);
   const submit = async (event: SubmitEvent) => {
     event.preventDefault();
     if (isBusy) return;

@@ -99,7 +99,8 @@ function Help() {
         <Shortcut keys={['/']} action="Find a run" />
         <Shortcut keys={['j', 'k']} action="Next or previous row" />
         <Shortcut keys={['Enter']} action="Open the selected row" />
-        <Shortcut keys={['x']} action="Select the approval" />
+        <Shortcut keys={['Esc']} action="Close the panel of a step" />
+        <Shortcut keys={['x']} action="Select an approval" />
         <Shortcut keys={['a']} action="Approve or answer" />
         <Shortcut keys={['r']} action="Reject" />
         <Shortcut keys={['n']} action="Start a run" />

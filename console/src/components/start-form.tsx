@@ -1,7 +1,7 @@
 /** The form that starts a run. */
 import { useLayoutEffect, useState } from 'preact/hooks';
 import { useLocation } from 'preact-iso/router';
-import { change, isTemporary } from '../api/client';
+import { change } from '../api/client';
 import { isWorkerChange } from '../api/refresh';
 import type { Run, Workflow } from '../api/types';
 import { useRead } from '../api/use-read';
@@ -78,7 +78,7 @@ export function StartForm({ workflows, initial = {}, original, onAddress }: Prop
     if (isBusy) return;
     const form = new FormData(event.target as HTMLFormElement);
     const id = values.id?.trim() || newId;
-    // Until the outcome is known, the field and the address have the ID. So another try starts no second run, even after a reload.
+    // Until the run has started, the field and the address have the ID. So another try starts no second run, even after a reload.
     set({ id });
     remember({ ...values, id });
     setError('');
@@ -97,7 +97,6 @@ export function StartForm({ workflows, initial = {}, original, onAddress }: Prop
       remember(values);
       route(runHref(started.id));
     } catch (caught) {
-      if (!isTemporary(caught)) set({ id: values.id });
       setError(`Could not start the run: ${(caught as Error).message}`);
       setIsBusy(false);
     }
@@ -112,7 +111,7 @@ export function StartForm({ workflows, initial = {}, original, onAddress }: Prop
           (name): Option => (name ? [name, name] : CHOOSE),
         )}
         value={name}
-        onChoose={(workflow) => set({ workflow, input: undefined })}
+        onChoose={(workflow) => set({ workflow, input: undefined, id: undefined })}
         required
       />
       {name && (

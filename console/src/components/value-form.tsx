@@ -111,7 +111,7 @@ function Part(props: PartProps) {
     const toDraft = (text: string) => new Draft(text);
     // The whole value stays JSON until the user asks for its fields.
     const onText = props.isWhole ? (text: string) => onChange(toDraft(text)) : setter(toDraft);
-    const text = value === nothing ? '' : toText(value, 2);
+    const text = value === nothing && !props.isWhole ? '' : toText(value, 2);
     return <JsonField {...common} required={required || !!props.isWhole} text={text} onText={onText} />;
   }
   if (control === 'enum') {
@@ -214,8 +214,8 @@ function List({ schema, label, value, was, onChange }: PartProps) {
       </summary>
       <ol>
         {items.map((item, index) => (
-          <li key={index}>
-            <div role="group" aria-label={`${label}.${index}`} data-index={index}>
+          <li key={index} data-index={index}>
+            <div role="group" aria-label={`${label}.${index}`}>
               <Part
                 schema={itemSchema}
                 label={label}
