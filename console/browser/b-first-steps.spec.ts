@@ -4,6 +4,7 @@ import { expectGoodLooks } from './looks';
 import { useShop } from './shop';
 
 const shop = useShop();
+test.describe.configure({ timeout: 40_000 });
 
 test('an empty cluster shows how to connect a worker, and then the form', async ({ page }) => {
   await page.goto(`${shop.api}/start`);

@@ -5,7 +5,7 @@ import { permits } from '../api/session';
 import type { Approval } from '../api/types';
 import { useRead } from '../api/use-read';
 import { runFacts } from '../lib/preview';
-import { type Answer, DecisionButtons, PAST_TENSE } from './approval';
+import { DecisionButtons, type GivenAnswer, PAST_TENSE } from './approval';
 import { Icon, StatusBadge } from './badge';
 import { Checkbox } from './fields';
 import { Empty, Loaded } from './loaded';
@@ -20,7 +20,7 @@ function keyOf({ since, run_id, signal, token }: Approval): string {
 }
 
 export function ApprovalList({ pending, hasMore }: { pending: Approval[]; hasMore: boolean }) {
-  const [answers, setAnswers] = useState<Record<string, Answer>>({});
+  const [answers, setAnswers] = useState<Record<string, GivenAnswer>>({});
   const [chosen, setChosen] = useState<string[]>([]);
   const list = useRef<HTMLDivElement>(null);
   const open = pending.filter((approval) => !answers[keyOf(approval)]);
@@ -28,7 +28,8 @@ export function ApprovalList({ pending, hasMore }: { pending: Approval[]; hasMor
   const selected = selectable.filter((approval) => chosen.includes(keyOf(approval)));
   const rows = [...open, ...Object.values(answers).map(({ approval }) => approval)];
   rows.sort((a, b) => Date.parse(a.since) - Date.parse(b.since) || keyOf(a).localeCompare(keyOf(b)));
-  const onAnswer = (answer: Answer) => setAnswers((all) => ({ ...all, [keyOf(answer.approval)]: answer }));
+  const onAnswer = (answer: GivenAnswer) =>
+    setAnswers((all) => ({ ...all, [keyOf(answer.approval)]: answer }));
 
   // The focus was in the dialog. It goes to the next question, so that the keys continue there.
   useEffect(() => {
@@ -99,7 +100,7 @@ export function ApprovalList({ pending, hasMore }: { pending: Approval[]; hasMor
   );
 }
 
-function AnsweredRow({ approval: { ask, run_id: id }, decision, by }: Answer) {
+function AnsweredRow({ approval: { ask, run_id: id }, decision, by }: GivenAnswer) {
   const run = useRead('/runs/{id}', { id, without_output: true }, { on: isAbout(id) }).data;
   return (
     <div class="question">

@@ -46,16 +46,16 @@ export function ApprovalCard({ approval }: { approval: Approval }) {
   );
 }
 
-export interface Answer {
+export interface GivenAnswer {
   approval: Approval;
   decision: Decision;
   by: string;
 }
 
 interface ButtonsProps {
-  /** At least one. Several ones have to take a yes or a no. */
+  /** Several ones have to take a yes or a no. */
   approvals: Approval[];
-  onAnswer?: (answer: Answer) => void;
+  onAnswer?: (answer: GivenAnswer) => void;
 }
 
 export function DecisionButtons({ approvals, onAnswer }: ButtonsProps) {

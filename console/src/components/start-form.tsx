@@ -2,6 +2,7 @@
 import { useLayoutEffect, useState } from 'preact/hooks';
 import { useLocation } from 'preact-iso/router';
 import { change } from '../api/client';
+import { currentNode } from '../api/nodes';
 import { isWorkerChange } from '../api/refresh';
 import type { Run, Workflow } from '../api/types';
 import { useRead } from '../api/use-read';
@@ -158,7 +159,7 @@ export function StartForm({ workflows, initial = {}, original, onAddress }: Prop
             {isTooLong ? (
               <span class="hint">The input is too large for a link.</span>
             ) : (
-              <CopyButton text={location.origin + link} what="link" />
+              <CopyButton text={(currentNode.value || location.origin) + link} what="link" />
             )}
           </div>
         </>
