@@ -23,7 +23,7 @@ export function EndedRunsChart() {
 }
 
 function Chart({ counts: { total, by_status, by_second } }: { counts: Answer<'get', '/run-counts'> }) {
-  const { count, exact } = by_status.completed;
+  const { count, exact } = by_status.completed ?? { count: 0, exact: total.exact };
   const others = total.count - count;
   const most = Math.max(4, ...by_second.flatMap(({ completed, other }) => [completed, other]));
   const bars = (kind: 'completed' | 'other', height: number) =>

@@ -1,5 +1,6 @@
 /** Which causes of errors the first page shows, and which of them have healed. */
 import type { ErrorReport, Params, RunSummary } from '../api/types';
+import { queryOf } from './filters';
 import { OPEN_STATUSES } from './status';
 
 /** A cause that runs have now. */
@@ -74,7 +75,7 @@ export class HealingWatch {
       known.seenAt = nowMs;
       return;
     }
-    const query = { cause: cause.cause, status: OPEN_STATUSES, fields: 'id,started' };
+    const query = { ...queryOf({ cause: cause.cause, status: OPEN_STATUSES }), fields: 'id,started' };
     const runs = await this.listRuns(query, FOLLOWED_MAX);
     const earlier = known?.lists ?? [];
     const ids = idsOf(earlier);

@@ -31,7 +31,7 @@ import { OrUnknown } from '../components/unknown';
 import { href } from '../lib/base-path';
 import { RECENT_MINUTES } from '../lib/causes';
 import { replicationLag } from '../lib/cluster-summary';
-import { type Filters, runsHref } from '../lib/filters';
+import { type Filters, queryOf, runsHref } from '../lib/filters';
 import { isOverdue, scheduleHref } from '../lib/schedules';
 import { OPEN_STATUSES, type ShownStatus, statusStyle } from '../lib/status';
 import { formatNumber, plural, sum, toNumber } from '../lib/text';
@@ -91,7 +91,7 @@ function RecentRuns() {
       />
       <RunsSection
         title="Recent failures"
-        query={{ status: ['failed'], page_size: RUNS_SHOWN }}
+        query={{ status: 'failed', page_size: RUNS_SHOWN }}
         link={<a href={href('/errors')}>Errors by cause</a>}
         empty="No failed runs."
       />
@@ -144,7 +144,8 @@ const RECENTLY_FAILED = {
 
 function Summary({ overview, causes }: { overview: Overview; causes: Causes | undefined }) {
   const { summary, isKnown } = useAttention();
-  const failed = useRead('/run-counts', RECENTLY_FAILED, { everyMs: FAILURES_INTERVAL_MS }).data?.total;
+  const failed = useRead('/run-counts', queryOf(RECENTLY_FAILED), { everyMs: FAILURES_INTERVAL_MS }).data
+    ?.total;
   const others =
     useFailureItems(overview).length + overview.workflows.filter((version) => version.stranded).length;
   const open = sum(OPEN_STATUSES.map((status) => toNumber(overview.open_runs[status])));
