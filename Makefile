@@ -22,7 +22,7 @@ simulate_clusters = $(simulate) --jobs $$(nproc)
 .PHONY: help demo test ci fix format lint bench chaos sim selftest images fuzz shipped released openapi packets monitoring console dist book package installed manifests rules python
 help: ## lists these targets
 	@sed -n 's/^\([a-z]*\):.*## /\1\t/p' Makefile
-demo: ## runs 30 orders on three nodes, kills the leader and audits the result (KILL=worker kills a worker; STAY=1 keeps the cluster running)
+demo: ## runs 30 orders on three nodes, kills the leader and audits the result (KILL=worker kills a worker; STAY=1 lets you do it again in the console)
 	@$(ready)
 	$(program)
 	$(bin) demo --orders 30 --kill $(or $(KILL),leader) $(if $(STAY),,--exit)

@@ -446,6 +446,7 @@ fn new_api(
         level_hold: release::LevelHold::in_folder(&settings.data),
         decoder: settings.decoder.clone(),
         is_demo: settings.demo,
+        demo_show: settings.demo_show,
     })
 }
 

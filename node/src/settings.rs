@@ -122,6 +122,8 @@ pub struct Settings {
     pub tls: Option<TlsSettings>,
     /// Whether clients may kill the node over its API, for `holdfast demo`.
     pub demo: bool,
+    /// Where `holdfast demo` takes the requests for its show.
+    pub demo_show: Option<std::net::SocketAddr>,
     pub clock: ClockSettings,
     /// The file to which the node appends what it applies, for tests.
     pub chaos_tap: Option<PathBuf>,
@@ -307,6 +309,9 @@ impl Settings {
         let demo = self
             .demo
             .then(|| "testing.demo: clients may kill this node over its API".to_owned());
+        let show = self.demo_show.map(|address| {
+            format!("testing.demo_show: with testing.demo, clients may send requests to {address}")
+        });
         let ahead = self.clock.ahead;
         let clock = (!ahead.is_zero()).then(|| {
             format!(
@@ -321,7 +326,7 @@ impl Settings {
             "testing.unsynced: a power failure of this machine loses acknowledged changes"
                 .to_owned()
         });
-        [demo, clock, tap, unsynced].into_iter().flatten()
+        [demo, show, clock, tap, unsynced].into_iter().flatten()
     }
 
     /// With an explicit `tls.mode = off`, the other values may be there for later.

@@ -4,6 +4,8 @@ mod audit;
 mod observe;
 pub mod order;
 mod scenario;
+mod scoreboard;
+mod show;
 
 use std::{net::SocketAddr, path::PathBuf, time::Duration};
 

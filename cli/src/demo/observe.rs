@@ -78,7 +78,11 @@ pub(crate) async fn count_orders(client: &Client) -> Result<Counts, Failure> {
 }
 
 async fn list_orders(client: &Client) -> Result<Vec<RunSummary>, Failure> {
-    let mut pages = client.runs().workflow(order::ORDER.name()).page_size(500);
+    list_all(client.runs().workflow(order::ORDER.name())).await
+}
+
+pub(crate) async fn list_all(runs: holdfast::Runs) -> Result<Vec<RunSummary>, Failure> {
+    let mut pages = runs.page_size(500);
     let mut runs = Vec::new();
     while let Some(page) = pages.page().await? {
         runs.extend(page);

@@ -1,4 +1,6 @@
 //! The order workflow of the demo: that of `client/examples/order.rs`, with steps that call the shop over HTTP.
+//!
+//! Express orders are for the show. They need no approval and no stock, and take long enough to kill something meanwhile.
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -14,6 +16,14 @@ const DAY: u64 = 86_400;
 pub const SKU: &str = "widget";
 /// Units in stock at the beginning.
 pub const STOCK: u64 = 1_000;
+pub const QUEUE: &str = "orders";
+/// The IDs of express orders begin with this.
+pub const EXPRESS: &str = "express-";
+/// The attribute with the number of parcels that an express order has packed.
+pub const PACKED: &str = "packed";
+const PARCELS: i64 = 6;
+const PACKING_TIME: Duration = Duration::from_millis(500);
+const PAUSE_BETWEEN_PARCELS: Duration = Duration::from_secs(2);
 
 #[derive(Serialize, Deserialize, Clone)]
 pub struct Order {
@@ -59,6 +69,7 @@ pub const FIND_CHARGE: Step<Probe<Charge>, Found<Receipt>> = Step::new("find-cha
 pub const REFUND: Step<Undo<Charge, Receipt>, ()> = Step::new("refund-payment");
 pub const RESERVE: Step<Reserve, ()> = Step::new("update-inventory");
 pub const RELEASE: Step<Undo<Reserve, ()>, ()> = Step::new("release-inventory");
+pub const PACK: Step<i64, ()> = Step::new("pack-parcel");
 pub const NOTIFY: Step<(String, String), ()> = Step::new("notify");
 pub const APPROVAL: Signal<Approval> = Signal::new("approval");
 pub const STAGE: View<Stage> = View::new("stage");
@@ -78,6 +89,10 @@ async fn order(cx: Cx, id: String) -> Result<Receipt, Fail> {
         .undo(REFUND) // Runs if the order fails or is cancelled.
         .limit("payments") // A 429 closes it for every run.
         .await?;
+    if order.id.starts_with(EXPRESS) {
+        pack_parcels(&cx).await?;
+        return Ok(receipt);
+    }
     cx.publish(STAGE, Stage::AwaitingApproval);
     let approval = cx
         .wait(APPROVAL)
@@ -98,6 +113,16 @@ async fn order(cx: Cx, id: String) -> Result<Receipt, Fail> {
         ["customer", "warehouse"].map(|to| cx.step(NOTIFY, (to.to_owned(), order.id.clone())));
     cx.join_all(mails).await?; // in parallel
     Ok(receipt)
+}
+
+async fn pack_parcels(cx: &Cx) -> Result<(), Fail> {
+    cx.publish(STAGE, Stage::Shipping);
+    for parcel in 1..=PARCELS {
+        cx.sleep(PAUSE_BETWEEN_PARCELS).await?;
+        cx.step(PACK, parcel).await?;
+        cx.set_attribute(PACKED, parcel);
+    }
+    Ok(())
 }
 
 /// Identifies the attempt of a step to the shop.
@@ -158,7 +183,7 @@ async fn notify(cx: StepCx, (to, order): (String, String)) -> StepResult<()> {
 
 pub fn worker(client: &Client, shop: SocketAddr) -> Worker {
     let payments = LimitSpec::rate(100, Duration::from_secs(1)).burst(20);
-    Worker::new(client, "orders")
+    Worker::new(client, QUEUE)
         .app(ShopClient::new(shop))
         .slots(16)
         .grace(Duration::from_secs(3))
@@ -176,6 +201,10 @@ pub fn worker(client: &Client, shop: SocketAddr) -> Worker {
         .step(REFUND, refund)
         .step(RESERVE, reserve)
         .step(RELEASE, release)
+        .step(PACK, async |_, _| {
+            tokio::time::sleep(PACKING_TIME).await;
+            Ok(())
+        })
         .step(NOTIFY, notify)
 }
 

@@ -1,6 +1,7 @@
 //! The course of the demo: starts the processes, submits orders, kills one process, and audits the effects.
 
 use std::{
+    net::SocketAddr,
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
@@ -8,12 +9,14 @@ use std::{
 use holdfast::{Client, ClientError, wire};
 use holdfast_local::cluster::{Cluster, ClusterSpec, Process, ProcessSpec, free_port};
 use rand::{Rng, SeedableRng, rngs::StdRng};
+use tokio::net::TcpSocket;
 
 use super::{
     Kill, Options,
     audit::Audit,
     observe::{self, metric},
     order,
+    show::{self, Show},
 };
 use crate::{
     local_cluster,
@@ -34,6 +37,8 @@ const DOWNTIME: Duration = Duration::from_secs(1);
 const LOOP_PAUSE_MS_MAX: u64 = 400;
 /// Running steps that are waited for before a process is killed.
 const RUNNING_MIN: usize = 5;
+const SHOW_BACKLOG: u32 = 128;
+const LEDGER: &str = "ledger.jsonl";
 
 struct Scenario {
     started: Instant,
@@ -60,7 +65,10 @@ pub(crate) async fn run(options: Options) -> Result<(), Failure> {
         options.orders,
         folder.display()
     ));
-    let played = tokio::time::timeout(TIMEOUT, play(&options, seed, &folder)).await;
+    let show_port = (!options.exit).then(show::reserve_port).transpose()?;
+    let show_address = show_port.as_ref().map(TcpSocket::local_addr).transpose()?;
+    let playing = play(&options, seed, &folder, show_address);
+    let played = tokio::time::timeout(TIMEOUT, playing).await;
     let timed_out = |_| Failure::error(format!("the demo did not end within {TIMEOUT:?}"));
     let scenario = match played.map_err(timed_out).flatten() {
         Ok(scenario) => scenario,
@@ -69,13 +77,17 @@ pub(crate) async fn run(options: Options) -> Result<(), Failure> {
             return Err(failure);
         }
     };
-    if !options.exit {
+    if let Some(port) = show_port {
+        let listener = port.listen(SHOW_BACKLOG)?;
+        let ledger = folder.join(LEDGER);
+        let show = Show::new(&scenario.nodes, &scenario.worker, &scenario.client, ledger);
         output::print(format!(
-            "Cluster is still running. Console: {} · Ctrl-C to stop",
+            "Cluster is still running. Kill the leader yourself in the console: {} · Ctrl-C to stop",
             scenario.console()
         ));
         tokio::select! {
             () = signals::interrupted() => {}
+            failure = show.run(listener) => output::eprint(failure.message),
             failure = scenario.keep_running() => output::eprint(failure.message),
         }
     }
@@ -99,8 +111,13 @@ fn create_folder() -> Result<PathBuf, Failure> {
     Ok(folder)
 }
 
-async fn play(options: &Options, seed: u64, folder: &Path) -> Result<Scenario, Failure> {
-    let scenario = Scenario::start(options, folder).await?;
+async fn play(
+    options: &Options,
+    seed: u64,
+    folder: &Path,
+    show: Option<SocketAddr>,
+) -> Result<Scenario, Failure> {
+    let scenario = Scenario::start(options, folder, show).await?;
     order::submit_all(&scenario.client, options.orders).await?;
     scenario.print(format!("{} orders submitted", options.orders));
     let approving = tokio::spawn(approve_all(scenario.client.clone(), options.orders));
@@ -137,14 +154,21 @@ fn cannot_form(cause: impl std::fmt::Display) -> Failure {
 
 impl Scenario {
     /// Starts all processes, forms the cluster, and waits until the worker is connected.
-    async fn start(options: &Options, folder: &Path) -> Result<Self, Failure> {
+    async fn start(
+        options: &Options,
+        folder: &Path,
+        show: Option<SocketAddr>,
+    ) -> Result<Self, Failure> {
         let started = Instant::now();
         let program = std::env::current_exe()?;
-        let spec = ClusterSpec::new(&program, folder)
+        let mut spec = ClusterSpec::new(&program, folder)
             .env("HOLDFAST_TESTING__DEMO", "true")
             .env("HOLDFAST_TLS__MODE", "off")
             .nodes(options.nodes)
             .port_base(options.port_base);
+        if let Some(address) = show {
+            spec = spec.env("HOLDFAST_TESTING__DEMO_SHOW", address.to_string());
+        }
         let nodes = Cluster::start(spec).map_err(cannot_form)?;
         for busy in nodes.busy() {
             let first_port = nodes.ports(1).api;
@@ -375,11 +399,11 @@ impl Scenario {
 
     async fn audit(&self) -> Result<Audit, Failure> {
         let admins: Vec<String> = self.nodes.ids().map(|id| self.admin(id)).collect();
-        let ledger = self.folder.join("ledger.jsonl");
+        let ledger = self.folder.join(LEDGER);
         observe::audit_orders(&self.client, self.orders, &ledger, &admins).await
     }
 
-    /// Restarts nodes and the worker if they exit, for example because the user drains them. Returns if that fails.
+    /// Restarts nodes and the worker if they exit, for example because the show kills them. Returns if that fails.
     async fn keep_running(&self) -> Failure {
         loop {
             for id in self.nodes.ids() {
@@ -419,7 +443,7 @@ fn random_pause(random: &mut StdRng) -> Duration {
 /// Starts the shop, and returns its address.
 fn start_shop(program: &Path, folder: &Path, orders: u32) -> Result<(Process, String), Failure> {
     let address = format!("127.0.0.1:{}", free_port()?);
-    let ledger = folder.join("ledger.jsonl").display().to_string();
+    let ledger = folder.join(LEDGER).display().to_string();
     let latency = SHOP_LATENCY_MS.to_string();
     let throttled = order::id(order::throttled(orders));
     let args = [

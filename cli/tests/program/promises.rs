@@ -1,6 +1,12 @@
 //! The demo processes every order exactly once, although nodes and workers are killed.
 
-use std::process::{Command, Output};
+use std::{
+    process::{Command, Output},
+    time::Duration,
+};
+
+use holdfast_local::cluster::{Process, ProcessSpec};
+use serde_json::{Value, json};
 
 use crate::support::RAFT_TIMES;
 
@@ -57,6 +63,74 @@ fn every_order_survives_nodes_that_are_killed_by_chance_again_and_again() {
     let kills = text.matches("random").count();
     assert!(kills >= 2, "only {kills} kills: {text}");
     assert!(text.matches("is back").count() >= kills - 1, "{text}");
+}
+
+/// Asks until there is an answer, for up to a minute.
+async fn wait_for<T>(what: &str, ask: impl AsyncFn() -> Option<T>) -> T {
+    for _ in 0..600 {
+        if let Some(answer) = ask().await {
+            return answer;
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    panic!("waited in vain for {what}");
+}
+
+/// Returns the status of the response.
+async fn play(api: &str, action: &str) -> u16 {
+    let request = reqwest::Client::new().post(format!("{api}/api/v1/demo/show"));
+    let request = request.header("content-type", "application/json");
+    let response = request.body(json!({ "action": action }).to_string()).send();
+    response.await.unwrap().status().as_u16()
+}
+
+/// The state of the show, once no action is in progress and `is_wanted` accepts it.
+async fn show_when(api: &str, is_wanted: impl Fn(&Value) -> bool) -> Value {
+    let show = wait_for("the show", async || {
+        let response = reqwest::get(format!("{api}/api/v1/demo/show")).await.ok()?;
+        let show: Value = serde_json::from_str(&response.text().await.ok()?).ok()?;
+        assert_eq!(show["problem"], Value::Null);
+        (show["busy"] == false && is_wanted(&show)).then_some(show)
+    });
+    show.await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_show_measures_each_kill_and_brings_back_what_it_has_killed() {
+    let cache = tempfile::tempdir().unwrap();
+    let log = cache.path().join("demo.log");
+    let spec = ProcessSpec::new("demo", env!("CARGO_BIN_EXE_holdfast"), log)
+        .args(["demo", "--orders", "4", "--kill", "none"])
+        .args(["--port-base", "26500"])
+        .envs(RAFT_TIMES)
+        .env("XDG_CACHE_HOME", cache.path().to_str().unwrap());
+    let demo = Process::start(spec).unwrap();
+    let api = wait_for("the address of the console", async || {
+        let line = demo.log_tail(1);
+        let (text, _) = line.split_once(" · Ctrl-C")?;
+        Some(text.rsplit_once(' ')?.1.to_owned())
+    });
+    let api = api.await;
+    assert_eq!(play(&api, "kill_everything").await, 422);
+    assert_eq!(play(&api, "start_orders").await, 202);
+    show_when(&api, |show| show["orders"]["started"] == 50).await;
+    assert_eq!(play(&api, "kill_worker").await, 202);
+    assert_eq!(play(&api, "kill_leader").await, 409, "one at a time");
+    for _ in 0..2 {
+        show_when(&api, |_| true).await;
+        assert_eq!(play(&api, "kill_leader").await, 202);
+    }
+    let show = show_when(&api, |show| show["orders"]["audit"].is_array()).await;
+    let orders = json!({ "round": 1, "started": 50, "completed": 50, "lost": 0, "audit": [] });
+    assert_eq!(show["orders"], orders);
+    let kills = show["kills"].as_array().unwrap();
+    assert_eq!(kills.len(), 3, "{show}");
+    assert_eq!(kills[0]["takeover"]["by"], "a new worker", "{show}");
+    assert!(kills[0]["open"].as_u64().unwrap() > 0, "{show}");
+    for kill in kills {
+        assert!(kill["takeover"]["seconds"].is_f64(), "{show}");
+        assert_eq!(kill["continued"], kill["open"], "{show}");
+    }
 }
 
 #[test]

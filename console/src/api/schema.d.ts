@@ -176,6 +176,24 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/demo/show": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Show what the demo has done and measured. Only in `holdfast demo`. */
+        get: operations["get_show"];
+        put?: never;
+        /** Start 50 orders, or kill the leader or the worker. Only in `holdfast demo`, which restarts what it kills. */
+        post: operations["play_show"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/errors": {
         parameters: {
             query?: never;
@@ -2712,6 +2730,63 @@ export interface components {
             /** @description Such as `7d`. */
             value: string;
         };
+        /** @description What the demo has done and measured. */
+        Show: {
+            /** @description Whether an action is in progress. A kill lasts until the process is back. */
+            busy: boolean;
+            /** @description The kills since these orders have started, oldest first. At most the last five. */
+            kills: components["schemas"]["ShowKill"][];
+            orders: components["schemas"]["ShowOrders"] | null;
+            /** @description Why the last action has failed. `null` if it has not. */
+            problem: string | null;
+        };
+        /**
+         * @description What the demo can do.
+         * @enum {string}
+         */
+        ShowAction: "start_orders" | "kill_leader" | "kill_worker";
+        /** @description A process that got SIGKILL. */
+        ShowKill: {
+            /** @description Those of them that have completed another step since. */
+            continued: number;
+            /** @description Such as `n1`, or `the worker`. */
+            killed: string;
+            /** @description Orders that were open after the kill. `null` until the cluster has said so. */
+            open: number | null;
+            takeover: components["schemas"]["ShowTakeover"] | null;
+        };
+        /** @description Orders that were open at the same time. */
+        ShowOrders: {
+            /**
+             * @description What is wrong in the ledger of the shop. Empty if it has exactly one charge for each completed order. `null` while
+             *     orders are open.
+             */
+            audit: string[] | null;
+            completed: number;
+            /** @description Orders that the cluster does not know any more, or that have lost a step. */
+            lost: number;
+            /**
+             * Format: u-int32
+             * @description Their runs have this number as the attribute `round`.
+             */
+            round: number;
+            /** @description Orders whose start the cluster has acknowledged. */
+            started: number;
+        };
+        /** @description The next action of the show. */
+        ShowRequest: {
+            action: components["schemas"]["ShowAction"];
+        };
+        /** @description A process that has replaced a killed one. */
+        ShowTakeover: {
+            /** @description Such as `n2`, or `a new worker`. */
+            by: string;
+            /**
+             * Format: double
+             * @description Time from the kill until a majority has confirmed a read, or until the leases of the old worker have ended.
+             */
+            seconds: number;
+        };
         /** @description The key to sign in with. */
         SignInRequest: {
             /** @description An API key, such as `hf_…`. */
@@ -3440,6 +3515,68 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["Killed"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    get_show: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description What the demo has done and measured. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Show"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    play_show: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["ShowRequest"];
+            };
+        };
+        responses: {
+            /** @description What the demo has done and measured. */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Show"];
                 };
             };
             /** @description The request failed */

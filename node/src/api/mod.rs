@@ -14,6 +14,7 @@ mod blocking;
 pub mod call_counters;
 mod change_once;
 pub mod cluster;
+pub mod demo;
 pub mod describe;
 pub mod events;
 pub mod forward;
@@ -89,6 +90,8 @@ pub struct Api {
     pub decoder: Option<String>,
     /// Whether this node is part of `holdfast demo`. Clients may then kill it.
     pub is_demo: bool,
+    /// Where `holdfast demo` takes the requests for its show.
+    pub demo_show: Option<std::net::SocketAddr>,
 }
 
 impl Api {

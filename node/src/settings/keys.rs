@@ -15,7 +15,7 @@ const fn key(name: &'static str, default: &'static str, about: &'static str) -> 
     }
 }
 
-pub(super) const KEYS: [Key; 44] = [
+pub(super) const KEYS: [Key; 45] = [
     key(
         "node.id",
         "",
@@ -216,6 +216,11 @@ pub(super) const KEYS: [Key; 44] = [
         "testing.demo",
         "false",
         "for holdfast demo: clients may kill this node over its API",
+    ),
+    key(
+        "testing.demo_show",
+        "",
+        "for holdfast demo: its loopback address, to which this node passes the requests of the show",
     ),
     key(
         "testing.clock_ahead",

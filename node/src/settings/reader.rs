@@ -465,6 +465,7 @@ impl Reader {
             insecure,
             tls,
             demo: self.parse("testing.demo", false, forms::flag),
+            demo_show: self.parse("testing.demo_show", None, optional_loopback),
             clock: ClockSettings {
                 is_trusted: self.parse("clock.trusted", false, forms::flag),
                 ahead: self.duration("testing.clock_ahead"),
@@ -593,6 +594,14 @@ pub(crate) fn lifetime_in_cluster(text: &str) -> Result<Duration, String> {
         ));
     }
     Ok(lifetime)
+}
+
+fn optional_loopback(text: &str) -> Result<Option<SocketAddr>, String> {
+    match text.parse::<SocketAddr>() {
+        Ok(address) if address.ip().is_loopback() => Ok(Some(address)),
+        _ if text.is_empty() => Ok(None),
+        _ => Err("expected a loopback address, such as 127.0.0.1:7400".to_owned()),
+    }
 }
 
 #[cfg(test)]

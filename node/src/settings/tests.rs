@@ -211,6 +211,7 @@ fn every_setting_for_tests_causes_a_warning() {
     for name in names.filter(|name| name.starts_with("testing.")) {
         let value = match name {
             "testing.clock_ahead" => "1h",
+            "testing.demo_show" => "127.0.0.1:7400",
             "testing.chaos_tap" => "/tmp/tap.jsonl",
             _ => "true",
         };

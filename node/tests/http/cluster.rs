@@ -287,6 +287,9 @@ pub(super) async fn a_follower_returns_the_cluster_status_of_the_leader(api: &Te
     unreachable.has_problem(503, "HF1001");
     let kill = api.post(0, "/demo/kill-leader", Value::Null).await;
     kill.has_problem(404, "HF3003");
+    api.get(0, "/demo/show").await.has_problem(404, "HF3003");
+    let show = api.post(0, "/demo/show", json!({ "action": "kill_worker" }));
+    show.await.has_problem(404, "HF3003");
 }
 
 pub(super) async fn an_incomplete_address_of_a_node_is_refused_with_its_field(api: &TestApi) {

@@ -4,13 +4,12 @@ mod settings;
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use axum::{extract::State, http::StatusCode};
+use axum::extract::State;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 use holdfast_proto::{
-    codes,
     resources::cluster::{DiskMark, Group, Snapshot},
     v1,
 };
@@ -25,13 +24,13 @@ use crate::api::http::{
 pub fn routes() -> OpenApiRouter<Arc<Http>> {
     OpenApiRouter::new()
         .merge(settings::routes())
+        .merge(crate::api::demo::routes())
         .routes(routes!(cluster))
         .routes(routes!(nodes, add))
         .routes(routes!(remove))
         .routes(routes!(set_address))
         .routes(routes!(transfer_leader))
         .routes(routes!(snapshot))
-        .routes(routes!(kill_leader))
 }
 
 /// State of the cluster.
@@ -338,24 +337,4 @@ async fn snapshot(State(http): State<Arc<Http>>) -> ApiResult<Snapshots> {
     let reply = http.cluster.snapshot(request).await?.into_inner();
     let snapshots = reply.snapshots.into_iter().map(Snapshot::from).collect();
     Ok(JsonResponse::new([], Snapshots { snapshots }))
-}
-
-/// A node that was killed.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct Killed {
-    /// Node ID.
-    node: String,
-}
-
-/// Kill the leader of the first partition. Only in `holdfast demo`, which restarts the node.
-#[utoipa::path(post, path = "/demo/kill-leader", tag = "cluster", responses((status = 202, body = Killed)))]
-async fn kill_leader(State(http): State<Arc<Http>>) -> ApiResult<Killed> {
-    if !http.api.is_demo {
-        let message = "only a node of `holdfast demo` can be killed by a request";
-        return Err(Problem::new(codes::NOT_FOUND, message));
-    }
-    let request = tonic::Request::new(v1::CrashRequest {});
-    let reply = http.cluster.crash_leader(request).await?.into_inner();
-    let node = reply.node.to_string();
-    Ok(JsonResponse::new([], Killed { node }).with_status(StatusCode::ACCEPTED))
 }
