@@ -26,6 +26,7 @@ import { SchedulePage } from './pages/schedule';
 import { SchedulesPage } from './pages/schedules';
 import { SignInPage } from './pages/sign-in';
 import { WorkersPage } from './pages/workers';
+import { WorkflowPage } from './pages/workflow';
 import { WorkflowsPage } from './pages/workflows';
 
 export function App() {
@@ -55,6 +56,7 @@ export function App() {
           <Route path={href('/schedules')} component={SchedulesPage} />
           <Route path={href('/schedules/:name')} component={SchedulePage} />
           <Route path={href('/workflows')} component={WorkflowsPage} />
+          <Route path={href('/workflows/:name')} component={WorkflowPage} />
           <Route path={href('/cluster')} component={ClusterPage} />
           <Route default component={NotFoundPage} />
         </Router>

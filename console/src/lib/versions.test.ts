@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { needsOtherCode, newRunsOf, versionOf } from './versions';
+import type { Workflow } from '../api/types';
+import { needsOtherCode, newRunsOf, overPartitions, versionOf } from './versions';
 
 test('a version that is ramped up has its share of the new runs', () => {
   const ramp = { version: 2, percent: 10 };
@@ -20,4 +21,16 @@ test('only a run that is quarantined for its replay needs other code', () => {
   expect(needsOtherCode({ status: 'paused', reason })).toBe(false);
   const panic = `its function panicked 3 times: ${reason}`;
   expect(needsOtherCode({ status: 'quarantined', reason: panic })).toBe(false);
+});
+
+test('the open runs of a version are added up over the partitions', () => {
+  const part = (...versions: object[]) => ({ versions }) as Workflow;
+  const parts = [
+    part({ version: 1, open_runs: '2', stranded: true }),
+    part({ version: 1, open_runs: '3', stranded: false }, { version: 2, open_runs: '1', stranded: false }),
+  ];
+  expect(overPartitions(parts)?.versions).toEqual([
+    { version: 2, open_runs: '1', stranded: false },
+    { version: 1, open_runs: '5', stranded: true },
+  ]);
 });

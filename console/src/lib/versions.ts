@@ -1,6 +1,7 @@
 /** Versions of workflows, and which new runs use them. */
 import type { Status, Workflow } from '../api/types';
 import { href, pathWith } from './base-path';
+import { sum, toNumber } from './text';
 
 type Version = Pick<Workflow, 'current' | 'ramp'> & { version: number };
 
@@ -15,6 +16,30 @@ export function newRunsOf({ current, ramp, version }: Version): string {
   return ramp?.version === version ? `${ramp.percent}%` : '';
 }
 
+/** Such as `New runs use v1`, or `90% of new runs use v1, and 10% use v2`. */
+export function describeShares({ current, ramp }: Pick<Workflow, 'current' | 'ramp'>): string {
+  if (!ramp) return `New runs use v${current}`;
+  return `${100 - ramp.percent}% of new runs use v${current}, and ${ramp.percent}% use v${ramp.version}`;
+}
+
+export function openRunsOf({ versions }: Workflow): number {
+  return sum(versions.map((version) => toNumber(version.open_runs)));
+}
+
+/** One workflow from what each partition has of it, with the newest version first. */
+export function overPartitions(parts: Workflow[]): Workflow | undefined {
+  const versions = new Map<number, Workflow['versions'][number]>();
+  for (const part of parts.flatMap((workflow) => workflow.versions)) {
+    const known = versions.get(part.version);
+    versions.set(part.version, {
+      ...part,
+      open_runs: String(toNumber(part.open_runs) + toNumber(known?.open_runs)),
+      stranded: part.stranded || !!known?.stranded,
+    });
+  }
+  return parts[0] && { ...parts[0], versions: [...versions.values()].sort((a, b) => b.version - a.version) };
+}
+
 export function workflowHref(name: string): string {
   return href(pathWith('/workflows/{name}', { name }));
 }
@@ -26,10 +51,14 @@ interface Explained {
   sentence?: string | null;
 }
 
+/** How the reason of such a quarantine begins. Nodes store these words, so they do not change. */
+export const DIVERGED = 'replay diverged at';
+
 /**
  * Whether a run is quarantined because the code of the workers does not fit its journal. Resuming it does not help, and the page of its
- * workflow says what does. Nodes store these words, so they do not change.
+ * workflow says what does.
  */
 export function needsOtherCode({ status, reason, sentence }: Explained): boolean {
-  return status === 'quarantined' && /^(quarantined: )?replay diverged at /.test(reason ?? sentence ?? '');
+  const why = reason ?? sentence?.replace('quarantined: ', '');
+  return status === 'quarantined' && !!why?.startsWith(DIVERGED);
 }

@@ -1,13 +1,10 @@
 /** The nodes and partitions of the cluster: leaders, replication lag and disks. */
 
-import { change } from '../api/client';
-import { permits } from '../api/session';
 import type { Node, Partition } from '../api/types';
 import { Badge } from '../components/badge';
-import { Button } from '../components/button';
+import { DemoShow } from '../components/demo-show';
 import { Loaded } from '../components/loaded';
 import { NodeStatus, useCluster } from '../components/node-status';
-import { perform } from '../components/notice';
 import { PageHeader } from '../components/page-header';
 import { Section } from '../components/section';
 import { type Column, numberColumn, Table } from '../components/table';
@@ -47,7 +44,7 @@ export function ClusterPage() {
           </div>
         )}
       </Loaded>
-      {cluster.data?.demo && permits('admin') && <KillLeader />}
+      <DemoShow />
       <Section title="Partitions">
         <Loaded reading={cluster} what="partitions">
           {({ groups }) => (
@@ -103,26 +100,6 @@ function NodeSheet({ node, partitions }: { node: Node; partitions: Partition[] }
         />
       )}
     </Section>
-  );
-}
-
-function KillLeader() {
-  const kill = () =>
-    perform(
-      'kill the leader',
-      () => change('post', '/demo/kill-leader', {}, undefined, false),
-      ({ node }) => `Killed n${node} (SIGKILL). Another node takes over, and n${node} restarts in a moment.`,
-    );
-  return (
-    <section class="sheet demo" aria-labelledby="demo">
-      <div>
-        <h2 id="demo">Try it</h2>
-        <p>This is a demo cluster. Kill the leader and watch: no run is lost, and this page keeps working.</p>
-      </div>
-      <Button class="danger" onClick={kill}>
-        Kill the leader
-      </Button>
-    </section>
   );
 }
 

@@ -2,8 +2,7 @@
 
 import { refreshReads } from '../api/cached-read';
 import { change } from '../api/client';
-import type { ClusterEvent } from '../api/events';
-import { isRunChange, isWorkerChange } from '../api/refresh';
+import { isRunChange, isWorkerChange, type Refresh } from '../api/refresh';
 import { permits } from '../api/session';
 import type { Workflow } from '../api/types';
 import { useRead } from '../api/use-read';
@@ -15,13 +14,15 @@ import { PageHeader } from '../components/page-header';
 import { type Column, partitionColumn, Table } from '../components/table';
 import { runsHref } from '../lib/filters';
 import { formatNumber, listOf, plural } from '../lib/text';
-import { newRunsOf } from '../lib/versions';
+import { newRunsOf, workflowHref } from '../lib/versions';
 
-const INTERVAL_MS = 5_000;
+export const WORKFLOWS: Refresh = {
+  on: (event) => isRunChange(event) || isWorkerChange(event),
+  everyMs: 5_000,
+};
 
 export function WorkflowsPage() {
-  const on = (event: ClusterEvent) => isRunChange(event) || isWorkerChange(event);
-  const workflows = useRead('/workflows', {}, { on, everyMs: INTERVAL_MS });
+  const workflows = useRead('/workflows', {}, WORKFLOWS);
   return (
     <>
       <PageHeader title="Workflows">{workflows.data && summaryOf(workflows.data.workflows)}</PageHeader>
@@ -74,16 +75,21 @@ function makeDefault({ name, current }: Pick<Version, 'name' | 'current'>, versi
 function columnsFor(versions: Version[]): Column<Version>[] {
   return [
     { name: 'Status', cell: (version) => <VersionStatus version={version} /> },
-    { name: 'Version', cell: ({ name, version }) => `${name}@v${version}` },
+    {
+      name: 'Version',
+      cell: ({ name, version }) => (
+        <a data-row href={workflowHref(name)}>
+          {`${name}@v${version}`}
+        </a>
+      ),
+    },
     ...partitionColumn(versions),
     { name: 'Queue', kind: 'long', cell: (version) => version.queue },
     {
       name: 'Open runs',
       kind: 'number',
       cell: ({ name, version, open_runs }) => (
-        <a data-row href={runsHref({ workflow: name, version })}>
-          {formatNumber(open_runs)}
-        </a>
+        <a href={runsHref({ workflow: name, version })}>{formatNumber(open_runs)}</a>
       ),
     },
     {
@@ -100,7 +106,7 @@ function columnsFor(versions: Version[]): Column<Version>[] {
   ];
 }
 
-function VersionStatus({ version: { stranded, served } }: { version: Version }) {
+export function VersionStatus({ version: { stranded, served } }: { version: Workflow['versions'][number] }) {
   if (stranded) return <Badge icon="alert" tone="attention" label="No worker" />;
   if (served) return <Badge label="Active" />;
   return <Badge icon="hourglass" tone="neutral" label="Inactive" />;

@@ -1,0 +1,86 @@
+/** Checks and moves of open runs, which take several requests. */
+import { OPEN_STATUSES } from '../lib/status';
+import { needsOtherCode } from '../lib/versions';
+import { change, read } from './client';
+import type { RunSummary } from './types';
+
+/** So many runs can move after one check. */
+const MOVABLE_MAX = 10_000;
+const PAGE_SIZE = 500;
+/** Few enough that a node answers before the page gives up on it. */
+const RUNS_PER_MOVE = 100;
+
+export interface Target {
+  name: string;
+  version: number;
+}
+
+/** A run that stays on its version. */
+export interface Staying {
+  id: string;
+  why: string;
+}
+
+export interface Check {
+  /** Runs of other versions that the code fits. */
+  fitting: RunSummary[];
+  misfits: Staying[];
+  /** The other versions that have open runs. */
+  from: number[];
+  replayed: number;
+}
+
+/**
+ * The check names only the runs that do not fit. So the runs of the other versions are listed before it, and none is called fitting that
+ * has started too late for it. Runs that undo their steps cannot move.
+ */
+export async function checkRuns(target: Target, others: number[], signal: AbortSignal): Promise<Check> {
+  const runs: RunSummary[] = [];
+  const status = OPEN_STATUSES.filter((status) => status !== 'undoing');
+  for (const version of others) {
+    let page_token: string | undefined;
+    while (runs.length < MOVABLE_MAX) {
+      const query = { workflow: target.name, version, status, page_size: PAGE_SIZE, page_token };
+      const page = await read('/runs', query, signal);
+      runs.push(...page.runs);
+      page_token = page.next_page_token ?? undefined;
+      if (!page_token) break;
+    }
+  }
+  const misfits: Staying[] = [];
+  let replayed = 0;
+  let page_token: string | null | undefined;
+  do {
+    const page = await change('post', '/workflows/{name}/versions/{version}/check', target, { page_token });
+    for (const { run_id, error, expected, got } of page.diverging) {
+      misfits.push({ id: run_id, why: error ?? `The journal has ${expected}, but the code asks for ${got}` });
+    }
+    replayed += Number(page.replayed);
+    page_token = page.next_page_token;
+  } while (page_token && !signal.aborted);
+  const unfit = new Set(misfits.map(({ id }) => id));
+  const from = [...new Set(runs.map((run) => run.version))];
+  return { fitting: runs.filter(({ id }) => !unfit.has(id)), misfits, from, replayed };
+}
+
+/** Returns the runs that have not moved. Those that were quarantined for lack of fitting code continue with the new one. */
+export async function moveRuns(target: Target, runs: RunSummary[]): Promise<Staying[]> {
+  const staying: Staying[] = [];
+  for (let start = 0; start < runs.length; start += RUNS_PER_MOVE) {
+    const part = runs.slice(start, start + RUNS_PER_MOVE);
+    const run_ids = part.map(({ id }) => id);
+    const answer = await change('post', '/workflows/{name}/versions/{version}/move', target, { run_ids });
+    for (const { run_id: id, moved, detail } of answer.runs) {
+      const run = part.find((run) => run.id === id);
+      if (!moved) staying.push({ id, why: detail ?? '' });
+      else if (run && needsOtherCode({ status: run.status, reason: run.error?.message }))
+        await resumeIfStuck(id);
+    }
+  }
+  return staying;
+}
+
+/** The run may have continued since the check, and a person may have paused it then. */
+async function resumeIfStuck(id: string) {
+  if (needsOtherCode(await read('/runs/{id}', { id }))) await change('post', '/runs/{id}/resume', { id });
+}

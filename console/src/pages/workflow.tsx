@@ -1,0 +1,49 @@
+/** One workflow: its versions, which of them new and open runs use, and runs that its code does not fit. */
+import { useRoute } from 'preact-iso/router';
+import { permits } from '../api/session';
+import { useRead } from '../api/use-read';
+import { DetailHead, DetailPage } from '../components/detail';
+import { href } from '../lib/base-path';
+import { runsHref } from '../lib/filters';
+import { startHref } from '../lib/start-link';
+import { plural } from '../lib/text';
+import { describeShares, openRunsOf, overPartitions } from '../lib/versions';
+import { OpenRuns } from '../workflow/open-runs';
+import { Quarantine } from '../workflow/quarantine';
+import { Ramp } from '../workflow/ramp';
+import { Versions } from '../workflow/versions';
+import { WORKFLOWS } from './workflows';
+import '../style/deploys.css';
+
+export function WorkflowPage() {
+  const name = useRoute().params.name?.trim() ?? ''; // see `pathWith`
+  const reading = useRead('/workflows/{name}', { name }, WORKFLOWS);
+  const data = reading.data && overPartitions(reading.data.workflows);
+  return (
+    <DetailPage
+      key={name}
+      id={name}
+      summary={data && `${describeShares(data)} · ${plural(openRunsOf(data), 'open run')}`}
+      reading={{ ...reading, data }}
+      list={{ path: '/workflows', name: 'Workflows' }}
+      alternative={<a href={href('/workflows')}>All workflows</a>}
+    >
+      {(workflow) => (
+        <>
+          <DetailHead
+            facts={<a href={runsHref({ workflow: name })}>All runs</a>}
+            actions={<a href={startHref({ workflow: name })}>Start a run</a>}
+          />
+          <Quarantine workflow={workflow} />
+          <Versions workflow={workflow} />
+          {permits('admin') && (
+            <>
+              <Ramp workflow={workflow} />
+              <OpenRuns workflow={workflow} />
+            </>
+          )}
+        </>
+      )}
+    </DetailPage>
+  );
+}

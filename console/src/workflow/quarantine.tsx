@@ -1,0 +1,40 @@
+/** The runs of a workflow that are quarantined because the code has changed, and what to do about them. */
+import { RUN_DETAILS } from '../api/refresh';
+import { permits } from '../api/session';
+import type { Workflow } from '../api/types';
+import { useRead } from '../api/use-read';
+import { Section } from '../components/section';
+import { runsHref } from '../lib/filters';
+import { listOf, plural } from '../lib/text';
+import { DIVERGED, needsOtherCode } from '../lib/versions';
+import { Reasons } from './reasons';
+
+const RUNS_MAX = 100;
+
+export function Quarantine({ workflow }: { workflow: Workflow }) {
+  const filters = { workflow: workflow.name, status: ['quarantined' as const], text: DIVERGED };
+  const page = useRead('/runs', { ...filters, page_size: RUNS_MAX }, RUN_DETAILS).data;
+  const runs = page?.runs.filter(({ status, error }) => needsOtherCode({ status, reason: error?.message }));
+  if (!runs?.length) return null;
+  const versions = listOf([...new Set(runs.map((run) => `v${run.version}`))]);
+  const count = `${page?.next_page_token ? 'At least ' : ''}${plural(runs.length, 'run is', 'runs are')}`;
+  return (
+    <Section title={`${count} quarantined`} aside={<a href={runsHref(filters)}>View runs</a>}>
+      <div class="prose">
+        <p class="warning">
+          The code of {versions} does not fit their journals. It was changed without a new version, or it is
+          not deterministic. Nothing was lost or undone.
+        </p>
+        <Reasons runs={runs.map(({ id, error }) => ({ id, why: error?.message ?? '' }))} />
+        <h3>What to do</h3>
+        <p>
+          Start a worker that has the old code as {versions} again, and the changed code as a new version. The
+          runs continue when it connects. Resume them only if they do not.
+        </p>
+        {workflow.versions.length > 1 && permits('admin') && (
+          <p>Or check below whether another version fits them. They continue when you move them there.</p>
+        )}
+      </div>
+    </Section>
+  );
+}
