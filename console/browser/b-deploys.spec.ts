@@ -160,6 +160,30 @@ test('a quarantined run continues when it is moved to a version that fits it', a
   await shop.expectStatus('insured', 'completed');
 });
 
+test('more runs move than one request lists or moves', async ({ page }) => {
+  test.setTimeout(180_000);
+  const count = async (query: string) =>
+    (
+      await call<Answer<'get', '/run-counts'>>(
+        shop.api,
+        `/run-counts?workflow=checkout&status=waiting&${query}`,
+      )
+    ).total.count;
+  const lines = Array.from({ length: 300 }, (_, index) => ({ sku: `sku-${index}`, units: 1 }));
+  await shop.start('many-lines', { review: true, lines });
+  for (let part = 0; part < 11; part++) {
+    await Promise.all(
+      Array.from({ length: 50 }, (_, index) => shop.start(`many-${part}-${index}`, { review: true })),
+    );
+  }
+  await expect.poll(() => count('version=1'), { timeout: 90_000 }).toBe(551);
+  await open(page);
+  await page.getByRole('button', { name: /^Check/ }).click();
+  await button(page, 'Move them').click();
+  await expect(page.getByText('Moved 551 runs to v2.')).toBeVisible({ timeout: 60_000 });
+  expect(await count('version=1')).toBe(0);
+});
+
 test('an operator sees the versions, but nothing that changes them', async ({ page }) => {
   const [admin, operator] = ['5a', '7b'].map((part) => `hf_${part.repeat(32)}`);
   await call(shop.api, '/keys', { name: 'ada', role: 'admin', key: admin });

@@ -53,7 +53,9 @@ function Mover({ workflow, version }: { workflow: Workflow; version: number }) {
     });
   const move = ({ fitting, misfits }: Check) =>
     act('Moving…', async () => {
-      const refused = await moveRuns(target, fitting);
+      const refused = await moveRuns(target, fitting).catch((error: Error) => {
+        throw new Error(`Some runs may have moved, so check again. The move has stopped: ${error.message}`);
+      });
       const result = `Moved ${plural(fitting.length - refused.length, 'run')} to v${version}.`;
       return { result, staying: [...refused, ...misfits] };
     });
