@@ -1,4 +1,5 @@
 /** Checks and moves of open runs, which take several requests. */
+import { queryOf } from '../lib/filters';
 import { OPEN_STATUSES } from '../lib/status';
 import { needsOtherCode } from '../lib/versions';
 import { change, read } from './client';
@@ -40,7 +41,11 @@ export async function checkRuns(target: Target, others: number[], signal: AbortS
   for (const version of others) {
     let page_token: string | undefined;
     while (runs.length < MOVABLE_MAX) {
-      const query = { workflow: target.name, version, status, page_size: PAGE_SIZE, page_token };
+      const query = {
+        ...queryOf({ workflow: target.name, version, status }),
+        page_size: PAGE_SIZE,
+        page_token,
+      };
       const page = await read('/runs', query, signal);
       runs.push(...page.runs);
       page_token = page.next_page_token ?? undefined;

@@ -201,7 +201,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** List the errors of recent runs by workflow, step and code. */
+        /** List the errors of recent runs by their causes. */
         get: operations["errors"];
         put?: never;
         post?: never;
@@ -313,7 +313,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Count open runs by status and workflow version. This is fast, because it reads only counters. */
+        /** Count open runs by status and workflow version. This is fast, because it reads only counters and the runs that are retrying. */
         get: operations["overview"];
         put?: never;
         post?: never;
@@ -332,6 +332,23 @@ export interface paths {
         };
         /** List queues with their backlog. */
         get: operations["queues"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/run-counts": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Count the runs that match filters. Each status is exact up to 1,000, unless more than 5,000 runs would have to be checked for it. */
+        get: operations["count_runs"];
         put?: never;
         post?: never;
         delete?: never;
@@ -1419,6 +1436,13 @@ export interface components {
             /** @description Stored in the journal. */
             reason?: string | null;
         };
+        /** @description A number of runs. */
+        Count: {
+            /** Format: u-int32 */
+            count: number;
+            /** @description If not, there are at least `count` runs. */
+            exact: boolean;
+        };
         /** @description A key that was created. */
         CreatedKey: {
             /** @description The key itself. It is shown only here; the cluster stores its SHA-256. */
@@ -1589,9 +1613,11 @@ export interface components {
          * @enum {string}
          */
         EffectState: "done" | "unclear" | "failed" | "undone";
-        /** @description Errors with the same workflow, step and code. */
+        /** @description Errors with the same cause: the same workflow, step and code, or without a code the same message apart from numbers and quoted parts. */
         ErrorKind: {
-            /** @description `null` if the error has no code, as in a step that is retried. */
+            /** @description Opaque key, with which `GET /runs?cause=` lists these runs. `null` for the earlier failures of runs that were restarted. */
+            cause: string | null;
+            /** @description `null` if the error has no code, as in a step that is retried. `GAVE_UP` and `PANICKED` do not separate errors from those without one. */
             code: string | null;
             /**
              * Format: u-int32
@@ -1601,8 +1627,13 @@ export interface components {
             /** @description ID of the newest run with this error. */
             example: string;
             /**
+             * Format: u-int32
+             * @description Number of these runs that have failed.
+             */
+            failed: number;
+            /**
              * Format: date-time
-             * @description Time of the oldest error.
+             * @description When the first attempt failed.
              */
             first: string;
             /**
@@ -1613,10 +1644,30 @@ export interface components {
             /** @description Message of the newest error. */
             message: string;
             /**
+             * Format: date-time
+             * @description The earliest retry that waits for its time.
+             */
+            next_try: string | null;
+            /**
              * Format: u-int32
              * @description Number of these runs that are still open.
              */
             open: number;
+            /**
+             * Format: u-int32
+             * @description Number of these runs that are paused.
+             */
+            paused: number;
+            /**
+             * Format: u-int32
+             * @description Number of these runs that are quarantined.
+             */
+            quarantined: number;
+            /**
+             * Format: u-int32
+             * @description Number of these runs that retry the step.
+             */
+            retrying: number;
             /** @description `null` if the workflow function itself failed. */
             step: string | null;
             workflow: string;
@@ -2142,6 +2193,8 @@ export interface components {
                 [key: string]: number;
             };
             open_runs: components["schemas"]["OpenRuns"];
+            /** @description Open runs in which a step or an undo has failed and is retried. They are also counted under their statuses. */
+            retrying: components["schemas"]["Count"];
             workflows: components["schemas"]["WorkflowVersion"][];
         };
         /** @description An undo that has to run. */
@@ -2498,6 +2551,8 @@ export interface components {
             priority: number;
             /** @description Why the run is paused, quarantined, cancelled, terminated or timed out. */
             reason: string | null;
+            /** @description Whether a step or an undo has failed and is retried. That includes the time of its next attempt. */
+            retrying: boolean;
             /** @description Runs with the same serial key run one after the other. */
             serial_key: string | null;
             /**
@@ -2533,6 +2588,41 @@ export interface components {
             worker: string | null;
             workflow: string;
         };
+        /** @description How many runs match the filters. */
+        RunCounts: {
+            /** @description With `ended_after`, the newest 300 seconds in which runs have ended, oldest first. */
+            by_second: components["schemas"]["SecondCount"][];
+            /** @description Has all statuses. */
+            by_status: {
+                [key: string]: components["schemas"]["Count"];
+            };
+            /** @description Sorted by workflow and version. These counts are exact where those of all versions are. */
+            by_version: components["schemas"]["VersionCount"][];
+            /** @description Runs in which a step or an undo has failed and is retried. They are also counted under their statuses. */
+            retrying: components["schemas"]["Count"];
+            total: components["schemas"]["Count"];
+        };
+        /** @description The error of a run in a list. */
+        RunError: {
+            /** @description Opaque key for the filter `cause`, which lists the runs with the same cause. */
+            cause: string;
+            /** @description `null` until a step has failed for good. */
+            code: string | null;
+            /** @description The first 300 bytes. */
+            message: string;
+            /**
+             * Format: date-time
+             * @description `null` unless a retry waits for its time.
+             */
+            next_try: string | null;
+            /**
+             * Format: date-time
+             * @description When the first attempt failed.
+             */
+            since: string;
+            /** @description The step or undo. `null` if the workflow function itself failed, or if the run is quarantined. */
+            step: string | null;
+        };
         /** @description A run in a list. */
         RunSummary: {
             /** @description Values to search by. */
@@ -2542,6 +2632,7 @@ export interface components {
              * @description End time.
              */
             ended: string | null;
+            error: components["schemas"]["RunError"] | null;
             /**
              * Format: u-int32
              * @description Starts at 1 and increases each time the run is started again.
@@ -2556,6 +2647,8 @@ export interface components {
              * @description From -100 to 100. The highest comes first.
              */
             priority: number;
+            /** @description Whether a step or an undo has failed and is retried. That includes the time of its next attempt. */
+            retrying: boolean;
             /** @description Why the run is in this state, if requested with `explain=true`. */
             sentence: string | null;
             /** @description Runs with the same serial key run one after the other. */
@@ -2689,6 +2782,18 @@ export interface components {
         /** @description All schedules. */
         Schedules: {
             schedules: components["schemas"]["Schedule"][];
+        };
+        /** @description How many of the runs have ended within one second. */
+        SecondCount: {
+            /** Format: u-int32 */
+            completed: number;
+            /**
+             * Format: u-int32
+             * @description Runs that have ended in another way.
+             */
+            other: number;
+            /** Format: date-time */
+            second: string;
         };
         /** @description A session of the console. */
         Session: {
@@ -2989,6 +3094,18 @@ export interface components {
             stranded: boolean;
             /** Format: u-int32 */
             version: number;
+        };
+        /** @description How many runs of one version match the filters. */
+        VersionCount: {
+            /** @description Has the statuses that occur. */
+            by_status: {
+                [key: string]: number;
+            };
+            /** Format: u-int32 */
+            retrying: number;
+            /** Format: u-int32 */
+            version: number;
+            workflow: string;
         };
         /** @description The latest value that a run published under a name. */
         View: {
@@ -3977,11 +4094,13 @@ export interface operations {
             };
         };
     };
-    list_runs: {
+    count_runs: {
         parameters: {
             query?: {
-                /** @description Only runs with this status. */
+                /** @description Only runs with this status, such as `failed`. May be repeated: a run then needs one of them. */
                 status?: components["schemas"]["Status"];
+                /** @description Only runs in which a step or an undo has failed and is retried. That includes the time of its next attempt. */
+                activity?: string;
                 /** @description Only runs of this workflow. */
                 workflow?: string;
                 /** @description Only runs of this version. Requires `workflow`. */
@@ -3990,6 +4109,88 @@ export interface operations {
                 attribute?: string;
                 /** @description Only the children of this run. */
                 parent?: string;
+                /** @description Only runs in which this step or undo fails now, or that have failed because of it. */
+                step?: string;
+                /** @description Only runs that have failed with this error code, or that undo their steps before they do. */
+                code?: string;
+                /** @description Only runs whose error has this `cause`, which `GET /errors` and the runs of a list have. */
+                cause?: string;
+                /** @description Only runs that started at this time or later, such as `2026-03-01T09:30:00Z` or `2h ago`. */
+                started_after?: string;
+                /** @description Only runs that started before this time. */
+                started_before?: string;
+                /** @description Only runs that ended at this time or later. */
+                ended_after?: string;
+                /** @description Only runs that ended before this time. */
+                ended_before?: string;
+                /** @description Only runs with this text in their ID or error message, in any letter case. Of a message, only what the caller may see is searched. */
+                text?: string;
+                /** @description Return the data of this node, even if it may be out of date. */
+                stale?: boolean;
+                /** @description Return data at least as recent as this position, which is the `x-holdfast-position` header of an earlier response. */
+                at_least?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description How many runs match the filters. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["RunCounts"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_runs: {
+        parameters: {
+            query?: {
+                /** @description Only runs with this status, such as `failed`. May be repeated: a run then needs one of them. */
+                status?: components["schemas"]["Status"];
+                /** @description Only runs in which a step or an undo has failed and is retried. That includes the time of its next attempt. */
+                activity?: string;
+                /** @description Only runs of this workflow. */
+                workflow?: string;
+                /** @description Only runs of this version. Requires `workflow`. */
+                version?: number;
+                /** @description Only runs with this attribute, such as `customer=ada` or `cents=4200`. May be repeated: a run then needs all of them. */
+                attribute?: string;
+                /** @description Only the children of this run. */
+                parent?: string;
+                /** @description Only runs in which this step or undo fails now, or that have failed because of it. */
+                step?: string;
+                /** @description Only runs that have failed with this error code, or that undo their steps before they do. */
+                code?: string;
+                /** @description Only runs whose error has this `cause`, which `GET /errors` and the runs of a list have. */
+                cause?: string;
+                /** @description Only runs that started at this time or later, such as `2026-03-01T09:30:00Z` or `2h ago`. */
+                started_after?: string;
+                /** @description Only runs that started before this time. */
+                started_before?: string;
+                /** @description Only runs that ended at this time or later. */
+                ended_after?: string;
+                /** @description Only runs that ended before this time. */
+                ended_before?: string;
+                /** @description Only runs with this text in their ID or error message, in any letter case. Of a message, only what the caller may see is searched. */
+                text?: string;
+                /** @description Return the data of this node, even if it may be out of date. */
+                stale?: boolean;
+                /** @description Return data at least as recent as this position, which is the `x-holdfast-position` header of an earlier response. */
+                at_least?: string;
                 /** @description Runs per page: 50 by default, at most 500. `limit` is an alias. */
                 page_size?: number;
                 /** @description `next_page_token` of the previous page. */
@@ -3998,10 +4199,6 @@ export interface operations {
                 fields?: string;
                 /** @description Add a sentence to each run that explains its state. */
                 explain?: boolean;
-                /** @description Return the data of this node, even if it may be out of date. */
-                stale?: boolean;
-                /** @description Return data at least as recent as this position, which is the `x-holdfast-position` header of an earlier response. */
-                at_least?: string;
             };
             header?: never;
             path?: never;

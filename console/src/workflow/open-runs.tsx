@@ -67,13 +67,13 @@ function Mover({ workflow, version }: { workflow: Workflow; version: number }) {
   if (!open && !check && !result) return <Empty>No open runs.</Empty>;
   return (
     <div class="prose">
-      <div class="spread" ref={head}>
-        <p class="faint">
-          A worker replays their journals with the code of v{version}. That changes nothing.
-        </p>
+      <div class="spread close" ref={head}>
         <Button aria-disabled={!!doing} onClick={() => doing || startCheck()}>
           {doing || `Check ${plural(open, 'open run')} against v${version}`}
         </Button>
+        <p class="faint">
+          A worker replays their journals with the code of v{version}. That changes nothing.
+        </p>
       </div>
       <div class="prose" role="status">
         {error && <p class="error">{capitalize(error)}</p>}
@@ -85,7 +85,7 @@ function Mover({ workflow, version }: { workflow: Workflow; version: number }) {
         )}
         {!!check?.fitting.length && (
           <>
-            <div class="spread">
+            <div class="spread close">
               <h3>
                 <Badge label={`${plural(check.fitting.length, 'run fits', 'runs fit')} v${version}`} />
               </h3>

@@ -54,6 +54,7 @@ function Slider({ workflow, version }: { workflow: Workflow; version: number }) 
           aria-valuetext={`${percent}%`}
           onInput={(event) => setDraft({ basis, percent: event.currentTarget.valueAsNumber })}
         />
+        <strong class="number">{percent}%</strong>
         <button type="submit">Apply</button>
       </div>
       <p>
