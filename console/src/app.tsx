@@ -27,6 +27,7 @@ import { SchedulesPage } from './pages/schedules';
 import { SignInPage } from './pages/sign-in';
 import { StartPage } from './pages/start';
 import { WorkersPage } from './pages/workers';
+import { WorkflowPage } from './pages/workflow';
 import { WorkflowsPage } from './pages/workflows';
 
 export function App() {
@@ -57,6 +58,7 @@ export function App() {
           <Route path={href('/schedules')} component={SchedulesPage} />
           <Route path={href('/schedules/:name')} component={SchedulePage} />
           <Route path={href('/workflows')} component={WorkflowsPage} />
+          <Route path={href('/workflows/:name')} component={WorkflowPage} />
           <Route path={href('/cluster')} component={ClusterPage} />
           <Route default component={NotFoundPage} />
         </Router>
