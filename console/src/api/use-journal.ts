@@ -1,24 +1,22 @@
-/** The journal of a run and the remembered events about it. Rows never change, so only new ones are read. */
+/** The newest rows of the journal of a run, and the remembered events about it. Rows never change, so only new ones are read. */
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { sinceFold } from '../lib/journal';
+import { type Range, type Rows, withNewRows } from '../lib/journal-pages';
 import { isTemporary, read } from './client';
 import { type ClusterEvent, onEvent, watchedRun } from './events';
-import type { JournalRow } from './types';
+import type { JournalRow, Run } from './types';
 
-/** Far more than people read; `holdfast run export` writes all of them. */
-const ROWS_MAX = 5_000;
 const GATHER_MS = 120;
 const RETRY_MS = 500;
 
 export interface Journal {
   /** `undefined` until the first answer. */
   rows: JournalRow[] | undefined;
-  /** Whether there are more rows. */
+  /** Whether there are earlier rows. */
   isCut: boolean;
   events: ClusterEvent[];
 }
 
-export function useJournal(id: string, hasPayloads: boolean): Journal {
+export function useJournal({ id, generation }: Run, payloads: boolean, rowsMax: number): Journal {
   const [journal, setJournal] = useState<Journal>({ rows: undefined, isCut: false, events: [] });
   const events = useRef(new Map<string, ClusterEvent>());
 
@@ -31,7 +29,7 @@ export function useJournal(id: string, hasPayloads: boolean): Journal {
 
   useEffect(() => {
     const stop = new AbortController();
-    let rows: JournalRow[] = [];
+    let known: Rows = { rows: [], isCut: false };
     let timer: ReturnType<typeof setTimeout> | undefined;
     let isReading = false;
     let isStale = false;
@@ -40,14 +38,16 @@ export function useJournal(id: string, hasPayloads: boolean): Journal {
       timer = undefined;
       [isReading, isStale] = [true, false];
       try {
-        rows = await withNewRows(rows, id, hasPayloads, stop.signal);
+        const readPage = (range: Range) =>
+          read('/runs/{id}/journal', { id, generation, payloads, ...range }, stop.signal);
+        known = await withNewRows(known, rowsMax, readPage);
       } catch (error) {
         // The page shows above the journal that the run cannot be read.
         if (stop.signal.aborted) return;
         if (isTemporary(error)) setTimeout(updateSoon, RETRY_MS);
       }
       isReading = false;
-      setJournal({ rows, isCut: rows.length >= ROWS_MAX, events: [...events.current.values()] });
+      setJournal({ ...known, events: [...events.current.values()] });
       if (isStale) updateSoon();
     };
     const updateSoon = () => {
@@ -65,24 +65,7 @@ export function useJournal(id: string, hasPayloads: boolean): Journal {
       clearTimeout(timer);
       stopListening();
     };
-  }, [id, hasPayloads]);
+  }, [id, generation, payloads, rowsMax]);
 
   return journal;
-}
-
-/** These rows and the new ones. */
-async function withNewRows(known: JournalRow[], id: string, payloads: boolean, signal: AbortSignal) {
-  let rows = known;
-  let from: number | null = (known.at(-1)?.seq ?? -1) + 1;
-  while (from !== null && rows.length < ROWS_MAX) {
-    const params = { id, from, payloads };
-    const page: { rows: JournalRow[]; next: number | null } = await read(
-      '/runs/{id}/journal',
-      params,
-      signal,
-    );
-    rows = sinceFold([...rows, ...page.rows]);
-    from = page.next;
-  }
-  return rows;
 }

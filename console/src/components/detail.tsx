@@ -60,7 +60,7 @@ export function DetailHead({ facts, actions }: HeadProps) {
   return (
     <div class="run-head">
       <div class="run-facts">{facts}</div>
-      {permits('operator') && (
+      {actions && permits('operator') && (
         <div class="actions" role="group" aria-label="Actions">
           {actions}
         </div>

@@ -87,16 +87,24 @@ function isAnsweredIn({ signal, by, at }: GivenAnswer, row: JournalRow): boolean
   return row.at === at && row.note === `${signal} was answered${by ? ` by ${by}` : ''}`;
 }
 
+export type Decision = 'approved' | 'rejected' | 'answered';
+
+/** What the answer to a question says. Without its payload, it is only known that there is one. */
+export function decisionIn(payload: unknown): Decision {
+  // The payload may be a plain yes or no.
+  const decision = (payload as { approved?: unknown } | null)?.approved ?? payload;
+  return decision === true ? 'approved' : decision === false ? 'rejected' : 'answered';
+}
+
+export const isQuestion = (intent: Intent | undefined) => intent?.kind === 'wait' && intent.ask !== null;
+
 /** `Rejected by Mia – “out of stock”`, as far as the payload of the answer is known. */
 export function answerText(answer: GivenAnswer, rows: JournalRow[]): string {
   const outcome = rows
     .find((row) => isAnsweredIn(answer, row))
     ?.outcomes.find((outcome) => outcome.kind === 'done');
-  const payload = outcome?.value ?? {};
-  const { approved, reason } = payload as { approved?: unknown; reason?: unknown };
-  // The payload may be a plain yes or no.
-  const decision = approved ?? payload;
-  const verb = decision === true ? 'Approved' : decision === false ? 'Rejected' : 'Answered';
+  const { reason } = (outcome?.value ?? {}) as { reason?: unknown };
+  const verb = capitalize(decisionIn(outcome?.value));
   const by = answer.by ? `${verb} by ${answer.by}` : `${verb} anonymously`;
   return typeof reason === 'string' && reason ? `${by} – “${reason}”` : by;
 }
@@ -124,8 +132,19 @@ const LOOKS = {
   failed: ['cross', 'error'],
 } satisfies Record<string, Look>;
 
-function line(look: keyof typeof LOOKS, text: string, detail = '', payload?: unknown): JournalLine {
-  const [icon, tone] = LOOKS[look];
+export const DECISION_LOOKS: Record<Decision, Look> = {
+  approved: LOOKS.succeeded,
+  rejected: LOOKS.failed,
+  answered: LOOKS.noted,
+};
+
+function line(
+  look: keyof typeof LOOKS | Decision,
+  text: string,
+  detail = '',
+  payload?: unknown,
+): JournalLine {
+  const [icon, tone] = { ...LOOKS, ...DECISION_LOOKS }[look];
   return { icon, tone, text, detail, payload };
 }
 
@@ -181,9 +200,10 @@ function outcomeLine(outcome: Outcome, row: JournalRow, context: JournalContext)
   switch (outcome.kind) {
     case 'done': {
       const answer = answerIn(row, context);
+      const decision = (answer || isQuestion(intent)) && decisionIn(outcome.value);
       const verb = intent?.kind === 'child' && intent.detached ? 'started' : 'completed';
-      const text = answer ? decisionText(answer, row) : `${name} ${verb}`;
-      return line('succeeded', text, '', outcome.value);
+      const text = answer ? decisionText(answer, row) : `${name} ${decision || verb}`;
+      return line(decision || 'succeeded', text, '', outcome.value);
     }
     case 'failed': {
       const error = `${outcome.code}: ${outcome.message}`;
@@ -198,7 +218,12 @@ function outcomeLine(outcome: Outcome, row: JournalRow, context: JournalContext)
   }
 }
 
-function intentLine(intent: Intent, { intents }: JournalContext): JournalLine {
+/** What the journal says about an operation besides its name, such as the limits of a step or the question of a wait. */
+export function intentDetail(intent: Intent): string {
+  return intentLine(intent, { intents: new Map() }).detail;
+}
+
+function intentLine(intent: Intent, { intents }: Pick<JournalContext, 'intents'>): JournalLine {
   switch (intent.kind) {
     case 'step':
     case 'map': {

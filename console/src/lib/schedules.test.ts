@@ -18,7 +18,9 @@ test('the times of a schedule are described with their zone', () => {
   expect(timesOf({ cron: '@daily', zone: 'UTC', every: null, from: null })).toBe('@daily in UTC');
   expect(timesOf({ cron: null, zone: null, every: '15m', from: null })).toBe('every 15m');
   const from = '2027-01-08T09:00:00';
-  expect(timesOf({ cron: null, zone: 'UTC', every: '14d', from })).toBe(`every 14d from ${from} in UTC`);
+  expect(timesOf({ cron: null, zone: 'UTC', every: '14d', from })).toBe(
+    'every 14d from Fri, 8 Jan 2027, 09:00 in UTC',
+  );
 });
 
 test('a schedule needs attention once a run is overdue for 15 minutes', () => {

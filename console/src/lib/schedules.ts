@@ -1,6 +1,7 @@
 /** How schedules are described. */
 import type { Schedule } from '../api/types';
 import { href, pathWith } from './base-path';
+import { formatScheduled } from './time';
 
 export function scheduleHref(name: string): string {
   return href(pathWith('/schedules/{name}', { name }));
@@ -14,9 +15,9 @@ export function scheduleOf(run: string): string | null {
 
 type Timing = Pick<Schedule, 'cron' | 'zone' | 'every' | 'from'>;
 
-/** `0 9 * * MON-FRI in Europe/Berlin`, `every 15m`, or `every 14d from 2027-01-08T09:00:00 in UTC`. */
+/** `0 9 * * MON-FRI in Europe/Berlin`, `every 15m`, or `every 14d from Fri, 8 Jan 2027, 09:00 in UTC`. */
 export function timesOf({ cron, zone, every, from }: Timing): string {
-  return `${cron ?? `every ${every}`}${from ? ` from ${from}` : ''}${zone ? ` in ${zone}` : ''}`;
+  return `${cron ?? `every ${every}`}${from ? ` from ${formatScheduled(from)}` : ''}${zone ? ` in ${zone}` : ''}`;
 }
 
 /** The alert in `docker/alerts.yml` waits as long. */

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { labelRows, positionOf, ticksOf, timeAxis } from './time-axis';
+import { labelRows, positionOf, tickLabels, ticksOf, timeAxis } from './time-axis';
 
 const SECOND = 1_000;
 const DAY = 86_400 * SECOND;
@@ -50,4 +50,17 @@ test('ticks are at round times since the start, and never too close', () => {
 test('labels that would overlap are on different rows', () => {
   const labels = [0.1, 0.15, 0.2, 0.35, 0.36].map((left) => ({ left, width: 0.2 }));
   expect(labelRows(labels)).toEqual([0, 1, 2, 0, 1]);
+});
+
+test('no two ticks have the same label, however long the wait before them was', () => {
+  const labelsAfter = (waitMs: number, restMs: number) =>
+    tickLabels(ticksOf(timeAxis([0, 10, waitMs, waitMs + restMs / 2, waitMs + restMs]), 6));
+  expect(labelsAfter(110 * SECOND, 600)).toEqual(['1 min 50 s', '+200 ms', '+400 ms', '+600 ms']);
+  expect(tickLabels(ticksOf(timeAxis([0, 2_000]), 2))).toEqual(['0', '1 s', '2 s']);
+  for (const waitMs of [3 * SECOND, 20 * SECOND, 7_200 * SECOND, 90 * DAY]) {
+    for (const restMs of [40, 900, 70 * SECOND, DAY]) {
+      const labels = labelsAfter(waitMs, restMs);
+      expect(labels).toEqual([...new Set(labels)]);
+    }
+  }
 });

@@ -4,6 +4,7 @@
  * The axis is linear, except for long gaps in which nothing happened and which would leave no room for the rest. Those are cut: they
  * have a fixed width, with their duration written on them.
  */
+import { formatDuration } from './time';
 
 export interface AxisSection {
   from: number;
@@ -96,6 +97,14 @@ export function ticksOf(sections: AxisSection[], most: number): Tick[] {
   for (let elapsedMs = first; start + elapsedMs <= widest.to; elapsedMs += interval)
     ticks.push({ moment: start + elapsedMs, elapsedMs });
   return ticks;
+}
+
+/** After a long wait, the times since the start differ too little to be told apart. Then they count from the first tick. */
+export function tickLabels(ticks: Tick[]): string[] {
+  const labels = ticks.map(({ elapsedMs }) => (elapsedMs ? formatDuration(elapsedMs) : '0'));
+  if (new Set(labels).size === labels.length) return labels;
+  const first = ticks[0]?.moment ?? 0;
+  return ticks.map(({ moment }, index) => (index ? `+${formatDuration(moment - first)}` : (labels[0] ?? '')));
 }
 
 /** The row for each label, so that no label covers another one. Labels have to be in the order of their positions. */

@@ -1,5 +1,12 @@
 import { expect, test } from 'vitest';
-import { formatAge, formatApiDuration, formatDuration, formatMoment, formatTime } from './time';
+import {
+  formatAge,
+  formatApiDuration,
+  formatDuration,
+  formatMoment,
+  formatScheduled,
+  formatTime,
+} from './time';
 
 test('a duration has its two largest units', () => {
   const durations = [0, 850, 1_500, 9_960, 59_000, 60_000, 3_725_000, 252_000_000];
@@ -24,4 +31,14 @@ test('a moment is written with its milliseconds and its time zone', () => {
     '09:30:00.250',
     '1 Mar, 09:30:00.250',
   ]);
+});
+
+test('a time of a schedule is written on the clock of that schedule', () => {
+  const texts = {
+    '2026-12-23T09:00:00+01:00': 'Wed, 23 Dec 2026, 09:00 UTC+1',
+    '2026-12-23T23:30:15.512-03:30': 'Wed, 23 Dec 2026, 23:30:15 UTC-3:30',
+    '2026-12-23T00:00:00+00:00': 'Wed, 23 Dec 2026, 00:00 UTC',
+    '2026-12-23T09:00:00': 'Wed, 23 Dec 2026, 09:00',
+  };
+  expect(Object.keys(texts).map(formatScheduled)).toEqual(Object.values(texts));
 });

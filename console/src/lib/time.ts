@@ -55,6 +55,31 @@ export function formatMoment(iso: string): string {
   return new Date(iso).toLocaleString('en-GB', { ...DATE, year: 'numeric', ...TIME, timeZoneName: 'short' });
 }
 
+export function isToday(iso: string): boolean {
+  return new Date(iso).toDateString() === new Date().toDateString();
+}
+
+/**
+ * A time of a schedule, on the clock of that schedule: `2026-12-23T09:00:00+01:00` is `Wed, 23 Dec 2026, 09:00 UTC+1`.
+ * The offset may be missing.
+ */
+export function formatScheduled(iso: string): string {
+  const [, clock, sign, hours, minutes] = /^(.*?)(?:Z|([-+])(\d\d):(\d\d))?$/.exec(iso) ?? [];
+  const time = new Date(`${clock}Z`);
+  const text = time.toLocaleString('en-GB', {
+    weekday: 'short',
+    ...DATE,
+    year: 'numeric',
+    hour: '2-digit',
+    minute: '2-digit',
+    second: time.getUTCSeconds() ? '2-digit' : undefined,
+    timeZone: 'UTC',
+  });
+  if (clock === iso) return text;
+  const offset = `${sign}${Number(hours)}:${minutes}`.replace(':00', '');
+  return `${text} UTC${Number(hours) || Number(minutes) ? offset : ''}`;
+}
+
 /** `09:30:00.250`, or with its day `1 Mar, 09:30:00.250`. */
 export function formatTime(iso: string, hasDay: boolean): string {
   return new Date(iso).toLocaleString('en-GB', hasDay ? { ...DATE, ...TIME } : TIME);

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { ClusterEvent } from '../api/events';
 import type { Intent, JournalRow, Outcome, Run, RunSummary } from '../api/types';
 import { journalContext } from './journal';
-import { laneOfRun, lanesOf, markersOf } from './timeline';
+import { laneOfRun, laneStatus, lanesOf, markersOf } from './timeline';
 
 const START = Date.parse('2026-03-01T09:30:00.000Z');
 const at = (ms: number) => new Date(START + ms).toISOString();
@@ -225,4 +225,33 @@ test('a child run that was refused is not the run that has its ID', () => {
     return lanesOf([row(0, [], [child]), row(1, [failed], [])], [], RUN)[0]?.isRefused;
   };
   expect([isRefused(0), isRefused(1)]).toEqual([true, false]);
+});
+
+test('attempts of a later generation are left out', () => {
+  const run = { ...RUN, ended: at(100) };
+  const events = [attempt('charge', 0, 'leased', 1), attempt('charge', 900, 'leased', 2)];
+  const [lane] = lanesOf([row(0, [], [step(0, 'charge')])], events, run);
+  expect(lane?.periods.map((period) => period.attempt)).toEqual([1]);
+});
+
+test('only an approval is green: a rejection is a cross, and an unknown answer is neutral', () => {
+  const common = { entry: 0, scope: '0', name: 'review', occurrence: 0, digest: null };
+  const wait: Intent = { ...common, kind: 'wait', signal: 'review', ask: 'Ship?', timeout: null };
+  const statusAfter = (value: unknown) =>
+    lanesOf([row(0, [], [wait]), row(9, [{ ...done, value }], [])], [], RUN).map(laneStatus);
+  expect([{ approved: true }, { approved: false }, false, null].flatMap(statusAfter)).toEqual([
+    { label: 'approved', icon: 'check', tone: 'success' },
+    { label: 'rejected', icon: 'cross', tone: 'error' },
+    { label: 'rejected', icon: 'cross', tone: 'error' },
+    { label: 'answered', icon: 'check', tone: 'neutral' },
+  ]);
+});
+
+test('a step is retrying between its attempts and during the next one, until it is stuck', () => {
+  const labelIn = (state: string) => {
+    const open = [{ entry: 0, state, attempt: 2, last_error: 'refused' }];
+    const lanes = lanesOf([row(0, [], [step(0, 'charge')])], [], { ...RUN, open } as unknown as Run);
+    return lanes.map((lane) => laneStatus(lane).label);
+  };
+  expect(['backoff', 'leased', 'held'].flatMap(labelIn)).toEqual(['retrying', 'retrying', 'stuck']);
 });

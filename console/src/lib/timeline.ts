@@ -7,8 +7,19 @@
 import type { ClusterEvent } from '../api/events';
 import type { Intent, JournalRow, Outcome, Run, RunSummary, Status } from '../api/types';
 import { stateLabel } from './attempts';
-import { changeText, endedItems, intentName, type JournalContext, noteText } from './journal';
+import {
+  changeText,
+  DECISION_LOOKS,
+  type Decision,
+  decisionIn,
+  endedItems,
+  intentName,
+  isQuestion,
+  type JournalContext,
+  noteText,
+} from './journal';
 import { scheduleOf } from './schedules';
+import { type BadgeStyle, statusStyle } from './status';
 
 /** The state of a period whose attempts are not remembered. */
 export const FORGOTTEN = 'forgotten';
@@ -32,6 +43,13 @@ export interface Lane {
   to: number | null;
   periods: Period[];
   outcome: Outcome['kind'] | null;
+  /** What a person has answered, if the lane is a question. */
+  decision?: Decision;
+  /** Missing if the lane is not in the journal, like that of an undo. */
+  intent?: Intent;
+  /** The rows of the journal with its start and with its outcome. */
+  firstRow?: number;
+  lastRow?: number;
   attempts: number;
   error: string | null;
   /** Only a map has items. */
@@ -58,27 +76,44 @@ export interface Marker {
 }
 
 export function periodLabel(state: string): string {
-  return state === FORGOTTEN ? 'attempt details no longer available' : stateLabel(state);
+  return state === FORGOTTEN ? 'all attempts together' : stateLabel(state);
+}
+
+export function laneStatus({ outcome, decision, to, periods, error, isDetached }: Lane): BadgeStyle {
+  if (decision) {
+    const [icon, tone] = DECISION_LOOKS[decision];
+    return { label: decision, icon, tone };
+  }
+  if (outcome === 'done' || outcome === 'fired')
+    return { label: isDetached ? 'started' : 'completed', icon: 'check', tone: 'success' };
+  if (outcome === 'failed') return statusStyle(outcome);
+  if (to !== null)
+    return { label: outcome?.replace('_', ' ') ?? 'ended with the run', icon: 'cross', tone: 'neutral' };
+  const state = periods.at(-1)?.state ?? 'scheduled';
+  const label = periodLabel(state);
+  if (state === 'held') return { label, icon: 'pause', tone: 'attention' };
+  if (error !== null && state !== 'polling') return statusStyle('retrying');
+  if (state === 'leased') return { label, icon: 'play', tone: 'active' };
+  return { label, icon: 'hourglass', tone: 'neutral' };
 }
 
 /** All lanes, in the order of their start, with the undos at the end. */
 export function lanesOf(rows: JournalRow[], events: ClusterEvent[], run: Run): Lane[] {
   const endedAt = run.ended ? Date.parse(run.ended) : null;
-  // An earlier generation of the run had other operations.
-  const attempts = attemptsByEntry(events.filter(({ at = '' }) => at >= run.started));
+  // Other generations of the run have other operations.
+  const attempts = attemptsByEntry(events.filter((event) => isDuring(run, event)));
   const openSteps = new Map(run.open.map((step) => [step.entry, step]));
   const lanes = new Map<number, Lane>();
   const undoNames = new Map<number, string | null>();
   for (const row of rows) {
-    const at = Date.parse(row.at);
     addItems(lanes, row.items);
-    for (const outcome of row.outcomes) endLane(lanes.get(outcome.entry), outcome, at);
+    for (const outcome of row.outcomes) endLane(lanes.get(outcome.entry), outcome, row);
     for (const intent of row.intents) {
-      const lane = laneOf(intent, at);
+      const lane = laneOf(intent, row);
       if (lane) lanes.set(intent.entry, lane);
       if (intent.kind === 'step') undoNames.set(intent.entry, intent.undo);
-      if (intent.kind === 'withdraw') withdraw(lanes, intent.operations, at);
-      if (intent.kind === 'undo_to') withdraw(lanes, stepsSince(intent.mark, lanes), at);
+      if (intent.kind === 'withdraw') withdraw(lanes, intent.operations, row);
+      if (intent.kind === 'undo_to') withdraw(lanes, stepsSince(intent.mark, lanes), row);
     }
   }
   const undos: Lane[] = [];
@@ -99,15 +134,21 @@ export function lanesOf(rows: JournalRow[], events: ClusterEvent[], run: Run): L
       open?.state,
     );
     const undo = undoLane(lane.entry, ofEntry.filter(isUndo));
-    if (undo) undos.push(undo);
+    if (!undo) continue;
+    undo.error = run.undos.find(({ entry }) => entry === lane.entry)?.last_error ?? null;
+    undos.push(undo);
   }
   const turn = turnLane(rows, events, run);
   return [...(turn ? [turn] : []), ...lanes.values(), ...undos.sort((a, b) => a.from - b.from)];
 }
 
+function isDuring({ started, ended }: Run, { at = '' }: ClusterEvent): boolean {
+  return at >= started && (!ended || at <= ended);
+}
+
 /** The time in which a new run waits for the earlier ones with its serial key, if the nodes remember it. */
 function turnLane(rows: JournalRow[], events: ClusterEvent[], run: Run): Lane | null {
-  const changes = events.filter(({ type, at = '' }) => type === 'run.status' && at >= run.started);
+  const changes = events.filter((event) => event.type === 'run.status' && isDuring(run, event));
   const [first] = changes;
   const from = Date.parse(run.started);
   // A new run waits for nothing else.
@@ -152,13 +193,23 @@ function newLane(lane: Pick<Lane, 'entry' | 'name' | 'kind' | 'from'> & Partial<
   };
 }
 
-function laneOf(intent: Intent, from: number): Lane | null {
+function laneOf(intent: Intent, row: JournalRow): Lane | null {
   const { kind, entry } = intent;
   if (kind !== 'step' && kind !== 'map' && kind !== 'child' && kind !== 'timer' && kind !== 'wait')
     return null;
   const items = kind === 'map' ? { all: intent.items, done: 0, failed: 0 } : null;
   const isDetached = kind === 'child' && intent.detached;
-  return newLane({ entry, name: intentName(intent), kind, from, items, isDetached });
+  const from = Date.parse(row.at);
+  return newLane({
+    entry,
+    name: intentName(intent),
+    kind,
+    from,
+    items,
+    isDetached,
+    intent,
+    firstRow: row.seq,
+  });
 }
 
 const OUTCOMES: { [status in Status]?: Outcome['kind'] } = {
@@ -175,11 +226,13 @@ export function laneOfRun({ id, status, started, ended }: RunSummary): Lane {
   return newLane({ entry: 0, name: id, kind: 'child', from, to, outcome: OUTCOMES[status] ?? null });
 }
 
-function endLane(lane: Lane | undefined, outcome: Outcome, at: number) {
+function endLane(lane: Lane | undefined, outcome: Outcome, row: JournalRow) {
   if (!lane) return;
-  lane.to = at;
+  lane.to = Date.parse(row.at);
+  lane.lastRow = row.seq;
   lane.outcome = outcome.kind;
-  for (const period of lane.periods) period.to = at;
+  for (const period of lane.periods) period.to = lane.to;
+  if (outcome.kind === 'done' && isQuestion(lane.intent)) lane.decision = decisionIn(outcome.value);
   if (outcome.kind === 'failed') {
     lane.attempts = outcome.attempts;
     lane.isRefused = lane.kind === 'child' && outcome.attempts === 0;
@@ -194,10 +247,10 @@ function stepsSince(mark: number, lanes: Map<number, Lane>): number[] {
 }
 
 /** Ends the lanes of operations that the workflow does not need any more. Those that had ended keep their outcome. */
-function withdraw(lanes: Map<number, Lane>, entries: number[], at: number) {
+function withdraw(lanes: Map<number, Lane>, entries: number[], row: JournalRow) {
   for (const entry of entries) {
     const lane = lanes.get(entry);
-    if (lane && !lane.outcome) endLane(lane, { entry, kind: 'cancelled', code: '', message: '' }, at);
+    if (lane && !lane.outcome) endLane(lane, { entry, kind: 'cancelled', code: '', message: '' }, row);
   }
 }
 
@@ -245,9 +298,9 @@ export function markersOf(
   const starts: Marker[] = schedule
     ? [{ at: Date.parse(run.started), kind: 'note', text: `Started by schedule ${schedule}` }]
     : [];
-  const leaders = events.flatMap(({ type, at = '', leader }): Marker[] => {
-    const isDuringRun = at >= run.started && (!run.ended || at <= run.ended);
-    if (type !== 'leader.changed' || !isDuringRun) return [];
+  const leaders = events.flatMap((event): Marker[] => {
+    const { type, at = '', leader } = event;
+    if (type !== 'leader.changed' || !isDuring(run, event)) return [];
     return [{ at: Date.parse(at), kind: 'leader', text: `n${leader} is leader` }];
   });
   const notes = rows.flatMap((row): Marker[] => {

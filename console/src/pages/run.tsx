@@ -12,19 +12,23 @@ import { StatusBadge } from '../components/badge';
 import { CopyButton } from '../components/copy-button';
 import { CommonFacts, DetailHead, DetailPage } from '../components/detail';
 import { Loading } from '../components/loaded';
+import { LongText } from '../components/long-text';
 import { RunLink, RunsSection } from '../components/run-table';
 import { Section } from '../components/section';
 import { Ago, Duration } from '../components/time';
 import { runsHref } from '../lib/filters';
 import { answerText, journalContext } from '../lib/journal';
+import { placeFrom, placeHref, type RunPlace } from '../lib/run-link';
 import { scheduleHref, scheduleOf } from '../lib/schedules';
-import { statusStyle } from '../lib/status';
-import { capitalize } from '../lib/text';
+import { shownStatus, statusStyle } from '../lib/status';
+import { capitalize, joined } from '../lib/text';
+import { lanesOf, markersOf } from '../lib/timeline';
 import { versionOf } from '../lib/versions';
 import { Actions } from '../run/actions';
 import { JournalSection } from '../run/journal';
 import { Payloads } from '../run/payloads';
 import { Pending } from '../run/pending';
+import { StepPanel } from '../run/step-panel';
 import { Timeline } from '../run/timeline';
 import { Undos } from '../run/undos';
 import { Warnings } from '../run/warnings';
@@ -32,70 +36,109 @@ import { Warnings } from '../run/warnings';
 /** The explanation contains durations, which grow without an event. */
 const EXPLAIN_INTERVAL_MS = 10_000;
 const ROWS_WITH_ANSWERS_MAX = 200;
+/** The timeline needs more rows of the journal than people read. */
+const [ROWS_SHOWN, ROWS_READ] = [200, 5_000];
+const MORE_ROWS_FACTOR = 5;
 
 export function RunPage() {
-  const id = useRoute().params.id?.trim() ?? ''; // see `pathWith`
-  return <RunById key={id} id={id} />;
+  const { params, query } = useRoute();
+  const id = params.id?.trim() ?? ''; // see `pathWith`
+  return <RunById key={id} {...placeFrom(id, query)} />;
 }
 
-function RunById({ id }: { id: string }) {
+function RunById({ id, generation, step }: RunPlace) {
   const on = isAbout(id);
-  const run = useRead('/runs/{id}', { id, input: true, without_large: true }, { on });
+  const params = { id, input: true, without_large: true };
+  const current = useRead('/runs/{id}', params, { on });
+  const isEarlier = !!generation && !!current.data && generation !== current.data.generation;
+  const earlier = useRead(isEarlier ? '/runs/{id}' : null, { ...params, generation });
   const explanation = useRead('/runs/{id}/explain', { id }, { on, everyMs: EXPLAIN_INTERVAL_MS });
+  const run = isEarlier ? earlier : current;
+  const sentence = isEarlier ? earlier.data && endOf(earlier.data) : explanation.data?.sentence;
+  const place = { id, step, generation: isEarlier ? generation : undefined };
+  const toCurrent = <a href={placeHref({ id })}>Open the current generation</a>;
   return (
     <DetailPage
       id={id}
-      title={run.data && `${id} ${statusStyle(run.data.status).label}`}
+      title={run.data && `${id} ${statusStyle(shownStatus(run.data)).label}`}
       name={<span class="id">{id}</span>}
-      summary={capitalize(explanation.data?.sentence ?? '')}
+      summary={<LongText text={capitalize(sentence ?? '')} />}
       reading={run}
       list={{ path: '/runs', name: 'Runs' }}
-      alternative={<a href={runsHref({ find: id })}>Search for similar IDs</a>}
+      alternative={isEarlier ? toCurrent : <a href={runsHref({ find: id })}>Search for similar IDs</a>}
       isKept
     >
-      {(data) => <RunDetails key={data.generation} run={data} />}
+      {(data) => (
+        <>
+          {isEarlier && (
+            <p class="warning">This is an earlier generation. The run was started again. {toCurrent}</p>
+          )}
+          <RunDetails key={data.generation} run={data} place={place} />
+        </>
+      )}
     </DetailPage>
   );
 }
 
+/** Nodes explain only the current generation. */
+function endOf({ generation, status, failure, reason }: Run): string {
+  const why = failure ? `${failure.code}: ${failure.message}` : reason;
+  return joined([`generation ${generation} ${statusStyle(status).label}`, why]);
+}
+
 /** One generation of the run. The next one has another journal, so the page begins again. */
-function RunDetails({ run }: { run: Run }) {
+function RunDetails({ run, place }: { run: Run; place: RunPlace }) {
   const [hasPayloads, setHasPayloads] = useState(false);
+  const [rowsShown, setRowsShown] = useState(ROWS_SHOWN);
   // The payloads contain the answers of people, so they are also read for those, unless there are too many.
   const needsAnswers = run.answers.length > 0 && run.journal_rows <= ROWS_WITH_ANSWERS_MAX;
-  const { rows, events, isCut } = useJournal(run.id, hasPayloads || needsAnswers);
-  const approvals = useApprovals(run.id).data?.waits ?? [];
+  const { rows, events, isCut } = useJournal(
+    run,
+    hasPayloads || needsAnswers,
+    Math.max(rowsShown, ROWS_READ),
+  );
+  const isCurrent = !place.generation;
+  const waits = useApprovals(run.id).data?.waits;
+  const approvals = (isCurrent && waits) || [];
   const context = journalContext(rows ?? [], run);
+  const lanes = lanesOf(rows ?? [], events, run);
+  const hasPanel = place.step !== undefined;
   return (
     <>
-      <DetailHead facts={<Facts run={run} />} actions={<Actions run={run} rows={rows} />} />
+      <DetailHead facts={<Facts run={run} />} actions={isCurrent && <Actions run={run} rows={rows} />} />
       {approvals.length > 0 && <h2 class="hidden">Pending approvals</h2>}
       {approvals.map((approval) => (
         <ApprovalCard key={approval.signal} approval={approval} />
       ))}
       {rows ? (
-        <>
-          <Timeline run={run} rows={rows} events={events} context={context} />
-          <div class="columns even">
-            <JournalSection
-              rows={rows}
-              context={context}
-              isCut={isCut}
-              hasPayloads={hasPayloads}
-              onTogglePayloads={setHasPayloads}
-            />
-            <div>
-              <Pending run={run} />
-              <Undos run={run} context={context} />
-              <Warnings run={run} />
-              <Payloads run={run} />
-              <Answers run={run} rows={rows} />
-            </div>
-          </div>
-          {rows.some((row) => row.intents.some((intent) => intent.kind === 'child')) && (
-            <RunsSection title="Child runs" query={{ parent: run.id }} />
+        <div class={hasPanel ? 'run-body with-panel' : 'run-body'}>
+          <Timeline run={run} lanes={lanes} markers={markersOf(rows, events, run, context)} place={place} />
+          {hasPanel && (
+            <StepPanel key={place.step} run={run} rows={rows} lanes={lanes} place={place} isCut={isCut} />
           )}
-        </>
+          <div>
+            <div class="columns even">
+              <JournalSection
+                rows={rows.slice(-rowsShown)}
+                context={context}
+                isCut={isCut || rows.length > rowsShown}
+                onShowEarlier={() => setRowsShown(rowsShown * MORE_ROWS_FACTOR)}
+                hasPayloads={hasPayloads}
+                onTogglePayloads={setHasPayloads}
+              />
+              <div>
+                <Pending run={run} />
+                <Undos run={run} context={context} />
+                <Warnings run={run} />
+                <Payloads run={run} hasViews={isCurrent} />
+                <Answers run={run} rows={rows} />
+              </div>
+            </div>
+            {isCurrent && lanes.some(({ kind }) => kind === 'child') && (
+              <RunsSection title="Child runs" query={{ parent: run.id }} />
+            )}
+          </div>
+        </div>
       ) : (
         <Loading what="the journal" />
       )}
@@ -104,11 +147,11 @@ function RunDetails({ run }: { run: Run }) {
 }
 
 function Facts({ run }: { run: Run }) {
-  const { id, status, workflow, version, started, ended, generation, worker, parent } = run;
+  const { id, workflow, version, started, ended, generation, earlier_generation, worker, parent } = run;
   const schedule = scheduleOf(id);
   return (
     <>
-      <StatusBadge status={status} />
+      <StatusBadge status={shownStatus(run)} />
       <a href={runsHref({ workflow, version })}>{versionOf(run)}</a>
       <span>
         started <Ago at={started} />
@@ -117,6 +160,9 @@ function Facts({ run }: { run: Run }) {
         {ended ? 'took' : 'open for'} <Duration from={started} to={ended} />
       </span>
       {generation > 1 && <span>generation {generation}</span>}
+      {earlier_generation && (
+        <a href={placeHref({ id, generation: earlier_generation })}>Open generation {earlier_generation}</a>
+      )}
       {worker && <span>worker {worker}</span>}
       {parent && (
         <span>

@@ -23,7 +23,7 @@ import { href } from '../lib/base-path';
 import { runsHref } from '../lib/filters';
 import { OVERLAP_LABELS, REASONS, timesOf } from '../lib/schedules';
 import { capitalize, joined, plural } from '../lib/text';
-import { formatApiDuration } from '../lib/time';
+import { formatApiDuration, formatScheduled } from '../lib/time';
 import { ScheduleStatus } from './schedules';
 
 export function SchedulePage() {
@@ -95,7 +95,7 @@ function ScheduleDetails({ schedule }: { schedule: Schedule }) {
               <ul class="lines">
                 {next.map((time) => (
                   <li key={time}>
-                    <span class="code">{time}</span>
+                    <time dateTime={time}>{formatScheduled(time)}</time>
                     <Until at={time} />
                   </li>
                 ))}
@@ -183,6 +183,7 @@ function PastTimesDialog({ name }: { name: string }) {
     await perform(`find past times of ${name}`, find, (count) => `${plural(count, 'run')} to start`);
     return false;
   };
+  const timeIn = (run = '') => formatScheduled(run.slice(run.lastIndexOf('/') + 1));
   const discard = () => setFound(undefined);
   return (
     <Dialog
@@ -198,7 +199,11 @@ function PastTimesDialog({ name }: { name: string }) {
         type="datetime-local"
         required
         onInput={discard}
-        hint={found ? `First run: ${found[0]}. Last run: ${found.at(-1)}.` : 'On the clock of this computer.'}
+        hint={
+          found
+            ? `First time: ${timeIn(found[0])}. Last time: ${timeIn(found.at(-1))}.`
+            : 'On the clock of this computer.'
+        }
       />
     </Dialog>
   );

@@ -1,4 +1,4 @@
-/** The actions for a run. */
+/** The actions for a run, and for one of its steps. */
 
 import type { ComponentChildren } from 'preact';
 import { ApiError, change, read } from '../api/client';
@@ -8,24 +8,32 @@ import { Dialog, DialogButton } from '../components/dialog';
 import { ReasonField, textOf } from '../components/fields';
 import { perform } from '../components/notice';
 import { pause, resume } from '../components/pause';
-import { attemptedIn, canBeSet, isFailing, isHeldBack, isInProgress } from '../lib/attempts';
+import { attemptedIn, canBeSet, isFailing, isHeldBack, isInProgress, nameOf } from '../lib/attempts';
+import { runAgainHref } from '../lib/start-link';
 import { isEnded, STUCK_STATUSES } from '../lib/status';
 import { capitalize, listOf } from '../lib/text';
+import type { Lane } from '../lib/timeline';
+import { needsOtherCode, workflowHref } from '../lib/versions';
 import { OutcomeDialog } from './outcome';
 import { RestartDialog } from './restart';
 import { SignalDialog } from './signal';
 
 export type RunAction = 'pause' | 'resume' | 'retry' | 'cancel' | 'terminate';
 
-export function changeRun(id: string, action: RunAction, body: { reason?: string } = {}) {
+export function changeRun(
+  id: string,
+  action: RunAction,
+  body: { reason?: string; step?: string | undefined } = {},
+) {
   return change('post', `/runs/{id}/${action}`, { id }, body);
 }
 
-export function retry(id: string) {
+/** Without the name of a step or an undo, it retries all of them. */
+export function retry(id: string, step?: string) {
   return perform(
-    `retry ${id}`,
-    () => retryNow(id),
-    () => `Retrying ${id} now.`,
+    `retry ${step ?? id}`,
+    () => retryNow(id, step),
+    () => `Retrying ${step ?? id} now.`,
   );
 }
 
@@ -34,14 +42,16 @@ const WRONG_STATUS = 'HF2002';
 const RETRY_REQUESTS_MAX = 5;
 
 /** A step may pause between attempts for only milliseconds. If the next attempt has already started, that is what was requested. */
-async function retryNow(id: string) {
+async function retryNow(id: string, name: string | undefined) {
   for (let requests = 1; ; requests++) {
     try {
-      return await changeRun(id, 'retry');
+      return await changeRun(id, 'retry', { step: name });
     } catch (error) {
       const isTooEarly = error instanceof ApiError && error.code === WRONG_STATUS;
       if (!isTooEarly || requests === RETRY_REQUESTS_MAX) throw error;
-      const steps = attemptedIn(await read('/runs/{id}', { id }));
+      const steps = attemptedIn(await read('/runs/{id}', { id })).filter(
+        (step) => !name || nameOf(step) === name,
+      );
       if (steps.some((step) => step.last_error !== null && isInProgress(step))) return;
       if (!steps.some(isHeldBack)) throw error;
     }
@@ -50,7 +60,35 @@ async function retryNow(id: string) {
 
 export function Actions({ run, rows = [] }: { run: Run; rows?: JournalRow[] }) {
   if (!isEnded(run.status)) return <OpenRunActions run={run} />;
-  return <DialogButton dialog={<RestartDialog run={run} rows={rows} />}>Restart…</DialogButton>;
+  return (
+    <>
+      <DialogButton dialog={<RestartDialog run={run} rows={rows} />}>Restart…</DialogButton>
+      <a class="button" href={runAgainHref(run.id)}>
+        Run again…
+      </a>
+    </>
+  );
+}
+
+export function StepActions({ run, rows, lane }: { run: Run; rows: JournalRow[]; lane: Lane }) {
+  const steps = attemptedIn(run).filter(({ entry }) => entry === lane.entry);
+  const failing = steps.find(isFailing);
+  const settable = steps.filter(canBeSet);
+  const canRestart = isEnded(run.status) && ['step', 'map', 'child'].includes(lane.kind);
+  // A restart from what has failed keeps the idempotency key of a step that may have taken effect.
+  const hasFailed = run.status !== 'completed' && lane.outcome !== 'done';
+  const restart = <RestartDialog run={run} rows={rows} entry={hasFailed ? undefined : lane.entry} />;
+  return (
+    <div class="actions">
+      {failing && <Button onClick={() => retry(run.id, nameOf(failing))}>Retry now</Button>}
+      <DialogButton isHidden={!settable.length} dialog={<OutcomeDialog run={run} failing={settable} />}>
+        Set outcome…
+      </DialogButton>
+      <DialogButton isHidden={!canRestart} dialog={restart}>
+        Restart from here…
+      </DialogButton>
+    </div>
+  );
 }
 
 function OpenRunActions({ run }: { run: Run }) {
@@ -61,7 +99,12 @@ function OpenRunActions({ run }: { run: Run }) {
   const settable = steps.filter(canBeSet);
   return (
     <>
-      {isStuck && (
+      {needsOtherCode(run) && (
+        <a class="button primary" href={workflowHref(run.workflow)}>
+          Fix the deploy
+        </a>
+      )}
+      {isStuck && !needsOtherCode(run) && (
         <Button class="primary" onClick={() => resume(id, changeRun)}>
           Resume
         </Button>

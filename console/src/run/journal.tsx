@@ -1,8 +1,10 @@
 /** The journal of a run, row by row. */
 import type { JournalRow } from '../api/types';
 import { Icon } from '../components/badge';
+import { Button } from '../components/button';
 import { Checkbox } from '../components/fields';
 import { Empty } from '../components/loaded';
+import { LongText } from '../components/long-text';
 import { Payload } from '../components/payload';
 import { Section } from '../components/section';
 import { type Column, Table } from '../components/table';
@@ -13,17 +15,34 @@ import { formatMoment, formatTime } from '../lib/time';
 interface Props {
   rows: JournalRow[];
   context: JournalContext;
+  /** Whether the journal has earlier rows than these. */
   isCut: boolean;
+  onShowEarlier: () => void;
   hasPayloads: boolean;
   onTogglePayloads: (isOn: boolean) => void;
 }
 
-export function JournalSection({ rows, context, isCut, hasPayloads, onTogglePayloads }: Props) {
+export function JournalSection({
+  rows,
+  context,
+  isCut,
+  onShowEarlier,
+  hasPayloads,
+  onTogglePayloads,
+}: Props) {
   return (
     <Section
       title="Journal"
       aside={<Checkbox label="Show payloads" isChecked={hasPayloads} onToggle={onTogglePayloads} />}
     >
+      {isCut && (
+        <Empty>
+          Showing the newest {formatNumber(rows.length)} rows.{' '}
+          <Button class="quiet" onClick={onShowEarlier}>
+            Show earlier rows
+          </Button>
+        </Empty>
+      )}
       {rows.length === 0 ? (
         <Empty>No events yet.</Empty>
       ) : (
@@ -34,12 +53,6 @@ export function JournalSection({ rows, context, isCut, hasPayloads, onTogglePayl
           rows={rows}
           keyOf={(row) => row.seq}
         />
-      )}
-      {isCut && (
-        <Empty>
-          Showing the first {formatNumber(rows.length)} rows. For all of them, use{' '}
-          <code>holdfast run export</code>.
-        </Empty>
       )}
     </Section>
   );
@@ -75,7 +88,12 @@ function Lines({ lines, hasPayloads }: { lines: JournalLine[]; hasPayloads: bool
           <span class={`tone-${tone}`}>
             <Icon name={icon} />
           </span>{' '}
-          {text} {detail && <span class="faint">· {detail}</span>}
+          <LongText text={text} />{' '}
+          {detail && (
+            <span class="faint">
+              · <LongText text={detail} />
+            </span>
+          )}
           {hasPayloads && payload !== undefined && <Payload value={payload} what={`payload of ${text}`} />}
         </li>
       ))}

@@ -13,6 +13,7 @@ import {
   textOf,
 } from '../components/fields';
 import { JsonField } from '../components/json-field';
+import { beginningOf } from '../components/long-text';
 import { perform } from '../components/notice';
 import { type Attempted, nameOf } from '../lib/attempts';
 import { typedJson } from '../lib/json';
@@ -60,7 +61,7 @@ export function OutcomeDialog({ run, failing }: Props) {
       </p>
       <SelectField
         label="Step"
-        hint={step.last_error}
+        hint={beginningOf(step.last_error ?? '')}
         options={steps.map((step, index) => [String(index), nameOf(step)])}
         value={String(index)}
         onChoose={(value) => setIndex(Number(value))}

@@ -13,9 +13,10 @@ import { plural } from '../lib/text';
 /** The page of a run is read without larger inputs and outputs. */
 const LARGE_BYTES = 256 * 1024;
 
-export function Payloads({ run }: { run: Run }) {
+/** Views exist only for the current generation. */
+export function Payloads({ run, hasViews }: { run: Run; hasViews: boolean }) {
   const { id, status, open } = run;
-  const views = useRead('/runs/{id}/views', { id }, { on: isAbout(id) }).data?.views ?? [];
+  const views = useRead(hasViews ? '/runs/{id}/views' : null, { id }, { on: isAbout(id) }).data?.views ?? [];
   return (
     <Section title="Data">
       <dl class="data">
@@ -47,7 +48,7 @@ interface RunEntryProps {
 function RunEntry({ run, name, part, bytes }: RunEntryProps) {
   const [isWanted, setIsWanted] = useState(false);
   const isInput = part === 'input';
-  const params = { id: run.id, input: isInput, without_output: isInput };
+  const params = { id: run.id, generation: run.generation, input: isInput, without_output: isInput };
   const reading = useRead(isWanted ? '/runs/{id}' : null, params);
   if (bytes <= LARGE_BYTES) return <Entry name={name} value={run[part]} />;
   return (

@@ -4,6 +4,7 @@ import { isWorkerChange } from '../api/refresh';
 import type { Run } from '../api/types';
 import { useRead } from '../api/use-read';
 import { useOverview } from '../components/attention';
+import { beginningOf } from '../components/long-text';
 import { Section } from '../components/section';
 import { now } from '../components/time';
 import { missingStepText, openStepText } from '../lib/attempts';
@@ -27,7 +28,7 @@ export function Pending({ run }: { run: Run }) {
     <Section title="Pending">
       <ul class="lines pending">
         {lines.map((line, index) => (
-          <li key={index}>{line}</li>
+          <li key={index}>{beginningOf(String(line))}</li>
         ))}
       </ul>
     </Section>

@@ -1,28 +1,39 @@
 /** The dialog that restarts a finished run. It names the effects that happen again. */
 
 import { useState } from 'preact/hooks';
-import { change } from '../api/client';
+import { ApiError, change } from '../api/client';
 import type { JournalRow, RepeatedEffect, Run } from '../api/types';
 import { useRead } from '../api/use-read';
 import { Dialog } from '../components/dialog';
-import { type Option, SelectField } from '../components/fields';
+import { CHOOSE, type Option, SelectField } from '../components/fields';
 import { Loaded } from '../components/loaded';
 import { perform } from '../components/notice';
 import { intentName } from '../lib/journal';
 
 /** The choice that repeats only what has failed. Steps are chosen by `#` and their entry. */
 const FAILURE = 'failure';
+const BEGINNING = 'beginning';
 
-export function RestartDialog({ run: { id, status }, rows }: { run: Run; rows: JournalRow[] }) {
-  const choices: Option[] = status === 'completed' ? [] : [[FAILURE, 'What has failed']];
-  choices.push(['', 'The beginning']);
+interface Props {
+  run: Run;
+  rows: JournalRow[];
+  /** The entry of the step that is chosen at first. */
+  entry?: number | undefined;
+}
+
+export function RestartDialog({ run: { id, status }, rows, entry }: Props) {
+  // Any restart of a completed run repeats effects, so there is no default for it.
+  const first: Option = status === 'completed' ? CHOOSE : [FAILURE, 'What has failed'];
+  const choices: Option[] = [first, [BEGINNING, 'The beginning']];
   for (const intent of rows.flatMap((row) => row.intents)) {
     const step = `#${intent.entry}`;
     if (['step', 'map', 'child'].includes(intent.kind)) choices.push([step, `${intentName(intent)} ${step}`]);
   }
-  const [choice, choose] = useState(status === 'completed' ? '' : FAILURE);
-  const from = choice === FAILURE ? { from_failure: true } : { from: choice || undefined };
-  const preview = useRead('/runs/{id}/restart', { id, ...from });
+  const [choice, choose] = useState(entry === undefined ? first[0] : `#${entry}`);
+  const from =
+    choice === FAILURE ? { from_failure: true } : { from: choice === BEGINNING ? undefined : choice };
+  const preview = useRead(choice ? '/runs/{id}/restart' : null, { id, ...from });
+  const isRefused = preview.error instanceof ApiError && !preview.error.isRetryable;
   const restart = () =>
     perform(
       `restart ${id}`,
@@ -32,23 +43,33 @@ export function RestartDialog({ run: { id, status }, rows }: { run: Run; rows: J
   return (
     <Dialog title={`Restart ${id}?`} action="Restart run" isDangerous onSubmit={restart}>
       <p>The run gets the same input and timeout.</p>
-      <SelectField name="from" label="Restart from" options={choices} onChoose={choose} />
-      <Loaded reading={preview} what="what runs again">
-        {({ repeated, incomplete }) => (
-          <>
-            <p>{repeated.length ? 'These steps run again:' : 'No step runs again.'}</p>
-            <ul>
-              {repeated.map(({ name, state, entry, count, child_run }) => (
-                <li key={entry + state}>
-                  {child_run ?? name} #{entry}
-                  {count > 1 && ` and ${count - 1} more`}: {STATES[state]}
-                </li>
-              ))}
-            </ul>
-            {incomplete && <p>Others may run again, because the journal is incomplete.</p>}
-          </>
-        )}
-      </Loaded>
+      <SelectField
+        name="from"
+        label="Restart from"
+        options={choices}
+        value={choice}
+        onChoose={choose}
+        required
+      />
+      {isRefused && <p class="restart-effects">This is not possible: {preview.error?.message}.</p>}
+      {choice && !isRefused && (
+        <Loaded reading={preview} what="what runs again">
+          {({ repeated, incomplete }) => (
+            <div class="restart-effects">
+              <p>{repeated.length ? 'These steps run again:' : 'No step runs again.'}</p>
+              <ul>
+                {repeated.map(({ name, state, entry, count, child_run }) => (
+                  <li key={entry + state}>
+                    {child_run ?? name} #{entry}
+                    {count > 1 && ` and ${count - 1} more`}: {STATES[state]}
+                  </li>
+                ))}
+              </ul>
+              {incomplete && <p>Others may run again, because the journal is incomplete.</p>}
+            </div>
+          )}
+        </Loaded>
+      )}
     </Dialog>
   );
 }

@@ -1,97 +1,108 @@
 /** The timeline of a run as a chart with a lane for each step, map, child run, timer, wait and undo, or as a table. */
 
-import type { ComponentChildren } from 'preact';
-import { useState } from 'preact/hooks';
-import type { ClusterEvent } from '../api/events';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { RUN_DETAILS } from '../api/refresh';
-import type { JournalRow, Run } from '../api/types';
+import type { Run } from '../api/types';
 import { useRead } from '../api/use-read';
 import { Icon } from '../components/badge';
 import { Checkbox } from '../components/fields';
-import { RunLink } from '../components/run-table';
+import { beginningOf } from '../components/long-text';
 import { Section } from '../components/section';
 import { type Column, Table } from '../components/table';
 import { now } from '../components/time';
 import { itemsText } from '../lib/attempts';
-import type { JournalContext } from '../lib/journal';
-import type { BadgeStyle } from '../lib/status';
-import { joined } from '../lib/text';
+import { placeHref, type RunPlace } from '../lib/run-link';
+import { formatNumber, joined, plural } from '../lib/text';
 import { formatDuration } from '../lib/time';
-import { type AxisSection, labelRows, positionOf, ticksOf, timeAxis } from '../lib/time-axis';
-import {
-  FORGOTTEN,
-  type Lane,
-  laneOfRun,
-  lanesOf,
-  type Marker,
-  markersOf,
-  type Period,
-  periodLabel,
-} from '../lib/timeline';
+import { type AxisSection, labelRows, positionOf, tickLabels, ticksOf, timeAxis } from '../lib/time-axis';
+import { type Lane, laneOfRun, laneStatus, type Marker, type Period, periodLabel } from '../lib/timeline';
 
 const LANES_MAX = 40;
 const TICKS_MAX = 6;
+const TICK_WIDTH_PX = 80;
 /** With more children than this, those that they have started in turn are only on their own pages. */
 const CHILDREN_WITH_TREE_MAX = 10;
 const LEVELS_MAX = 3;
-/** The width of a marker's label, as fractions of the timeline. Longer labels are cut, see `.marker-text`. */
-const [CHARACTER_WIDTH, PADDING_WIDTH, CHARACTERS_MAX] = [0.009, 0.02, 50];
+/** The width of a marker's label. Longer labels are cut, see `.marker-text`. */
+const [CHARACTER_PX, PADDING_PX, LABEL_PX_MAX] = [6.5, 16, 280];
 
 interface Props {
   run: Run;
-  rows: JournalRow[];
-  events: ClusterEvent[];
-  context: JournalContext;
+  lanes: Lane[];
+  markers: Marker[];
+  place: RunPlace;
 }
 
-export function Timeline({ run, rows, events, context }: Props) {
+export function Timeline(props: Props) {
   const [isTable, setIsTable] = useState(false);
-  const lanes = lanesOf(rows, events, run);
-  const markers = markersOf(rows, events, run, context);
   const View = isTable ? TableView : Chart;
   return (
     <Section
       title="Timeline"
       aside={<Checkbox label="Table view" isChecked={isTable} onToggle={setIsTable} />}
     >
-      <View lanes={lanes} markers={markers} run={run} />
+      <div class="timeline">
+        <View {...props} />
+      </div>
     </Section>
   );
 }
 
-interface ViewProps {
-  lanes: Lane[];
-  markers: Marker[];
-  run: Run;
+/** The attributes of the link that opens the panel of a lane. */
+function linkTo({ entry, kind, name, intent }: Lane, place: RunPlace) {
+  // A run that a child has started in turn has a page of its own, and the wait for a turn has nothing.
+  if (!intent && kind !== 'undo') return kind === 'child' ? { href: placeHref({ id: name }) } : {};
+  const isOpen = entry === place.step;
+  return {
+    href: placeHref({ ...place, step: entry }),
+    'data-row': true,
+    'aria-current': isOpen || undefined,
+    // Tab leads from the lane into its panel.
+    tabIndex: isOpen || place.step === undefined ? 0 : -1,
+  };
 }
 
-function Chart({ lanes, markers, run }: ViewProps) {
+function useWidth() {
+  const element = useRef<HTMLDivElement>(null);
+  const [widthPx, setWidthPx] = useState(800);
+  useLayoutEffect(() => {
+    const observer = new ResizeObserver(([entry]) => entry && setWidthPx(entry.contentRect.width));
+    if (element.current) observer.observe(element.current);
+    return () => observer.disconnect();
+  }, []);
+  return { element, widthPx };
+}
+
+function Chart({ lanes, markers, run, place }: Props) {
+  const { element, widthPx } = useWidth();
   const start = Date.parse(run.started);
   const end = run.ended ? Date.parse(run.ended) : Math.max(now.value, start + 1);
   const moments = lanes.flatMap((lane) => [lane.from, lane.to ?? end, ...lane.periods.map((p) => p.from)]);
   const known = [...moments, ...markers.map((marker) => marker.at)].filter((moment) => moment < end);
   const axis = timeAxis([start, end, ...known]);
-  const shown = lanes.slice(-LANES_MAX);
+  const ticks = ticksOf(axis, Math.min(TICKS_MAX, widthPx / TICK_WIDTH_PX));
+  const tickTexts = tickLabels(ticks);
+  const shown = lanes.filter(({ entry }, index) => index >= lanes.length - LANES_MAX || entry === place.step);
   const labels = markers.map(({ at, text }) => {
     const position = positionOf(axis, at);
-    const width = Math.min(text.length, CHARACTERS_MAX) * CHARACTER_WIDTH + PADDING_WIDTH;
+    const width = Math.min(text.length * CHARACTER_PX + PADDING_PX, LABEL_PX_MAX) / widthPx;
     // Without room on the right of its line, a label is on the left.
-    const isLeft = position + width > 1;
+    const isLeft = position + width > 1 && position > 0.5;
     return { position, isLeft, left: isLeft ? position - width : position, width };
   });
   const rows = labelRows(labels);
   const hasTree = shown.filter((lane) => lane.kind === 'child').length <= CHILDREN_WITH_TREE_MAX;
   return (
-    <div class="timeline" role="img" aria-label="Timeline of the run. Choose “Table view” to read it.">
+    <>
       {lanes.length > shown.length && (
         <p class="faint">
-          Showing the last {shown.length} of {lanes.length} lines.
+          Showing the last {LANES_MAX} of {formatNumber(lanes.length)} lines. “Table view” has all of them.
         </p>
       )}
-      <div class="lanes" style={{ '--rows': Math.max(-1, ...rows) + 1 }}>
-        {ticksOf(axis, TICKS_MAX).map(({ moment, elapsedMs }) => (
+      <div ref={element} class="lanes" style={{ '--rows': Math.max(-1, ...rows) + 1 }}>
+        {ticks.map(({ moment, elapsedMs }, index) => (
           <span key={elapsedMs} class="tick" style={{ left: percent(positionOf(axis, moment)) }}>
-            {elapsedMs === 0 ? '0' : formatDuration(elapsedMs)}
+            {tickTexts[index]}
           </span>
         ))}
         {axis
@@ -118,13 +129,14 @@ function Chart({ lanes, markers, run }: ViewProps) {
             lane={lane}
             axis={axis}
             end={end}
+            place={place}
             depth={0}
             levels={hasTree ? LEVELS_MAX : 0}
           />
         ))}
       </div>
       <Legend lanes={shown} />
-    </div>
+    </>
   );
 }
 
@@ -153,6 +165,7 @@ interface LaneProps {
   lane: Lane;
   axis: AxisSection[];
   end: number;
+  place: RunPlace;
   /** The number of children above it. */
   depth: number;
 }
@@ -173,14 +186,15 @@ function LaneTree({ lane, depth, levels, ...chart }: LaneProps & { levels: numbe
   );
 }
 
-function LaneRow({ lane, axis, end, depth }: LaneProps) {
+function LaneRow({ lane, axis, end, place, depth }: LaneProps) {
   const { kind, name, periods, attempts, to, items } = lane;
-  const { label, icon, tone } = statusOf(lane);
+  const { label, icon, tone } = laneStatus(lane);
   const position = (moment: number | null) => positionOf(axis, moment ?? end);
   return (
-    <div class={`lane lane-${kind}`} style={{ '--depth': depth }}>
+    <a class={`lane lane-${kind}`} style={{ '--depth': depth }} {...linkTo(lane, place)}>
       <span class="lane-name">{name}</span>
-      <span class="lane-line">
+      <span class="hidden">{label}</span>
+      <span class="lane-line" aria-hidden="true">
         {periods.map((period) => {
           const left = position(period.from);
           return (
@@ -202,7 +216,7 @@ function LaneRow({ lane, axis, end, depth }: LaneProps) {
           <Icon name={icon} />
         </span>
       </span>
-    </div>
+    </a>
   );
 }
 
@@ -216,27 +230,13 @@ function remarkOn({ hasSavedValue }: Lane): string | false {
   return hasSavedValue && 'value saved for the next attempt';
 }
 
-function statusOf({ outcome, to, periods, isDetached }: Lane): BadgeStyle {
-  if (outcome === 'done' || outcome === 'fired')
-    return { label: isDetached ? 'started' : 'completed', icon: 'check', tone: 'success' };
-  if (outcome === 'failed') return { label: 'failed', icon: 'cross', tone: 'error' };
-  if (to !== null)
-    return { label: outcome?.replace('_', ' ') ?? 'ended with the run', icon: 'cross', tone: 'neutral' };
-  const state = periods.at(-1)?.state ?? 'scheduled';
-  const label = periodLabel(state);
-  if (state === 'leased') return { label, icon: 'play', tone: 'active' };
-  if (state === 'held') return { label, icon: 'pause', tone: 'attention' };
-  return { label, icon: 'hourglass', tone: 'neutral' };
-}
-
 interface TableRow {
   at: number;
   event: string;
-  /** The id of a child run. */
-  child?: string;
+  lane?: Lane;
   status?: string;
   duration?: string;
-  attempts?: string;
+  details?: string;
 }
 
 const KIND_LABELS = {
@@ -248,42 +248,30 @@ const KIND_LABELS = {
   timer: '',
 };
 
-function eventCell({ event, child }: TableRow): ComponentChildren {
-  if (!child) return event;
-  return (
-    <>
-      {KIND_LABELS.child}
-      <RunLink id={child} />
-    </>
-  );
-}
-
-function TableView({ lanes, markers, run }: ViewProps) {
+function TableView({ lanes, markers, run, place }: Props) {
   const start = Date.parse(run.started);
   const rows = lanes.map((lane): TableRow => {
-    const { from, to, kind, name, periods, error, items, isRefused } = lane;
-    const hasAttempts = kind === 'step' || kind === 'undo';
-    const attempts = hasAttempts ? periods.filter((period) => period.state !== FORGOTTEN) : [];
+    const { from, to, kind, name, attempts, error, items } = lane;
     return {
       at: from,
       event: KIND_LABELS[kind] + name,
-      ...(kind === 'child' && !isRefused && { child: name }),
-      status: statusOf(lane).label,
+      lane,
+      status: laneStatus(lane).label,
       duration: formatDuration((to ?? now.value) - from),
-      attempts: joined([
-        ...attempts.map((period) => periodText(period, now.value)),
+      details: joined([
+        attempts > 1 && plural(attempts, 'attempt'),
         items && itemsText(items),
         remarkOn(lane),
-        error,
+        error && beginningOf(error),
       ]),
     };
   });
   const columns: Column<TableRow>[] = [
     { name: 'After', kind: 'number', cell: (row) => formatDuration(row.at - start) },
-    { name: 'Event', cell: eventCell },
+    { name: 'Event', cell: ({ event, lane }) => (lane ? <a {...linkTo(lane, place)}>{event}</a> : event) },
     { name: 'Status', cell: (row) => row.status },
     { name: 'Duration', kind: 'number', cell: (row) => row.duration },
-    { name: 'Attempts', kind: 'long faint', cell: (row) => row.attempts },
+    { name: 'Details', kind: 'long faint', cell: (row) => row.details },
   ];
   const all = [...rows, ...markers.map(({ at, text }): TableRow => ({ at, event: text }))];
   return (

@@ -1,6 +1,7 @@
 /** Pending undos in the order in which they run, and what a terminated run did not undo. */
 
 import type { Run } from '../api/types';
+import { beginningOf } from '../components/long-text';
 import { Section } from '../components/section';
 import { stateLabel } from '../lib/attempts';
 import type { JournalContext } from '../lib/journal';
@@ -24,7 +25,7 @@ export function Undos({ run, context }: { run: Run; context: JournalContext }) {
                 <span class="faint">
                   {stateLabel(state)}
                   {attempt > 0 && `, attempt ${attempt}`}
-                  {last_error && `: ${last_error}`}
+                  {last_error && `: ${beginningOf(last_error)}`}
                 </span>
               </li>
             ))}

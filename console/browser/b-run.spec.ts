@@ -1,0 +1,277 @@
+/** The page of one run: the panel of a step, earlier generations, long errors and long journals. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { expect, type Page, test } from '@playwright/test';
+import { call } from './api';
+import { PROGRAM } from './cluster';
+import { expectGoodLooks } from './looks';
+import { useShop } from './shop';
+
+const shop = useShop();
+const FRAME =
+  ' at com.example.erp.sync.CustomerMasterDataSynchronizationServiceImpl.synchronizeAllRecords(Sync.java:1423)';
+const LONG_ERROR = `<b>refused</b> on try {attempt}${FRAME.repeat(18)} and so it ends`;
+const LINES = Array.from({ length: 300 }, (_, index) => ({ sku: `sku-${index}`, units: 1 }));
+
+test.describe.configure({ timeout: 60_000 });
+test.beforeAll(() => shop.startWorker('1'));
+test.afterEach(() => shop.mendStep('charge-card'));
+
+const panelOf = (page: Page) => page.locator('.step-panel');
+const laneOf = (page: Page, name: string) => page.locator('.lane', { hasText: name });
+const attemptsIn = (page: Page) => page.locator('.attempts tbody tr');
+
+/** Starts a run, and returns when its charge has failed so many times. */
+async function startRetrying(id: string, error: string, failures: number, cart = {}) {
+  shop.breakStep('charge-card', error);
+  await shop.start(id, cart);
+  const attempts = async () => (await shop.run(id)).open[0]?.attempt ?? 0;
+  await expect.poll(attempts, { timeout: 30_000 }).toBeGreaterThan(failures);
+}
+
+async function startDeclined(id: string) {
+  await startRetrying(id, 'timeout on try {attempt}', 2);
+  shop.breakStep('charge-card', 'no funds', 'CARD_DECLINED');
+  await shop.expectStatus(id, 'failed');
+  shop.mendStep('charge-card');
+}
+
+test('the error of the third attempt is one click away, and outlives the success of the step', async ({
+  page,
+}) => {
+  await startRetrying('third', 'refused on try {attempt}', 3);
+  await page.goto(`${shop.api}/runs/third`);
+  await laneOf(page, 'charge-card').getByText('charge-card').click();
+  await expect(page).toHaveURL(/\/runs\/third\?step=1$/);
+  await expect(panelOf(page).locator('.badge').first()).toHaveText('retrying');
+  await expect(attemptsIn(page).nth(2).getByRole('cell')).toHaveText([
+    '3',
+    /\d\d:\d\d:\d\d/,
+    /\d m?s/,
+    /\d m?s/,
+    /\w/,
+    'refused on try 3',
+  ]);
+  shop.mendStep('charge-card');
+  await shop.expectStatus('third', 'completed');
+  await expect(attemptsIn(page).last()).toContainText('completed');
+  // The address is enough, at any node.
+  await page.goto(`${shop.nodes[1]?.api}/runs/third?step=1`);
+  await expect(attemptsIn(page).nth(2)).toContainText('refused on try 3');
+  await expect(panelOf(page).locator('.step-data .payload')).toHaveText([
+    /customer.*"ada"/,
+    /charge-card done for ada/,
+  ]);
+  await expectGoodLooks(page, 'step-completed');
+});
+
+test('a run whose step fails is shown as retrying', async ({ page }) => {
+  await startRetrying('failing', 'connection refused', 1);
+  await page.goto(`${shop.api}/runs/failing`);
+  await expect(page.locator('.run-head .badge')).toHaveText('retrying');
+  await expect(page).toHaveTitle('failing retrying · Holdfast');
+});
+
+test('the keyboard opens a step, enters its panel and closes it', async ({ page }) => {
+  await shop.start('keys');
+  await shop.expectStatus('keys', 'completed');
+  await page.goto(`${shop.api}/runs/keys`);
+  await expect(page.locator('.lane')).toHaveCount(3);
+  const heading = panelOf(page).getByRole('heading', { level: 2 });
+  for (const key of ['j', 'j', 'Enter']) await page.keyboard.press(key);
+  await expect(heading).toHaveText('charge-card #1');
+  for (const key of ['k', 'Enter']) await page.keyboard.press(key);
+  await expect(heading).toHaveText('reserve-stock #0');
+  await page.keyboard.press('Tab');
+  await expect(panelOf(page).getByRole('button', { name: 'Close' })).toBeFocused();
+  await panelOf(page).getByRole('button', { name: 'Restart from here…' }).press('Enter');
+  await expect(page.getByLabel('Restart from')).toBeFocused();
+  await page.keyboard.press('Escape');
+  await expect(page.getByRole('dialog')).toHaveCount(0);
+  await expect(heading).toBeVisible();
+  await page.keyboard.press('Escape');
+  await expect(page).toHaveURL(/\/runs\/keys$/);
+  await expect(laneOf(page, 'reserve-stock')).toBeFocused();
+  await page.getByLabel('Table view').check();
+  await page.getByRole('link', { name: 'Step ship-parcel' }).click();
+  await expect(heading).toHaveText('ship-parcel #2');
+});
+
+test('errors of 2 KB and 300 order lines fit on a phone, and can be read in full', async ({ page }) => {
+  const customer = 'Großhandelsgesellschaft für landwirtschaftliche Erzeugnisse Müller-Lüdenscheidt & Söhne';
+  await startRetrying('long', LONG_ERROR, 3, { lines: LINES, customer });
+  await call(shop.api, '/runs/long/pause', { reason: LONG_ERROR });
+  await page.goto(`${shop.api}/runs/long`);
+  await expect(page.locator('.summary')).toContainText('<b>refused</b>');
+  await expect(page.locator('.summary')).not.toContainText('and so it ends');
+  await expectGoodLooks(page, 'long-error');
+  await laneOf(page, 'charge-card').click();
+  await expect(panelOf(page).locator('.step-error')).toContainText('and so it ends');
+  await expect(panelOf(page).getByText('300 items')).toBeVisible();
+  await expectGoodLooks(page, 'long-error-panel');
+  await attemptsIn(page).nth(2).getByRole('button', { name: 'Show all' }).click();
+  await expect(attemptsIn(page).nth(2)).toContainText(LONG_ERROR.replace('{attempt}', '3'));
+  await page.locator('.summary').getByRole('button', { name: 'Show all' }).click();
+  await expect(page.locator('.summary')).toContainText('and so it ends');
+  await expectGoodLooks(page, 'long-error-whole');
+});
+
+test('a step is retried from its panel, which keeps its last ten errors, and gets an outcome there', async ({
+  page,
+}) => {
+  await startRetrying('by-hand', 'refused on try {attempt}', 1);
+  await page.goto(`${shop.api}/runs/by-hand?step=1`);
+  const request = page.waitForRequest(/\/retry$/);
+  // Without these clicks, twelve attempts take minutes.
+  await expect(async () => {
+    await panelOf(page).getByRole('button', { name: 'Retry now' }).press('Enter');
+    expect((await shop.run('by-hand')).open[0]?.attempt).toBeGreaterThan(12);
+  }).toPass({ intervals: [300] });
+  expect((await request).postDataJSON()).toEqual({ step: 'charge-card' });
+  await expect(panelOf(page)).toContainText('These are the last 10 that failed.');
+  await expectGoodLooks(page, 'step-retrying');
+  await panelOf(page).getByRole('button', { name: 'Set outcome…' }).click();
+  await page.getByLabel('Outcome', { exact: true }).selectOption('complete');
+  await page.getByLabel('Output', { exact: true }).fill('"paid by phone"');
+  await page.getByLabel('Your name').fill('Ada');
+  await page.getByRole('button', { name: 'Save outcome' }).click();
+  await expect(panelOf(page).locator('.step-data')).toContainText('"paid by phone"');
+});
+
+test('a run is restarted from the panel, and its earlier generation keeps its journal and errors', async ({
+  page,
+}) => {
+  await startDeclined('declined');
+  await page.goto(`${shop.api}/runs/declined?step=1`);
+  await expect(panelOf(page).locator('.step-error')).toContainText('CARD_DECLINED: no funds');
+  await panelOf(page).getByRole('button', { name: 'Restart from here…' }).click();
+  await expect(page.getByRole('dialog').getByRole('listitem')).toHaveText([/charge-card #1/]);
+  await page.getByRole('button', { name: 'Restart run' }).click();
+  await expect(page.locator('.run-head')).toContainText(/completed.*generation 2/);
+  await expect(attemptsIn(page).last()).toContainText('completed');
+  await expect(page.locator('.journal')).not.toContainText('Workflow failed');
+  await expectGoodLooks(page, 'restarted');
+  await panelOf(page).getByRole('link', { name: 'generation 1' }).click();
+  await expect(page).toHaveURL(/\?step=1&generation=1$/);
+  await expect(page.locator('.summary')).toContainText('Generation 1 failed · CARD_DECLINED');
+  await expect(attemptsIn(page).first()).toContainText('timeout on try 1');
+  await expect(attemptsIn(page).last()).toContainText('CARD_DECLINED: no funds');
+  await expect(page.locator('.journal')).toContainText('Workflow failed');
+  await expect(page.getByRole('button', { name: /Restart/ })).toHaveCount(0);
+  await expectGoodLooks(page, 'earlier-generation');
+  await page.getByRole('link', { name: 'Open the current generation' }).click();
+  await expect(page.getByRole('link', { name: 'Open generation 1' })).toBeVisible();
+  // The page still follows the run.
+  await call(shop.api, '/runs/declined/restart', { from: '#2' });
+  await expect(page.locator('.run-head')).toContainText(/completed.*generation 3/);
+  await expect(page.locator('.period.forgotten')).toHaveCount(2);
+});
+
+test('an address with a step or a generation that does not exist says so', async ({ page }) => {
+  await shop.start('plain');
+  await page.goto(`${shop.api}/runs/plain?step=77`);
+  await expect(panelOf(page)).toContainText('The journal has no such step.');
+  await page.goto(`${shop.api}/runs/plain?generation=7`);
+  await expect(page.locator('.summary')).toContainText(/generation 7.*Open the current generation/);
+  await page.goto(`${shop.api}/runs/plain?generation=x&step=-1`);
+  await expect(page.locator('.journal')).toBeVisible();
+  await expect(panelOf(page)).toHaveCount(0);
+});
+
+test('a completed run is restarted only from a point that was chosen, or run again with changes', async ({
+  page,
+}) => {
+  await shop.start('paid');
+  await shop.expectStatus('paid', 'completed');
+  await page.goto(`${shop.api}/runs/paid`);
+  await expect(page.getByRole('link', { name: 'Run again…' })).toHaveAttribute('href', '/start#again=paid');
+  await page.getByRole('button', { name: 'Restart…' }).click();
+  await page.getByRole('button', { name: 'Restart run' }).click();
+  await expect(page.locator('dialog select:invalid')).toBeFocused();
+  await page.getByLabel('Restart from').selectOption('The beginning');
+  await expect(page.getByRole('dialog')).toContainText('charge-card #1: completed, so it happens twice');
+  await page.keyboard.press('Escape');
+  await laneOf(page, 'ship-parcel').click();
+  await page.getByRole('button', { name: 'Restart from here…' }).click();
+  await expect(page.getByRole('dialog').getByRole('listitem')).toHaveText([/ship-parcel #2/]);
+  expect((await shop.run('paid')).generation).toBe(1);
+});
+
+test('a rejection has a red cross on the timeline and in the journal', async ({ page }) => {
+  await shop.start('unwanted', { review: true });
+  await page.goto(`${shop.api}/runs/unwanted`);
+  await page.getByRole('button', { name: 'Reject…' }).click();
+  await page.getByLabel('Your name').fill('Ada');
+  await page.getByRole('button', { name: 'Reject', exact: true }).click();
+  await expect(laneOf(page, 'review').locator('.tone-error .icon-cross')).toBeVisible();
+  const line = page.locator('.journal li', { hasText: 'rejected by Ada' });
+  await expect(line.locator('.tone-error .icon-cross')).toBeVisible();
+  await laneOf(page, 'review').click();
+  await expect(panelOf(page)).toContainText(/rejected.*Ship the cart of ada\?.*"approved": false/);
+  await expectGoodLooks(page, 'rejected');
+});
+
+test('a long journal shows its newest rows, and earlier ones on request', async ({ page }) => {
+  // The workflows of the benchmarks have as many steps as their input says.
+  const worker = spawn(PROGRAM, ['--endpoints', shop.api, 'bench', 'worker'], { stdio: 'ignore' });
+  const exit = once(worker, 'exit');
+  try {
+    await expect(() => call(shop.api, '/runs', { workflow: 'bench-steps', id: 'many', input: 230 })).toPass();
+    await shop.expectStatus('many', 'completed');
+  } finally {
+    worker.kill();
+    await exit;
+  }
+  await page.goto(`${shop.api}/runs/many`);
+  const rows = page.locator('.journal tbody tr');
+  await expect(rows).toHaveCount(200);
+  await expect(rows.last()).toContainText('Workflow completed');
+  await page.getByRole('button', { name: 'Show earlier rows' }).click();
+  await expect(rows).toHaveCount((await shop.run('many')).journal_rows);
+  await expect(page.getByRole('button', { name: 'Show earlier rows' })).toHaveCount(0);
+});
+
+test('the times of a schedule are written for people, and its input stays as it is', async ({ page }) => {
+  const input = { note: '2026-12-23T09:00:00+01:00' };
+  const timing = { cron: '0 9 29 2 *', zone: 'Europe/Berlin' };
+  await call(shop.api, '/schedules', { name: 'leap', workflow: 'checkout', input, ...timing });
+  await page.goto(`${shop.api}/schedules/leap`);
+  await expect(page.getByText(/^\w{3}, 29 Feb \d{4}, 09:00 UTC\+1$/)).toHaveCount(10);
+  await expect(page.locator('.payload')).toContainText(input.note);
+  await expectGoodLooks(page, 'schedule');
+});
+
+// The last two tests change the workers and the access for good.
+test('a run that is quarantined after a change of the code leads to its workflow', async ({ page }) => {
+  await shop.start('express', { delivery: 'Express', review: true });
+  await expect.poll(async () => (await shop.run('express')).open[0]?.name).toBe('review');
+  await shop.stopWorkers();
+  await shop.startWorker('2-as-1');
+  await call(shop.api, '/runs/express/signals/review', { payload: { by: 'Ada', approved: true } });
+  await shop.expectStatus('express', 'quarantined');
+  await page.goto(`${shop.api}/runs/express`);
+  await expect(page.getByRole('link', { name: 'Fix the deploy' })).toHaveAttribute(
+    'href',
+    '/workflows/checkout',
+  );
+  await expect(page.getByRole('button', { name: 'Resume' })).toHaveCount(0);
+  await expectGoodLooks(page, 'quarantined');
+});
+
+test('a viewer without payloads sees the attempts, but no quotes, payloads or actions', async ({ page }) => {
+  await startRetrying('private', 'card "4242" was refused', 1);
+  const [admin, viewer] = ['5a', '7b'].map((digits) => `hf_${digits.repeat(32)}`);
+  await call(shop.api, '/keys', { name: 'ada', role: 'admin', key: admin });
+  const headers = { authorization: `Bearer ${admin}` };
+  await page.request.post(`${shop.api}/api/v1/keys`, {
+    headers,
+    data: { name: 'eve', role: 'viewer', key: viewer },
+  });
+  await page.goto(`${shop.api}/runs/private?step=1`);
+  await page.getByLabel('API key').fill(viewer ?? '');
+  await page.getByRole('button', { name: 'Sign in' }).click();
+  await expect(attemptsIn(page).first()).toContainText('card');
+  await expect(panelOf(page)).toContainText('does not permit to see payloads');
+  await expect(page.locator('main')).not.toContainText('4242');
+  await expect(page.getByRole('button', { name: /Retry now|Set outcome/ })).toHaveCount(0);
+});

@@ -1,0 +1,94 @@
+/** The attempts of a step and of its undo, or those of the items of a map. */
+
+import type { Run } from '../api/types';
+import { useAttempts } from '../api/use-attempts';
+import { Badge } from '../components/badge';
+import { Loaded } from '../components/loaded';
+import { LongText } from '../components/long-text';
+import { type Column, Table } from '../components/table';
+import { type AttemptRow, attemptRows, errorOf, type FailedAttempt } from '../lib/attempt-rows';
+import { joined } from '../lib/text';
+import { formatDuration, formatMoment, formatTime, isToday } from '../lib/time';
+import type { Lane } from '../lib/timeline';
+
+/** The cluster keeps as many for each step. */
+const KEPT_MAX = 10;
+const ITEM_ATTEMPTS_MAX = 50;
+
+interface Props {
+  run: Run;
+  lane: Lane;
+  undo: Lane | undefined;
+}
+
+export function Attempts({ run, lane, undo }: Props) {
+  const reading = useAttempts(run, lane.entry, lane.items?.all);
+  const table = (caption: string, all: FailedAttempt[], of: Lane | undefined) => {
+    const newest = all.toSorted((a, b) => a.ended.localeCompare(b.ended)).slice(-ITEM_ATTEMPTS_MAX);
+    const isCut = lane.items ? newest.length < all.length : all.length >= KEPT_MAX;
+    return (
+      <>
+        <h3>{caption}</h3>
+        <Table
+          kind="attempts"
+          caption={caption}
+          columns={columnsFor(lane)}
+          rows={attemptRows(newest, of)}
+          keyOf={(row) => `${row.entry} ${row.kind} ${row.attempt}`}
+          empty="No failed attempts are stored."
+        />
+        {isCut && <p class="hint">These are the last {newest.length} that failed.</p>}
+      </>
+    );
+  };
+  return (
+    <Loaded reading={reading} what="the attempts">
+      {(failed) => {
+        const ofUndo = failed.filter(({ kind }) => kind === 'undo');
+        const ofStep = failed.filter(({ kind }) => kind !== 'undo');
+        const undoName = undo?.name ?? ofUndo[0]?.name;
+        return (
+          <>
+            {table('Attempts', ofStep, lane)}
+            {undoName && table(`Attempts of the undo ${undoName}`, ofUndo, undo)}
+          </>
+        );
+      }}
+    </Loaded>
+  );
+}
+
+function columnsFor(lane: Lane): Column<AttemptRow>[] {
+  const duration = (ms: number | null | undefined) => (ms == null ? '–' : formatDuration(ms));
+  const subjectOf = ({ entry = 0, kind, name }: AttemptRow) =>
+    joined([lane.items && `item ${entry - lane.entry - 1}`, kind === 'probe' && `probe ${name}`]);
+  return [
+    { name: 'Attempt', kind: 'number', cell: (row) => <strong>{row.attempt}</strong> },
+    {
+      name: 'Time',
+      cell: ({ started }) =>
+        started ? (
+          <time dateTime={started} title={formatMoment(started)}>
+            {formatTime(started, !isToday(started))}
+          </time>
+        ) : (
+          '–'
+        ),
+    },
+    { name: 'Duration', kind: 'number', cell: (row) => duration(row.duration_ms) },
+    { name: 'Wait', kind: 'number', cell: (row) => duration(row.wait_ms) },
+    { name: 'Worker', cell: (row) => row.worker ?? '–' },
+    {
+      name: 'Result',
+      kind: 'long',
+      cell: (row) => {
+        if (row.state === 'running') return <Badge icon="play" tone="active" label={row.state} />;
+        return row.state ? (
+          <Badge label={row.state} />
+        ) : (
+          <LongText text={joined([subjectOf(row), errorOf(row)])} />
+        );
+      },
+    },
+  ];
+}

@@ -1,0 +1,150 @@
+/** One operation of a run, beside the timeline: its status, its attempts, its input and output, and the actions for it. */
+
+import { useEffect, useRef } from 'preact/hooks';
+import { useLocation } from 'preact-iso/router';
+import { permits } from '../api/session';
+import type { JournalRow, Run } from '../api/types';
+import { useRead } from '../api/use-read';
+import { Badge } from '../components/badge';
+import { Button } from '../components/button';
+import { CopyButton } from '../components/copy-button';
+import { Loaded } from '../components/loaded';
+import { Payload } from '../components/payload';
+import { RunLink } from '../components/run-table';
+import { Ago, Duration, Until } from '../components/time';
+import { itemsText } from '../lib/attempts';
+import { intentDetail } from '../lib/journal';
+import { placeHref, type RunPlace } from '../lib/run-link';
+import { type Lane, laneStatus } from '../lib/timeline';
+import { StepActions } from './actions';
+import { Attempts } from './attempts';
+
+interface Props {
+  run: Run;
+  rows: JournalRow[];
+  lanes: Lane[];
+  place: RunPlace;
+  /** Whether the journal has earlier rows than these. */
+  isCut: boolean;
+}
+
+export function StepPanel({ run, rows, lanes, place, isCut }: Props) {
+  // An undo has the entry of its step, and a later lane.
+  const [lane, undo] = lanes.filter(({ entry }) => entry === place.step);
+  const panel = useRef<HTMLElement>(null);
+  const { route } = useLocation();
+  const close = () => {
+    document.querySelector<HTMLElement>('.timeline [aria-current]')?.focus();
+    route(placeHref({ ...place, step: undefined }));
+  };
+  useEffect(() => {
+    // The focus stays on the timeline, so that `j` and `k` go on from there.
+    const top = panel.current?.getBoundingClientRect().top ?? 0;
+    if (top < 0 || top > innerHeight / 2) panel.current?.scrollIntoView();
+    const press = ({ key, target }: KeyboardEvent) => {
+      if (key === 'Escape' && !(target as Element).closest('dialog, input')) close();
+    };
+    addEventListener('keydown', press);
+    return () => removeEventListener('keydown', press);
+  }, []);
+  return (
+    <section ref={panel} class="sheet step-panel" aria-labelledby="step-name">
+      <div class="section-head">
+        <h2 id="step-name">
+          {lane?.name ?? 'Step'} <span class="faint">#{place.step}</span>
+        </h2>
+        <Button class="quiet" aria-keyshortcuts="Escape" onClick={close}>
+          Close
+        </Button>
+      </div>
+      {lane ? (
+        <>
+          <Status run={run} lane={lane} />
+          {undo && <Status run={run} lane={undo} />}
+          {(lane.kind === 'step' || lane.kind === 'map') && (
+            <>
+              <Attempts run={run} lane={lane} undo={undo} />
+              {run.earlier_generation && (
+                <p class="hint">
+                  Attempts before the restart are in{' '}
+                  <a href={placeHref({ ...place, generation: run.earlier_generation })}>
+                    generation {run.earlier_generation}
+                  </a>
+                  .
+                </p>
+              )}
+            </>
+          )}
+          <div class="step-data">
+            {lane.intent && 'input' in lane.intent && <Data run={run} lane={lane} name="Input" />}
+            {lane.outcome === 'done' && <Data run={run} lane={lane} name="Output" />}
+          </div>
+          {permits('operator') && !place.generation && <StepActions run={run} rows={rows} lane={lane} />}
+        </>
+      ) : (
+        <p class="empty">
+          {isCut
+            ? 'It is not in the newest rows of the journal. Choose “Show earlier rows” there.'
+            : 'The journal has no such step. Choose one on the timeline.'}
+        </p>
+      )}
+    </section>
+  );
+}
+
+function Status({ run, lane }: { run: Run; lane: Lane }) {
+  const { kind, name, intent, items, error } = lane;
+  const [from, to] = [lane.from, lane.to].map((moment) => moment && new Date(moment).toISOString());
+  const open = kind === 'undo' ? undefined : run.open.find(({ entry }) => entry === lane.entry);
+  return (
+    <>
+      <p class="run-facts">
+        {kind === 'undo' && <span>undo {name}</span>}
+        <Badge {...laneStatus(lane)} />
+        {open?.due && (
+          <span>
+            {kind === 'step' ? 'next try' : 'ends'} <Until at={open.due} />
+          </span>
+        )}
+        {from && (
+          <>
+            <span>
+              started <Ago at={from} />
+            </span>
+            <span>
+              {to ? 'took' : 'open for'} <Duration from={from} to={to || null} />
+            </span>
+          </>
+        )}
+        {items && <span>{itemsText(items)}</span>}
+        {kind === 'child' && !lane.isRefused && <RunLink id={name} />}
+        {intent && <span>{intentDetail(intent)}</span>}
+      </p>
+      {error && (
+        <div class="step-error payload">
+          <CopyButton text={error} what="the error" isShort />
+          {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard has to scroll a long error */}
+          <p tabIndex={0}>{error}</p>
+        </div>
+      )}
+    </>
+  );
+}
+
+/** Reads the one row of the journal that has this payload. */
+function Data({ run: { id, generation }, lane, name }: { run: Run; lane: Lane; name: 'Input' | 'Output' }) {
+  const from = name === 'Input' ? lane.firstRow : lane.lastRow;
+  const reading = useRead('/runs/{id}/journal', { id, generation, from, page_size: 1, payloads: true });
+  const valueIn = (row?: JournalRow) => {
+    const part = (name === 'Input' ? row?.intents : row?.outcomes)?.find(({ entry }) => entry === lane.entry);
+    return part && ('input' in part ? part.input : 'value' in part ? part.value : null);
+  };
+  return (
+    <div>
+      <h3>{name}</h3>
+      <Loaded reading={reading} what={`the ${name.toLowerCase()}`}>
+        {({ rows }) => <Payload value={valueIn(rows[0]) ?? null} what={`${name} of ${lane.name}`} />}
+      </Loaded>
+    </div>
+  );
+}
