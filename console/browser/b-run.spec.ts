@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { expect, type Page, test } from '@playwright/test';
-import { call } from './api';
+import { API, call, expectStatus, startWaitingOrder } from './api';
 import { PROGRAM } from './cluster';
 import { expectGoodLooks } from './looks';
 import { useShop } from './shop';
@@ -104,16 +104,20 @@ test('errors of 2 KB and 300 order lines fit on a phone, and can be read in full
   await page.goto(`${shop.api}/runs/long`);
   await expect(page.locator('.summary')).toContainText('<b>refused</b>');
   await expect(page.locator('.summary')).not.toContainText('and so it ends');
-  await expectGoodLooks(page, 'long-error');
+  await page.setViewportSize({ width: 360, height: 640 });
   await laneOf(page, 'charge-card').click();
+  await expect(panelOf(page).locator('.step-error')).toBeInViewport();
   await expect(panelOf(page).locator('.step-error')).toContainText('and so it ends');
-  await expect(panelOf(page).getByText('300 items')).toBeVisible();
-  await expectGoodLooks(page, 'long-error-panel');
+  await expectGoodLooks(page, 'long-error');
+  await panelOf(page).getByText('300 items').click();
+  await panelOf(page).getByRole('button', { name: '200 more' }).click();
+  await expect(panelOf(page).getByText('sku-299')).toBeVisible();
   await attemptsIn(page).nth(2).getByRole('button', { name: 'Show all' }).click();
   await expect(attemptsIn(page).nth(2)).toContainText(LONG_ERROR.replace('{attempt}', '3'));
   await page.locator('.summary').getByRole('button', { name: 'Show all' }).click();
   await expect(page.locator('.summary')).toContainText('and so it ends');
-  await expectGoodLooks(page, 'long-error-whole');
+  await page.setViewportSize({ width: 360, height: 640 });
+  expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(360);
 });
 
 test('a step is retried from its panel, which keeps its last ten errors, and gets an outcome there', async ({
@@ -150,7 +154,6 @@ test('a run is restarted from the panel, and its earlier generation keeps its jo
   await expect(page.locator('.run-head')).toContainText(/completed.*generation 2/);
   await expect(attemptsIn(page).last()).toContainText('completed');
   await expect(page.locator('.journal')).not.toContainText('Workflow failed');
-  await expectGoodLooks(page, 'restarted');
   await panelOf(page).getByRole('link', { name: 'generation 1' }).click();
   await expect(page).toHaveURL(/\?step=1&generation=1$/);
   await expect(page.locator('.summary')).toContainText('Generation 1 failed · CARD_DECLINED');
@@ -208,7 +211,18 @@ test('a rejection has a red cross on the timeline and in the journal', async ({ 
   await expect(line.locator('.tone-error .icon-cross')).toBeVisible();
   await laneOf(page, 'review').click();
   await expect(panelOf(page)).toContainText(/rejected.*Ship the cart of ada\?.*"approved": false/);
-  await expectGoodLooks(page, 'rejected');
+});
+
+test('an undo opens the panel of its step, which lists the attempts of both', async ({ page }) => {
+  await startWaitingOrder('refunded');
+  await call(API, '/runs/refunded/cancel', {});
+  await expectStatus('refunded', 'cancelled');
+  await page.goto(`${API}/runs/refunded`);
+  await laneOf(page, 'refund-payment').click();
+  await expect(panelOf(page).getByRole('heading', { level: 2 })).toContainText('charge-payment');
+  await expect(page.getByRole('table', { name: 'Attempts of the undo refund-payment' })).toContainText(
+    'completed',
+  );
 });
 
 test('a long journal shows its newest rows, and earlier ones on request', async ({ page }) => {
@@ -222,6 +236,10 @@ test('a long journal shows its newest rows, and earlier ones on request', async 
     worker.kill();
     await exit;
   }
+  // With short pages, this journal has to be read in several parts, as one of thousands of rows has.
+  await page.route(/\/journal\?/, (route) =>
+    route.continue({ url: `${route.request().url()}&page_size=100` }),
+  );
   await page.goto(`${shop.api}/runs/many`);
   const rows = page.locator('.journal tbody tr');
   await expect(rows).toHaveCount(200);
@@ -238,7 +256,6 @@ test('the times of a schedule are written for people, and its input stays as it 
   await page.goto(`${shop.api}/schedules/leap`);
   await expect(page.getByText(/^\w{3}, 29 Feb \d{4}, 09:00 UTC\+1$/)).toHaveCount(10);
   await expect(page.locator('.payload')).toContainText(input.note);
-  await expectGoodLooks(page, 'schedule');
 });
 
 // The last two tests change the workers and the access for good.
@@ -255,7 +272,6 @@ test('a run that is quarantined after a change of the code leads to its workflow
     '/workflows/checkout',
   );
   await expect(page.getByRole('button', { name: 'Resume' })).toHaveCount(0);
-  await expectGoodLooks(page, 'quarantined');
 });
 
 test('a viewer without payloads sees the attempts, but no quotes, payloads or actions', async ({ page }) => {

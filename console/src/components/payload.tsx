@@ -14,6 +14,8 @@ const CHARACTERS_MAX = 2_000;
 /** Values up to this length are on one line. */
 const LINE_MAX = 90;
 const OPEN_DEPTH = 2;
+/** A longer list within a payload begins closed, so that the fields after it can be seen. */
+const OPEN_ENTRIES_MAX = 20;
 
 export function Payload({ value, what }: { value: unknown; what: string }) {
   const shown = useDecoded(value);
@@ -52,7 +54,10 @@ function Tree({ value, depth }: { value: object; depth: number }) {
   const [most, setMost] = useState(ENTRIES_MAX);
   const entries = Object.entries(value);
   return (
-    <details class="json-tree" open={depth < OPEN_DEPTH}>
+    <details
+      class="json-tree"
+      open={depth === 0 || (depth < OPEN_DEPTH && entries.length <= OPEN_ENTRIES_MAX)}
+    >
       <summary>{plural(entries.length, Array.isArray(value) ? 'item' : 'field')}</summary>
       <ul>
         {entries.slice(0, most).map(([name, child]) => (

@@ -247,11 +247,16 @@ test('only an approval is green: a rejection is a cross, and an unknown answer i
   ]);
 });
 
-test('a step is retrying between its attempts and during the next one, until it is stuck', () => {
-  const labelIn = (state: string) => {
+test('a step is retrying between its attempts and during the next one, until it or its run is stuck', () => {
+  const labelIn = (state: string, status = 'waiting') => {
     const open = [{ entry: 0, state, attempt: 2, last_error: 'refused' }];
-    const lanes = lanesOf([row(0, [], [step(0, 'charge')])], [], { ...RUN, open } as unknown as Run);
+    const lanes = lanesOf([row(0, [], [step(0, 'charge')])], [], { ...RUN, open, status } as unknown as Run);
     return lanes.map((lane) => laneStatus(lane).label);
   };
-  expect(['backoff', 'leased', 'held'].flatMap(labelIn)).toEqual(['retrying', 'retrying', 'stuck']);
+  expect(['backoff', 'leased', 'held'].flatMap((state) => labelIn(state))).toEqual([
+    'retrying',
+    'retrying',
+    'stuck',
+  ]);
+  expect(labelIn('backoff', 'paused')).toEqual(['paused']);
 });

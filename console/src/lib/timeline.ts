@@ -19,7 +19,7 @@ import {
   noteText,
 } from './journal';
 import { scheduleOf } from './schedules';
-import { type BadgeStyle, statusStyle } from './status';
+import { type BadgeStyle, STUCK_STATUSES, statusStyle } from './status';
 
 /** The state of a period whose attempts are not remembered. */
 export const FORGOTTEN = 'forgotten';
@@ -50,6 +50,8 @@ export interface Lane {
   /** The rows of the journal with its start and with its outcome. */
   firstRow?: number;
   lastRow?: number;
+  /** The status of a run that waits for a person. Its steps are not retried meanwhile. */
+  stuckAs?: Status | undefined;
   attempts: number;
   error: string | null;
   /** Only a map has items. */
@@ -79,7 +81,7 @@ export function periodLabel(state: string): string {
   return state === FORGOTTEN ? 'all attempts together' : stateLabel(state);
 }
 
-export function laneStatus({ outcome, decision, to, periods, error, isDetached }: Lane): BadgeStyle {
+export function laneStatus({ outcome, decision, to, periods, error, stuckAs, isDetached }: Lane): BadgeStyle {
   if (decision) {
     const [icon, tone] = DECISION_LOOKS[decision];
     return { label: decision, icon, tone };
@@ -92,7 +94,7 @@ export function laneStatus({ outcome, decision, to, periods, error, isDetached }
   const state = periods.at(-1)?.state ?? 'scheduled';
   const label = periodLabel(state);
   if (state === 'held') return { label, icon: 'pause', tone: 'attention' };
-  if (error !== null && state !== 'polling') return statusStyle('retrying');
+  if (error !== null && state !== 'polling') return statusStyle(stuckAs ?? 'retrying');
   if (state === 'leased') return { label, icon: 'play', tone: 'active' };
   return { label, icon: 'hourglass', tone: 'neutral' };
 }
@@ -117,9 +119,11 @@ export function lanesOf(rows: JournalRow[], events: ClusterEvent[], run: Run): L
     }
   }
   const undos: Lane[] = [];
+  const stuckAs = STUCK_STATUSES.find((status) => status === run.status);
   for (const lane of lanes.values()) {
     const open = openSteps.get(lane.entry);
     lane.to ??= endedAt;
+    lane.stuckAs = stuckAs;
     lane.attempts = Math.max(lane.attempts, open?.attempt ?? 0);
     lane.error ??= open?.last_error ?? null;
     lane.hasSavedValue = (open?.saved_bytes ?? 0) > 0;
@@ -134,9 +138,8 @@ export function lanesOf(rows: JournalRow[], events: ClusterEvent[], run: Run): L
       open?.state,
     );
     const undo = undoLane(lane.entry, ofEntry.filter(isUndo));
-    if (!undo) continue;
-    undo.error = run.undos.find(({ entry }) => entry === lane.entry)?.last_error ?? null;
-    undos.push(undo);
+    const error = run.undos.find(({ entry }) => entry === lane.entry)?.last_error ?? null;
+    if (undo) undos.push({ ...undo, error, stuckAs });
   }
   const turn = turnLane(rows, events, run);
   return [...(turn ? [turn] : []), ...lanes.values(), ...undos.sort((a, b) => a.from - b.from)];

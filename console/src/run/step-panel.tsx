@@ -101,7 +101,7 @@ function Status({ run, lane }: { run: Run; lane: Lane }) {
       <p class="run-facts">
         {kind === 'undo' && <span>undo {name}</span>}
         <Badge {...laneStatus(lane)} />
-        {open?.due && (
+        {open?.due && !lane.stuckAs && (
           <span>
             {kind === 'step' ? 'next try' : 'ends'} <Until at={open.due} />
           </span>

@@ -23,7 +23,7 @@ const TICK_WIDTH_PX = 80;
 /** With more children than this, those that they have started in turn are only on their own pages. */
 const CHILDREN_WITH_TREE_MAX = 10;
 const LEVELS_MAX = 3;
-/** The width of a marker's label. Longer labels are cut, see `.marker-text`. */
+/** The width of a marker's label. Longer labels are cut. */
 const [CHARACTER_PX, PADDING_PX, LABEL_PX_MAX] = [6.5, 16, 280];
 
 interface Props {
@@ -85,10 +85,11 @@ function Chart({ lanes, markers, run, place }: Props) {
   const shown = lanes.filter(({ entry }, index) => index >= lanes.length - LANES_MAX || entry === place.step);
   const labels = markers.map(({ at, text }) => {
     const position = positionOf(axis, at);
-    const width = Math.min(text.length * CHARACTER_PX + PADDING_PX, LABEL_PX_MAX) / widthPx;
+    const room = Math.min(LABEL_PX_MAX / widthPx, Math.max(position, 1 - position));
+    const width = Math.min((text.length * CHARACTER_PX + PADDING_PX) / widthPx, room);
     // Without room on the right of its line, a label is on the left.
-    const isLeft = position + width > 1 && position > 0.5;
-    return { position, isLeft, left: isLeft ? position - width : position, width };
+    const isLeft = width > 1 - position;
+    return { position, isLeft, left: isLeft ? position - width : position, width, roomPx: room * widthPx };
   });
   const rows = labelRows(labels);
   const hasTree = shown.filter((lane) => lane.kind === 'child').length <= CHILDREN_WITH_TREE_MAX;
@@ -118,7 +119,7 @@ function Chart({ lanes, markers, run, place }: Props) {
             class={`marker ${kind} ${labels[index]?.isLeft ? 'left' : ''}`}
             style={{ left: percent(labels[index]?.position ?? 0), '--row': rows[index] }}
           >
-            <span class="marker-text" title={text}>
+            <span class="marker-text" title={text} style={{ maxWidth: `${labels[index]?.roomPx}px` }}>
               {text}
             </span>
           </span>
