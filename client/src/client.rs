@@ -3,6 +3,7 @@
 //! Each type that it returns has a file of its own in `client/`.
 
 mod builder;
+mod history;
 mod payload;
 mod result;
 mod run;
@@ -13,6 +14,7 @@ mod signal;
 mod start;
 
 pub use builder::ClientBuilder;
+pub use history::RunHistory;
 pub use run::{RestartFrom, Run};
 pub use runs::{RunSummary, Runs};
 pub use settle::Settle;

@@ -115,7 +115,8 @@ pub use holdfast_proto::v1 as wire;
 pub use attribute::Attribute;
 pub use batch::{Batch, Each};
 pub use client::{
-    Client, ClientBuilder, Ended, Outgoing, RestartFrom, Run, RunSummary, Runs, Settle, Start,
+    Client, ClientBuilder, Ended, Outgoing, RestartFrom, Run, RunHistory, RunSummary, Runs, Settle,
+    Start,
 };
 pub use codec::Codec;
 pub use cx::{

@@ -80,6 +80,8 @@ keys! {
     73 => NumberedCall(run, number),
     80 => ByWorkflowEnd(class, workflow, ended, run),
     81 => Deleted(digest),
+    90 => FailedAttempt(run, generation, number),
+    91 => EarlierGeneration(run),
 }
 
 pub fn encode(key: &Key) -> Bytes {

@@ -176,6 +176,7 @@ proptest! {
             Key::Audit(..) | Key::AuditOfRun(..) => AuditRow, Key::Schedule(_) => ScheduleRow,
             Key::ClusterCall(..) => ClusterCallRow, Key::ClusterCallCount(..) => ClusterCallCountRow,
             Key::CallNumbers(_) => CallNumbersRow, Key::NumberedCall(..) => NumberedCallRow,
+            Key::FailedAttempt(..) => FailedAttemptRow, Key::EarlierGeneration(_) => EarlierGenerationRow,
             Key::Deleted(_) => DeletedRow
         }
     }

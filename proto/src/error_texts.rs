@@ -88,6 +88,12 @@ impl ErrorTexts for v1::Failure {
     }
 }
 
+impl ErrorTexts for v1::FailedAttempt {
+    fn cut_at_quotes(&mut self) {
+        self.message.cut_at_quotes();
+    }
+}
+
 impl ErrorTexts for v1::OpenStep {
     fn cut_at_quotes(&mut self) {
         self.last_error.cut_at_quotes();

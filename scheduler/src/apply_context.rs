@@ -330,6 +330,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
             jumped: self.now.since(self.steady_now),
             end,
             journal_rows: run.next_seq,
+            failure_rows: run.failure_rows,
             // After a newer lease, not even a repeat of the old Advance gets its reply.
             last_advance: run
                 .last_advance

@@ -1,5 +1,7 @@
 //! Checks whether all rows and memory indexes fit together, in tests, in simulations and when a backup is verified.
 
+mod history;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -51,6 +53,7 @@ pub fn check<R: ReadRows + ?Sized>(
     check_run_indexes(rows, &runs, &mut violations)?;
     check_questions(rows, &runs, &mut violations)?;
     check_limits(rows, &runs, &mut violations)?;
+    history::check(rows, &mut violations)?;
     check_calls(rows, &mut violations)?;
     check_cluster_calls(rows, &mut violations)?;
     if let Some(keys) = rows.api_keys()?

@@ -20,10 +20,11 @@ use crate::{
         attribute::Attribute,
         audit::AuditRecord,
         cluster_call::{ClusterCall, ClusterPart, Day},
+        failed_attempt::FailedAttempt,
         limit::Limit,
         run::{
-            BufferedSignal, Call, CallNumbers, FinishedRun, NumberedCall, PartitionRow, Question,
-            Run, Session, VersionRow, Workflow,
+            BufferedSignal, Call, CallNumbers, EarlierGeneration, FinishedRun, NumberedCall,
+            PartitionRow, Question, Run, Session, VersionRow, Workflow,
         },
         schedule::Schedule,
     },
@@ -99,6 +100,10 @@ pub enum Key {
     ByWorkflowEnd(RetentionClass, Name, Timestamp, RunId),
     /// The digest of the ID of a run that a person has deleted. It is in `ByWorkflowEnd` like an ID.
     Deleted(RunId),
+    /// An attempt that has failed. The number only distinguishes the rows of a generation.
+    FailedAttempt(RunId, Generation, u32),
+    /// The generation before the last restart of a run.
+    EarlierGeneration(RunId),
 }
 
 /// For errors, which get into logs: without the value of an attribute.
@@ -212,6 +217,8 @@ pub enum Row {
     NumberedCall(NumberedCall),
     /// How the run had ended.
     Deleted(Status),
+    FailedAttempt(Arc<FailedAttempt>),
+    EarlierGeneration(EarlierGeneration),
 }
 
 /// This replica cannot continue: it cannot decode a row, or does not know a command or a level.
@@ -273,6 +280,7 @@ impl KeyRange {
             (Key::Partition, Key::Partition) => (true, true),
             (Key::Run(a), Key::Run(b))
             | (Key::Finished(a), Key::Finished(b))
+            | (Key::EarlierGeneration(a), Key::EarlierGeneration(b))
             | (Key::Deleted(a), Key::Deleted(b)) => (a == b, true),
             (Key::Input(a, x), Key::Input(b, y)) => (a == b, x == y),
             (Key::Journal(a, x, _), Key::Journal(b, y, _)) => (a == b, x == y),
@@ -306,6 +314,7 @@ impl KeyRange {
             (Key::CallNumbers(a), Key::CallNumbers(b)) => (a == b, true),
             (Key::NumberedCall(a, x), Key::NumberedCall(b, y)) => (a == b, x == y),
             (Key::ByWorkflowEnd(a, x, ..), Key::ByWorkflowEnd(b, y, ..)) => (a == b, x == y),
+            (Key::FailedAttempt(a, x, _), Key::FailedAttempt(b, y, _)) => (a == b, x == y),
             _ => return false, // of another kind
         };
         match self.depth {
@@ -397,6 +406,9 @@ typed! {
     run(id: &RunId) -> Run(Arc<Run>) = Key::Run(id.clone());
     finished(id: &RunId) -> Finished(Arc<FinishedRun>) = Key::Finished(id.clone());
     deleted(digest: &RunId) -> Deleted(Status) = Key::Deleted(digest.clone());
+    earlier_generation(id: &RunId) -> EarlierGeneration(EarlierGeneration) = Key::EarlierGeneration(id.clone());
+    failed_attempt(id: &RunId, generation: Generation, number: u32) -> FailedAttempt(Arc<FailedAttempt>)
+        = Key::FailedAttempt(id.clone(), generation, number);
     input(id: &RunId, generation: Generation) -> Bytes(Bytes) = Key::Input(id.clone(), generation);
     journal_row(id: &RunId, generation: Generation, seq: Seq) -> Journal(Arc<JournalRow>)
         = Key::Journal(id.clone(), generation, seq);

@@ -40,7 +40,7 @@ pub enum Run {
     List(list::List),
     /// Show the details of a run
     #[command(
-        after_help = "Examples:\n  holdfast run show order-1001\n  holdfast run show order-1001 --journal --payloads"
+        after_help = "Examples:\n  holdfast run show order-1001\n  holdfast run show order-1001 --journal --payloads\n  holdfast run show order-1001 --generation 1 --tail 20"
     )]
     Show {
         #[command(flatten)]

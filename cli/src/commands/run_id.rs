@@ -1,9 +1,9 @@
 //! Finds runs by their id, or by a unique prefix of it for commands that only read, on a terminal.
 
-use std::{collections::HashSet, io::Read, path::Path};
+use std::{collections::HashSet, io::Read, num::NonZeroU32, path::Path};
 
 use clap::builder::NonEmptyStringValueParser;
-use holdfast::{Client, ClientError, Run};
+use holdfast::{Client, ClientError, Run, RunHistory};
 use holdfast_proto::{json, names};
 
 use super::completions::run_id_completer;
@@ -33,6 +33,20 @@ pub struct RunIdOrPrefix {
 impl RunIdOrPrefix {
     pub async fn find(self, client: &Client) -> Result<AnyRun, Failure> {
         Ok(client.run_json(&expand(client, self.id).await?))
+    }
+}
+
+/// For commands that can read the generation before a restart.
+#[derive(clap::Args)]
+pub struct Generation {
+    /// Generation of the run: the current one, or the one before the last restart [default: the current one]
+    #[arg(long = "generation", value_name = "NUMBER")]
+    pub number: Option<NonZeroU32>,
+}
+
+impl Generation {
+    pub fn of(&self, run: &AnyRun) -> RunHistory {
+        run.history(self.number.map(NonZeroU32::get))
     }
 }
 

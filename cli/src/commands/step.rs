@@ -1,13 +1,15 @@
-//! `holdfast step`: lists unfinished steps, and sets the outcome of steps in place of their workers.
+//! `holdfast step`: lists unfinished steps and failed attempts, and sets the outcome of steps in place of their workers.
+
+use std::collections::BTreeSet;
 
 use clap::builder::NonEmptyStringValueParser;
 use holdfast::{Client, ClientError, Status, wire};
-use holdfast_proto::resources::runs::StepInFlight;
+use holdfast_proto::resources::runs::{FailedAttempt, StepInFlight};
 
 use super::{
     actor::Actor,
     listing::Limit,
-    run_id::{FullRunId, with_hint},
+    run_id::{FullRunId, Generation, RunIdOrPrefix, with_hint},
 };
 use crate::{
     output::{self, Failure, Format},
@@ -15,6 +17,9 @@ use crate::{
     settings::Globals,
     time, words,
 };
+
+/// The steps that a hint names.
+const NAMED_MAX: usize = 5;
 
 #[derive(clap::Subcommand)]
 pub enum Step {
@@ -27,6 +32,19 @@ pub enum Step {
         filter: StateFilter,
         #[command(flatten)]
         limit: Limit,
+    },
+    /// List the failed attempts of a run, the last ten of each step
+    #[command(
+        after_help = "Examples:\n  holdfast step attempts order-17\n  holdfast step attempts order-17 charge-payment --generation 1 -o json"
+    )]
+    Attempts {
+        #[command(flatten)]
+        run: RunIdOrPrefix,
+        /// Name of a step, a probe or an undo, or the number of a step in the journal, e.g. '#3'
+        #[arg(value_parser = NonEmptyStringValueParser::new())]
+        step: Option<String>,
+        #[command(flatten)]
+        generation: Generation,
     },
     /// Mark a step or an undo as completed
     #[command(
@@ -111,6 +129,19 @@ impl Step {
         match self {
             Self::List { filter, limit } => {
                 list(&client, globals.output, filter.into(), &limit).await
+            }
+            Self::Attempts {
+                run,
+                step,
+                generation,
+            } => {
+                let history = generation.of(&run.find(&client).await?);
+                print_attempts(
+                    globals.output,
+                    history.failed_attempts().await?,
+                    step.as_deref(),
+                );
+                Ok(())
             }
             Self::Complete {
                 run,
@@ -217,6 +248,47 @@ fn cells(info: &wire::StepInfo) -> Vec<String> {
         step.attempt.to_string(),
         info.worker.clone(),
         output::one_line(step.last_error),
+    ]
+}
+
+/// Prints all failed attempts, or those of a step that is named by its name or its number.
+fn print_attempts(format: Format, mut attempts: Vec<wire::FailedAttempt>, step: Option<&str>) {
+    if let Some(step) = step {
+        let names: BTreeSet<String> = attempts.iter().map(label).collect();
+        attempts.retain(|attempt| attempt.name == step || format!("#{}", attempt.entry) == step);
+        if attempts.is_empty() && !names.is_empty() {
+            let names: Vec<String> = names.into_iter().collect();
+            let names = words::first_names(&names, NAMED_MAX);
+            output::eprint(format!(
+                "No attempt of {step} has failed, only attempts of {names}"
+            ));
+        }
+    }
+    let header = [
+        "STEP", "NUMBER", "ATTEMPT", "STARTED", "TOOK", "WAIT", "WORKER", "CODE", "ERROR",
+    ];
+    output::print_resources::<FailedAttempt, _>(format, &header, &attempts, attempt_cells);
+}
+
+fn label(attempt: &wire::FailedAttempt) -> String {
+    match attempt.kind.as_str() {
+        "step" => attempt.name.clone(),
+        kind => format!("{} ({kind})", attempt.name),
+    }
+}
+
+fn attempt_cells(attempt: &wire::FailedAttempt) -> Vec<String> {
+    let (started, ended) = (attempt.started_unix_ms, attempt.ended_unix_ms);
+    vec![
+        label(attempt),
+        format!("#{}", attempt.entry),
+        attempt.attempt.to_string(),
+        time::display(started),
+        time::exact(ended.saturating_sub(started)),
+        attempt.wait_ms.map_or("-".to_owned(), time::exact),
+        attempt.worker.clone(),
+        output::one_line(&attempt.code),
+        output::one_line(&attempt.message),
     ]
 }
 

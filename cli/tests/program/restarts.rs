@@ -126,3 +126,43 @@ async fn a_refunded_charge_is_made_again_and_a_parcel_without_an_answer_keeps_it
     test.call("run restart one --request-id r1")
         .exits_with(0, &["(generation 2)"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restarted_run_leads_to_the_errors_of_its_earlier_generation() {
+    let (test, _worker) = cluster_with_worker().await;
+    test.call("run start order null --id one")
+        .exits_with(0, &[]);
+    test.wait_status("one", Status::Failed).await;
+    test.call("run restart one").exits_with(0, &[]);
+    test.wait_status("one", Status::Completed).await;
+    test.call("run show one")
+        .exits_with(0, &["`holdfast run show --generation 1 one`"]);
+    let earlier = ["[GAVE_UP]", "`holdfast step attempts --generation 1 one`"];
+    test.call("run show --generation 1 one")
+        .exits_with(0, &earlier);
+    test.call("step attempts --generation 1 one ship")
+        .exits_with(0, &["#1", "RETRYABLE", "no answer"]);
+    test.call("step attempts --generation 1 one shp")
+        .exits_with(0, &["only attempts of ship"]);
+    let attempts = test
+        .call("step attempts one #1 --generation 1 -o json")
+        .json();
+    assert_eq!(attempts[0]["message"], "no answer");
+    assert_eq!(
+        test.call("step attempts one -o json").json(),
+        serde_json::json!([])
+    );
+    let all = test
+        .call("run show one --generation 1 --journal -o json")
+        .json();
+    let newest = test
+        .call("run show one --generation 1 --tail 2 -o json")
+        .json();
+    let [all, newest] = [&all, &newest].map(|run| run["journal"].as_array().unwrap());
+    assert!(
+        all.len() > 2 && all[all.len() - 2..] == newest[..],
+        "{newest:?}"
+    );
+    test.call("run show one --generation 3")
+        .exits_with(3, &["only generations 1 and 2 can be read"]);
+}

@@ -499,7 +499,7 @@ impl<O> Run<O> {
                 run_id: self.id.clone(),
                 payloads,
                 from_seq,
-                stale: false,
+                ..Default::default()
             };
             let mut page = runs_service::journal(&self.caller, request).await?;
             let payloads = self.caller.payloads();

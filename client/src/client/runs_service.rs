@@ -44,6 +44,7 @@ calls! {
     get_view(GetViewRequest) -> GetViewReply;
     explain(ExplainRequest) -> ExplainReply;
     journal(JournalRequest) -> JournalReply;
+    list_attempts(ListAttemptsRequest) -> ListAttemptsReply;
 }
 
 /// Answers can have large payloads.

@@ -10,7 +10,9 @@ use std::{
 use bytes::Bytes;
 use holdfast_codec::{
     rows::status_from_number,
-    wire::{self, BadRequest, describe, large, payloads::UnreadablePayload, spellings, waits},
+    wire::{
+        self, BadRequest, describe, history, large, payloads::UnreadablePayload, spellings, waits,
+    },
 };
 use holdfast_proto::{
     codes::{self, Code},
@@ -20,7 +22,7 @@ use holdfast_scheduler::{
     commands::restart_run::plan::preview_restart,
     entry::{ClientCommand, Command, RunAction, Start},
     explain,
-    ids::{Fence, RunId, Seq, Version},
+    ids::{Fence, RunId, Version},
     leader::Input,
     reply::{Rejected, Reply},
     rows::Fault,
@@ -132,6 +134,7 @@ impl State {
             }
             "Runs/List" => encode(&self.list(decode(request)?)?),
             "Runs/Journal" => encode(&self.journal(&decode(request)?)?),
+            "Runs/ListAttempts" => encode(&self.attempts(&decode(request)?)?),
             "Runs/Explain" => encode(&self.explain(&decode(request)?)?),
             "Runs/GetView" => encode(&self.view(&decode(request)?)?),
             "Runs/ListViews" => encode(&self.views(&decode(request)?)?),
@@ -297,7 +300,7 @@ impl State {
     }
 
     fn describe(&self, id: &RunId, request: &v1::GetRequest) -> Result<v1::GetReply, Status> {
-        let run = self.run(id)?;
+        let run = self.requested_run(id, request.generation)?;
         let description = describe::requested_run(&self.rows, id, &run, request);
         let mut description = description.expect(READABLE);
         large::restore_run(&self.rows, id, &mut description).expect(READABLE);
@@ -330,20 +333,34 @@ impl State {
         })
     }
 
+    /// The generation of a run that a request names.
+    fn requested_run(&self, id: &RunId, generation: u32) -> Result<AnyRun, Status> {
+        let found = history::generation(&self.rows, id, self.run(id)?, generation);
+        found
+            .expect(READABLE)
+            .map_err(|why| refused(codes::NOT_FOUND, why))
+    }
+
     fn journal(&self, request: &v1::JournalRequest) -> Result<v1::JournalReply, Status> {
         let id = run_id_of(&request.run_id)?;
-        let run = self.run(&id)?;
-        let (generation, from) = (run.generation(), Seq(request.from_seq).max(run.first_row()));
-        let rows = views::journal(&self.rows, &id, generation, from, usize::MAX).expect(READABLE);
-        let rows = rows.iter().map(|row| {
+        let part = history::JournalPart::new(request).map_err(bad_request)?;
+        let run = self.requested_run(&id, request.generation)?;
+        let reply = part.read(&self.rows, &id, &run, |row| {
             let mut row = wire::journal_row_for_users(GROUP, row, request.payloads);
             large::restore_row(&self.rows, &id, &mut row).expect(READABLE);
-            row
+            Some(row)
         });
         Ok(v1::JournalReply {
             position: Some(self.position()),
-            rows: rows.collect(),
-            ..v1::JournalReply::default()
+            ..reply.expect(READABLE)
+        })
+    }
+
+    fn attempts(&self, request: &v1::ListAttemptsRequest) -> Result<v1::ListAttemptsReply, Status> {
+        let run = self.requested_run(&run_id_of(&request.run_id)?, request.generation)?;
+        Ok(v1::ListAttemptsReply {
+            position: Some(self.position()),
+            attempts: history::attempts(&self.rows, &run, request.entry).expect(READABLE),
         })
     }
 

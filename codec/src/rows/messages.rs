@@ -10,13 +10,15 @@ use holdfast_scheduler::{
         attribute::Attributes,
         child::{ChildrenToEnd, ParentRun},
         cluster_call::{ClusterCall, FirstReply},
+        failed_attempt::{AttemptKind, FailedAttempt},
         limit::{Limit, Scope},
         map::Map,
         run::{
-            Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, DriverLease, Failures,
-            FinishedRun, FoldedJournal, KeptOperations, KeySource, LastAdvance, Mode, NumberedCall,
-            OpenKind, OpenOperation, OpenOperations, PartitionRow, Question, Ramp, RestartData,
-            ResumeState, Run, Session, UnansweredStep, VersionRow, Workflow,
+            Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, DriverLease,
+            EarlierGeneration, Failures, FinishedRun, FoldedJournal, KeptOperations, KeySource,
+            LastAdvance, Mode, NumberedCall, OpenKind, OpenOperation, OpenOperations, PartitionRow,
+            Question, Ramp, RestartData, ResumeState, Run, Session, UnansweredStep, VersionRow,
+            Workflow,
         },
         run_order::SerialPlace,
         step::{
@@ -78,6 +80,7 @@ message! {
         98 => refused_by,
         99 => withdraws_dropped,
         100 => unanswered,
+        120 => failure_rows,
     }
     FinishedRun {
         1 => id,
@@ -103,7 +106,9 @@ message! {
         90 => warnings,
         95 => reports,
         110 => jumped,
+        120 => failure_rows,
     }
+    EarlierGeneration { 1 => run, 2 => payloads }
     RestartData { 1 => undos, 2 => kept, 3 => protocol, 4 => unanswered }
     KeptOperations { 1 => below, 2 => generation }
     KeySource { 1 => generation, 2 => operation }
@@ -217,6 +222,19 @@ message! {
         10 => progress,
         11 => saved,
         12 => lost,
+        120 => failure_rows,
+    }
+    FailedAttempt {
+        1 => operation,
+        2 => kind,
+        3 => name,
+        4 => number,
+        5 => started,
+        6 => ended,
+        7 => wait,
+        8 => worker,
+        9 => code,
+        10 => message,
     }
     StepLease { 1 => session, 2 => fence, 3 => since }
     SavedValue { 1 => value, 2 => fence, 3 => number }
@@ -225,6 +243,7 @@ message! {
 
 numbered! {
     Phase { 0 => Body, 1 => Probe }
+    AttemptKind { 0 => Step, 1 => Probe, 2 => Undo }
 }
 
 one_of! {

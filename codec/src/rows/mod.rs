@@ -65,6 +65,8 @@ fn write_row(out: &mut Writer, row: &Row) {
         Row::Count(count) => out.field(1, count),
         Row::CallNumbers(numbers) => numbers.write_fields(out),
         Row::NumberedCall(call) => call.write_fields(out),
+        Row::FailedAttempt(attempt) => attempt.write_fields(out),
+        Row::EarlierGeneration(earlier) => earlier.write_fields(out),
     }
 }
 
@@ -117,6 +119,8 @@ pub fn decode(key: &Key, bytes: &Bytes) -> Result<Row, DecodeError> {
         Key::Deleted(_) => Row::Deleted(read_only_field(reader)?),
         Key::CallNumbers(_) => Row::CallNumbers(Message::read_fields(reader)?),
         Key::NumberedCall(..) => Row::NumberedCall(Message::read_fields(reader)?),
+        Key::FailedAttempt(..) => Row::FailedAttempt(Message::read_fields(reader)?),
+        Key::EarlierGeneration(_) => Row::EarlierGeneration(Message::read_fields(reader)?),
     })
 }
 

@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use holdfast_proto::v1;
 use holdfast_scheduler::{
+    commands::earlier_generation,
     error_report::{ErrorGroup, ErrorKind},
     explain,
     ids::{LimitName, Name, PayloadId, RunId, Token},
@@ -56,8 +57,11 @@ pub fn run<R: ReadRows + ?Sized>(rows: &R, run: &AnyRun) -> Result<v1::RunDescri
         AnyRun::Live(run) => live_run(rows, run)?,
         AnyRun::Final(run) => finished_run(run),
     };
+    let run = run.summary();
+    let earlier = earlier_generation::before(rows, &run.id, run.generation)?;
     Ok(v1::RunDescription {
-        summary: Some(summary(&run.summary())),
+        summary: Some(summary(&run)),
+        earlier_generation: earlier.map_or(0, |earlier| earlier.run.generation.0),
         ..description
     })
 }
@@ -123,6 +127,7 @@ fn live_run<R: ReadRows + ?Sized>(rows: &R, run: &Run) -> Result<v1::RunDescript
         worker: worker.unwrap_or_default(),
         driver_fence: run.drive.map_or(0, |drive| drive.fence.number()),
         journal_rows: run.next_seq.0,
+        has_failed_attempts: run.failure_rows > 0,
         crashes: u32::try_from(run.suspects.len()).unwrap_or(u32::MAX),
         signals_buffered: run.buffered.0,
         unread_signals: unread_signals.iter().map(Name::to_string).collect(),
@@ -150,6 +155,7 @@ fn limit_saved_values(run: &mut v1::RunDescription) {
 fn finished_run(run: &FinishedRun) -> v1::RunDescription {
     let mut description = v1::RunDescription {
         journal_rows: run.journal_rows.0,
+        has_failed_attempts: run.failure_rows > 0,
         answers: run.answers.iter().map(answer).collect(),
         warnings: run.warnings.iter().map(warning).collect(),
         timeout_ms: run.timeout.unwrap_or_default().0,

@@ -5,6 +5,7 @@
 
 mod answers;
 pub mod describe;
+pub mod history;
 pub mod large;
 pub mod offers;
 pub mod payloads;

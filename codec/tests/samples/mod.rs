@@ -5,6 +5,7 @@ mod children;
 mod cluster_calls;
 mod commands;
 mod deploys;
+mod history;
 mod limit_families;
 mod log_names;
 mod maps;

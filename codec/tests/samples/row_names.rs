@@ -4,6 +4,7 @@ use holdfast_scheduler::{
     reply::{AdvanceOutcome, End, Outcome, Status},
     rows::{Key, Row, StatusClass},
     values::{
+        failed_attempt::AttemptKind,
         run::{Mode, OpenKind, ResumeState},
         step::{AttemptState, Phase},
     },
@@ -52,6 +53,8 @@ named!(KINDS, kind(Key),
     Key::ClusterCallCount(..) => "cluster-call-count",
     Key::CallNumbers(_) => "call-numbers",
     Key::NumberedCall(..) => "numbered-call",
+    Key::FailedAttempt(..) => "failed-attempt",
+    Key::EarlierGeneration(_) => "earlier-generation",
 );
 named!(MODES, mode(Mode),
     Mode::Scheduled { .. } => "mode scheduled",
@@ -104,6 +107,11 @@ named!(PHASES, phase(Phase),
     Phase::Body => "phase body",
     Phase::Probe => "phase probe",
 );
+named!(ATTEMPT_KINDS, attempt_kind(AttemptKind),
+    AttemptKind::Step => "attempt at a step",
+    AttemptKind::Probe => "attempt at a probe",
+    AttemptKind::Undo => "attempt at an undo",
+);
 named!(STATUSES, status(Status),
     Status::Scheduled => "status scheduled",
     Status::Ready => "status ready",
@@ -141,6 +149,7 @@ pub const ROW_NAMES: &[&[&str]] = &[
     OPENS,
     ATTEMPT_STATES,
     PHASES,
+    ATTEMPT_KINDS,
     STATUSES,
     CLASSES,
     OPERATIONS,
@@ -187,6 +196,7 @@ pub fn row_names(key: &Key, row: &Row) -> Vec<&'static str> {
             names.extend(row.outcomes.iter().map(|(_, done)| outcome(done)));
             names.extend(row.operations.iter().flat_map(operation_names));
         }
+        Row::FailedAttempt(attempt) => names.push(attempt_kind(&attempt.kind)),
         Row::Deleted(ended) => names.push(status(ended)),
         Row::Version(row) => names.extend(row.open.keys().map(status)),
         Row::ApiKeys(keys) => {
@@ -212,6 +222,7 @@ pub fn row_names(key: &Key, row: &Row) -> Vec<&'static str> {
         | Row::Count(_)
         | Row::CallNumbers(_)
         | Row::NumberedCall(_)
+        | Row::EarlierGeneration(_)
         | Row::Audit(_) => {}
     }
     names

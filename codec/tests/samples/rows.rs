@@ -208,6 +208,7 @@ pub fn rows() -> Vec<(Key, Row)> {
     rows.push(super::outside::row());
     rows.push(super::access::starter_row());
     rows.extend(super::schedules::third_level_rows());
+    rows.extend(super::history::rows());
     rows
 }
 

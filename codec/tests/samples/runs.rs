@@ -31,6 +31,7 @@ fn attempts(state: AttemptState) -> Attempts {
         progress: Some(bytes("half")),
         saved: None,
         lost: None,
+        failure_rows: Vec::new(),
     }
 }
 
@@ -224,6 +225,7 @@ pub(super) fn bare_run(mode: Mode) -> Run {
         parent: None,
         protocol: Protocol::FIRST,
         withdraws_dropped: false,
+        failure_rows: 0,
         kept: Vec::new(),
         unanswered: Vec::new(),
         parent_run: None,
@@ -330,6 +332,7 @@ pub(super) fn finished() -> Vec<FinishedRun> {
         jumped: Millis(0),
         end,
         journal_rows: Seq(7),
+        failure_rows: 0,
         last_advance: last,
         reports: Vec::new(),
         answers: Vec::new(),

@@ -178,6 +178,7 @@ async fn read_journal(
             payloads: true,
             from_seq,
             stale: true,
+            ..v1::JournalRequest::default()
         };
         let page = retry(|| {
             let (mut client, request) = (client.clone(), request.clone());

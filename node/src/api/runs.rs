@@ -20,13 +20,10 @@ use tonic::{Request, Response, Status};
 
 use holdfast_codec::wire;
 use holdfast_proto::{trace::TRACEPARENT, v1};
-use holdfast_raft::Freshness;
 use holdfast_scheduler::{
     entry::{ClientCommand, RunAction},
     error_report::ErrorReport,
-    explain,
-    ids::Seq,
-    levels,
+    explain, levels,
     reply::Reply,
     steps, views,
 };
@@ -34,13 +31,11 @@ use holdfast_scheduler::{
 use self::{
     end::{deadline, subscribe},
     filters::{filters, optional_workflow, step_filter},
-    journal::Page,
     read::latest_time,
     watch::RunWatch,
 };
 use super::{
-    Api, Call, Hop, access::Caller, describe, freshness, memory::Memory, pages,
-    requested_freshness, run_id, status,
+    Api, Call, Hop, access::Caller, describe, freshness, pages, requested_freshness, run_id, status,
 };
 
 pub use self::start::ExactStartTime;
@@ -99,6 +94,7 @@ grpc_service! {
         get(v1::GetRequest) -> v1::GetReply;
         list(v1::ListRequest) -> v1::ListReply;
         journal(v1::JournalRequest) -> v1::JournalReply;
+        list_attempts(v1::ListAttemptsRequest) -> v1::ListAttemptsReply;
         explain(v1::ExplainRequest) -> v1::ExplainReply;
         result(v1::ResultRequest) -> v1::GetReply;
         signal(v1::SignalRequest) -> v1::ChangeReply;
@@ -161,37 +157,6 @@ impl RunsApi {
                 break;
             }
         }
-        Ok(Response::new(reply))
-    }
-
-    async fn journal(
-        &self,
-        request: Request<v1::JournalRequest>,
-    ) -> Result<Response<v1::JournalReply>, Status> {
-        let freshness = if request.get_ref().stale {
-            Freshness::Stale
-        } else {
-            requested_freshness(&request)
-        };
-        let request = request.into_inner();
-        let id = run_id(&request.run_id)?;
-        let partition = self.0.partition_of(&id)?;
-        let page = Page {
-            group: partition.number,
-            from: Seq(request.from_seq),
-            has_payloads: request.payloads && Caller::current().sees_payloads(),
-            memory: Memory::current(),
-        };
-        let run_id = id.clone();
-        let read = self.read_run(&partition, &id, freshness, move |rows, run| {
-            page.read(rows, &run_id, run)
-        });
-        let (reply, position) = read.await?;
-        let mut reply = v1::JournalReply {
-            position: Some(position),
-            ..reply?
-        };
-        Caller::current().hide_quotes(&mut reply.rows);
         Ok(Response::new(reply))
     }
 

@@ -8,6 +8,7 @@ mod events;
 #[expect(dead_code, reason = "shared with the other tests")]
 #[path = "../harness/mod.rs"]
 mod harness;
+mod history;
 mod openapi;
 mod requests;
 mod runs;
@@ -172,6 +173,8 @@ async fn the_http_api_keeps_its_promises() {
         runs::a_finished_run_restarts_from_the_beginning_with_its_input
         runs::a_running_step_is_listed_with_its_worker
         runs::the_outcome_of_a_failing_step_is_stored_with_who_stated_it_and_why
+        history::a_restarted_run_shows_its_earlier_generation_with_its_failed_attempts
+        history::a_journal_is_read_from_its_newest_rows
         steps::a_worker_in_any_language_executes_steps
         steps::the_response_to_a_failed_attempt_says_when_the_next_one_begins
         steps::wrong_calls_of_workers_are_refused_with_the_field

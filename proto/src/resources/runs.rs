@@ -113,6 +113,10 @@ pub struct Run {
     driver_fence: Option<String>,
     /// Number of rows in the journal.
     journal_rows: u32,
+    /// The generation before the last restart, which can still be read. `null` if none is kept.
+    earlier_generation: Option<u32>,
+    /// If this is `false`, the list of the run's failed attempts is empty.
+    has_failed_attempts: bool,
     /// Workers that crashed while they executed the run, since its last progress.
     crashes: u32,
     /// Signals that the run has not read yet.
@@ -162,6 +166,8 @@ impl From<v1::RunDescription> for Run {
             worker: format::optional_text(run.worker),
             driver_fence: format::optional_id(run.driver_fence),
             journal_rows: run.journal_rows,
+            earlier_generation: Some(run.earlier_generation).filter(|generation| *generation > 0),
+            has_failed_attempts: run.has_failed_attempts,
             crashes: run.crashes,
             signals_buffered: run.signals_buffered,
             unread_signals: run.unread_signals,
@@ -359,6 +365,50 @@ impl From<v1::StepInfo> for StepInFlight {
             worker: format::optional_text(step.worker),
             item: step.item,
             step: step.step.unwrap_or_default().into(),
+        }
+    }
+}
+
+/// An attempt that has ended with an error, has timed out or was lost.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct FailedAttempt {
+    /// Number of the step in the journal.
+    entry: u32,
+    /// `step`, `probe` or `undo`.
+    kind: String,
+    /// Name of that step, probe or undo.
+    name: String,
+    /// Counts from 1. A probe continues the count of its step, and an undo has its own.
+    attempt: u32,
+    #[schema(format = DateTime)]
+    started: String,
+    #[schema(format = DateTime)]
+    ended: String,
+    duration_ms: u64,
+    /// Planned time until the next attempt. `null` if none was planned.
+    wait_ms: Option<u64>,
+    /// Name of the worker that executed the attempt.
+    worker: Option<String>,
+    /// Code of a terminal error, or `RETRYABLE`, `THROTTLED`, `PANICKED`, `UNSURE`, `TIMED_OUT` or `LOST`.
+    code: String,
+    message: String,
+}
+
+impl From<v1::FailedAttempt> for FailedAttempt {
+    fn from(attempt: v1::FailedAttempt) -> Self {
+        let (started, ended) = (attempt.started_unix_ms, attempt.ended_unix_ms);
+        Self {
+            entry: attempt.entry,
+            kind: attempt.kind,
+            name: attempt.name,
+            attempt: attempt.attempt,
+            started: format::time(started),
+            ended: format::time(ended),
+            duration_ms: ended.saturating_sub(started),
+            wait_ms: attempt.wait_ms,
+            worker: format::optional_text(attempt.worker),
+            code: attempt.code,
+            message: attempt.message,
         }
     }
 }

@@ -25,6 +25,7 @@ use crate::{
     commands::{
         attempt_outcome::finish_attempt,
         ending::{begin_ending, store_or_finish},
+        failed_attempts,
         fold_journal::fold_journal,
         grant_lease::grant_local_step_leases,
         lost_lease::lose_driver_lease,
@@ -33,7 +34,7 @@ use crate::{
         undos::continue_requested_undos,
     },
     effect::Effect,
-    entry::{Advance, AttemptOutcome, Operation, OperationKind, WorkflowFailure},
+    entry::{Advance, AttemptOutcome, Operation, OperationKind, Work, WorkflowFailure},
     ids::{DeliveryNo, FeatureLevel, OperationNo, SessionId},
     journal::Delivery,
     large_payload, levels,
@@ -259,7 +260,10 @@ fn record_results<R: Rows>(
             changes.is_superseded |= is_done && !run.is_item(result.operation);
             continue;
         }
+        let work = Work::Step(run.id.clone(), result.operation);
+        let failure = failed_attempts::reported(context, run, &work, &result.outcome)?;
         let outcome = finish_attempt(context, run, result.operation, &result.outcome)?;
+        failed_attempts::store(context, run, failure);
         let list = if is_done {
             &mut changes.outputs
         } else {

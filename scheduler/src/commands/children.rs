@@ -16,6 +16,7 @@ use crate::{
         change_run::delete::status_of_deleted,
         change_run::{cancel_run, terminate_run},
         completed_children::keep_repaired,
+        earlier_generation,
         ending::store_or_finish,
         start::{delete_earlier_generation, version_for},
         store_part,
@@ -65,10 +66,9 @@ pub fn start_child<R: Rows>(
             return Ok(Some(refusal.into_outcome()));
         }
     };
-    if generation > Generation(1)
-        && let Some(earlier) = context.finished(&spec.run)?
-    {
-        delete_earlier_generation(context, &earlier)?;
+    let mut earlier = None;
+    if generation > Generation(1) {
+        earlier = context.finished(&spec.run)?;
     }
     let mut child = Run {
         digest: operation.digest,
@@ -86,6 +86,12 @@ pub fn start_child<R: Rows>(
     context.put(input, Row::Bytes(spec.input.clone()));
     store_part::copy(context, (&parent.id, &child.id), &spec.input)?;
     store_part::require_protocol(&mut child, &spec.input, context.level);
+    if let Some(earlier) = earlier {
+        delete_earlier_generation(context, &earlier)?;
+        let has_same_input = earlier.digest == child.digest;
+        let is_restart = earlier_generation::is_tried_again(&child, &earlier, has_same_input);
+        earlier_generation::replace(context, &child, &earlier, is_restart)?;
+    }
     context.store_run(child);
     if spec.detached {
         return Ok(Some(started()));

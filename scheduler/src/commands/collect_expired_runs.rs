@@ -15,8 +15,8 @@ use crate::{
     apply_context::ApplyContext,
     audit_log, bounds,
     commands::{
-        answer_wait::delete_folded_tokens, completed_children, fold_journal::delete_payloads,
-        idempotency, store_part,
+        answer_wait::delete_folded_tokens, completed_children, earlier_generation, failed_attempts,
+        fold_journal::delete_payloads, idempotency, store_part,
     },
     entry::{CollectExpiredRuns, Operation},
     ids::{Generation, Name, OperationNo, RequestId, RunId, Seq},
@@ -80,7 +80,8 @@ pub fn apply<R: Rows>(
 
 /// About how many rows a run has.
 pub fn rows_of(run: &FinishedRun) -> u64 {
-    u64::from(run.journal_rows.0) + 8
+    let failures = run.failure_rows.min(bounds::FAILED_ATTEMPTS_PER_RUN_MAX);
+    u64::from(run.journal_rows.0) + u64::from(failures) + 8
 }
 
 /// The keys of the runs that have expired, and of those that have to move to the index of their workflow.
@@ -192,6 +193,7 @@ pub fn collect<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result
         return Ok(Reply::Done);
     }
     delete_data(context, id)?;
+    failed_attempts::delete(context, &run);
     delete_folded_tokens(context, &run.answers);
     let run = without_data(Arc::unwrap_or_clone(run));
     context.put(index_rows::end_key(&run), Row::Mark);
@@ -207,6 +209,7 @@ fn without_data(run: FinishedRun) -> FinishedRun {
     FinishedRun {
         end,
         timeout: None,
+        failure_rows: 0,
         last_advance: None,
         reports: Vec::new(),
         answers: Vec::new(),
@@ -226,6 +229,13 @@ fn collect_earlier_generations<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &FinishedRun,
 ) -> Result<bool, Fault> {
+    if let Some(kept) = earlier_generation::before(context, &run.id, run.generation)? {
+        earlier_generation::forget(context, &kept);
+        // Otherwise each run that was restarted would need a command of its own.
+        if rows_of(&kept.run) <= 2 * rows_of(run) {
+            delete_generation(context, &run.id, kept.run.generation, |_| false)?;
+        }
+    }
     let max = bounds::RUNS_PER_COMMAND_MAX;
     let earlier = earlier_generations(context, &run.id, run.generation, max)?;
     let mut rows = 0;
@@ -257,13 +267,15 @@ fn delete_data<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result
     Ok(())
 }
 
-/// Deletes the journals and inputs of the oldest generations before this one, which is ending. If the ID is
-/// started again and again, its data never expires.
+/// Deletes the journals and inputs of the oldest generations before this one, which is ending, but not those that a
+/// restart has kept. If the ID is started again and again, its data never expires.
 pub fn delete_earlier_generations<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &Run,
 ) -> Result<(), Fault> {
-    let earlier = earlier_generations(context, &run.id, run.generation, GENERATIONS_PER_END)?;
+    let kept = earlier_generation::before(context, &run.id, run.generation)?;
+    let end = kept.map_or(run.generation, |kept| kept.run.generation);
+    let earlier = earlier_generations(context, &run.id, end, GENERATIONS_PER_END)?;
     for generation in earlier {
         // A wait that a restart has kept has the same token in both journals.
         let is_kept = |wait| run.generation_of(wait) <= generation;
@@ -295,7 +307,7 @@ fn earlier_generations<R: Rows>(
 }
 
 /// Deletes the journal and the input of a generation. Returns the number of rows.
-fn delete_generation<R: Rows>(
+pub fn delete_generation<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     id: &RunId,
     generation: Generation,

@@ -200,6 +200,7 @@ pub fn keep_repaired<R: Rows>(
         timeout: finished.timeout,
         ready_since: None,
         next_seq: finished.journal_rows,
+        failure_rows: finished.failure_rows,
         undos: restart.undos,
         kept: restart.kept,
         unanswered: restart.unanswered,

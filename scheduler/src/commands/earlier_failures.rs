@@ -1,4 +1,4 @@
-//! Lets the journal of a new generation say how its run had failed before, because the earlier journals are deleted.
+//! Lets the journal of a new generation say how its run had failed before, because its first journals are deleted.
 
 use std::sync::Arc;
 
@@ -30,7 +30,11 @@ pub fn note<R: Rows>(
     if context.level < levels::THIRD || earlier.forgotten {
         return Ok(());
     }
-    let first = first_note(context, (&earlier.id, earlier.generation), kept_by(earlier))?;
+    let first = first_note(
+        context,
+        (&earlier.id, earlier.generation),
+        earlier.kept_operations(),
+    )?;
     let first = first.filter(|row| row.seq >= copied_rows);
     let first = first.and_then(|row| row.note.clone());
     for note in first.into_iter().chain(describe_failure(earlier)) {
@@ -63,7 +67,7 @@ pub fn first_failure<R: ReadRows + ?Sized>(
 ) -> Result<Option<FirstFailure>, Fault> {
     let row = match run {
         AnyRun::Live(run) => first_note(rows, (&run.id, run.generation), &run.kept)?,
-        AnyRun::Final(run) => first_note(rows, (&run.id, run.generation), kept_by(run))?,
+        AnyRun::Final(run) => first_note(rows, (&run.id, run.generation), run.kept_operations())?,
     };
     Ok(row.and_then(|row| {
         // Stored texts never change their form.
@@ -75,10 +79,6 @@ pub fn first_failure<R: ReadRows + ?Sized>(
             restarted: row.at,
         })
     }))
-}
-
-fn kept_by(run: &FinishedRun) -> &[KeptOperations] {
-    run.restart.as_ref().map_or(&[], |data| &data.kept)
 }
 
 /// The row with the first of these notes in the journal of a run. All of them come before the operations that it has not

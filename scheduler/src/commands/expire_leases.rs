@@ -8,7 +8,10 @@ use crate::{
     commands::{
         attempt_outcome::{finish_attempt, work_under_fence},
         ending::store_or_finish,
-        lost_lease::{lose_driver_lease, lose_step_lease, record_lost_worker},
+        failed_attempts::{self, TIMED_OUT},
+        lost_lease::{
+            end_step_lease, lose_driver_lease, lose_step_lease, lose_undo_lease, record_lost_worker,
+        },
         undos::finish_undo_attempt,
     },
     effect::Effect,
@@ -158,9 +161,7 @@ fn end_session_leases<R: Rows>(
         // The leases on local steps have ended with the driver's lease.
         match work_under_fence(&run, operation, lease.fence) {
             Some(Work::Step(..)) => lose_step_lease(context, &mut run, operation, why)?,
-            Some(Work::Undo(..)) => {
-                finish_undo_attempt(context, &mut run, operation, &AttemptOutcome::Stopped);
-            }
+            Some(Work::Undo(..)) => lose_undo_lease(context, &mut run, operation, why)?,
             Some(Work::Run(_)) | None => {}
         }
     }
@@ -198,6 +199,7 @@ fn expire_attempt<R: Rows>(
         after: None,
         not_yet: false,
     };
+    let failure = failed_attempts::describe(context, &run, work, (TIMED_OUT, why))?;
     if context.level >= levels::THIRD {
         remember_failed_lease(&mut run, work);
     }
@@ -212,10 +214,11 @@ fn expire_attempt<R: Rows>(
                     context.deliver(&mut run, Delivery::outcomes(vec![(*operation, outcome)]));
                 }
             } else {
-                lose_step_lease(context, &mut run, *operation, why)?;
+                end_step_lease(context, &mut run, *operation, why)?;
             }
         }
     }
+    failed_attempts::store(context, &mut run, failure);
     emit_drive_advanced(context, &run);
     store_or_finish(context, run)?;
     Ok(Reply::Done)

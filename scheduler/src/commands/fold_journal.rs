@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::{
     apply_context::ApplyContext,
     bounds,
-    commands::{children::withdraw_next_children, signal, store_part},
+    commands::{children::withdraw_next_children, earlier_generation, signal, store_part},
     entry::Operation,
     ids::{PayloadId, Seq, Token},
     large_payload,
@@ -104,8 +104,8 @@ fn quarantine_idle_loop(run: &mut Run) {
     }
 }
 
-/// Deletes the large payloads to which no remaining row of this generation refers. Those that are not in `dropped` may
-/// belong to a signal that is still being sent.
+/// Deletes the large payloads to which no remaining row of this generation or of the kept earlier one refers. Those that
+/// are not in `dropped` may belong to a signal that is still being sent.
 pub fn delete_payloads<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &Run,
@@ -118,6 +118,9 @@ pub fn delete_payloads<R: Rows>(
     let input = context.input(&run.id, run.generation)?;
     let mut used = signal::large_payloads(context, run)?;
     used.extend(input.and_then(|input| PayloadId::parse(&input)));
+    if let Some(earlier) = earlier_generation::before(context, &run.id, run.generation)? {
+        used.extend(earlier.payloads);
+    }
     for seq in &run.folded.kept_rows {
         if let Some(row) = context.journal_row(&run.id, run.generation, *seq)? {
             used.extend(large_payload::referred_to_by(&row));

@@ -5,10 +5,12 @@ use crate::{
     commands::{
         attempt_outcome::{fail_step, hold_step},
         ending::close_withdrawn_step,
+        failed_attempts::{self, LOST},
         limit_queue::{check_limits_again, release_limits, schedule_unadmitted_step},
+        undos::finish_undo_attempt,
     },
     effect::Effect,
-    entry::Work,
+    entry::{AttemptOutcome, Work},
     ids::{OperationNo, ProcessId},
     journal::Delivery,
     levels,
@@ -33,6 +35,34 @@ pub fn lose_step_lease<R: Rows>(
     operation: OperationNo,
     why: &str,
 ) -> Result<(), Fault> {
+    let work = Work::Step(run.id.clone(), operation);
+    let failure = failed_attempts::describe(context, run, &work, (LOST, why))?;
+    end_step_lease(context, run, operation, why)?;
+    failed_attempts::store(context, run, failure);
+    Ok(())
+}
+
+/// Ends the lease on an undo that may have begun. Another worker executes it.
+pub fn lose_undo_lease<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    operation: OperationNo,
+    why: &str,
+) -> Result<(), Fault> {
+    let work = Work::Undo(run.id.clone(), operation);
+    let failure = failed_attempts::describe(context, run, &work, (LOST, why))?;
+    finish_undo_attempt(context, run, operation, &AttemptOutcome::Stopped);
+    failed_attempts::store(context, run, failure);
+    Ok(())
+}
+
+/// Works like `lose_step_lease`, but leaves it to the caller to store the failed attempt.
+pub fn end_step_lease<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    operation: OperationNo,
+    why: &str,
+) -> Result<(), Fault> {
     let failed = decide_lost_step(context, run, operation, why)?;
     if let Some(failed) = failed.filter(|_| !run.is_ending()) {
         context.deliver(run, Delivery::outcomes(vec![(operation, failed)]));
@@ -40,7 +70,7 @@ pub fn lose_step_lease<R: Rows>(
     Ok(())
 }
 
-/// Works like `lose_step_lease`, but returns the failure that the workflow sees, if the step is over.
+/// Works like `end_step_lease`, but returns the failure that the workflow sees, if the step is over.
 pub fn decide_lost_step<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,

@@ -4,6 +4,7 @@
 //! - `attempt_outcome`: what follows when an attempt ends, for example a retry;
 //! - `lost_lease`: what follows when a worker loses its lease;
 //! - `late_report`: which reports still count after that;
+//! - `failed_attempts`: which errors of its attempts a run keeps;
 //! - `limit_queue`: how steps wait for limits;
 //! - `maps`: how the items of maps begin and end;
 //! - `ending`: how a run undoes its steps and ends;
@@ -11,6 +12,7 @@
 //! - `completed_children`: how a child that has completed undoes its steps, because its parent fails;
 //! - `undos`: when the undos of steps begin, and what follows their attempts;
 //! - `fold_journal`: how a run drops its journal and continues;
+//! - `earlier_generation`: what stays of a run that is restarted;
 //! - `idempotency`: how repeated calls are recognized;
 //! - `run_status`: replies that contain the status of a run.
 
@@ -29,8 +31,10 @@ pub mod complete_step;
 pub mod completed_children;
 pub mod deploy;
 pub mod earlier_failures;
+pub mod earlier_generation;
 pub mod ending;
 pub mod expire_leases;
+pub mod failed_attempts;
 pub mod fire_due;
 pub mod fold_journal;
 pub mod grant_lease;

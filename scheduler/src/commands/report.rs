@@ -9,6 +9,7 @@ use crate::{
         advance::check::check_item,
         attempt_outcome::{finish_attempt, work_under_fence},
         ending::store_or_finish,
+        failed_attempts,
         late_report::{take_back_loss, work_of_lost_lease},
         store_part,
         undos::finish_undo_attempt,
@@ -53,15 +54,20 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Report) -> Re
             run.protocol = run.protocol.max(large_payload::PROTOCOL);
         }
     }
-    if is_late {
+    let failure = if is_late {
+        let failure = failed_attempts::reported_late(context, &mut run, &work, &result.outcome)?;
         take_back_loss(context, &mut run, &work)?;
-    }
+        failure
+    } else {
+        failed_attempts::reported(context, &run, &work, &result.outcome)?
+    };
     match work {
         Work::Undo(_, operation) => {
             finish_undo_attempt(context, &mut run, operation, &result.outcome);
         }
         Work::Step(..) | Work::Run(_) => finish_step(context, &mut run, result)?,
     }
+    failed_attempts::store(context, &mut run, failure);
     store_or_finish(context, run)?;
     Ok(Reply::Reported(Reported::Accepted))
 }

@@ -12,7 +12,7 @@ use crate::{
     apply_context::ApplyContext,
     commands::{
         answer_wait::register_token,
-        earlier_failures,
+        earlier_failures, earlier_generation, failed_attempts,
         idempotency::{CallIdentity, CallLookup},
         start::{delete_earlier_generation, version_for},
         store_part,
@@ -95,12 +95,14 @@ fn restart<R: Rows>(
     let last_copied = kept.as_ref().and_then(|kept| kept.journal.rows.last());
     let copied_rows = last_copied.map_or(Seq(0), |row| Seq(row.seq.0 + 1));
     if let Some(kept) = kept {
+        failed_attempts::copy_kept(context, &mut run, &earlier, &kept.journal)?;
         keep_steps(context, &mut run, &earlier, kept);
     }
     earlier_failures::note(context, &mut run, &earlier, copied_rows)?;
     store_part::require_protocol(&mut run, &input, context.level);
     let input_key = Key::Input(run.id.clone(), generation);
     context.put(input_key, Row::Bytes(input));
+    earlier_generation::replace(context, &run, &earlier, true)?;
     serial_queue::join(context, &mut run)?;
     Ok(run)
 }

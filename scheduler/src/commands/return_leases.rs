@@ -8,7 +8,10 @@ use crate::{
         attempt_outcome::work_under_fence,
         ending::store_or_finish,
         expire_leases::detach,
-        lost_lease::{local_step_leases, lose_driver_lease, lose_step_lease, return_unbegun_step},
+        lost_lease::{
+            local_step_leases, lose_driver_lease, lose_step_lease, lose_undo_lease,
+            return_unbegun_step,
+        },
         undos::finish_undo_attempt,
     },
     entry::{AttemptOutcome, ReturnLeases, Work},
@@ -117,9 +120,10 @@ fn return_step<R: Rows>(
     };
     let mut run = Arc::unwrap_or_clone(run);
     match work {
-        Work::Undo(_, operation) => {
+        Work::Undo(..) if is_unbegun(context, command) => {
             finish_undo_attempt(context, &mut run, operation, &AttemptOutcome::Stopped);
         }
+        Work::Undo(..) => lose_undo_lease(context, &mut run, operation, HANDED_BACK)?,
         Work::Step(..) if is_unbegun(context, command) && !has_lost_driver(&run, operation) => {
             return_unbegun_step(context, &mut run, operation)?;
         }

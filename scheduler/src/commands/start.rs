@@ -11,7 +11,7 @@ use crate::{
         answer_wait::delete_folded_tokens,
         change_run::delete::status_of_deleted,
         completed_children::refuse_if_undoable,
-        earlier_failures,
+        earlier_failures, earlier_generation,
         idempotency::{self, CallIdentity, CallLookup},
         signal, store_part,
     },
@@ -195,11 +195,7 @@ fn start_or_attach_to<R: Rows>(
     if let Some(earlier) = &earlier {
         delete_earlier_generation(context, earlier)?;
     }
-    // A start that corrects an input is no restart, and its id has to stay free for the next correction.
-    let restarted = earlier.filter(|run| {
-        run.journal_rows.0 > 1 || is_same_input(command, (run.digest, run.value_digest))
-    });
-    start_run(context, command, generation, &version, restarted.as_deref())?;
+    start_run(context, command, generation, &version, earlier.as_deref())?;
     Ok(Reply::Started {
         generation,
         version: version.version,
@@ -346,7 +342,7 @@ fn reply_for_finished_run(
 }
 
 /// Deletes what the new generation must not inherit. The journal and the input stay until the new
-/// generation has ended, too.
+/// generation has ended, too, or longer if `earlier_generation::replace` keeps them.
 pub fn delete_earlier_generation<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &FinishedRun,
@@ -368,7 +364,7 @@ fn start_run<R: Rows>(
     command: &Start,
     generation: Generation,
     version: &VersionRow,
-    restarted: Option<&FinishedRun>,
+    earlier: Option<&FinishedRun>,
 ) -> Result<(), Fault> {
     let now = context.now;
     let starts_at = command.at.filter(|at| *at > now);
@@ -389,7 +385,10 @@ fn start_run<R: Rows>(
     if context.level >= levels::SECOND {
         run.add_warnings(&command.warnings);
     }
-    if let Some(earlier) = restarted {
+    let has_same_input = earlier
+        .is_some_and(|earlier| is_same_input(command, (earlier.digest, earlier.value_digest)));
+    // A start that corrects an input is no restart, and its id has to stay free for the next correction.
+    if let Some(earlier) = earlier.filter(|earlier| earlier.journal_rows.0 > 1 || has_same_input) {
         earlier_failures::note(context, &mut run, earlier, Seq(0))?;
     }
     let input = Key::Input(command.run.clone(), generation);
@@ -400,6 +399,10 @@ fn start_run<R: Rows>(
         let (key, record) = idempotency::signal_record(context.level, &signal);
         context.put(key, record);
         signal::buffer(context, &mut run, &signal);
+    }
+    if let Some(earlier) = earlier {
+        let is_restart = earlier_generation::is_tried_again(&run, earlier, has_same_input);
+        earlier_generation::replace(context, &run, earlier, is_restart)?;
     }
     if run.is_live() {
         serial_queue::join(context, &mut run)?;

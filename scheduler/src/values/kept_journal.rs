@@ -80,6 +80,16 @@ impl KeptJournal {
         operation < self.first && !self.lost.contains(&operation)
     }
 
+    /// The operations and the items of maps whose outcomes are kept, so that they are not executed again.
+    pub fn operations_with_outcome(&self) -> BTreeSet<OperationNo> {
+        let items = self.rows.iter().flat_map(|row| &row.items);
+        let items = items.chain(&self.late_items);
+        let outcomes = self.rows.iter().flat_map(|row| &row.outcomes);
+        let outcomes = outcomes.chain(&self.late_results);
+        let outcomes = outcomes.chain(items.flat_map(|items| &items.outcomes));
+        outcomes.map(|(operation, _)| *operation).collect()
+    }
+
     pub fn add(&mut self, row: &JournalRow) {
         if row.seq > self.last_row {
             return self.add_late_results(row);

@@ -6,6 +6,7 @@ pub mod audit;
 pub mod child;
 pub mod cluster_call;
 pub mod ended_operations;
+pub mod failed_attempt;
 pub mod kept_journal;
 pub mod limit;
 pub mod map;

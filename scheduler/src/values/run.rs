@@ -40,7 +40,9 @@ use crate::{
 };
 
 pub use calls::{Call, CallNumbers, NumberedCall};
-pub use finished_run::{FinishedRun, KeptOperations, KeySource, RestartData, UnansweredStep};
+pub use finished_run::{
+    EarlierGeneration, FinishedRun, KeptOperations, KeySource, RestartData, UnansweredStep,
+};
 pub use folded_journal::FoldedJournal;
 pub use partition::PartitionRow;
 pub use session::Session;
@@ -121,6 +123,8 @@ pub struct Run {
     pub kept: Vec<KeptOperations>,
     /// Steps of earlier generations that keep their idempotency keys.
     pub unanswered: Vec<UnansweredStep>,
+    /// How many numbers this generation has used for `Key::FailedAttempt`.
+    pub failure_rows: u32,
     /// Set for a child.
     pub parent_run: Option<ParentRun>,
     /// The number of attached children that have not ended. An index has their ids
@@ -338,6 +342,7 @@ impl Run {
             parent: None,
             protocol: Protocol::FIRST,
             withdraws_dropped: false,
+            failure_rows: 0,
             kept: Vec::new(),
             unanswered: Vec::new(),
             parent_run: None,

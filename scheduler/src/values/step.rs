@@ -65,6 +65,8 @@ pub struct Attempts {
     pub saved: Option<SavedValue>,
     /// The last lease, if it was lost and there was no other since.
     pub lost: Option<LostLease>,
+    /// The numbers of the rows that have the newest failed attempts, the oldest first (`Key::FailedAttempt`).
+    pub failure_rows: Vec<u32>,
 }
 
 /// A lease that has ended without a report. Its worker may only have been silent for a while, so a late report counts
@@ -99,6 +101,7 @@ impl Attempts {
             progress: None,
             saved: None,
             lost: None,
+            failure_rows: Vec::new(),
         }
     }
 

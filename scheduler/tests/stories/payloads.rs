@@ -6,7 +6,7 @@ use holdfast_scheduler::{bounds, commands::store_part, large_payload, levels, re
 use super::{restarts::restart, *};
 
 /// Sends a command as nodes do: after the parts of its large payloads.
-fn send(story: &mut Story, mut command: ClientCommand) -> Reply {
+pub fn send(story: &mut Story, mut command: ClientCommand) -> Reply {
     store_parts(story, &mut command);
     story.send(command)
 }
@@ -41,7 +41,7 @@ fn store_parts(story: &mut Story, command: &mut ClientCommand) {
 }
 
 /// A payload that needs two parts.
-fn large(digit: &str) -> Bytes {
+pub fn large(digit: &str) -> Bytes {
     bytes(&digit.repeat(600_000))
 }
 
@@ -55,7 +55,7 @@ fn large_signal(run: &RunId, id: &str, digit: &str) -> ClientCommand {
 }
 
 /// Deletes the data of runs that have ended.
-fn collect(story: &mut Story) {
+pub fn collect(story: &mut Story) {
     let now = story.wait(10).now;
     collect_ended_before(story, now);
 }
@@ -76,7 +76,7 @@ fn large_result(driver: &Driver, operation: u32) -> StepResult {
 }
 
 /// The payload to which a row of this run refers.
-fn whole(story: &Story, id: &RunId, reference: &Bytes) -> Bytes {
+pub fn whole(story: &Story, id: &RunId, reference: &Bytes) -> Bytes {
     assert!(reference.len() < 100, "a row has no large payload itself");
     let mut payload = reference.clone();
     large_payload::restore(&story.rows, id, &mut payload).unwrap();
@@ -95,7 +95,7 @@ fn received(story: &Story, id: &RunId) -> Vec<Bytes> {
 }
 
 /// The number of rows that large payloads take.
-fn count_rows(story: &Story) -> usize {
+pub fn count_rows(story: &Story) -> usize {
     let keys = story.rows.iter().map(|(key, _)| key);
     keys.filter(|key| matches!(key, Key::LargePayload(..) | Key::Part(..)))
         .count()
@@ -578,7 +578,8 @@ fn people_give_large_answers_and_state_large_outputs() {
 
 #[test]
 fn a_large_answer_is_not_found_any_more_after_a_later_generation_has_folded_its_journal() {
-    let mut story = Story::new();
+    // From the next level on, a restart keeps the earlier generation with its payloads.
+    let mut story = Story::with_level(levels::SECOND);
     let worker = story.worker_with_protocol(large_payload::PROTOCOL, "w1", &[("order", 1)]);
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);

@@ -1,6 +1,6 @@
 //! `holdfast run show`: prints the details of a run, and its journal if requested.
 
-use std::iter;
+use std::{iter, num::NonZeroU32};
 
 use holdfast::{Attribute, Client, Status, wire};
 use holdfast_proto::resources::{journal::JournalRow, runs::Run};
@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::{children, journal};
 use crate::{
-    commands::run_id::AnyRun,
+    commands::run_id::{AnyRun, Generation},
     json,
     output::{self, Failure, Format, escaped, one_line, shell_operand, shell_word},
     terminal, time, words,
@@ -28,6 +28,11 @@ pub struct Include {
     /// Include inputs and outputs
     #[arg(long)]
     payloads: bool,
+    /// Include only the newest rows of the journal
+    #[arg(long, value_name = "ROWS")]
+    tail: Option<NonZeroU32>,
+    #[command(flatten)]
+    generation: Generation,
 }
 
 #[derive(Serialize)]
@@ -44,24 +49,34 @@ pub(crate) async fn show(
     format: Format,
     include: &Include,
 ) -> Result<(), Failure> {
-    let description = match format {
-        _ if include.payloads => run.describe_with_input().await?,
-        Format::Json | Format::Jsonl => run.describe().await?,
+    let history = include.generation.of(run);
+    let options = wire::GetRequest {
+        input: include.payloads,
         // A large output would fill the terminal.
-        Format::Table | Format::Id => run.describe_without_large().await?,
+        without_large: !include.payloads && matches!(format, Format::Table | Format::Id),
+        ..Default::default()
     };
-    let rows = if include.journal {
-        run.journal(include.payloads).await?
+    let description = history.describe(options).await?;
+    let has_journal = include.journal || include.tail.is_some();
+    let rows = if has_journal {
+        let tail = include.tail.map_or(u32::MAX, NonZeroU32::get);
+        let from = description.journal_rows.saturating_sub(tail);
+        history.journal_from(from, include.payloads).await?
     } else {
         Vec::new()
     };
     if format == Format::Table {
         let lines = lines(&description, include.payloads);
         lines.iter().for_each(output::print);
-        let children = children::lines(client, run.id()).await?;
-        if !children.is_empty() {
-            output::print("children");
-            children.iter().for_each(output::print);
+        let generation = include.generation.number;
+        history_lines(run.id(), &description, generation).for_each(output::print);
+        // The children are those of the ID, and not of a generation.
+        if generation.is_none() {
+            let children = children::lines(client, run.id()).await?;
+            if !children.is_empty() {
+                output::print("children");
+                children.iter().for_each(output::print);
+            }
         }
         journal::lines(&rows).iter().for_each(output::print);
         return Ok(());
@@ -69,7 +84,7 @@ pub(crate) async fn show(
     let rows = rows.into_iter().map(JournalRow::from);
     let value = RunWithJournal {
         run: description.into(),
-        journal: include.journal.then(|| rows.collect()),
+        journal: has_journal.then(|| rows.collect()),
     };
     output::print_item(format, run.id(), &json::Sorted(value));
     Ok(())
@@ -139,6 +154,25 @@ fn lines(run: &wire::RunDescription, payloads: bool) -> Vec<String> {
         lines.push(cut);
     }
     lines
+}
+
+/// The commands that show more of what has happened. `generation` is the one that was requested.
+fn history_lines(
+    id: &str,
+    run: &wire::RunDescription,
+    generation: Option<NonZeroU32>,
+) -> impl Iterator<Item = String> {
+    let (id, earlier) = (shell_operand(id), run.earlier_generation);
+    let flag = generation.map_or(String::new(), |number| format!(" --generation {number}"));
+    let attempts = run.has_failed_attempts.then(|| {
+        format!("attempts  `holdfast step attempts{flag} {id}` lists those that have failed")
+    });
+    let restart = (earlier > 0).then(|| {
+        format!(
+            "restarted  `holdfast run show --generation {earlier} {id}` shows the run before that"
+        )
+    });
+    attempts.into_iter().chain(restart)
 }
 
 /// The commands that continue a paused or quarantined run.

@@ -14,13 +14,14 @@ use holdfast_scheduler::{
         audit::AuditRecord,
         child::{ChildrenToEnd, ParentRun},
         cluster_call::{ClusterCall, ClusterPart, Day, FirstReply},
+        failed_attempt::{AttemptKind, FailedAttempt},
         limit::{Limit, Scope},
         map::Map,
         run::{
-            Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, DriverLease, FinishedRun,
-            FoldedJournal, KeptOperations, KeySource, LastAdvance, Mode, NumberedCall, OpenKind,
-            OpenOperation, PartitionRow, Question, Ramp, RestartData, ResumeState, Run, Session,
-            UnansweredStep, VersionRow, Workflow,
+            Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, DriverLease,
+            EarlierGeneration, FinishedRun, FoldedJournal, KeptOperations, KeySource, LastAdvance,
+            Mode, NumberedCall, OpenKind, OpenOperation, PartitionRow, Question, Ramp, RestartData,
+            ResumeState, Run, Session, UnansweredStep, VersionRow, Workflow,
         },
         run_order::SerialPlace,
         step::{
@@ -33,6 +34,7 @@ use super::super::rows;
 use super::Choices;
 
 impl Choices {
+    #[expect(clippy::too_many_lines, reason = "one arm per kind")]
     pub fn key(&mut self) -> Key {
         let (key, _) = self.one_of(&rows());
         let newest = |choices: &mut Self| NewestFirst::from_number(choices.n64());
@@ -100,6 +102,10 @@ impl Choices {
             }
             Key::CallNumbers(_) => Key::CallNumbers(self.run_id()),
             Key::NumberedCall(..) => Key::NumberedCall(self.run_id(), self.n32()),
+            Key::FailedAttempt(..) => {
+                Key::FailedAttempt(self.run_id(), Generation(self.n32()), self.n32())
+            }
+            Key::EarlierGeneration(_) => Key::EarlierGeneration(self.run_id()),
         }
     }
 
@@ -144,35 +150,22 @@ impl Choices {
             }),
             Key::Run(_) => Row::Run(Arc::new(self.run())),
             Key::UndoableChild(..) => Row::UndoableChild(Arc::new(self.run())),
-            Key::Finished(_) => Row::Finished(Arc::new(FinishedRun {
-                id: self.run_id(),
-                generation: Generation(self.n32()),
-                workflow: self.name(),
-                version: Version(self.n32()),
-                digest: Digest(self.n64()),
-                value_digest: self.maybe(|choices| Digest(choices.n64())),
+            Key::Finished(_) => Row::Finished(Arc::new(self.finished())),
+            Key::EarlierGeneration(_) => Row::EarlierGeneration(EarlierGeneration {
+                run: Arc::new(self.finished()),
+                payloads: self.list(Self::payload_id),
+            }),
+            Key::FailedAttempt(..) => Row::FailedAttempt(Arc::new(FailedAttempt {
+                operation: self.operation_no(),
+                kind: self.one_of(&[AttemptKind::Step, AttemptKind::Probe, AttemptKind::Undo]),
+                name: self.name(),
+                number: self.n32(),
                 started: self.time(),
-                timeout: self.maybe(Self::span),
                 ended: self.time(),
-                jumped: self.span(),
-                end: self.end(),
-                journal_rows: Seq(self.n32()),
-                last_advance: self.maybe(Self::last),
-                reports: self.list(Self::fence),
-                answers: self.list(Self::answer),
-                attributes: self.attributes(),
-                warnings: self.list(Self::warning),
-                parent: self.maybe(Self::parent),
-                parent_run: self.maybe(Self::parent_run),
-                restart: self.maybe(|choices| RestartData {
-                    undos: choices.list(Self::pending_undo),
-                    kept: choices.list(Self::kept_operations),
-                    unanswered: choices.list(Self::unanswered_step),
-                    protocol: Protocol(choices.n32()),
-                }),
-                kept_for_parent: self.flag(),
-                forgotten: self.flag(),
-                order: self.order(),
+                wait: self.maybe(Self::span),
+                worker: self.maybe(Self::name),
+                code: self.text(),
+                message: self.text(),
             })),
             Key::Input(..) | Key::View(..) | Key::Setting(_) | Key::Part(..) => {
                 Row::Bytes(self.bytes())
@@ -357,6 +350,7 @@ impl Choices {
             parent: self.maybe(Self::parent),
             protocol: Protocol(self.n32()),
             withdraws_dropped: self.flag(),
+            failure_rows: self.n32(),
             kept: self.list(Self::kept_operations),
             unanswered: self.list(Self::unanswered_step),
             parent_run: self.maybe(Self::parent_run),
@@ -545,6 +539,40 @@ impl Choices {
         OpenOperation { key, kind }
     }
 
+    fn finished(&mut self) -> FinishedRun {
+        FinishedRun {
+            id: self.run_id(),
+            generation: Generation(self.n32()),
+            workflow: self.name(),
+            version: Version(self.n32()),
+            digest: Digest(self.n64()),
+            value_digest: self.maybe(|choices| Digest(choices.n64())),
+            started: self.time(),
+            timeout: self.maybe(Self::span),
+            ended: self.time(),
+            jumped: self.span(),
+            end: self.end(),
+            journal_rows: Seq(self.n32()),
+            last_advance: self.maybe(Self::last),
+            reports: self.list(Self::fence),
+            answers: self.list(Self::answer),
+            attributes: self.attributes(),
+            warnings: self.list(Self::warning),
+            parent: self.maybe(Self::parent),
+            parent_run: self.maybe(Self::parent_run),
+            restart: self.maybe(|choices| RestartData {
+                undos: choices.list(Self::pending_undo),
+                kept: choices.list(Self::kept_operations),
+                unanswered: choices.list(Self::unanswered_step),
+                protocol: Protocol(choices.n32()),
+            }),
+            kept_for_parent: self.flag(),
+            forgotten: self.flag(),
+            order: self.order(),
+            failure_rows: self.n32(),
+        }
+    }
+
     fn attempts(&mut self) -> Attempts {
         Attempts {
             state: match self.below(5) {
@@ -568,6 +596,7 @@ impl Choices {
             failures: self.n32(),
             spent: self.span(),
             last_error: self.text(),
+            failure_rows: self.list(Self::n32),
             progress: self.maybe(Self::bytes),
             saved: self.maybe(|choices| SavedValue {
                 value: choices.bytes(),

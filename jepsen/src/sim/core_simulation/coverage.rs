@@ -90,6 +90,7 @@ milestones! {
     ChildWaits "a child run whose workflow is unknown", VersionChosen "a version for a child run that has waited",
 
     Audited "a command with its requester", NewGeneration "a new generation",
+    EarlierReplaced "an earlier generation replaced", FailureStored "a failed attempt stored",
     StepsKept "a new generation that keeps steps", VersionRetired "a version retired",
     RepeatedCommand "a repeated command",
     OldFence "a command with an old fence", InjectedPanic "a panic in the middle of a command",
@@ -353,6 +354,8 @@ impl Coverage {
             {
                 self.reach(Milestone::VersionChosen);
             }
+            (Some(_), Some(Row::EarlierGeneration(_))) => self.reach(Milestone::EarlierReplaced),
+            (None, Some(Row::FailedAttempt(_))) => self.reach(Milestone::FailureStored),
             // A completed child that is open again is rare.
             (None, Some(Row::Run(run))) if run.parent_run.is_some() && !run.is_ending() => {
                 self.reach(Milestone::ChildStarted);

@@ -1,54 +1,112 @@
-//! Reads the journal of a run for clients, in pages.
+//! Reads the journal of a run for clients, in pages, and its failed attempts.
 
-use tonic::Status;
+use tonic::{Request, Response, Status};
 
-use holdfast_codec::wire::{self, large};
+use holdfast_codec::wire::{
+    self,
+    history::{self, JournalPart},
+    large,
+};
 use holdfast_proto::v1;
+use holdfast_raft::Freshness;
 use holdfast_scheduler::{
-    ids::{RunId, Seq},
+    ids::RunId,
     rows::{Fault, ReadRows},
-    views::{self, AnyRun},
+    views::AnyRun,
 };
 
-use crate::api::memory::Memory;
+use super::RunsApi;
+use crate::api::{access::Caller, memory::Memory, requested_freshness, run_id, status};
 
-/// Journal rows in one reply.
-const ROWS_MAX: usize = 1_000;
 /// With payloads, the rows of one reply have to fit into a message of 4 MiB. A single row may have large payloads.
 const BYTES_MAX: usize = 2 * 1024 * 1024;
 
-pub(super) struct Page {
-    pub(super) group: u32,
-    pub(super) from: Seq,
-    pub(super) has_payloads: bool,
-    pub(super) memory: Memory,
+impl RunsApi {
+    pub(super) async fn journal(
+        &self,
+        request: Request<v1::JournalRequest>,
+    ) -> Result<Response<v1::JournalReply>, Status> {
+        let freshness = freshness_of(&request, request.get_ref().stale);
+        let request = request.into_inner();
+        let id = run_id(&request.run_id)?;
+        let partition = self.0.partition_of(&id)?;
+        let page = Page {
+            group: partition.number,
+            part: JournalPart::new(&request).map_err(status::bad_request)?,
+            has_payloads: request.payloads && Caller::current().sees_payloads(),
+            memory: Memory::current(),
+        };
+        let run_id = id.clone();
+        let read = self.read_generation(
+            &partition,
+            (&id, request.generation),
+            freshness,
+            move |rows, run| page.read(rows, &run_id, run),
+        );
+        let (reply, position) = read.await?;
+        let mut reply = v1::JournalReply {
+            position: Some(position),
+            ..reply?
+        };
+        Caller::current().hide_quotes(&mut reply.rows);
+        Ok(Response::new(reply))
+    }
+
+    pub(super) async fn list_attempts(
+        &self,
+        request: Request<v1::ListAttemptsRequest>,
+    ) -> Result<Response<v1::ListAttemptsReply>, Status> {
+        let freshness = freshness_of(&request, request.get_ref().stale);
+        let request = request.into_inner();
+        let (id, entry) = (run_id(&request.run_id)?, request.entry);
+        let partition = self.0.partition_of(&id)?;
+        let read = self.read_generation(
+            &partition,
+            (&id, request.generation),
+            freshness,
+            move |rows, run| history::attempts(rows, run, entry),
+        );
+        let (mut attempts, position) = read.await?;
+        Caller::current().hide_quotes(&mut attempts);
+        let position = Some(position);
+        Ok(Response::new(v1::ListAttemptsReply { position, attempts }))
+    }
+}
+
+fn freshness_of<M>(request: &Request<M>, stale: bool) -> Freshness {
+    if stale {
+        Freshness::Stale
+    } else {
+        requested_freshness(request)
+    }
+}
+
+struct Page {
+    group: u32,
+    part: JournalPart,
+    has_payloads: bool,
+    memory: Memory,
 }
 
 impl Page {
-    pub(super) fn read<R: ReadRows + ?Sized>(
+    fn read<R: ReadRows + ?Sized>(
         &self,
         rows: &R,
         id: &RunId,
         run: &AnyRun,
     ) -> Result<Result<v1::JournalReply, Status>, Fault> {
-        let from = self.from.max(run.first_row());
-        let journal = views::journal(rows, id, run.generation(), from, ROWS_MAX)?;
-        let (mut reply, mut bytes) = (v1::JournalReply::default(), 0);
-        for row in &journal {
-            let mut encoded = wire::journal_row_for_users(self.group, row, self.has_payloads);
-            bytes += large::restored_size(&encoded);
-            if bytes > BYTES_MAX && !reply.rows.is_empty() {
-                reply.next_seq = row.seq.0;
-                return Ok(Ok(reply));
-            }
-            if let Err(refusal) = self.memory.reserve(large::missing_in_row(&encoded)) {
+        let mut bytes = 0;
+        let mut reply = self.part.read(rows, id, run, |row| {
+            let row = wire::journal_row_for_users(self.group, row, self.has_payloads);
+            let is_first = bytes == 0;
+            bytes += large::restored_size(&row);
+            (is_first || bytes <= BYTES_MAX).then_some(row)
+        })?;
+        for row in &mut reply.rows {
+            if let Err(refusal) = self.memory.reserve(large::missing_in_row(row)) {
                 return Ok(Err(refusal));
             }
-            large::restore_row(rows, id, &mut encoded)?;
-            reply.rows.push(encoded);
-        }
-        if journal.len() == ROWS_MAX {
-            reply.next_seq = journal.last().map_or(0, |row| row.seq.0 + 1);
+            large::restore_row(rows, id, row)?;
         }
         Ok(Ok(reply))
     }

@@ -2,8 +2,8 @@
 
 use tonic::Status;
 
-use holdfast_codec::wire::{self, large};
-use holdfast_proto::v1;
+use holdfast_codec::wire::{self, history, large};
+use holdfast_proto::{codes, v1};
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
     audit_log,
@@ -33,9 +33,21 @@ impl RunsApi {
         freshness: Freshness,
         read: impl FnOnce(&SnapshotRows<'_, '_>, &AnyRun) -> Result<T, Fault> + Send + 'static,
     ) -> Result<(T, v1::Position), Status> {
+        self.read_generation(partition, (id, 0), freshness, read)
+            .await
+    }
+
+    /// Works like `read_run`, for the generation that a request names. 0 is the current one.
+    pub(super) async fn read_generation<T: Send + 'static>(
+        &self,
+        partition: &Partition,
+        (id, generation): (&RunId, u32),
+        freshness: Freshness,
+        read: impl FnOnce(&SnapshotRows<'_, '_>, &AnyRun) -> Result<T, Fault> + Send + 'static,
+    ) -> Result<(T, v1::Position), Status> {
         let (run_id, caller) = (id.clone(), Caller::current());
         let read = self.0.read(partition, freshness, move |rows| {
-            with_run(rows, &run_id, &caller, read)
+            with_run(rows, (&run_id, generation), &caller, read)
         });
         let (found, position) = read.await?;
         let found = found.map_err(|missing| missing.into_status(id))?;
@@ -66,8 +78,12 @@ impl RunsApi {
         let partition = self.0.partition_of(&id)?;
         let freshness = freshness(partition.number, request.stale, request.at_least);
         let (run_id, memory) = (id.clone(), memory_for_payloads());
-        let read = self.read_run(&partition, &id, freshness, move |rows, run| {
-            let changes = audit_log::of_run(rows, &run_id, CHANGES_MAX)?;
+        let generation = (&id, request.generation);
+        let read = self.read_generation(&partition, generation, freshness, move |rows, run| {
+            let mut changes = audit_log::of_run(rows, &run_id, CHANGES_MAX)?;
+            if request.generation > 0 && !is_current(rows, &run_id, run)? {
+                changes.clear(); // they are recorded for the ID, and not for a generation
+            }
             let run = describe_whole(rows, &run_id, run, &request, memory.as_ref())?;
             Ok((run, changes))
         });
@@ -88,7 +104,7 @@ impl RunsApi {
     ) -> Result<v1::GetReply, Status> {
         let caller = Caller::current();
         let (found, index) = partition.replica.look(|rows| {
-            let found = with_run(&SnapshotRows(rows), id, &caller, describe::run);
+            let found = with_run(&SnapshotRows(rows), (id, 0), &caller, describe::run);
             (found, rows.applied())
         });
         let found = found.map_err(|fault| status::fault(&fault))?;
@@ -120,6 +136,11 @@ impl RunsApi {
             wire::status_to_wire(run.status())
         }))
     }
+}
+
+fn is_current(rows: &SnapshotRows<'_, '_>, id: &RunId, run: &AnyRun) -> Result<bool, Fault> {
+    let current = views::run(rows, id)?;
+    Ok(current.is_some_and(|current| current.generation() == run.generation()))
 }
 
 /// The time that durations are computed with:
@@ -177,6 +198,8 @@ enum Missing {
     Refused(Status),
     /// The run ended with this status, and its retention period has passed.
     Forgotten(RunStatus),
+    /// The requested generation is not kept. The text says which ones are.
+    Generation(String),
 }
 
 impl Missing {
@@ -185,6 +208,7 @@ impl Missing {
             Self::Unknown => describe::no_such_run(id),
             Self::Refused(refusal) => refusal,
             Self::Forgotten(status) => status::forgotten(id, status),
+            Self::Generation(why) => status::with_code(codes::NOT_FOUND, why),
         }
     }
 }
@@ -192,7 +216,7 @@ impl Missing {
 /// Reads something about a run, if more than its status is left.
 fn with_run<R: ReadRows + ?Sized, T>(
     rows: &R,
-    id: &RunId,
+    (id, generation): (&RunId, u32),
     caller: &Caller,
     read: impl FnOnce(&R, &AnyRun) -> Result<T, Fault>,
 ) -> Result<Result<T, Missing>, Fault> {
@@ -204,6 +228,10 @@ fn with_run<R: ReadRows + ?Sized, T>(
     }
     match run {
         AnyRun::Final(run) if run.forgotten => Ok(Err(Missing::Forgotten(run.end.status()))),
-        run => read(rows, &run).map(Ok),
+        // A generation is only kept if it has the workflow of the current one, so the key may read it as well.
+        run => match history::generation(rows, id, run, generation)? {
+            Ok(run) => read(rows, &run).map(Ok),
+            Err(why) => Ok(Err(Missing::Generation(why))),
+        },
     }
 }

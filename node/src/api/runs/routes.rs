@@ -8,7 +8,7 @@ mod start_request;
 mod steps;
 mod views;
 
-use std::{fmt::Write as _, sync::Arc};
+use std::{fmt::Write as _, num::NonZeroU32, sync::Arc};
 
 use axum::{
     extract::State,
@@ -291,6 +291,9 @@ struct GetParams {
     /// Leave out the output. Its size is still there.
     #[serde(default)]
     without_output: bool,
+    /// The current generation, which is the default, or the `earlier_generation` of the run.
+    #[param(value_type = Option<u32>, minimum = 1)]
+    generation: Option<NonZeroU32>,
     /// Return the data of this node, even if it may be out of date.
     #[serde(default)]
     stale: bool,
@@ -313,6 +316,7 @@ async fn get(
         input: params.input,
         without_large: params.without_large,
         without_output: params.without_output,
+        generation: params.generation.map_or(0, NonZeroU32::get),
     };
     let reply = http.runs.get(tonic::Request::new(message)).await?;
     Ok(run_response(reply.into_inner()))

@@ -125,6 +125,10 @@ async fn a_viewer_sees_no_part_of_a_payload_that_an_error_quotes() {
     let explain = v1::ExplainRequest {
         run_id: run_id.clone(),
     };
+    let attempts = v1::ListAttemptsRequest {
+        run_id: run_id.clone(),
+        ..v1::ListAttemptsRequest::default()
+    };
     let journal = v1::JournalRequest {
         run_id,
         ..v1::JournalRequest::default()
@@ -139,6 +143,10 @@ async fn a_viewer_sees_no_part_of_a_payload_that_an_error_quotes() {
             format!("{:?}", runs.explain(with_key(key, explain.clone())).await),
             format!("{:?}", runs.get(with_key(key, get("order-1"))).await),
             format!("{:?}", runs.journal(with_key(key, journal.clone())).await),
+            format!(
+                "{:?}",
+                runs.list_attempts(with_key(key, attempts.clone())).await
+            ),
             format!("{:?}", runs.list_steps(with_key(key, steps.clone())).await),
             format!(
                 "{:?}",

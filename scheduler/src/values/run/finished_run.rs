@@ -1,10 +1,12 @@
 //! `FinishedRun`: what is kept of a run that has ended, and what a restart of it needs.
 
+use std::sync::Arc;
+
 use super::{Answer, LastAdvance};
 use crate::{
     ids::{
-        Digest, Fence, Generation, Name, OperationNo, ParentSpan, Protocol, RunId, Seq, StepKey,
-        Version,
+        Digest, Fence, Generation, Name, OperationNo, ParentSpan, PayloadId, Protocol, RunId, Seq,
+        StepKey, Version,
     },
     reply::End,
     rows::RetentionClass,
@@ -33,6 +35,7 @@ pub struct FinishedRun {
     pub end: End,
     /// The number of rows in the journal.
     pub journal_rows: Seq,
+    pub failure_rows: u32,
     pub last_advance: Option<LastAdvance>,
     pub reports: Vec<Fence>,
     pub answers: Vec<Answer>,
@@ -55,6 +58,16 @@ impl FinishedRun {
         Timestamp(self.ended.0.saturating_sub(self.jumped.0))
     }
 
+    /// What a restart had kept from earlier generations. Empty if the journal has been folded since.
+    pub fn kept_operations(&self) -> &[KeptOperations] {
+        self.restart.as_ref().map_or(&[], |data| &data.kept)
+    }
+
+    /// The generation that has executed an operation.
+    pub fn generation_of(&self, operation: OperationNo) -> Generation {
+        generation_of(self.generation, self.kept_operations(), operation)
+    }
+
     pub fn retention_class(&self) -> RetentionClass {
         match &self.end {
             _ if self.forgotten => RetentionClass::Id,
@@ -65,6 +78,15 @@ impl FinishedRun {
             }
         }
     }
+}
+
+/// The generation that the last restart of a run has replaced. Its input, its journal and its failed attempts stay under
+/// their keys.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct EarlierGeneration {
+    pub run: Arc<FinishedRun>,
+    /// The large payloads that its rows refer to.
+    pub payloads: Vec<PayloadId>,
 }
 
 /// What a restart needs that keeps steps of a finished run.

@@ -1,0 +1,269 @@
+//! Keeps the errors of the newest failed attempts with their run, in rows that only a failure writes.
+//!
+//! A generation numbers these rows, and each step knows its own numbers. So no command searches for rows. A step that has
+//! enough of them overwrites its oldest one, and each new number beyond the maximum of a run deletes the smallest one.
+
+use std::sync::Arc;
+
+use crate::{
+    apply_context::ApplyContext,
+    bounds::{FAILED_ATTEMPTS_PER_RUN_MAX, FAILED_ATTEMPTS_PER_STEP_MAX, NAME_BYTES_MAX},
+    entry::{AttemptOutcome, Work},
+    ids::{Generation, RunId},
+    levels,
+    rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
+    time::Millis,
+    values::{
+        failed_attempt::{AttemptKind, FailedAttempt},
+        kept_journal::KeptJournal,
+        run::{FinishedRun, Run},
+        step::{AttemptState, Phase, truncated, truncated_to},
+    },
+    views::AnyRun,
+};
+
+/// The code of an attempt whose lease has ended without a result.
+pub const LOST: &str = "LOST";
+/// The code of an attempt that has exceeded its timeout, or has sent no heartbeat in time.
+pub const TIMED_OUT: &str = "TIMED_OUT";
+
+/// A failed attempt whose consequences are not decided yet. The step may be gone afterwards, so this has everything
+/// that `store` needs of it.
+pub struct Failure {
+    work: Work,
+    attempt: FailedAttempt,
+    /// As in `Attempts`.
+    rows: Vec<u32>,
+}
+
+/// The code and the message of a reported outcome, if it is a failure.
+fn error_of(outcome: &AttemptOutcome) -> Option<(&str, &str)> {
+    match outcome {
+        AttemptOutcome::Done(_)
+        | AttemptOutcome::Absent
+        | AttemptOutcome::Retryable { not_yet: true, .. } => None,
+        AttemptOutcome::Retryable { message, .. } => Some(("RETRYABLE", message)),
+        AttemptOutcome::Terminal { code, message } => Some((code, message)),
+        AttemptOutcome::Throttled { message, .. } => Some(("THROTTLED", message)),
+        AttemptOutcome::Panicked(message) => Some(("PANICKED", message)),
+        AttemptOutcome::Unsure(message) => Some(("UNSURE", message)),
+        AttemptOutcome::Stopped => Some((LOST, "its attempt was stopped")),
+    }
+}
+
+/// The delay that a limit will cause, which the state of the step does not show.
+fn throttled_for(outcome: &AttemptOutcome) -> Option<Millis> {
+    match outcome {
+        AttemptOutcome::Throttled { after, .. } => Some(*after),
+        _ => None,
+    }
+}
+
+/// Describes the attempt under the live lease, if the outcome that its worker reports is a failure.
+pub fn reported<R: Rows>(
+    context: &ApplyContext<'_, R>,
+    run: &Run,
+    work: &Work,
+    outcome: &AttemptOutcome,
+) -> Result<Option<Failure>, Fault> {
+    let Some(error) = error_of(outcome) else {
+        return Ok(None);
+    };
+    let mut failure = describe(context, run, work, error)?;
+    if let Some(failure) = &mut failure {
+        failure.attempt.wait = throttled_for(outcome);
+    }
+    Ok(failure)
+}
+
+/// Describes the attempt under the live lease, which ends with this code and message. A step that was asked to stop has
+/// not failed by stopping.
+pub fn describe<R: Rows>(
+    context: &ApplyContext<'_, R>,
+    run: &Run,
+    work: &Work,
+    (code, message): (&str, &str),
+) -> Result<Option<Failure>, Fault> {
+    let found = match *work {
+        _ if context.level < levels::THIRD => None,
+        Work::Run(_) => None,
+        Work::Step(_, operation) if code == LOST && run.is_withdrawn(operation) => None,
+        Work::Step(_, operation) => run.step(operation).map(|step| {
+            let kind = match step.phase {
+                Phase::Body => AttemptKind::Step,
+                Phase::Probe => AttemptKind::Probe,
+            };
+            (operation, kind, step.handler_name(), &step.attempts)
+        }),
+        Work::Undo(_, operation) => run.undo(operation).and_then(|undo| {
+            let attempts = undo.attempts.as_ref()?;
+            Some((operation, AttemptKind::Undo, &undo.undo, attempts))
+        }),
+    };
+    let Some((operation, kind, name, attempts)) = found else {
+        return Ok(None);
+    };
+    let Some(lease) = attempts.lease() else {
+        return Ok(None);
+    };
+    let session = context.session(lease.session)?;
+    Ok(Some(Failure {
+        work: work.clone(),
+        rows: attempts.failure_rows.clone(),
+        attempt: FailedAttempt {
+            operation,
+            kind,
+            name: name.clone(),
+            number: attempts.count,
+            started: lease.since,
+            ended: context.now,
+            wait: None,
+            worker: session.map(|session| session.worker.clone()),
+            code: truncated_to(code, NAME_BYTES_MAX),
+            message: truncated(message),
+        },
+    }))
+}
+
+/// Deletes the row of a lost attempt whose worker reports after all. If the outcome is a failure, returns the attempt
+/// with its true error.
+pub fn reported_late<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    work: &Work,
+    outcome: &AttemptOutcome,
+) -> Result<Option<Failure>, Fault> {
+    let (id, generation) = (run.id.clone(), run.generation);
+    let Some(attempts) = run.attempts_mut(work) else {
+        return Ok(None);
+    };
+    let Some(&row) = attempts.failure_rows.last() else {
+        return Ok(None);
+    };
+    let lost = context.failed_attempt(&id, generation, row)?;
+    let Some(lost) = lost.filter(|lost| lost.number == attempts.count) else {
+        return Ok(None);
+    };
+    attempts.failure_rows.pop();
+    context.delete(Key::FailedAttempt(id, generation, row));
+    Ok(error_of(outcome).map(|(code, message)| Failure {
+        work: work.clone(),
+        rows: attempts.failure_rows.clone(),
+        attempt: FailedAttempt {
+            ended: context.now,
+            wait: throttled_for(outcome),
+            code: truncated_to(code, NAME_BYTES_MAX),
+            message: truncated(message),
+            ..Arc::unwrap_or_clone(lost)
+        },
+    }))
+}
+
+/// Writes the row of a failed attempt, once it is decided whether and when the next one follows.
+pub fn store<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run, failure: Option<Failure>) {
+    let Some(Failure {
+        work,
+        mut attempt,
+        mut rows,
+    }) = failure
+    else {
+        return;
+    };
+    rows.retain(|row| *row >= first_row(run.failure_rows));
+    let row = if rows.len() >= FAILED_ATTEMPTS_PER_STEP_MAX {
+        rows.remove(0)
+    } else {
+        new_row(context, run)
+    };
+    rows.push(row);
+    let attempts = run.attempts_mut(&work);
+    attempt.wait = match attempts.as_ref().map(|attempts| &attempts.state) {
+        Some(AttemptState::Backoff { until, .. }) => Some(until.since(context.now)),
+        Some(AttemptState::Scheduled { .. } | AttemptState::WaitingForLimit { .. }) => {
+            Some(attempt.wait.unwrap_or_default())
+        }
+        Some(AttemptState::Leased(_) | AttemptState::Held) | None => None,
+    };
+    if let Some(attempts) = attempts {
+        attempts.failure_rows = rows;
+    }
+    let key = Key::FailedAttempt(run.id.clone(), run.generation, row);
+    context.put(key, Row::FailedAttempt(Arc::new(attempt)));
+}
+
+/// The smallest number that can have a row, after this many were used.
+pub fn first_row(used: u32) -> u32 {
+    used.saturating_sub(FAILED_ATTEMPTS_PER_RUN_MAX)
+}
+
+fn new_row<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run) -> u32 {
+    let row = run.failure_rows;
+    run.failure_rows += 1;
+    if let Some(oldest) = row.checked_sub(FAILED_ATTEMPTS_PER_RUN_MAX) {
+        context.delete(Key::FailedAttempt(run.id.clone(), run.generation, oldest));
+    }
+    row
+}
+
+/// Gives a restarted run the failed attempts of the steps whose outcomes it keeps.
+pub fn copy_kept<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    earlier: &FinishedRun,
+    journal: &KeptJournal,
+) -> Result<(), Fault> {
+    let attempts = read(context, &run.id, earlier.generation, earlier.failure_rows)?;
+    if attempts.is_empty() {
+        return Ok(());
+    }
+    let kept = journal.operations_with_outcome();
+    for attempt in attempts {
+        if kept.contains(&attempt.operation) {
+            let row = new_row(context, run);
+            let key = Key::FailedAttempt(run.id.clone(), run.generation, row);
+            context.put(key, Row::FailedAttempt(attempt));
+        }
+    }
+    Ok(())
+}
+
+pub fn delete<R: Rows>(context: &mut ApplyContext<'_, R>, run: &FinishedRun) {
+    for row in first_row(run.failure_rows)..run.failure_rows {
+        context.delete(Key::FailedAttempt(run.id.clone(), run.generation, row));
+    }
+}
+
+/// The failed attempts of a generation, by step. Those of a step come before those of its undo, and the oldest first.
+pub fn list<R: ReadRows + ?Sized>(
+    rows: &R,
+    run: &AnyRun,
+) -> Result<Vec<Arc<FailedAttempt>>, Fault> {
+    let mut attempts = match run {
+        AnyRun::Live(run) => read(rows, &run.id, run.generation, run.failure_rows)?,
+        AnyRun::Final(run) => read(rows, &run.id, run.generation, run.failure_rows)?,
+    };
+    attempts.sort_by_key(|attempt| (attempt.series(), attempt.number));
+    Ok(attempts)
+}
+
+fn read<R: ReadRows + ?Sized>(
+    rows: &R,
+    id: &RunId,
+    generation: Generation,
+    used: u32,
+) -> Result<Vec<Arc<FailedAttempt>>, Fault> {
+    let mut attempts = Vec::new();
+    if used == 0 {
+        return Ok(attempts);
+    }
+    let first = Key::FailedAttempt(id.clone(), generation, first_row(used));
+    let range = KeyRange::starting_at(first, PrefixDepth::Two);
+    rows.scan(&range, &mut |_, row| {
+        let Row::FailedAttempt(attempt) = row else {
+            return false;
+        };
+        attempts.push(attempt);
+        true
+    })?;
+    Ok(attempts)
+}
