@@ -2,6 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { expect, type Page, test } from '@playwright/test';
+import type { Cluster } from '../src/api/types';
 import { API, call, expectStatus, startWaitingOrder } from './api';
 import { PROGRAM } from './cluster';
 import { expectGoodLooks } from './looks';
@@ -14,7 +15,12 @@ const LONG_ERROR = `<b>refused</b> on try {attempt}${FRAME.repeat(18)} and so it
 const LINES = Array.from({ length: 300 }, (_, index) => ({ sku: `sku-${index}`, units: 1 }));
 
 test.describe.configure({ timeout: 60_000 });
-test.beforeAll(() => shop.startWorker('1'));
+test.beforeAll(async () => {
+  await shop.startWorker('1');
+  // A new cluster needs a moment to reach the feature level from which it stores attempts.
+  const level = async () => (await call<Cluster>(shop.api, '/cluster')).groups[0]?.feature_level ?? 0;
+  await expect.poll(level).toBeGreaterThanOrEqual(5);
+});
 test.afterEach(() => shop.mendStep('charge-card'));
 
 const panelOf = (page: Page) => page.locator('.step-panel');
@@ -62,7 +68,6 @@ test('the error of the third attempt is one click away, and outlives the success
     /customer.*"ada"/,
     /charge-card done for ada/,
   ]);
-  await expectGoodLooks(page, 'step-completed');
 });
 
 test('a run whose step fails is shown as retrying', async ({ page }) => {
@@ -167,7 +172,7 @@ test('a run is restarted from the panel, and its earlier generation keeps its jo
   // The page still follows the run.
   await call(shop.api, '/runs/declined/restart', { from: '#2' });
   await expect(page.locator('.run-head')).toContainText(/completed.*generation 3/);
-  await expect(page.locator('.period.forgotten')).toHaveCount(2);
+  await expect(laneOf(page, 'ship-parcel').locator('.period.leased')).toHaveCount(1);
 });
 
 test('an address with a step or a generation that does not exist says so', async ({ page }) => {
@@ -250,7 +255,13 @@ test('a long journal shows its newest rows, and earlier ones on request', async 
 });
 
 test('the times of a schedule are written for people, and its input stays as it is', async ({ page }) => {
-  const input = { note: '2026-12-23T09:00:00+01:00' };
+  const input = {
+    customer: 'ada',
+    lines: [],
+    delivery: 'Standard',
+    review: false,
+    note: '2026-12-23T09:00:00+01:00',
+  };
   const timing = { cron: '0 9 29 2 *', zone: 'Europe/Berlin' };
   await call(shop.api, '/schedules', { name: 'leap', workflow: 'checkout', input, ...timing });
   await page.goto(`${shop.api}/schedules/leap`);

@@ -357,6 +357,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/runs/{id}/attempts": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the failed attempts of a run: the last ten of each step and undo, and at most 1,000. */
+        get: operations["list_attempts"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/runs/{id}/cancel": {
         parameters: {
             query?: never;
@@ -1639,6 +1656,44 @@ export interface components {
             /** @description Stored in the journal. */
             reason?: string | null;
         };
+        /** @description An attempt that has ended with an error, has timed out or was lost. */
+        FailedAttempt: {
+            /**
+             * Format: u-int32
+             * @description Counts from 1. A probe continues the count of its step, and an undo has its own.
+             */
+            attempt: number;
+            /** @description Code of a terminal error, or `RETRYABLE`, `THROTTLED`, `PANICKED`, `UNSURE`, `TIMED_OUT` or `LOST`. */
+            code: string;
+            /** Format: u-int64 */
+            duration_ms: number;
+            /** Format: date-time */
+            ended: string;
+            /**
+             * Format: u-int32
+             * @description Number of the step in the journal.
+             */
+            entry: number;
+            /** @description `step`, `probe` or `undo`. */
+            kind: string;
+            message: string;
+            /** @description Name of that step, probe or undo. */
+            name: string;
+            /** Format: date-time */
+            started: string;
+            /**
+             * Format: u-int64
+             * @description Planned time until the next attempt. `null` if none was planned.
+             */
+            wait_ms: number | null;
+            /** @description Name of the worker that executed the attempt. */
+            worker: string | null;
+        };
+        /** @description The failed attempts of a run. */
+        FailedAttempts: {
+            /** @description Sorted by entry. Those of a step come before those of its undo, and the oldest first. */
+            attempts: components["schemas"]["FailedAttempt"][];
+        };
         /** @description Why a run or a step failed. */
         Failure: {
             /** @description Code from the workflow, or a code of Holdfast. */
@@ -1819,6 +1874,11 @@ export interface components {
              * @description First row of the next part. `null` if this is the last one.
              */
             next: number | null;
+            /**
+             * Format: u-int32
+             * @description With `newest` or `before`: the value of `before` for the earlier rows. `null` if there are none.
+             */
+            previous: number | null;
             rows: components["schemas"]["JournalRow"][];
         };
         /**
@@ -2436,6 +2496,11 @@ export interface components {
             /** @description Fence of that worker's lease. */
             driver_fence: string | null;
             /**
+             * Format: u-int32
+             * @description The generation before the last restart, which can still be read. `null` if none is kept.
+             */
+            earlier_generation: number | null;
+            /**
              * Format: date-time
              * @description End time.
              */
@@ -2446,6 +2511,8 @@ export interface components {
              * @description Starts at 1 and increases each time the run is started again.
              */
             generation: number;
+            /** @description If this is `false`, the list of the run's failed attempts is empty. */
+            has_failed_attempts: boolean;
             /** @description Run ID. */
             id: string;
             /** @description Input of the workflow function, if requested with `input=true`. */
@@ -3959,6 +4026,8 @@ export interface operations {
                 without_large?: boolean;
                 /** @description Leave out the output. Its size is still there. */
                 without_output?: boolean;
+                /** @description The current generation, which is the default, or the `earlier_generation` of the run. */
+                generation?: number;
                 /** @description Return the data of this node, even if it may be out of date. */
                 stale?: boolean;
                 /** @description Return data at least as recent as this position, which is the `x-holdfast-position` header of an earlier response. */
@@ -3979,6 +4048,46 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["Run"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_attempts: {
+        parameters: {
+            query?: {
+                /** @description Only those of the step with this number, of its probe and of its undo. */
+                entry?: number;
+                /** @description The current generation, which is the default, or the `earlier_generation` of the run. */
+                generation?: number;
+                /** @description Return the data of this node, even if it may be out of date. */
+                stale?: boolean;
+                /** @description Return data at least as recent as this position, which is the `x-holdfast-position` header of an earlier response. */
+                at_least?: string;
+            };
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The failed attempts of a run. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["FailedAttempts"];
                 };
             };
             /** @description The request failed */
@@ -4107,6 +4216,14 @@ export interface operations {
             query?: {
                 /** @description First row: `next` of the previous part. */
                 from?: number;
+                /** @description Return the newest rows, in the order of the journal. */
+                newest?: boolean;
+                /** @description Return the rows just before this one: `previous` of the later part. */
+                before?: number;
+                /** @description Rows per part: 1000 by default, and at most. With payloads, a part may have fewer. */
+                page_size?: number;
+                /** @description The current generation, which is the default, or the `earlier_generation` of the run. */
+                generation?: number;
                 /** @description Include inputs, outputs and other values, which are otherwise `null`. */
                 payloads?: boolean;
                 /** @description Return the data of this node, even if it may be out of date. */

@@ -9,7 +9,7 @@ import {
   sessionState,
 } from './session';
 
-const session: Session = { token: 'hs_1', key: 'ada', role: 'admin' };
+const session: Session = { token: 'hs_1', key: 'ada', role: 'admin', payloads: true };
 
 beforeEach(() => {
   sessionState.value = { required: true, session, decoder: null };

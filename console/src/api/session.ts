@@ -12,6 +12,8 @@ export interface Session {
   /** The name of the API key. */
   key: string;
   role: 'viewer' | 'operator' | 'worker' | 'admin' | 'starter';
+  /** Whether the key shows payloads. */
+  payloads: boolean;
 }
 
 export interface SessionState {

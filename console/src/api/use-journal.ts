@@ -1,5 +1,5 @@
 /** The newest rows of the journal of a run, and the remembered events about it. Rows never change, so only new ones are read. */
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import { type Range, type Rows, withNewRows } from '../lib/journal-pages';
 import { isTemporary, read } from './client';
 import { type ClusterEvent, onEvent, watchedRun } from './events';
@@ -16,16 +16,34 @@ export interface Journal {
   events: ClusterEvent[];
 }
 
-export function useJournal({ id, generation }: Run, payloads: boolean, rowsMax: number): Journal {
-  const [journal, setJournal] = useState<Journal>({ rows: undefined, isCut: false, events: [] });
-  const events = useRef(new Map<string, ClusterEvent>());
+/** By their IDs, because a stream that is opened again may repeat them. */
+export type RunEvents = Map<string, ClusterEvent>;
 
+const isShownFor = (id: string, event: ClusterEvent) =>
+  event.type === 'leader.changed' || event.run_id === id;
+
+/** Collects the events of all generations of a run. The stream sends the past ones only once. */
+export function useRunEvents(id: string): RunEvents {
+  const [events] = useState<RunEvents>(() => new Map());
   useEffect(() => {
     watchedRun.value = id;
+    const stopListening = onEvent((event) => isShownFor(id, event) && events.set(event.id, event));
     return () => {
-      watchedRun.value = null;
+      stopListening();
+      // The page of another run may have opened already.
+      if (watchedRun.value === id) watchedRun.value = null;
     };
   }, [id]);
+  return events;
+}
+
+export function useJournal(
+  { id, generation }: Run,
+  events: RunEvents,
+  payloads: boolean,
+  rowsMax: number,
+): Journal {
+  const [journal, setJournal] = useState<Journal>({ rows: undefined, isCut: false, events: [] });
 
   useEffect(() => {
     const stop = new AbortController();
@@ -47,7 +65,7 @@ export function useJournal({ id, generation }: Run, payloads: boolean, rowsMax: 
         if (isTemporary(error)) setTimeout(updateSoon, RETRY_MS);
       }
       isReading = false;
-      setJournal({ ...known, events: [...events.current.values()] });
+      setJournal({ ...known, events: [...events.values()] });
       if (isStale) updateSoon();
     };
     const updateSoon = () => {
@@ -55,9 +73,7 @@ export function useJournal({ id, generation }: Run, payloads: boolean, rowsMax: 
       if (!isReading) timer ??= setTimeout(update, GATHER_MS);
     };
     const stopListening = onEvent((event) => {
-      const isShown = event.type === 'leader.changed' || event.run_id === id;
-      if (isShown) events.current.set(event.id, event);
-      if (isShown || event.type === 'reset') updateSoon();
+      if (isShownFor(id, event) || event.type === 'reset') updateSoon();
     });
     update();
     return () => {

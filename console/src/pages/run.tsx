@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import { useRoute } from 'preact-iso/router';
 import { isAbout } from '../api/refresh';
 import type { JournalRow, Run } from '../api/types';
-import { useJournal } from '../api/use-journal';
+import { type RunEvents, useJournal, useRunEvents } from '../api/use-journal';
 import { useRead } from '../api/use-read';
 import { ApprovalCard } from '../components/approval';
 import { useApprovals } from '../components/attention';
@@ -48,6 +48,7 @@ export function RunPage() {
 
 function RunById({ id, generation, step }: RunPlace) {
   const on = isAbout(id);
+  const events = useRunEvents(id);
   const params = { id, input: true, without_large: true };
   const current = useRead('/runs/{id}', params, { on });
   const isEarlier = !!generation && !!current.data && generation !== current.data.generation;
@@ -65,7 +66,7 @@ function RunById({ id, generation, step }: RunPlace) {
       summary={<LongText text={capitalize(sentence ?? '')} />}
       reading={run}
       list={{ path: '/runs', name: 'Runs' }}
-      alternative={isEarlier ? toCurrent : <a href={runsHref({ find: id })}>Search for similar IDs</a>}
+      alternative={isEarlier ? toCurrent : <a href={runsHref({ text: id })}>Search for similar IDs</a>}
       isKept
     >
       {(data) => (
@@ -73,7 +74,7 @@ function RunById({ id, generation, step }: RunPlace) {
           {isEarlier && (
             <p class="warning">This is an earlier generation. The run was started again. {toCurrent}</p>
           )}
-          <RunDetails key={data.generation} run={data} place={place} />
+          <RunDetails key={data.generation} run={data} place={place} allEvents={events} />
         </>
       )}
     </DetailPage>
@@ -87,13 +88,14 @@ function endOf({ generation, status, failure, reason }: Run): string {
 }
 
 /** One generation of the run. The next one has another journal, so the page begins again. */
-function RunDetails({ run, place }: { run: Run; place: RunPlace }) {
+function RunDetails({ run, place, allEvents }: { run: Run; place: RunPlace; allEvents: RunEvents }) {
   const [hasPayloads, setHasPayloads] = useState(false);
   const [rowsShown, setRowsShown] = useState(ROWS_SHOWN);
   // The payloads contain the answers of people, so they are also read for those, unless there are too many.
   const needsAnswers = run.answers.length > 0 && run.journal_rows <= ROWS_WITH_ANSWERS_MAX;
   const { rows, events, isCut } = useJournal(
     run,
+    allEvents,
     hasPayloads || needsAnswers,
     Math.max(rowsShown, ROWS_READ),
   );

@@ -1,7 +1,8 @@
 /** The attempts of a step and of its undo, or those of the items of a map. */
 
+import { isAbout } from '../api/refresh';
 import type { Run } from '../api/types';
-import { useAttempts } from '../api/use-attempts';
+import { useRead } from '../api/use-read';
 import { Badge } from '../components/badge';
 import { Loaded } from '../components/loaded';
 import { LongText } from '../components/long-text';
@@ -21,8 +22,12 @@ interface Props {
   undo: Lane | undefined;
 }
 
-export function Attempts({ run, lane, undo }: Props) {
-  const reading = useAttempts(run, lane.entry, lane.items?.all);
+export function Attempts({ run: { id, generation }, lane, undo }: Props) {
+  // The items of a map have the entries after that of the map.
+  const isOwn = ({ entry }: FailedAttempt) =>
+    entry >= lane.entry && entry <= lane.entry + (lane.items?.all ?? 0);
+  const params = { id, generation, entry: lane.items ? undefined : lane.entry };
+  const reading = useRead('/runs/{id}/attempts', params, { on: isAbout(id) });
   const table = (caption: string, all: FailedAttempt[], of: Lane | undefined) => {
     const newest = all.toSorted((a, b) => a.ended.localeCompare(b.ended)).slice(-ITEM_ATTEMPTS_MAX);
     const isCut = lane.items ? newest.length < all.length : all.length >= KEPT_MAX;
@@ -43,7 +48,8 @@ export function Attempts({ run, lane, undo }: Props) {
   };
   return (
     <Loaded reading={reading} what="the attempts">
-      {(failed) => {
+      {({ attempts }) => {
+        const failed = attempts.filter(isOwn);
         const ofUndo = failed.filter(({ kind }) => kind === 'undo');
         const ofStep = failed.filter(({ kind }) => kind !== 'undo');
         const undoName = undo?.name ?? ofUndo[0]?.name;

@@ -2,7 +2,7 @@
 
 import { useEffect, useRef } from 'preact/hooks';
 import { useLocation } from 'preact-iso/router';
-import { permits } from '../api/session';
+import { permits, sessionState } from '../api/session';
 import type { JournalRow, Run } from '../api/types';
 import { useRead } from '../api/use-read';
 import { Badge } from '../components/badge';
@@ -75,10 +75,14 @@ export function StepPanel({ run, rows, lanes, place, isCut }: Props) {
               )}
             </>
           )}
-          <div class="step-data">
-            {lane.intent && 'input' in lane.intent && <Data run={run} lane={lane} name="Input" />}
-            {lane.outcome === 'done' && <Data run={run} lane={lane} name="Output" />}
-          </div>
+          {sessionState.value.session?.payloads === false ? (
+            <p class="hint">Your API key does not permit to see payloads.</p>
+          ) : (
+            <div class="step-data">
+              {lane.intent && 'input' in lane.intent && <Data run={run} lane={lane} name="Input" />}
+              {lane.outcome === 'done' && <Data run={run} lane={lane} name="Output" />}
+            </div>
+          )}
           {permits('operator') && !place.generation && <StepActions run={run} rows={rows} lane={lane} />}
         </>
       ) : (
