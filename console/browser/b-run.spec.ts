@@ -218,6 +218,26 @@ test('a rejection has a red cross on the timeline and in the journal', async ({ 
   await expect(panelOf(page)).toContainText(/rejected.*Ship the cart of ada\?.*"approved": false/);
 });
 
+test('a large input is loaded on request, also that of an earlier generation', async ({ page }) => {
+  await shop.start('large', { note: 'x'.repeat(300_000) });
+  await shop.expectStatus('large', 'completed');
+  await call(shop.api, '/runs/large/restart', { from: '#2' });
+  await page.goto(`${shop.api}/runs/large?generation=1`);
+  const request = page.waitForRequest(/\?input=true&without_output=true&generation=1$/);
+  await page.getByRole('button', { name: 'Show', exact: true }).click();
+  await request;
+  await expect(page.getByRole('button', { name: 'more characters' })).toBeVisible();
+});
+
+test('a journal that a node refuses is not shown as an empty one', async ({ page }) => {
+  await shop.start('refused');
+  const json = { code: 'HF3002', detail: 'unknown field newest' };
+  await page.route(/\/journal\?/, (route) => route.fulfill({ status: 422, json }));
+  await page.goto(`${shop.api}/runs/refused`);
+  await expect(page.getByText('Could not load the journal: unknown field newest')).toBeVisible();
+  await expect(page.getByText('No events yet.')).toHaveCount(0);
+});
+
 test('an undo opens the panel of its step, which lists the attempts of both', async ({ page }) => {
   await startWaitingOrder('refunded');
   await call(API, '/runs/refunded/cancel', {});

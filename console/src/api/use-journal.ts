@@ -14,6 +14,8 @@ export interface Journal {
   /** Whether there are earlier rows. */
   isCut: boolean;
   events: ClusterEvent[];
+  /** Why a node refuses to send the rows. */
+  refusal?: string | undefined;
 }
 
 /** By their IDs, because a stream that is opened again may repeat them. */
@@ -55,17 +57,18 @@ export function useJournal(
     const update = async () => {
       timer = undefined;
       [isReading, isStale] = [true, false];
+      let refusal: string | undefined;
       try {
         const readPage = (range: Range) =>
           read('/runs/{id}/journal', { id, generation, payloads, ...range }, stop.signal);
         known = await withNewRows(known, rowsMax, readPage);
       } catch (error) {
-        // The page shows above the journal that the run cannot be read.
         if (stop.signal.aborted) return;
         if (isTemporary(error)) setTimeout(updateSoon, RETRY_MS);
+        else refusal = (error as Error).message;
       }
       isReading = false;
-      setJournal({ ...known, events: [...events.values()] });
+      setJournal({ ...known, refusal, events: [...events.values()] });
       if (isStale) updateSoon();
     };
     const updateSoon = () => {

@@ -93,7 +93,7 @@ function RunDetails({ run, place, allEvents }: { run: Run; place: RunPlace; allE
   const [rowsShown, setRowsShown] = useState(ROWS_SHOWN);
   // The payloads contain the answers of people, so they are also read for those, unless there are too many.
   const needsAnswers = run.answers.length > 0 && run.journal_rows <= ROWS_WITH_ANSWERS_MAX;
-  const { rows, events, isCut } = useJournal(
+  const { rows, events, isCut, refusal } = useJournal(
     run,
     allEvents,
     hasPayloads || needsAnswers,
@@ -112,7 +112,8 @@ function RunDetails({ run, place, allEvents }: { run: Run; place: RunPlace; allE
       {approvals.map((approval) => (
         <ApprovalCard key={approval.signal} approval={approval} />
       ))}
-      {rows ? (
+      {refusal && <p class="error">Could not load the journal: {refusal}</p>}
+      {rows && (rows.length > 0 || !refusal) ? (
         <div class={hasPanel ? 'run-body with-panel' : 'run-body'}>
           <Timeline run={run} lanes={lanes} markers={markersOf(rows, events, run, context)} place={place} />
           {hasPanel && (
@@ -142,7 +143,7 @@ function RunDetails({ run, place, allEvents }: { run: Run; place: RunPlace; allE
           </div>
         </div>
       ) : (
-        <Loading what="the journal" />
+        !refusal && <Loading what="the journal" />
       )}
     </>
   );

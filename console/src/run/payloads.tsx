@@ -48,7 +48,7 @@ interface RunEntryProps {
 function RunEntry({ run, name, part, bytes }: RunEntryProps) {
   const [isWanted, setIsWanted] = useState(false);
   const isInput = part === 'input';
-  const params = { id: run.id, generation: run.generation, input: isInput, without_output: isInput };
+  const params = { id: run.id, input: isInput, without_output: isInput, generation: run.generation };
   const reading = useRead(isWanted ? '/runs/{id}' : null, params);
   if (bytes <= LARGE_BYTES) return <Entry name={name} value={run[part]} />;
   return (

@@ -145,7 +145,7 @@ function Data({ run: { id, generation }, lane, name }: { run: Run; lane: Lane; n
   };
   return (
     <div>
-      <h3>{name}</h3>
+      <h3>{lane.items && name === 'Input' ? 'Input of the first item' : name}</h3>
       <Loaded reading={reading} what={`the ${name.toLowerCase()}`}>
         {({ rows }) => <Payload value={valueIn(rows[0]) ?? null} what={`${name} of ${lane.name}`} />}
       </Loaded>
