@@ -10,13 +10,15 @@ use holdfast_scheduler::{
         attribute::Attributes,
         child::{ChildrenToEnd, ParentRun},
         cluster_call::{ClusterCall, FirstReply},
+        failed_attempt::{AttemptKind, FailedAttempt},
         limit::{Limit, Scope},
         map::Map,
         run::{
-            Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, DriverLease, FailedStep,
-            Failures, FinishedRun, FoldedJournal, KeptOperations, KeySource, LastAdvance, Mode,
-            NumberedCall, OpenKind, OpenOperation, OpenOperations, PartitionRow, Question, Ramp,
-            RestartData, ResumeState, Run, Session, UnansweredStep, VersionRow, Workflow,
+            Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, DriverLease,
+            EarlierGeneration, FailedStep, Failures, FinishedRun, FoldedJournal, KeptOperations,
+            KeySource, LastAdvance, Mode, NumberedCall, OpenKind, OpenOperation, OpenOperations,
+            PartitionRow, Question, Ramp, RestartData, ResumeState, Run, Session, UnansweredStep,
+            VersionRow, Workflow,
         },
         run_order::SerialPlace,
         step::{
@@ -79,6 +81,7 @@ message! {
         98 => refused_by,
         99 => withdraws_dropped,
         100 => unanswered,
+        120 => failure_rows,
     }
     FinishedRun {
         1 => id,
@@ -105,7 +108,9 @@ message! {
         90 => warnings,
         95 => reports,
         110 => jumped,
+        120 => failure_rows,
     }
+    EarlierGeneration { 1 => run, 2 => payloads }
     RestartData { 1 => undos, 2 => kept, 3 => protocol, 4 => unanswered }
     FailedStep { 1 => step, 2 => code, 3 => since }
     KeptOperations { 1 => below, 2 => generation }
@@ -221,6 +226,19 @@ message! {
         11 => saved,
         12 => lost,
         60 => failing_since,
+        120 => failure_rows,
+    }
+    FailedAttempt {
+        1 => operation,
+        2 => kind,
+        3 => name,
+        4 => number,
+        5 => started,
+        6 => ended,
+        7 => wait,
+        8 => worker,
+        9 => code,
+        10 => message,
     }
     StepLease { 1 => session, 2 => fence, 3 => since }
     SavedValue { 1 => value, 2 => fence, 3 => number }
@@ -229,6 +247,7 @@ message! {
 
 numbered! {
     Phase { 0 => Body, 1 => Probe }
+    AttemptKind { 0 => Step, 1 => Probe, 2 => Undo }
 }
 
 one_of! {

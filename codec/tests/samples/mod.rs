@@ -6,6 +6,7 @@ mod cluster_calls;
 mod commands;
 mod deploys;
 mod failing_steps;
+mod history;
 mod limit_families;
 mod log_names;
 mod maps;

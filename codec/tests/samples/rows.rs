@@ -209,6 +209,7 @@ pub fn rows() -> Vec<(Key, Row)> {
     rows.push(super::access::starter_row());
     rows.extend(super::schedules::third_level_rows());
     rows.extend(super::failing_steps::rows());
+    rows.extend(super::history::rows());
     rows
 }
 

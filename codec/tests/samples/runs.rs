@@ -32,6 +32,7 @@ fn attempts(state: AttemptState) -> Attempts {
         progress: Some(bytes("half")),
         saved: None,
         lost: None,
+        failure_rows: Vec::new(),
     }
 }
 
@@ -226,6 +227,7 @@ pub(super) fn bare_run(mode: Mode) -> Run {
         parent: None,
         protocol: Protocol::FIRST,
         withdraws_dropped: false,
+        failure_rows: 0,
         kept: Vec::new(),
         unanswered: Vec::new(),
         parent_run: None,
@@ -333,6 +335,7 @@ pub(super) fn finished() -> Vec<FinishedRun> {
         end,
         failed_step: None,
         journal_rows: Seq(7),
+        failure_rows: 0,
         last_advance: last,
         reports: Vec::new(),
         answers: Vec::new(),

@@ -1,37 +1,55 @@
-/** The journal of a run and the remembered events about it. Rows never change, so only new ones are read. */
-import { useEffect, useRef, useState } from 'preact/hooks';
-import { sinceFold } from '../lib/journal';
+/** The newest rows of the journal of a run, and the remembered events about it. Rows never change, so only new ones are read. */
+import { useEffect, useState } from 'preact/hooks';
+import { type Range, type Rows, withNewRows } from '../lib/journal-pages';
 import { isTemporary, read } from './client';
 import { type ClusterEvent, onEvent, watchedRun } from './events';
-import type { JournalRow } from './types';
+import type { JournalRow, Run } from './types';
 
-/** Far more than people read; `holdfast run export` writes all of them. */
-const ROWS_MAX = 5_000;
 const GATHER_MS = 120;
 const RETRY_MS = 500;
 
 export interface Journal {
   /** `undefined` until the first answer. */
   rows: JournalRow[] | undefined;
-  /** Whether there are more rows. */
+  /** Whether there are earlier rows. */
   isCut: boolean;
   events: ClusterEvent[];
+  /** Why a node refuses to send the rows. */
+  refusal?: string | undefined;
 }
 
-export function useJournal(id: string, hasPayloads: boolean): Journal {
-  const [journal, setJournal] = useState<Journal>({ rows: undefined, isCut: false, events: [] });
-  const events = useRef(new Map<string, ClusterEvent>());
+/** By their IDs, because a stream that is opened again may repeat them. */
+export type RunEvents = Map<string, ClusterEvent>;
 
+const isShownFor = (id: string, event: ClusterEvent) =>
+  event.type === 'leader.changed' || event.run_id === id;
+
+/** Collects the events of all generations of a run. The stream sends the past ones only once. */
+export function useRunEvents(id: string): RunEvents {
+  const [events] = useState<RunEvents>(() => new Map());
   useEffect(() => {
     watchedRun.value = id;
+    const stopListening = onEvent((event) => isShownFor(id, event) && events.set(event.id, event));
     return () => {
-      watchedRun.value = null;
+      stopListening();
+      // The page of another run may have opened already.
+      if (watchedRun.value === id) watchedRun.value = null;
     };
   }, [id]);
+  return events;
+}
+
+export function useJournal(
+  { id, generation }: Run,
+  events: RunEvents,
+  payloads: boolean,
+  rowsMax: number,
+): Journal {
+  const [journal, setJournal] = useState<Journal>({ rows: undefined, isCut: false, events: [] });
 
   useEffect(() => {
     const stop = new AbortController();
-    let rows: JournalRow[] = [];
+    let known: Rows = { rows: [], isCut: false };
     let timer: ReturnType<typeof setTimeout> | undefined;
     let isReading = false;
     let isStale = false;
@@ -39,15 +57,18 @@ export function useJournal(id: string, hasPayloads: boolean): Journal {
     const update = async () => {
       timer = undefined;
       [isReading, isStale] = [true, false];
+      let refusal: string | undefined;
       try {
-        rows = await withNewRows(rows, id, hasPayloads, stop.signal);
+        const readPage = (range: Range) =>
+          read('/runs/{id}/journal', { id, generation, payloads, ...range }, stop.signal);
+        known = await withNewRows(known, rowsMax, readPage);
       } catch (error) {
-        // The page shows above the journal that the run cannot be read.
         if (stop.signal.aborted) return;
         if (isTemporary(error)) setTimeout(updateSoon, RETRY_MS);
+        else refusal = (error as Error).message;
       }
       isReading = false;
-      setJournal({ rows, isCut: rows.length >= ROWS_MAX, events: [...events.current.values()] });
+      setJournal({ ...known, refusal, events: [...events.values()] });
       if (isStale) updateSoon();
     };
     const updateSoon = () => {
@@ -55,9 +76,7 @@ export function useJournal(id: string, hasPayloads: boolean): Journal {
       if (!isReading) timer ??= setTimeout(update, GATHER_MS);
     };
     const stopListening = onEvent((event) => {
-      const isShown = event.type === 'leader.changed' || event.run_id === id;
-      if (isShown) events.current.set(event.id, event);
-      if (isShown || event.type === 'reset') updateSoon();
+      if (isShownFor(id, event) || event.type === 'reset') updateSoon();
     });
     update();
     return () => {
@@ -65,24 +84,7 @@ export function useJournal(id: string, hasPayloads: boolean): Journal {
       clearTimeout(timer);
       stopListening();
     };
-  }, [id, hasPayloads]);
+  }, [id, generation, payloads, rowsMax]);
 
   return journal;
-}
-
-/** These rows and the new ones. */
-async function withNewRows(known: JournalRow[], id: string, payloads: boolean, signal: AbortSignal) {
-  let rows = known;
-  let from: number | null = (known.at(-1)?.seq ?? -1) + 1;
-  while (from !== null && rows.length < ROWS_MAX) {
-    const params = { id, from, payloads };
-    const page: { rows: JournalRow[]; next: number | null } = await read(
-      '/runs/{id}/journal',
-      params,
-      signal,
-    );
-    rows = sinceFold([...rows, ...page.rows]);
-    from = page.next;
-  }
-  return rows;
 }
