@@ -115,7 +115,7 @@ pub struct Selection {
     /// All runs, instead of a filter
     #[arg(long)]
     all: bool,
-    /// Runs in this file, or - for stdin, one id per line, instead of a filter
+    /// Runs in this file or - for stdin, one id per line, not a filter
     #[arg(long, value_name = "FILE", conflicts_with = "all")]
     runs: Option<PathBuf>,
     /// Maximum number of runs

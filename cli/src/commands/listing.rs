@@ -28,43 +28,43 @@ pub struct Filter {
     #[arg(long, value_delimiter = ',', value_parser = parse::status)]
     pub status: Vec<Status>,
     /// Only runs in which a step has failed and is retried
-    #[arg(long, value_parser = ["retrying"])]
+    #[arg(long, value_name = "retrying", value_parser = ["retrying"], ignore_case = true, hide_possible_values = true)]
     activity: Option<String>,
     /// Only runs of this workflow
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     workflow: Option<String>,
     /// Only runs of this version of the workflow
-    #[arg(long, requires = "workflow", value_parser = value_parser!(u32).range(1..))]
+    #[arg(long, hide_short_help = true, requires = "workflow", value_parser = value_parser!(u32).range(1..))]
     version: Option<u32>,
     /// Only runs with this attribute, e.g. customer=ada (repeatable)
     #[arg(long, value_parser = parse::attribute)]
     attr: Vec<NamedAttribute>,
     /// Only the children of this run
-    #[arg(long, value_name = "RUN", value_parser = NonEmptyStringValueParser::new())]
+    #[arg(long, hide_short_help = true, value_name = "RUN", value_parser = NonEmptyStringValueParser::new())]
     parent: Option<String>,
     /// Only runs in which this step fails, or that it has let fail
     #[arg(long, value_parser = NonEmptyStringValueParser::new().try_map(parse::step_name))]
     pub step: Option<String>,
     /// Only runs that have failed with this error code
-    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+    #[arg(long, hide_short_help = true, value_parser = NonEmptyStringValueParser::new())]
     code: Option<String>,
     /// Only runs whose error has this cause, as in -o json
-    #[arg(long, value_name = "KEY", value_parser = NonEmptyStringValueParser::new())]
+    #[arg(long, hide_short_help = true, value_name = "KEY", value_parser = NonEmptyStringValueParser::new())]
     cause: Option<String>,
     /// Only runs started since this time, e.g. 24h or 2026-03-01
-    #[arg(long, value_name = "TIME", value_parser = past_time)]
+    #[arg(long, hide_short_help = true, value_name = "TIME", value_parser = past_time)]
     started_after: Option<PastTime>,
     /// Only runs started before this time
-    #[arg(long, value_name = "TIME", value_parser = past_time)]
+    #[arg(long, hide_short_help = true, value_name = "TIME", value_parser = past_time)]
     started_before: Option<PastTime>,
     /// Only runs ended since this time
-    #[arg(long, value_name = "TIME", value_parser = past_time)]
+    #[arg(long, hide_short_help = true, value_name = "TIME", value_parser = past_time)]
     ended_after: Option<PastTime>,
     /// Only runs ended before this time
-    #[arg(long, value_name = "TIME", value_parser = past_time)]
+    #[arg(long, hide_short_help = true, value_name = "TIME", value_parser = past_time)]
     ended_before: Option<PastTime>,
     /// Only runs with this text in their id or error message
-    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+    #[arg(long, hide_short_help = true, value_parser = NonEmptyStringValueParser::new())]
     text: Option<String>,
 }
 

@@ -1,6 +1,7 @@
 //! Filters, counts and causes of runs.
 
-use holdfast_proto::v1;
+use holdfast_proto::{error_texts::ErrorTexts, v1};
+use holdfast_scheduler::values::cause::first_quote;
 
 use super::*;
 use crate::harness::{advance, charge};
@@ -112,6 +113,21 @@ async fn an_outage_is_one_cause_whose_runs_are_listed_and_counted_by_the_same_fi
             let refused = api.get(1, &format!("{route}?{filters}")).await;
             let refused = refused.has_problem(422, "HF3002").body;
             assert_eq!(refused["errors"][0]["field"], field, "{refused}");
+        }
+    }
+}
+
+#[test]
+fn filters_see_as_much_of_a_message_as_replies_show() {
+    for character in (' '..='~').chain(['„', '“', '«', '’']) {
+        for text in [
+            format!("card{character}4242"),
+            format!("card {character}4242"),
+        ] {
+            let mut shown = text.clone();
+            shown.cut_at_quotes();
+            let searched = &text[..first_quote(&text).unwrap_or(text.len())];
+            assert_eq!(searched, shown.trim_end_matches('…'));
         }
     }
 }

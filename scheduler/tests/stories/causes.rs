@@ -217,6 +217,21 @@ fn a_cause_has_the_time_of_the_first_failure_and_the_earliest_next_try() {
 }
 
 #[test]
+fn a_run_that_has_failed_keeps_the_time_at_which_its_step_began_to_fail() {
+    let mut story = Story::new();
+    let id = retrying(&mut story, "order-1", "503");
+    let first = story.now;
+    story.wait(100).fire_timers();
+    let worker = story.worker("w2");
+    let mut driver = story.drive(&id, worker);
+    story.advance(&mut driver, vec![], vec![]);
+    let refused = driver.result(0, terminal("NO", "no"));
+    story.advance(&mut driver, vec![refused], vec![fail("NO")]);
+    let error = error_of(&story, &id);
+    assert_eq!((error.first, error.last), (first, story.now));
+}
+
+#[test]
 fn runs_that_retry_have_paused_or_have_given_up_for_one_reason_have_one_cause() {
     let mut story = Story::new();
     let refused = |port| retryable(&format!("10.0.0.1:{port} refused the connection"));

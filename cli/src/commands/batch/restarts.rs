@@ -20,7 +20,7 @@ struct Repeats {
 }
 
 /// One line for each step that runs again, followed by warnings.
-pub async fn describe(
+pub(super) async fn describe(
     mut previews: impl Stream<Item = (String, Result<RestartPreview, ClientError>)> + Unpin,
 ) -> Result<Vec<String>, ClientError> {
     let mut steps: BTreeMap<String, Repeats> = BTreeMap::new();

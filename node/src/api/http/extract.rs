@@ -42,7 +42,11 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for Params<T> {
         let parsed = serde_path_to_error::deserialize(query::deserializer(query));
         parsed.map(Self).map_err(|error| {
             let path = error.path().to_string();
-            invalid_value(&path, &error.into_inner().to_string())
+            // The path of a repeated parameter has the position of the value, such as `status[1]`.
+            let is_repeated = error.path().iter().count() > 1;
+            let name = path.rsplit_once('[').filter(|_| is_repeated);
+            let name = name.map_or(&*path, |(name, _)| name);
+            invalid_value(name, &error.into_inner().to_string())
         })
     }
 }

@@ -63,9 +63,6 @@ pub(super) fn filter(request: &v1::ListRequest) -> Result<Filter, Status> {
 
 #[cfg(test)]
 mod tests {
-    use holdfast_proto::error_texts::ErrorTexts;
-    use holdfast_scheduler::values::cause::first_quote;
-
     use super::*;
 
     #[test]
@@ -73,20 +70,5 @@ mod tests {
         assert!(parse_status(0).unwrap().is_none());
         assert_eq!(parse_status(8).unwrap(), Some(RunStatus::Completed));
         assert!(parse_status(99).is_err());
-    }
-
-    #[test]
-    fn filters_see_as_much_of_a_message_as_replies_show() {
-        for character in (' '..='~').chain(['„', '“', '«', '’']) {
-            for text in [
-                format!("card{character}4242"),
-                format!("card {character}4242"),
-            ] {
-                let mut shown = text.clone();
-                shown.cut_at_quotes();
-                let searched = &text[..first_quote(&text).unwrap_or(text.len())];
-                assert_eq!(searched, shown.trim_end_matches('…'));
-            }
-        }
     }
 }
