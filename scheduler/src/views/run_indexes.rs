@@ -1,4 +1,4 @@
-//! Finds the runs that may match a filter. It reads only indexes, and a bounded part of each.
+//! Finds the runs that may match a filter, in a bounded part of the indexes.
 
 use super::{Filter, PageStart, TimeRange};
 use crate::{
