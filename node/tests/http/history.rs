@@ -91,7 +91,7 @@ pub(super) async fn a_journal_is_read_from_its_newest_rows(api: &TestApi) {
         .advance(advance(&drive, 1, vec![], vec![charge(0)]))
         .await;
     for entry in 1..=14 {
-        let value = Kind::Record("7".repeat(200_000).into());
+        let value = Kind::Record(json!("x".repeat(200_000)).to_string().into());
         worker
             .advance(advance(
                 &drive,
