@@ -1,4 +1,4 @@
-//! Checkouts whose steps fail on request, to try the console with. Its browser tests use this worker, too.
+//! Checkouts whose steps fail on request, for trying the console and for its browser tests.
 //!
 //! Start `holdfast dev` in one terminal, `cargo run --example checkout -- faults 1` in another, and type the rest in a third:
 //!

@@ -9,6 +9,7 @@ const PAGES = [
   '/',
   '/runs',
   `/runs/${RUN}`,
+  '/start',
   '/waits',
   '/errors',
   '/workers',
@@ -16,6 +17,7 @@ const PAGES = [
   '/schedules',
   `/schedules/${SCHEDULE}`,
   '/workflows',
+  '/workflows/order',
   '/cluster',
 ];
 

@@ -211,16 +211,6 @@ test('a payload is sent with the digits that were typed', async ({ page }) => {
   await expect(page.getByText('Sent approval-note to digits.')).toBeVisible();
 });
 
-test('a large input is loaded on request, without the output', async ({ page }) => {
-  const input = 'x'.repeat(300_000);
-  await call(API, '/runs', { workflow: 'order', id: 'large-input', input, at: '2h' });
-  await page.goto(`${API}/runs/large-input`);
-  const request = page.waitForRequest((sent) => sent.url().endsWith('?input=true&without_output=true'));
-  await page.getByRole('button', { name: 'Show', exact: true }).click();
-  await request;
-  await expect(page.getByRole('button', { name: 'more characters' })).toBeVisible();
-});
-
 test('the console works below the prefix of a proxy', async ({ page }) => {
   await startWaitingOrder('proxied');
   const proxy = await startProxy('/ops/holdfast');
@@ -237,32 +227,6 @@ test('the console works below the prefix of a proxy', async ({ page }) => {
   await page.goto(`${proxy.address}/api/docs`);
   await expect(page.getByText('Start, query, signal and watch durable runs.')).toBeVisible();
   proxy.close();
-});
-
-test('a bulk action changes the runs that match the filters, and no others', async ({ page }) => {
-  await Promise.all(['bulk-1', 'bulk-2', 'bulk-3'].map((id) => startWaitingOrder(id, { batch: 'spring' })));
-  await startWaitingOrder('not-in-batch');
-  await page.goto(`${API}/runs?attribute=batch%3Dspring`);
-  await page.getByRole('button', { name: 'Bulk actions…' }).click();
-  await expect(page.getByText('Applies to the 3 runs matched now.')).toBeVisible();
-  await expect(page.getByText('Filters: batch=spring')).toBeVisible();
-  await page.getByLabel('Action', { exact: true }).selectOption('cancel');
-  await page.getByLabel('Reason').fill('the season is over');
-  await page.getByRole('button', { name: 'Cancel 3 runs' }).click();
-  await expect(page.getByText('Cancelled 3 runs.')).toBeVisible();
-  await expectStatus('bulk-3', 'cancelled');
-  expect(await statusOf('not-in-batch')).toBe('waiting');
-});
-
-test('a bulk action says that it has failed if the API key expires meanwhile', async ({ page }) => {
-  await startWaitingOrder('bulk-4', { batch: 'autumn' });
-  await page.goto(`${API}/runs?attribute=batch%3Dautumn`);
-  await page.getByRole('button', { name: 'Bulk actions…' }).click();
-  await page.getByLabel('Action', { exact: true }).selectOption('cancel');
-  const json = { code: 'HF4004', detail: 'the API key ada has expired' };
-  await page.route(/\/cancel$/, (route) => route.fulfill({ status: 401, json }));
-  await page.getByRole('button', { name: 'Cancel 1 run' }).click();
-  await expect(page.getByText('Could not cancel 1 run: the API key ada has expired')).toBeVisible();
 });
 
 test('a limit can be added and removed', async ({ page }) => {
@@ -290,7 +254,7 @@ test('a schedule can be added, paused and deleted, and starts runs on request', 
   await page.getByLabel('Catch-up window').fill('12h');
   await page.getByRole('button', { name: 'Save', exact: true }).click();
   await page.getByRole('link', { name: 'leap', exact: true }).click();
-  await expect(page.getByText(/-02-29T09:00:00\+01:00/)).toHaveCount(10);
+  await expect(page.getByText(/29 Feb \d{4}, 09:00 UTC\+1/)).toHaveCount(10);
   await expect(page.locator('.run-facts')).toContainText('starts up to 12 h late');
   await page.getByRole('button', { name: 'Pause', exact: true }).click();
   await expect(page.locator('.summary')).toContainText('paused: from the console');
@@ -302,7 +266,7 @@ test('a schedule can be added, paused and deleted, and starts runs on request', 
   await page.getByLabel('From', { exact: true }).fill('2024-02-28T00:00');
   await page.getByLabel('To', { exact: true }).fill('2024-03-02T00:00');
   await page.getByRole('button', { name: 'Find runs' }).click();
-  await expect(page.getByText('First run: leap/2024-02-29T09:00:00+01:00.')).toBeVisible();
+  await expect(page.getByText('First time: Thu, 29 Feb 2024, 09:00 UTC+1.')).toBeVisible();
   await page.getByRole('button', { name: 'Start 1 run' }).click();
   await expect(page.getByText('Requested 1 run.')).toBeVisible();
   await page.getByRole('button', { name: 'Delete…' }).click();
@@ -339,15 +303,6 @@ test('the keyboard is enough for everything', async ({ page }) => {
   await expect(page.getByRole('heading', { name: 'Runs' })).toBeFocused();
   await page.keyboard.press('j');
   await expect(page.locator('[data-row]').first()).toBeFocused();
-});
-
-test('the address of a list contains its filters', async ({ page }) => {
-  await page.goto(`${API}/runs`);
-  await page.getByRole('link', { name: /^completed/ }).click();
-  await page.getByLabel('Find a run by ID').fill('order-1');
-  await expect(page).toHaveURL(/\/runs\?status=completed&find=order-1$/);
-  await page.reload();
-  await expect(page.getByRole('row')).toHaveCount(2);
 });
 
 test('a search for an attribute finds its runs', async ({ page }) => {

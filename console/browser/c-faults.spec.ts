@@ -10,7 +10,7 @@ test('the page switches to another node when the leader that served it is killed
   await page.goto(`http://${leader?.api}/cluster`);
   await expect(page.getByText(`Connected to n${leader?.node}`)).toBeVisible();
   await markPage(page);
-  await page.getByRole('button', { name: 'Kill the leader' }).click();
+  await page.getByRole('button', { name: 'Kill leader' }).click();
   await expect(page.getByText(`Killed n${leader?.node}`)).toBeVisible();
   await expect(page.getByText(/Reconnected to n/)).toBeVisible();
   await page.getByRole('link', { name: 'Runs', exact: true }).click();

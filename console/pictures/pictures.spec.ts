@@ -1,62 +1,68 @@
 /** Takes the screenshots in docs/images: the main pages in both themes, with `npm run pictures`. */
 import { expect, type Page, test } from '@playwright/test';
-import { API, call, expectStatus, nodes, startOrder, startWaitingOrder } from '../browser/api';
+import { API } from '../browser/api';
+import { useShop } from '../browser/shop';
 
 const OUT = '../docs/images';
-const [WIDTH, HEIGHT] = [1280, 800];
-const ORDERS = 60;
 const CUSTOMERS = ['ada', 'grace', 'alan', 'barbara', 'edsger'];
+const shop = useShop();
+let nextNumber = 1_001;
 
-async function leaderUrl() {
-  const leader = (await nodes()).find((node) => node.leads.length > 0);
-  if (!leader) throw new Error('there is no leader');
-  return `http://${leader.api}`;
-}
+test.describe.configure({ mode: 'serial', timeout: 120_000 });
+test.use({ viewport: { width: 1440, height: 900 } });
 
-const attributesOf = (order: number) => ({
-  customer: CUSTOMERS[order % CUSTOMERS.length],
-  cents: 1_900 + 700 * (order % 9),
-});
-
-async function respond(id: string, approved: boolean) {
-  await call(API, `/runs/${id}/signals/approval`, { payload: { by: 'sales desk', approved } });
-}
-
-/** Orders arrive and are approved. The leader is killed during the charge of one of them. */
-test.beforeAll(async () => {
-  test.setTimeout(120_000);
-  await startOrder('order-1042', API, attributesOf(1));
-  await call(await leaderUrl(), '/demo/kill-leader', {});
-  await expectStatus('order-1042', 'waiting');
-  await expect(async () => expect((await nodes()).every((node) => node.reachable)).toBe(true)).toPass();
-  await startWaitingOrder('order-1043');
-  await call(API, '/runs/order-1043/pause', { reason: 'the customer is moving; ask for the new address' });
-  for (let order = 0; order < ORDERS; order++) {
-    const id = `order-${1_044 + order}`;
-    await startWaitingOrder(id, attributesOf(order));
-    // A few orders are rejected, and a few keep waiting.
-    if (order % 20 !== 17) await respond(id, order % 15 !== 10);
+async function startCheckouts(count: number, review = false): Promise<string[]> {
+  const ids: string[] = [];
+  while (ids.length < count) {
+    const number = nextNumber++;
+    const customer = CUSTOMERS[number % CUSTOMERS.length] ?? '';
+    ids.push(`checkout-${number}`);
+    await shop.start(`checkout-${number}`, { customer, review, delivery: number % 7 ? 'Standard' : 'Express' });
   }
-});
+  return ids;
+}
 
-async function takePicture(page: Page, name: string, path: string) {
-  await page.setViewportSize({ width: WIDTH, height: HEIGHT });
+async function takePicture(page: Page, name: string) {
+  await expect(page.getByText('Connected to')).toBeVisible();
+  await expect(page.locator('.summary')).not.toBeEmpty();
+  await expect(page.locator('.loading')).toHaveCount(0);
+  await page.evaluate(() => document.fonts.ready);
   for (const colorScheme of ['light', 'dark'] as const) {
     await page.emulateMedia({ colorScheme });
-    await page.goto((await leaderUrl()) + path);
-    await expect(page.getByText('Connected to')).toBeVisible();
-    await expect(page.locator('.summary')).not.toBeEmpty();
-    await expect(page.locator('.loading')).toHaveCount(0);
-    if (path === '/') await expect(page.locator('.chart')).toContainText(/\d\d runs completed/);
-    await page.evaluate(() => document.fonts.ready);
     await page.screenshot({ path: `${OUT}/${name}-${colorScheme}.png` });
   }
 }
 
-test('pictures', async ({ page }) => {
-  test.setTimeout(120_000);
-  await takePicture(page, 'overview', '/');
-  await takePicture(page, 'runs', '/runs');
-  await takePicture(page, 'run', '/runs/order-1042');
-  await takePicture(page, 'cluster', '/cluster');
+test('a day in a shop', async ({ page }) => {
+  await shop.startWorker('1');
+  for (const id of await startCheckouts(40)) await shop.expectStatus(id, 'completed');
+  for (const id of await startCheckouts(6, true)) await shop.expectStatus(id, 'waiting');
+  shop.breakStep('ship-parcel', 'the carrier does not know the address', 'BAD_ADDRESS');
+  for (const id of await startCheckouts(7)) await shop.expectStatus(id, 'failed');
+  shop.breakStep('charge-card', 'connection refused');
+  const [retrying = ''] = await startCheckouts(8);
+  await expect.poll(async () => (await shop.run(retrying)).open[0]?.attempt, { timeout: 60_000 }).toBeGreaterThan(5);
+
+  await page.goto(shop.api);
+  await expect(page.locator('.chart')).toContainText(/\d\d runs completed/);
+  await takePicture(page, 'overview');
+
+  await page.goto(`${shop.api}/runs?status=failed&workflow=checkout`);
+  await page.getByRole('checkbox', { name: 'Select all' }).click();
+  await takePicture(page, 'runs');
+
+  await page.goto(`${shop.api}/runs/${retrying}?step=1`);
+  await expect(page.getByRole('button', { name: 'Set outcome…' }).first()).toBeVisible();
+  await takePicture(page, 'run');
+
+  await shop.startWorker('1', '2');
+  await page.goto(`${shop.api}/workflows/checkout`);
+  await page.getByRole('button', { name: 'Check 14 open runs against v2' }).click();
+  await expect(page.getByRole('button', { name: 'Move them' })).toBeVisible();
+  await takePicture(page, 'deploy');
+});
+
+test('the cluster of the demo', async ({ page }) => {
+  await page.goto(`${API}/cluster`);
+  await takePicture(page, 'cluster');
 });

@@ -100,7 +100,7 @@ function Help() {
         <Shortcut keys={['j', 'k']} action="Next or previous row" />
         <Shortcut keys={['Enter']} action="Open the selected row" />
         <Shortcut keys={['Esc']} action="Close the panel of a step" />
-        <Shortcut keys={['x']} action="Select an approval" />
+        <Shortcut keys={['x']} action="Select a run or an approval" />
         <Shortcut keys={['a']} action="Approve or answer" />
         <Shortcut keys={['r']} action="Reject" />
         <Shortcut keys={['n']} action="Start a run" />
