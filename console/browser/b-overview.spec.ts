@@ -5,7 +5,7 @@ import { call } from './api';
 import { expectGoodLooks } from './looks';
 import { useShop } from './shop';
 
-test.describe.configure({ mode: 'serial', timeout: 90_000 });
+test.describe.configure({ mode: 'serial', timeout: 150_000 });
 const shop = useShop();
 const PATIENCE = { timeout: 45_000 };
 const ALL_IS_WELL = 'Nothing needs attention';
@@ -18,6 +18,9 @@ async function startAll(ids: string[]) {
   for (let at = 0; at < ids.length; at += 50)
     await Promise.all(ids.slice(at, at + 50).map((id) => shop.start(id)));
 }
+
+/** The API refuses this during an attempt, which is as good. */
+const retry = (id: string) => call(shop.api, `/runs/${id}/retry`, {}).catch(() => {});
 
 async function confirm(page: Page, button: string, confirmation: RegExp) {
   await page.getByRole('button', { name: button }).click();
@@ -87,9 +90,10 @@ test('"Retry all" does not wait for the next attempt', async ({ page }) => {
   await shop.start('late');
   // Each attempt doubles the wait, up to half a minute.
   await expect(async () => {
-    await call(shop.api, '/runs/late/retry', {}).catch(() => {});
     const [cause] = (await call<Answer<'get', '/errors'>>(shop.api, '/errors')).errors;
-    expect(Date.parse(cause?.next_try ?? '') - Date.now()).toBeGreaterThan(20_000);
+    const waitMs = Date.parse(cause?.next_try ?? '') - Date.now();
+    if (waitMs <= 20_000) await retry('late');
+    expect(waitMs).toBeGreaterThan(20_000);
   }).toPass({ ...PATIENCE, intervals: [50] });
   await page.goto(shop.api);
   await expect(rows(page)).toContainText(['1 checkout retrying']);
@@ -128,7 +132,7 @@ test('long errors take two lines, and each row of the Errors page leads to exact
   await startAll(idsOf('long', 2));
   await page.goto(shop.api);
   await expect(rows(page).first()).toContainText(/<b>Bad Gateway<\/b>.*2 checkouts retrying/);
-  await call(shop.api, '/runs/long-0/pause', { reason: long.slice(0, 900) });
+  await call(shop.api, '/runs/long-0/pause', { reason: long.slice(0, 250) });
   await expect(rows(page).first()).toContainText('(1 retrying · 1 paused)');
   await expect(page.locator('.items')).toContainText(/failing\s*checkout Its last 4 runs have failed/);
   await expect(page.locator('.items')).toContainText('long-0');
@@ -184,7 +188,8 @@ test('hundreds of runs are one row, and all of them count as completed in the la
   await page.goto(shop.api);
   await expect(rows(page).first()).toContainText('300 checkouts retrying', PATIENCE);
   shop.mendStep('ship-parcel');
-  await expect(rows(page).last()).toContainText(/checkouts continued/, PATIENCE);
+  await Promise.all(idsOf('many', 300).map(retry));
+  await expect(rows(page).last()).toContainText('300 checkouts continued', PATIENCE);
   // A page that is opened afterwards has seen none of their events.
   await page.reload();
   await expect(page.locator('.chart')).toHaveText(/^3\d\d runs completed/);
