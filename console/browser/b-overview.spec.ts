@@ -88,17 +88,13 @@ test('a system that is down is one row, which leads to its runs and turns green 
 test('"Retry all" does not wait for the next attempt', async ({ page }) => {
   shop.breakStep('charge-card', 'the bank is closed');
   await shop.start('late');
-  // Each attempt doubles the wait, up to half a minute.
-  await expect(async () => {
-    const [cause] = (await call<Answer<'get', '/errors'>>(shop.api, '/errors')).errors;
-    const waitMs = Date.parse(cause?.next_try ?? '') - Date.now();
-    if (waitMs <= 20_000) await retry('late');
-    expect(waitMs).toBeGreaterThan(20_000);
-  }).toPass({ ...PATIENCE, intervals: [50] });
   await page.goto(shop.api);
-  await expect(rows(page)).toContainText(['1 checkout retrying']);
+  // Each attempt doubles the wait.
+  await expect(rows(page)).toContainText([/1 checkout retrying.*next try in \d\d s/], PATIENCE);
   shop.mendStep('charge-card');
+  const retried = page.waitForResponse('**/runs/late/retry');
   await confirm(page, 'Retry all', /^Retry 1/);
+  expect((await retried).ok()).toBe(true);
   await expect(rows(page)).toContainText(['1 checkout continued']);
 });
 
