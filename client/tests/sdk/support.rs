@@ -421,6 +421,7 @@ calls! {
     get: wire::GetRequest => wire::GetReply = |script, request| script.gets.answer(request);
     list: wire::ListRequest => wire::ListReply = |script, request| script.lists.answer(request);
     journal: wire::JournalRequest => wire::JournalReply = not_scripted;
+    list_attempts: wire::ListAttemptsRequest => wire::ListAttemptsReply = not_scripted;
     explain: wire::ExplainRequest => wire::ExplainReply = not_scripted;
     result: wire::ResultRequest => wire::GetReply = |script, request| script.results.answer(request);
     signal: wire::SignalRequest => wire::ChangeReply = |script, request| script.signals.answer(request);
