@@ -75,7 +75,7 @@ enum Command {
         subcommand,
         after_help = "Examples:\n  holdfast batch cancel --workflow order --dry-run\n  holdfast batch resume --status paused"
     )]
-    Batch(commands::batch::Batch),
+    Batch(Box<commands::batch::Batch>),
     /// List unfinished steps, and set their outcome
     #[command(
         subcommand,

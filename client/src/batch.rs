@@ -32,28 +32,25 @@ pub enum Each {
     Signal(String, serde_json::Value),
     /// Sends the run a signal with this name and JSON text.
     SignalText(String, String),
-    /// Pauses the run, for this reason.
+}
+
+/// All changes that a batch can make. [`Each`] cannot get more variants, because programs may match on all of them.
+#[derive(Debug)]
+enum Change {
+    Each(Each),
     Pause(String),
-    /// Restarts a finished run from what has failed, as [`Run::restart_from_failure`] does.
     RestartFromFailure,
-    /// Restarts a finished run from this step, as [`Run::restart_from`] does.
     RestartFrom(String),
-    /// Restarts a finished run from its beginning, as [`Run::restart`] does.
     Restart,
 }
 
-impl Each {
+impl Change {
     fn restart_point(&self) -> Option<RestartFrom<'_>> {
         match self {
             Self::RestartFromFailure => Some(RestartFrom::Failure),
             Self::RestartFrom(step) => Some(RestartFrom::Step(step)),
             Self::Restart => Some(RestartFrom::Beginning),
-            Self::Cancel(_)
-            | Self::Resume(_)
-            | Self::Retry(_)
-            | Self::Signal(..)
-            | Self::SignalText(..)
-            | Self::Pause(_) => None,
+            Self::Each(_) | Self::Pause(_) => None,
         }
     }
 }
@@ -75,7 +72,7 @@ impl Each {
 pub struct Batch {
     client: Client,
     id: String,
-    each: Each,
+    each: Change,
 }
 
 show_fields!(Batch, |batch| id: batch.id, each: batch.each);
@@ -83,11 +80,27 @@ show_fields!(Batch, |batch| id: batch.id, each: batch.each);
 impl Client {
     /// Creates a change of many runs. A batch that is repeated under the same id does not change a run twice.
     pub fn batch(&self, id: impl Into<String>, each: Each) -> Batch {
-        Batch {
-            client: self.clone(),
-            id: id.into(),
-            each,
-        }
+        self.batch_of(id.into(), Change::Each(each))
+    }
+
+    /// Creates a [batch](Self::batch) that pauses runs, for this reason.
+    pub fn pause_batch(&self, id: impl Into<String>, reason: &str) -> Batch {
+        self.batch_of(id.into(), Change::Pause(reason.to_owned()))
+    }
+
+    /// Creates a [batch](Self::batch) that restarts finished runs.
+    pub fn restart_batch(&self, id: impl Into<String>, from: RestartFrom<'_>) -> Batch {
+        let change = match from {
+            RestartFrom::Failure => Change::RestartFromFailure,
+            RestartFrom::Step(step) => Change::RestartFrom(step.to_owned()),
+            RestartFrom::Beginning => Change::Restart,
+        };
+        self.batch_of(id.into(), change)
+    }
+
+    fn batch_of(&self, id: String, each: Change) -> Batch {
+        let client = self.clone();
+        Batch { client, id, each }
     }
 }
 
@@ -95,14 +108,14 @@ impl Batch {
     /// Whether the change makes sense for a run with this status.
     pub fn fits(&self, status: Status) -> bool {
         match self.each {
-            Each::Resume(_) => matches!(status, Status::Paused | Status::Quarantined),
-            Each::Pause(_) => {
+            Change::Each(Each::Resume(_)) => matches!(status, Status::Paused | Status::Quarantined),
+            Change::Pause(_) => {
                 !status.is_final() && !matches!(status, Status::Paused | Status::Quarantined)
             }
-            Each::RestartFromFailure | Each::RestartFrom(_) | Each::Restart => status.is_final(),
-            Each::Cancel(_) | Each::Retry(_) | Each::Signal(..) | Each::SignalText(..) => {
-                !status.is_final()
+            Change::RestartFromFailure | Change::RestartFrom(_) | Change::Restart => {
+                status.is_final()
             }
+            Change::Each(_) => !status.is_final(),
         }
     }
 
@@ -176,25 +189,27 @@ impl Batch {
             self.client.run_json(id).under(request_id)
         };
         match &self.each {
-            Each::Cancel(reason) => run("cancel").cancel(reason).await,
-            Each::Resume(reason) => run("resume").resume_because(reason).await,
-            Each::Retry(step) => run("retry").retry(step.as_deref()).await,
-            Each::Signal(name, value) => {
+            Change::Each(Each::Cancel(reason)) => run("cancel").cancel(reason).await,
+            Change::Each(Each::Resume(reason)) => run("resume").resume_because(reason).await,
+            Change::Each(Each::Retry(step)) => run("retry").retry(step.as_deref()).await,
+            Change::Each(Each::Signal(name, value)) => {
                 let run = run(&format!("signal-{name}"));
                 run.signal_json(name, value).send().await
             }
-            Each::SignalText(name, value) => {
+            Change::Each(Each::SignalText(name, value)) => {
                 let run = run(&format!("signal-{name}"));
                 run.signal_text(name, value).send().await
             }
-            Each::Pause(reason) => run("pause").pause(reason).await,
-            Each::RestartFromFailure => {
+            Change::Pause(reason) => run("pause").pause(reason).await,
+            Change::RestartFromFailure => {
                 let run = run("restart");
                 verify_knows_failures(&run).await?;
                 status_after(run.restart_from_failure().await?).await
             }
-            Each::RestartFrom(step) => status_after(run("restart").restart_from(step).await?).await,
-            Each::Restart => status_after(run("restart").restart().await?).await,
+            Change::RestartFrom(step) => {
+                status_after(run("restart").restart_from(step).await?).await
+            }
+            Change::Restart => status_after(run("restart").restart().await?).await,
         }
     }
 }

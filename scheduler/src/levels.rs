@@ -94,7 +94,9 @@ pub const SECOND: FeatureLevel = FeatureLevel(4);
 /// - after an outage, one command has all times of a schedule that are due;
 /// - workflows count their runs that fail in a row;
 /// - a step whose last attempt has panicked fails with `PANICKED`;
-/// - the journal of a new generation says how its run had failed.
+/// - the journal of a new generation says how its run had failed;
+/// - runs remember since when a step fails and which step has let them fail, and those that are retrying have an index;
+/// - runs keep the failed attempts of their steps, and the generation before a restart.
 pub const THIRD: FeatureLevel = FeatureLevel(5);
 /// The newest level that this release supports.
 pub const NEWEST: FeatureLevel = THIRD;

@@ -6,7 +6,7 @@ use std::{collections::HashSet, path::PathBuf, pin::pin};
 
 use clap::builder::{NonEmptyStringValueParser, TypedValueParser};
 use futures::{Stream, StreamExt, TryStreamExt, stream};
-use holdfast::{Client, ClientError, Each, Status};
+use holdfast::{Client, ClientError, Each, RestartFrom, Status};
 use holdfast_proto::codes;
 use serde_json::Value;
 
@@ -108,7 +108,7 @@ pub enum Batch {
 }
 
 /// Which runs to change.
-#[derive(clap::Args)]
+#[derive(Clone, clap::Args)]
 pub struct Selection {
     #[command(flatten)]
     filter: Filter,
@@ -217,37 +217,53 @@ async fn matching(
 impl Batch {
     pub async fn call(self, globals: &Globals) -> Result<(), Failure> {
         let client = super::client(globals).await?;
-        let (verb, change, selection) = match self {
-            Self::Cancel { reason, selection } => ("cancel", Each::Cancel(reason), selection),
-            Self::Resume { reason, selection } => ("resume", Each::Resume(reason), selection),
-            Self::Pause { reason, selection } => ("pause", Each::Pause(reason), selection),
+        let id = self.selection().id.clone();
+        let id = id.unwrap_or_else(Client::request_id);
+        let (verb, batch) = match &self {
+            Self::Cancel { reason, .. } => {
+                ("cancel", client.batch(&id, Each::Cancel(reason.clone())))
+            }
+            Self::Resume { reason, .. } => {
+                ("resume", client.batch(&id, Each::Resume(reason.clone())))
+            }
+            Self::Pause { reason, .. } => ("pause", client.pause_batch(&id, reason)),
             Self::Retry { selection } => {
                 let step = selection.filter.step.clone();
-                ("retry", Each::Retry(step), selection)
+                ("retry", client.batch(&id, Each::Retry(step)))
             }
             Self::Restart {
                 from,
                 from_beginning,
-                selection,
                 ..
             } => {
-                let change = match from {
-                    Some(step) => Each::RestartFrom(step),
-                    None if from_beginning => Each::Restart,
-                    None => Each::RestartFromFailure,
+                let from = match from {
+                    Some(step) => RestartFrom::Step(step),
+                    None if *from_beginning => RestartFrom::Beginning,
+                    None => RestartFrom::Failure,
                 };
-                ("restart", change, selection)
+                ("restart", client.restart_batch(&id, from))
             }
-            Self::Signal {
-                name,
-                payload,
-                selection,
-            } => {
+            Self::Signal { name, payload, .. } => {
                 let payload = parse::optional_json(payload.as_deref())?;
-                ("signal", Each::SignalText(name, payload), selection)
+                (
+                    "signal",
+                    client.batch(&id, Each::SignalText(name.clone(), payload)),
+                )
             }
         };
-        apply(&client, verb, change, selection, globals.output).await
+        let selection = self.selection().clone();
+        apply(&client, verb, batch, id, selection, globals.output).await
+    }
+
+    fn selection(&self) -> &Selection {
+        match self {
+            Self::Cancel { selection, .. }
+            | Self::Pause { selection, .. }
+            | Self::Resume { selection, .. }
+            | Self::Retry { selection }
+            | Self::Restart { selection, .. }
+            | Self::Signal { selection, .. } => selection,
+        }
     }
 }
 
@@ -275,14 +291,13 @@ impl Outcome {
 async fn apply(
     client: &Client,
     verb: &str,
-    change: Each,
+    batch: holdfast::Batch,
+    id: String,
     mut selection: Selection,
     format: Format,
 ) -> Result<(), Failure> {
     selection.check(verb)?;
     let typed_id = selection.id.take();
-    let id = typed_id.clone().unwrap_or_else(Client::request_id);
-    let batch = client.batch(&id, change);
     let statuses = &selection.filter.status;
     if !statuses.is_empty() && !statuses.iter().any(|status| batch.fits(*status)) {
         let statuses: Vec<String> = statuses.iter().copied().map(words::status).collect();

@@ -1,7 +1,7 @@
 //! Restarts of single runs and in batches, and what the journal says about earlier failures.
 
 use futures::StreamExt;
-use holdfast::{Each, Ended, Run, StepError};
+use holdfast::{Ended, Run, StepError};
 
 use super::*;
 
@@ -92,7 +92,7 @@ async fn a_batch_restarts_the_failed_runs_once_and_leaves_children_to_their_pare
 
     let mut in_step = client.runs().step("second").code("DECLINED");
     assert_eq!(in_step.page().await.unwrap().unwrap().len(), 2);
-    let batch = client.batch("b1", Each::RestartFromFailure);
+    let batch = client.restart_batch("b1", holdfast::RestartFrom::Failure);
     for _ in 0..2 {
         let mut found = batch.find(client.runs(), 9).await.unwrap();
         found.sort();

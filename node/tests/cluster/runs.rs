@@ -143,6 +143,9 @@ async fn each_of_three_partitions_runs_its_own_runs() {
     for nth in 0..12 {
         let id = format!("order-{nth}");
         let partition = RunId::new(&id).unwrap().partition(3).0;
+        for worker in &mut workers {
+            worker.beat().await; // On a slow machine, all rounds together take longer than a lease.
+        }
         let started = cluster.start(&id).await;
         assert_eq!(started.position.unwrap().group, partition);
         let index = usize::try_from(partition - 1).unwrap();

@@ -2,8 +2,10 @@
 
 use holdfast_scheduler::{
     error_report::ErrorReport,
+    ids::Name,
     index_rows,
     rows::{NewestFirst, StatusClass},
+    time::Timestamp,
     values::{attribute::Attribute, run::FinishedRun},
     views::{AnyRun, Counter, Counts, ErrorFilter, Filter, Reader, TimeRange},
 };
@@ -122,13 +124,12 @@ fn add_copies(story: &mut Story, id: &RunId, count: u64) {
     }
 }
 
-#[test]
-fn lists_and_counts_have_the_runs_that_match_all_filters() {
+/// Five runs, and the times before the third and before the last of them.
+fn runs_of_each_kind(customer: (Name, Attribute)) -> (Story, [Option<Timestamp>; 2]) {
     let mut story = Story::new();
     story.worker("w1");
-    let customer = (name("customer"), Attribute::text("ada").unwrap());
     story.send(ClientCommand::Start(Start {
-        attributes: vec![customer.clone()],
+        attributes: vec![customer],
         ..start("Ready-Ada", "1")
     }));
     completed(&mut story, "done");
@@ -137,6 +138,13 @@ fn lists_and_counts_have_the_runs_that_match_all_filters() {
     failed(&mut story, "lost", "ship", "LOST");
     let late = Some(story.now);
     retrying(&mut story, "retries", "Connection refused");
+    (story, [middle, late])
+}
+
+#[test]
+fn lists_and_counts_have_the_runs_that_match_all_filters() {
+    let customer = (name("customer"), Attribute::text("ada").unwrap());
+    let (story, [middle, late]) = runs_of_each_kind(customer.clone());
     let error = |step: Option<&str>, code: Option<&str>| {
         by_error(ErrorFilter {
             step: step.map(name),

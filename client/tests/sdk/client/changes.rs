@@ -215,7 +215,7 @@ async fn a_batch_restarts_nothing_from_a_failure_at_a_node_that_has_no_previews(
     let node = Node::start().await;
     let client = node.client().await;
     node.script.restarts.then(Ok(started()));
-    let batch = client.batch("b1", Each::RestartFromFailure);
+    let batch = client.restart_batch("b1", holdfast::RestartFrom::Failure);
     let changed: Vec<_> = batch.change(vec!["order-1".to_owned()]).collect().await;
     assert!(changed[0].1.is_err());
     assert!(node.script.restarts.requests().is_empty());
