@@ -12,6 +12,7 @@
 //! These texts are stored, so they cannot be reworded without a new level:
 //! - notes, outcomes and reasons in the journal (`JournalRow`);
 //! - why a run is paused or quarantined (`Mode`), and the last error of a step (`Attempts`);
+//! - the codes and messages of failed attempts (`FailedAttempt`);
 //! - how a run ended (`End`), which includes `explain::activity_at_timeout`;
 //! - why a child has failed or was not started (`values::child`), which includes `Rejected::UnknownWorkflow`;
 //! - why an attribute, a view or a signal was left out (`Warning`);

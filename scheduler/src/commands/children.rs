@@ -88,8 +88,7 @@ pub fn start_child<R: Rows>(
     store_part::require_protocol(&mut child, &spec.input, context.level);
     if let Some(earlier) = earlier {
         delete_earlier_generation(context, &earlier)?;
-        let has_same_input = earlier.digest == child.digest;
-        let is_restart = earlier_generation::is_tried_again(&child, &earlier, has_same_input);
+        let is_restart = earlier_generation::is_tried_again(&child, &earlier);
         earlier_generation::replace(context, &child, &earlier, is_restart)?;
     }
     context.store_run(child);

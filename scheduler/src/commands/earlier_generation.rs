@@ -30,10 +30,11 @@ pub fn before<R: ReadRows + ?Sized>(
     Ok(earlier.filter(|earlier| earlier.run.generation < generation))
 }
 
-/// Whether a start under the ID of a finished run tries the same work again. Otherwise it only reuses the ID.
-pub fn is_tried_again(run: &Run, ended: &FinishedRun, has_same_input: bool) -> bool {
+/// Whether a start under the ID of a finished run tries its work again, perhaps with a corrected input. Otherwise it only
+/// reuses the ID.
+pub fn is_tried_again(run: &Run, ended: &FinishedRun) -> bool {
     let has_completed = matches!(ended.end, End::Completed(_));
-    has_same_input && run.workflow == ended.workflow && !has_completed && !ended.forgotten
+    run.workflow == ended.workflow && !has_completed && !ended.forgotten
 }
 
 /// Deletes the generation that was kept so far, and keeps the one that `run` follows if this is a restart. All rows of

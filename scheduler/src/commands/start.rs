@@ -401,7 +401,7 @@ fn start_run<R: Rows>(
         signal::buffer(context, &mut run, &signal);
     }
     if let Some(earlier) = earlier {
-        let is_restart = earlier_generation::is_tried_again(&run, earlier, has_same_input);
+        let is_restart = earlier_generation::is_tried_again(&run, earlier);
         earlier_generation::replace(context, &run, earlier, is_restart)?;
     }
     if run.is_live() {

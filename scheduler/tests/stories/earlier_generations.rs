@@ -90,7 +90,7 @@ fn one_command_deletes_a_run_with_its_earlier_generation_and_all_failed_attempts
 fn a_start_keeps_the_earlier_generation_only_if_it_tries_the_same_work_again() {
     for (workflow, input, is_kept) in [
         ("order", "1", true),
-        ("order", "2", false),
+        ("order", "2", true),
         ("other", "1", false),
     ] {
         let (mut story, id, _) = failed_twice(levels::THIRD);
