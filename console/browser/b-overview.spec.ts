@@ -144,6 +144,8 @@ test('long errors take two lines, and each row of the Errors page leads to exact
   await page.goBack();
   await page.getByRole('link', { name: '2 runs' }).click();
   await expectListed(page, idsOf('long', 2));
+  await call(shop.api, '/runs/long-1/cancel', { reason: 'too late' });
+  await shop.expectStatus('long-1', 'cancelled');
   shop.mendStep('charge-card');
 });
 
