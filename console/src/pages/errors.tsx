@@ -15,13 +15,14 @@ import { plural } from '../lib/text';
 const COLUMNS: Column<ErrorReport['errors'][number]>[] = [
   {
     name: 'Runs',
+    kind: 'whole',
     cell: (error) => {
       const runs = <strong>{plural(error.count, 'run')}</strong>;
       // These runs no longer have the error, so there is no list of them.
       if (!error.cause)
         return (
           <>
-            {runs} <span class="faint">restarted since</span>
+            {runs} <p class="faint">restarted since</p>
           </>
         );
       return (
@@ -29,7 +30,7 @@ const COLUMNS: Column<ErrorReport['errors'][number]>[] = [
           <a data-row href={runsHref({ cause: error.cause })}>
             {runs}
           </a>{' '}
-          <span class="faint">{statesOf(error)}</span>
+          <p class="faint">{statesOf(error)}</p>
         </>
       );
     },
