@@ -333,6 +333,15 @@ test('among 5,000 runs, counts stay honest and a part of an ID finds the oldest'
   await expect(rows(page)).toHaveText(['oldest-Needle']);
 });
 
+test('the overview and the page of the workflow count 5,000 runs, too', async ({ page }) => {
+  test.setTimeout(60_000);
+  for (const path of ['/', '/workflows/checkout']) {
+    await page.goto(shop.api + path);
+    await expect(page.locator('.summary')).toContainText(/5,00\d open runs/);
+    await expectGoodLooks(page, `many${path.replaceAll('/', '-')}`);
+  }
+});
+
 test('a search goes on after empty pages', async ({ page }) => {
   const empty = 3;
   await page.route(/\/api\/v1\/runs\?.*text=/, (route) => {

@@ -223,7 +223,7 @@ test('the console works below the prefix of a proxy', async ({ page }) => {
   await page.getByRole('link', { name: 'proxied' }).click();
   await expect(page).toHaveURL(`${proxy.address}/runs/proxied`);
   await page.goto(`${proxy.address}/`);
-  await expect(page.getByRole('heading', { name: 'Needs attention' })).toBeVisible();
+  await expect(page.getByRole('heading', { name: 'Newest runs' })).toBeVisible();
   await page.goto(`${proxy.address}/api/docs`);
   await expect(page.getByText('Start, query, signal and watch durable runs.')).toBeVisible();
   proxy.close();

@@ -17,7 +17,11 @@ async function startCheckouts(count: number, review = false): Promise<string[]> 
     const number = nextNumber++;
     const customer = CUSTOMERS[number % CUSTOMERS.length] ?? '';
     ids.push(`checkout-${number}`);
-    await shop.start(`checkout-${number}`, { customer, review, delivery: number % 7 ? 'Standard' : 'Express' });
+    await shop.start(`checkout-${number}`, {
+      customer,
+      review,
+      delivery: number % 7 ? 'Standard' : 'Express',
+    });
   }
   return ids;
 }
@@ -41,14 +45,16 @@ test('a day in a shop', async ({ page }) => {
   for (const id of await startCheckouts(7)) await shop.expectStatus(id, 'failed');
   shop.breakStep('charge-card', 'connection refused');
   const [retrying = ''] = await startCheckouts(8);
-  await expect.poll(async () => (await shop.run(retrying)).open[0]?.attempt, { timeout: 60_000 }).toBeGreaterThan(5);
+  await expect
+    .poll(async () => (await shop.run(retrying)).open[0]?.attempt, { timeout: 60_000 })
+    .toBeGreaterThan(5);
 
   await page.goto(shop.api);
   await expect(page.locator('.chart')).toContainText(/\d\d runs completed/);
   await takePicture(page, 'overview');
 
   await page.goto(`${shop.api}/runs?status=failed&workflow=checkout`);
-  await page.getByRole('checkbox', { name: 'Select all' }).click();
+  await page.getByRole('checkbox', { name: 'Select all shown runs' }).click();
   await takePicture(page, 'runs');
 
   await page.goto(`${shop.api}/runs/${retrying}?step=1`);

@@ -5,6 +5,7 @@ import { LocationProvider, Route, Router, useLocation } from 'preact-iso/router'
 import { needsSignIn } from './api/session';
 import { Account } from './components/account';
 import { useAttention } from './components/attention';
+import { Banner } from './components/banner';
 import { Brand } from './components/brand';
 import { Button } from './components/button';
 import { ConnectionStatus } from './components/connection';
@@ -46,6 +47,7 @@ export function App() {
       </Button>
       <Sidebar />
       <main id="main" tabIndex={-1}>
+        <Banner />
         <Router>
           <Route path={href('/')} component={OverviewPage} />
           <Route path={href('/runs')} component={RunsPage} />

@@ -2046,6 +2046,8 @@ export interface components {
             concurrency: number | null;
             /** @description `false` if the limit exists only because a step was throttled. */
             declared: boolean;
+            /** @description The three numbers in words, such as `10/s, burst 20, 5 at a time`. */
+            description: string;
             /** @description Limit from which this one has its setting, such as `stripe:*` for `stripe:acct_42`. `null` if it has one of its own. */
             family: string | null;
             /** @description Whether each key has a limit with this setting, such as `stripe:acct_42` that of `stripe:*`. */

@@ -19,6 +19,7 @@ import {
 import { Icon } from '../components/badge';
 import { BulkConfirmation } from '../components/bulk-actions';
 import { CauseRows } from '../components/causes';
+import { DemoShow } from '../components/demo-show';
 import { EndedRunsChart } from '../components/ended-runs-chart';
 import { FirstSteps } from '../components/first-steps';
 import { Loaded } from '../components/loaded';
@@ -54,6 +55,7 @@ export function OverviewPage() {
       <PageHeader title="Overview">
         {overview.data && <Summary overview={overview.data} causes={causes.data} />}
       </PageHeader>
+      <DemoShow />
       <Loaded reading={causes} what="the causes of errors">
         {(data) => <CauseRows causes={data} />}
       </Loaded>
