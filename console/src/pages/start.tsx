@@ -33,10 +33,12 @@ function Start() {
   return (
     <>
       <PageHeader title={again ? 'Run again' : 'Start a run'}>
-        {again && (
+        {again ? (
           <>
             A new run like <RunLink id={again} />, in which all steps run again.
           </>
+        ) : (
+          'Nothing starts before you send the form.'
         )}
       </PageHeader>
       <Loaded reading={workflows} what="workflows">
