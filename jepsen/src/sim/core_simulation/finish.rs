@@ -42,7 +42,7 @@ impl Generator {
         self.heal_nodes()?;
         self.delete_schedules()?;
         let mut sessions = BTreeMap::new();
-        for round in 0..ROUNDS_MAX {
+        for round in 0..ROUNDS_MAX + self.rounds_to_catch_up() {
             if self.open_runs().is_empty() {
                 self.reach(Milestone::AllRunsFinished);
                 return Ok(());
@@ -73,6 +73,16 @@ impl Generator {
         let open: Vec<String> = self.open_runs().iter().map(describe).collect();
         let description = format!("these runs did not end: {}", open.join("; "));
         Err(Violation::new("L2", description))
+    }
+
+    /// A real leader moves its own clock together with the group clock. The simulated ones do not follow random jumps, so
+    /// nothing is due for them until their clocks have caught up, by 10 s or more in each round.
+    fn rounds_to_catch_up(&self) -> u32 {
+        if !self.has_leaders() {
+            return 0;
+        }
+        let behind = self.now.since(self.history.nodes.now());
+        u32::try_from(behind.0 / 10_000).expect("a history has few jumps")
     }
 
     fn attach_last_worker(&mut self, queue: &str, round: u32) -> Result<SessionId, Violation> {

@@ -161,6 +161,7 @@ impl InvariantChecker {
             run.ended
         );
         run.ended = Some(status);
+        run.buffered_signals.clear(); // They are deleted, even if a child is open again later.
         check_cause(run, finished)?;
         if matches!(finished.end, End::Terminated { .. }) {
             return Ok(());
