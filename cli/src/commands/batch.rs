@@ -7,7 +7,6 @@ use std::{collections::HashSet, path::PathBuf, pin::pin};
 use clap::builder::{NonEmptyStringValueParser, TypedValueParser};
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 use holdfast::{Client, ClientError, Each, RestartFrom, Status};
-use holdfast_proto::codes;
 use serde_json::Value;
 
 use super::{
@@ -174,26 +173,14 @@ impl Selection {
         if let Some(file) = &self.runs {
             return Ok(without_repeats(ids_in_file(file)?));
         }
-        match self.find_by_filter(client, batch).await {
-            // An older node does not know this filter. A retry names its step, so it changes no other runs without it.
-            Err(error)
-                if is_unknown_call(&error) && verb == "retry" && self.filter.step.is_some() =>
-            {
-                self.filter.step = None;
-                Ok(self.find_by_filter(client, batch).await?)
-            }
-            found => Ok(found?),
+        if verb == "retry" {
+            // Its step selects runs only if nothing else does, so that a misspelled one ends with "no run was changed".
+            let step = self.filter.step.take();
+            self.filter.step = step.filter(|_| !self.all && self.filter.is_empty());
         }
-    }
-
-    async fn find_by_filter(
-        &mut self,
-        client: &Client,
-        batch: &holdfast::Batch,
-    ) -> Result<Vec<String>, ClientError> {
         self.filter.resolve_types(client).await?;
         let at_most = self.limit.saturating_add(1);
-        batch.find(self.filter.runs(client), at_most).await
+        Ok(batch.find(self.filter.runs(client), at_most).await?)
     }
 }
 
@@ -467,11 +454,6 @@ fn is_refused_by_run(error: &ClientError) -> bool {
         ClientError::Refused { code, .. } => Exit::from_error_code(code) != Exit::Error,
         _ => false,
     }
-}
-
-/// Whether a node of an older release may have answered, which does not know a call or a filter.
-fn is_unknown_call(error: &ClientError) -> bool {
-    matches!(error, ClientError::Refused { code, .. } if code == codes::INVALID_INPUT.id)
 }
 
 /// Writes a line such as `2 runs match --workflow order: order-2, order-1`.

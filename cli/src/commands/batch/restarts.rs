@@ -7,8 +7,9 @@ use holdfast::{
     ClientError,
     wire::{EffectState, RestartPreview},
 };
+use holdfast_proto::codes;
 
-use super::{is_refused_by_run, is_unknown_call};
+use super::is_refused_by_run;
 use crate::{output, words};
 
 /// Numbers of runs.
@@ -80,6 +81,11 @@ fn describe_step((step, repeats): (&String, &Repeats)) -> String {
         ));
     }
     parts.join("; ")
+}
+
+/// Whether a node of an older release may have answered, which does not know the call.
+fn is_unknown_call(error: &ClientError) -> bool {
+    matches!(error, ClientError::Refused { code, .. } if code == codes::INVALID_INPUT.id)
 }
 
 #[cfg(test)]

@@ -168,6 +168,14 @@ async fn a_batch_counts_the_matching_runs_and_changes_each_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_batch_that_retries_a_misspelled_step_says_that_no_run_was_changed() {
+    let (test, _worker) = cluster_with_worker().await;
+    start_waiting(&test, "order-1").await;
+    test.call("batch retry --status waiting --step misspelled --yes")
+        .exits_with(8, &["retry: no run was changed"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_batch_pauses_the_runs_that_match() {
     let (test, _worker) = cluster_with_worker().await;
     start_waiting(&test, "Ada-1").await;
