@@ -492,25 +492,9 @@ impl<O> Run<O> {
     /// Returns the errors of [`status`](Run::status).
     pub async fn journal_from(
         &self,
-        mut from_seq: u32,
+        from_seq: u32,
         payloads: bool,
     ) -> Result<Vec<v1::JournalRow>, ClientError> {
-        let mut rows = Vec::new();
-        loop {
-            let request = v1::JournalRequest {
-                run_id: self.id.clone(),
-                payloads,
-                from_seq,
-                ..Default::default()
-            };
-            let mut page = runs_service::journal(&self.caller, request).await?;
-            let payloads = self.caller.payloads();
-            payloads.decode_rows(&self.id, &mut page.rows);
-            rows.extend(page.rows);
-            if page.next_seq == 0 {
-                return Ok(rows);
-            }
-            from_seq = page.next_seq;
-        }
+        self.history(None).journal_from(from_seq, payloads).await
     }
 }
