@@ -99,7 +99,7 @@ export function ticksOf(sections: AxisSection[], most: number): Tick[] {
   return ticks;
 }
 
-/** After a long wait, the times since the start differ too little to be told apart. Then they count from the first tick. */
+/** Each label is the time since the start. If two would be equal, as after a long wait, they count from the first tick. */
 export function tickLabels(ticks: Tick[]): string[] {
   const labels = ticks.map(({ elapsedMs }) => (elapsedMs ? formatDuration(elapsedMs) : '0'));
   if (new Set(labels).size === labels.length) return labels;
