@@ -27,7 +27,7 @@ use crate::{
 /// The first byte of an encoded payload.
 const MARK: u8 = 0;
 /// This text is encoded to get a secret for digests.
-const DIGEST_SECRET: &[u8] = b"holdfast: the secret of digests";
+pub(crate) const DIGEST_SECRET: &[u8] = b"holdfast: the secret of digests";
 /// Replaces the cause of an error in texts for the cluster.
 const HIDDEN_CAUSE: &str = "the cause is left out, because it may contain a part of the value; the log of the worker has it";
 

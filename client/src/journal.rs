@@ -358,6 +358,22 @@ impl Journal {
         self.is_replaying() || self.end.is_some()
     }
 
+    /// The number of recorded operations that the code has not requested.
+    #[cfg(feature = "host")]
+    pub(crate) fn unmatched(&self) -> usize {
+        self.unmatched
+    }
+
+    /// The recorded values and the tokens of waits that the code has not requested, by name and in their order.
+    #[cfg(feature = "host")]
+    pub(crate) fn unmatched_values(&self) -> impl Iterator<Item = (&str, Option<&bytes::Bytes>)> {
+        let mut intents: Vec<_> = self.intents.iter().collect();
+        intents.retain(|(_, one)| !one.is_matched && matches!(one.kind, "record" | "wait"));
+        intents.sort_by_key(|(key, _)| key.occurrence);
+        let intents = intents.into_iter();
+        intents.map(|(key, intent)| (key.name.as_str(), intent.value.as_ref()))
+    }
+
     /// The first recorded intent that the code has not requested.
     pub(crate) fn first_unmatched(&self) -> Option<(&OperationKey, &RecordedIntent)> {
         self.intents

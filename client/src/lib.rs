@@ -91,6 +91,9 @@ mod error;
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
 pub mod fuzzing;
+#[cfg(feature = "host")]
+#[doc(hidden)]
+pub mod host;
 mod journal;
 mod names;
 mod notice;

@@ -8,11 +8,11 @@
 mod failed_attempt;
 mod lasting_problem;
 
-use std::{fmt, io::Write, pin::pin, time::Duration};
+use std::{fmt, io::Write, pin::pin, sync::OnceLock, time::Duration};
 
 use holdfast_proto::v1;
 use tokio::time::sleep;
-use tracing::{dispatcher, subscriber::NoSubscriber};
+use tracing::{Level, dispatcher, subscriber::NoSubscriber};
 
 use crate::{call::Caller, error::ClientError};
 pub(crate) use failed_attempt::{FailedAttempt, cause_of_failure};
@@ -33,6 +33,11 @@ fn has_subscriber() -> bool {
     dispatcher::get_default(|current| !current.is::<NoSubscriber>())
 }
 
+type Log = Box<dyn Fn(Level, &str) + Send + Sync>;
+
+/// In a host: gets the lines in place of stderr, so that they follow the settings of the guest.
+pub(crate) static GUEST_LOG: OnceLock<Log> = OnceLock::new();
+
 /// Whether this process tests workflows.
 #[cfg(feature = "testing")]
 static IS_TEST: std::sync::atomic::AtomicBool = std::sync::atomic::AtomicBool::new(false);
@@ -46,7 +51,15 @@ pub(crate) fn show_in_failed_tests() {
 /// Writes a whole line at once, so that the output of other threads cannot split it. If stderr is closed, the line is
 /// lost.
 fn print(notice: fmt::Arguments<'_>) {
-    let line = format!("holdfast: {}\n", one_line(&notice.to_string()));
+    print_at(Level::WARN, notice);
+}
+
+fn print_at(level: Level, notice: fmt::Arguments<'_>) {
+    let notice = one_line(&notice.to_string());
+    if let Some(log) = GUEST_LOG.get() {
+        return log(level, &notice);
+    }
+    let line = format!("holdfast: {notice}\n");
     #[cfg(feature = "testing")]
     if IS_TEST.load(std::sync::atomic::Ordering::Relaxed) {
         return print_in_test(&line);
@@ -73,9 +86,8 @@ pub(crate) fn connected(address: &str, worker: &v1::Hello) {
     if has_subscriber() {
         tracing::info!(address, queue, serves, "connected");
     } else {
-        print(format_args!(
-            "connected to {address}, serving queue {queue}: {serves}"
-        ));
+        let notice = format_args!("connected to {address}, serving queue {queue}: {serves}");
+        print_at(Level::INFO, notice);
     }
 }
 

@@ -55,6 +55,14 @@ pub(crate) struct Attempt {
     /// The progress that an earlier attempt recorded.
     pub(crate) progress: Option<Bytes>,
     pub(crate) stop: CancellationToken,
+    /// A program in another language executes the attempt, so it cannot be aborted.
+    pub(crate) is_in_guest: AtomicBool,
+    /// The position of the item, if the step belongs to a map.
+    #[cfg(feature = "host")]
+    pub(crate) item: Option<u32>,
+    /// When the node ends the lease because of the timeout of the step.
+    #[cfg(feature = "host")]
+    pub(crate) lease_ends_at: Option<Instant>,
     pub(crate) app: Option<App>,
     /// Whether a progress was left out. Only the first one is announced.
     pub(crate) has_left_out_progress: AtomicBool,

@@ -125,6 +125,12 @@ impl<O> Run<O> {
         self
     }
 
+    /// The same run with another type for its output.
+    #[cfg(feature = "host")]
+    pub(crate) fn with_output<T>(&self) -> Run<T> {
+        Run::new(self.caller.clone(), self.id.clone(), self.started)
+    }
+
     fn request_id(&self) -> String {
         self.request_id.clone().unwrap_or_else(new_request_id)
     }
@@ -248,7 +254,7 @@ impl<O> Run<O> {
         }
     }
 
-    async fn restart_at(
+    pub(crate) async fn restart_at(
         &self,
         from: RestartFrom<'_>,
     ) -> Result<(Self, v1::StartReply), ClientError> {

@@ -272,11 +272,15 @@ impl<O> Start<O> {
     /// start.signal_id(event_id).await?; // the webhook may be delivered twice
     /// # Ok(()) }
     /// ```
-    pub fn with_signal<T: Data>(mut self, signal: Signal<T>, value: T) -> Self {
-        match encode_large("the signal", &value) {
+    pub fn with_signal<T: Data>(self, signal: Signal<T>, value: T) -> Self {
+        self.with_named_signal(signal.name(), &value)
+    }
+
+    pub(crate) fn with_named_signal(mut self, signal: &str, value: &impl Data) -> Self {
+        match encode_large("the signal", value) {
             Ok(value) => {
                 self.request.signal = Some(v1::StartSignal {
-                    name: signal.name().to_owned(),
+                    name: signal.to_owned(),
                     signal_id: String::new(), // set by `send`
                     payload: value.into_sorted_json(),
                 });

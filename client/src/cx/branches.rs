@@ -315,7 +315,7 @@ impl Wake for BranchWaker {
 
 impl WorkflowState {
     /// The cancellation of the run, unless a race hides it.
-    fn visible_cancel(&self) -> Option<Cancelled> {
+    pub(super) fn visible_cancel(&self) -> Option<Cancelled> {
         let inner = &mut *self.inner.borrow_mut();
         let cancel = inner.cancel.as_ref()?;
         let is_visible = inner.horizon.shows(cancel.event, None);

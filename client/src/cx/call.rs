@@ -50,7 +50,7 @@ show_fields!(Call<I, O>, |call| step: call.operation.key.name);
 impl<I: Data, O: Data> Call<I, O> {
     /// # Panics
     /// The input cannot be recorded. The node then quarantines the run with the text of the panic.
-    pub(super) fn step(state: Rc<WorkflowState>, name: &'static str, input: &I) -> Self {
+    pub(super) fn step(state: Rc<WorkflowState>, name: &str, input: &I) -> Self {
         let key = state.next_key(name);
         let what = format_args!("the input of step {name}");
         let input = state
@@ -133,7 +133,7 @@ impl<I: Data, O: Data> Call<I, O> {
         self.change(|step| step.output_shape = shape::text_of::<O>())
     }
 
-    fn change(mut self, change: impl FnOnce(&mut v1::StepIntent)) -> Self {
+    pub(super) fn change(mut self, change: impl FnOnce(&mut v1::StepIntent)) -> Self {
         if let Some(intent::Kind::Step(step)) = &mut self.operation.kind {
             change(step);
         }

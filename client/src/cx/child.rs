@@ -21,7 +21,7 @@ use crate::{
     digest,
     error::{Cancelled, ChildFailed},
     journal::{Digests, OperationKey},
-    names::{Data, Workflow},
+    names::Data,
     protocol,
     time::millis,
 };
@@ -65,12 +65,7 @@ struct NewRun {
 impl<O: Data> Child<O> {
     /// # Panics
     /// The input cannot be recorded. The node then quarantines the run with the text of the panic.
-    pub(super) fn new<I: Data>(
-        state: Rc<WorkflowState>,
-        workflow: Workflow<I, O>,
-        input: &I,
-    ) -> Self {
-        let workflow = workflow.name();
+    pub(super) fn new<I: Data>(state: Rc<WorkflowState>, workflow: &str, input: &I) -> Self {
         let key = state.next_key(&format!("child.{workflow}"));
         let what = format_args!("the input of a child run of workflow {workflow}");
         let input = state

@@ -98,7 +98,7 @@ impl<I: Data, O: Data> MapCall<I, O> {
     /// the panic.
     pub(super) fn new(
         state: Rc<WorkflowState>,
-        name: &'static str,
+        name: &str,
         items: impl IntoIterator<Item = I>,
     ) -> Self {
         let key = state.next_key(name);

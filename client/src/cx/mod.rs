@@ -7,6 +7,8 @@
 mod branches;
 mod call;
 mod child;
+#[cfg(feature = "host")]
+pub(crate) mod guest;
 mod horizon;
 mod map;
 mod map_items;
@@ -189,7 +191,7 @@ impl Cx {
     /// }
     /// ```
     pub fn child<I: Data, O: Data>(&self, workflow: Workflow<I, O>, input: I) -> Child<O> {
-        Child::new(self.0.clone(), workflow, &input)
+        Child::new(self.0.clone(), workflow.name(), &input)
     }
 
     /// Waits for a signal. A signal that arrives before the wait is buffered.

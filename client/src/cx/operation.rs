@@ -118,19 +118,25 @@ impl Operation {
             Ok(value) => Poll::Ready(value),
             // A worker with the right codec can read it, so it must not be ignored.
             Err(why) if is_encoded => panic!("signal {signal} cannot be read: {why}"),
-            Err(why) if self.state.protocol() >= protocol::TOLERATES_BAD_VALUES => {
-                let entry = self.entry();
-                self.is_over = false;
-                self.state.add_unreadable(entry, &self.key.name, why);
+            Err(why) => {
+                self.ignore_payload(why);
                 Poll::Pending
             }
-            // A panic is reported to the node, which retries the run and then quarantines it with this text. Nothing is
-            // lost.
-            Err(why) => {
-                let what = format_args!("signal {signal} has a payload of another type");
-                panic!("{what}: {}", self.state.hide_cause(what, why))
-            }
         }
+    }
+
+    /// Lets a wait continue, because the function cannot read the payload that it has just received.
+    ///
+    /// # Panics
+    /// The cluster cannot open a wait again. It then quarantines the run with this text, and nothing is lost.
+    pub(super) fn ignore_payload(&mut self, why: String) {
+        let (entry, signal) = (self.entry(), &self.key.name);
+        if self.state.protocol() < protocol::TOLERATES_BAD_VALUES {
+            let what = format_args!("signal {signal} has a payload of another type");
+            panic!("{what}: {}", self.state.hide_cause(what, why));
+        }
+        self.is_over = false;
+        self.state.add_unreadable(entry, signal, why);
     }
 }
 

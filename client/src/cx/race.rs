@@ -13,7 +13,7 @@ use std::{
 use super::state::{Inner, Race, WorkflowState};
 use crate::journal::OperationKey;
 
-const NAME: &str = "cx.race";
+pub(super) const NAME: &str = "cx.race";
 
 /// The result of [`Cx::race`](crate::Cx::race): that of the operation that has won.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,7 +82,7 @@ fn poll_each<T>(branches: &mut [Branch<'_, T>], cx: &mut Context<'_>) -> Poll<(u
 
 impl WorkflowState {
     /// Polls operations until one is ready, or until they have seen all events.
-    fn poll_in_order<T>(&self, mut poll: impl FnMut() -> Poll<T>) -> Poll<T> {
+    pub(super) fn poll_in_order<T>(&self, mut poll: impl FnMut() -> Poll<T>) -> Poll<T> {
         let set_last = |last| self.inner.borrow_mut().horizon.move_to(last);
         let outer = set_last(Some(0));
         let polled = loop {
@@ -119,7 +119,7 @@ impl WorkflowState {
     }
 
     /// Drops the branches of a race, and withdraws the operations that they awaited.
-    fn withdraw_losers<T>(&self, key: OperationKey, branches: Vec<Branch<'_, T>>) {
+    pub(super) fn withdraw_losers<T>(&self, key: OperationKey, branches: Vec<Branch<'_, T>>) {
         self.inner.borrow_mut().dropped = Some(Vec::new());
         drop(branches);
         let dropped = self.inner.borrow_mut().dropped.take().unwrap_or_default();

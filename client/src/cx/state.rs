@@ -65,7 +65,18 @@ pub(crate) struct WorkflowState {
     protocol: Cell<u32>,
     /// Decides which causes of errors the cluster gets.
     payloads: Payloads,
+    /// Lets the driver know that a guest has answered. None: the thread of the function waits for the answer.
+    pub(crate) wake_driver: Option<Arc<dyn Fn() + Send + Sync>>,
     pub(crate) inner: RefCell<Inner>,
+}
+
+/// What is known about a function that a program in another language executes.
+#[derive(Default)]
+pub(crate) struct GuestState {
+    /// The guest has got an event, and has not answered yet.
+    pub(super) is_working: bool,
+    /// The file and the line of the first operation in a replay that the journal does not have.
+    pub(super) first_misfit: Option<String>,
 }
 
 /// A race that the function has begun.
@@ -78,6 +89,7 @@ pub(super) struct Race {
 #[derive(Default)]
 pub(crate) struct Inner {
     pub(crate) journal: Journal,
+    pub(crate) guest: Option<GuestState>,
     /// The number of the last operation with each name. The first one is 0.
     occurrences: BTreeMap<String, u32>,
     /// Operations that are not in the journal yet.
@@ -181,6 +193,7 @@ impl WorkflowState {
             last_switch: Cell::new(Stopwatch::Resume),
             protocol: Cell::new(protocol::FIRST),
             payloads: Payloads::default(),
+            wake_driver: None,
             inner: RefCell::default(),
         }
     }
@@ -227,6 +240,11 @@ impl WorkflowState {
     fn switch(&self, switch: Stopwatch) {
         self.last_switch.set(switch);
         self.control(switch);
+    }
+
+    pub(crate) fn waits_for_guest(&self) -> bool {
+        let inner = self.inner.borrow();
+        inner.guest.as_ref().is_some_and(|guest| guest.is_working)
     }
 
     /// Notes that an event lets the function continue.

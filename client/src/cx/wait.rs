@@ -229,15 +229,15 @@ fn take_token(operation: &mut Operation) -> String {
 }
 
 /// 128 bits of a cryptographically secure generator, since a token is a secret.
-fn new_token() -> String {
+pub(super) fn new_token() -> String {
     format!("{:032x}", rand::random::<u128>())
 }
 
 /// The payload that a plain yes or no becomes.
-const VERDICT: &[u8] = br#"{"approved":false,"by":"","reason":""}"#;
+pub(super) const VERDICT: &[u8] = br#"{"approved":false,"by":"","reason":""}"#;
 
 /// Reads a payload as JSON. A `bool` is also read from the field `approved` of a verdict.
-fn read_payload<T: Data>(payload: &[u8]) -> Result<T, serde_json::Error> {
+pub(super) fn read_payload<T: Data>(payload: &[u8]) -> Result<T, serde_json::Error> {
     #[derive(serde::Deserialize)]
     struct Verdict {
         approved: bool,
@@ -262,14 +262,16 @@ fn shape_of_payload<T: Data>() -> Shape {
     let mut shape = shape::of::<T>();
     let is_plain = !shape.kinds.is_empty() && !shape.kinds.contains(&Kind::Object);
     if is_plain && read_payload::<T>(VERDICT).is_ok() {
-        let approved = "approved".to_owned();
-        shape.kinds.push(Kind::Object);
-        shape.required.push(approved.clone());
-        shape
-            .properties
-            .insert(approved, Shape::of([Kind::Boolean]));
+        accept_verdicts(&mut shape);
     }
     shape
+}
+
+pub(super) fn accept_verdicts(shape: &mut Shape) {
+    let (approved, flag) = ("approved".to_owned(), Shape::of([Kind::Boolean]));
+    shape.kinds.push(Kind::Object);
+    shape.required.push(approved.clone());
+    shape.properties.insert(approved, flag);
 }
 
 fn read_signal<T: Data>(signal: &str, kind: outcome::Kind) -> Readable<Result<T, Cancelled>> {
@@ -297,7 +299,7 @@ fn read_signal_or_timeout<T: Data>(
     })
 }
 
-fn read_signal_or_failure<T: Data>(
+pub(super) fn read_signal_or_failure<T: Data>(
     signal: &str,
     kind: outcome::Kind,
 ) -> Readable<Result<T, WaitFailed>> {

@@ -7,8 +7,9 @@ use holdfast_scheduler::{
     values::step::Step,
 };
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Moment {
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Moment {
     /// The worker has done its work, and the cluster never receives the result.
     Before,
     /// The work is recorded, and the worker never receives the confirmation.

@@ -62,11 +62,25 @@ struct Played {
     has_crashed: bool,
 }
 
+impl TestCluster {
+    /// Kills the worker that makes this commit, counted from 1.
+    pub(crate) fn crash_at(&self, commit: usize, moment: Moment) {
+        let node = &self.node;
+        node.with(|state| state.commits.crash_at(commit, moment));
+    }
+
+    /// What the worker recorded when it was killed.
+    #[cfg(feature = "host")]
+    pub(crate) fn crashed_at(&self) -> Option<String> {
+        self.node.with(|state| state.commits.crashed_at.clone())
+    }
+}
+
 async fn play(scenario: &impl AsyncFn(TestCluster), crash: Option<(usize, Moment)>) -> Played {
     let cluster = TestCluster::new();
     let node = Arc::clone(&cluster.node);
     if let Some((commit, moment)) = crash {
-        node.with(|state| state.commits.crash_at(commit, moment));
+        cluster.crash_at(commit, moment);
     }
     let ended = AssertUnwindSafe(scenario(cluster)).catch_unwind().await;
     let (commits, crashed_at) =

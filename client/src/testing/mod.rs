@@ -49,7 +49,7 @@
 //! crash. They fail if it then decides something else, for example because it loops over a `HashSet`.
 
 mod calls;
-mod commits;
+pub(crate) mod commits;
 mod crashes;
 mod faults;
 mod journal;
@@ -220,8 +220,12 @@ impl TestCluster {
     /// No worker has registered the step. Call [`spawn`](Self::spawn) first.
     #[track_caller]
     pub fn crash_worker_after<I, O>(&self, step: Step<I, O>) {
-        let change = |faults: &mut faults::StepFaults| faults.crashes += 1;
-        self.node.faults.change(step.name(), change);
+        self.crash_worker_after_name(step.name());
+    }
+
+    #[track_caller]
+    pub(crate) fn crash_worker_after_name(&self, step: &str) {
+        self.node.faults.change(step, |faults| faults.crashes += 1);
     }
 
     /// Moves the clock by this duration. All timers on the way fire in their order, and the call returns when nothing

@@ -8,6 +8,9 @@
 //! them is made, after all earlier deliveries, so that a replay has the same order. At most one attempt starts under
 //! each fence. The driver stays until the result of each attempt was sent. What must survive the loss of the driver's
 //! thread is in its `Outbox`.
+//!
+//! A function in another language answers an event later. Until then the driver *waits for its guest*: it only collects
+//! grants, deliveries and results, and continues in `handle_turned`.
 
 mod advance;
 mod function;
@@ -108,6 +111,10 @@ pub(crate) struct Driver {
     rows_seen: u32,
     /// The same when the last Advance was made.
     rows_before_advance: u32,
+    /// The events of the journal that a replay has not shown yet. None: the replay is over.
+    recorded: Option<VecDeque<EventBatch>>,
+    /// The results for the next Advance, once the function has got their outputs.
+    shown_results: Option<Vec<v1::StepResult>>,
     /// Deliveries that the function has not seen yet, by number.
     deliveries: VecDeque<(u32, EventBatch)>,
     unsent_intents: VecDeque<v1::Intent>,
@@ -145,6 +152,8 @@ impl Driver {
             last_seen_delivery: 0,
             rows_seen: 0,
             rows_before_advance: 0,
+            recorded: None,
+            shown_results: None,
             deliveries: VecDeque::new(),
             unsent_intents: VecDeque::new(),
             outbox: Outbox::default(),
@@ -276,6 +285,21 @@ impl Driver {
         self.continue_with(grants)
     }
 
+    /// Whether a guest is executing the function, and has not said yet what it requests.
+    pub(crate) fn waits_for_guest(&self) -> bool {
+        self.function.is_some() && self.state.waits_for_guest()
+    }
+
+    /// Continues after the guest has answered.
+    pub(crate) fn handle_turned(&mut self) -> Actions {
+        if !self.waits_for_guest() {
+            return Actions::default(); // the answer is for an earlier function of the run
+        }
+        self.poll();
+        self.show_recorded();
+        self.continue_with(Vec::new())
+    }
+
     /// Drops the function. The next driver of the run replays it.
     fn fail(&mut self, failure: Failure) {
         self.state.announce_hidden_cause();
@@ -403,7 +427,8 @@ impl Driver {
     fn continue_with(&mut self, grants: Vec<v1::Grant>) -> Actions {
         let start = self.start_steps(grants);
         let advance = self.next_advance();
-        let is_idle = advance.is_none() && self.outbox.is_answered() && !self.has_unsent_work();
+        let is_busy = advance.is_some() || self.has_unsent_work() || self.waits_for_guest();
+        let is_idle = !is_busy && self.outbox.is_answered();
         let next = if self.has_left_steps && is_idle {
             DriverState::Left
         } else {

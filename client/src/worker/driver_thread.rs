@@ -174,6 +174,8 @@ struct DriverThread {
     /// Drivers are large, and each is moved several times.
     driven: ByRun<Box<Driver>>,
     suspended: SuspendedRuns,
+    /// Runs that were cancelled while they were suspended, until their guests have answered.
+    cancelled: ByRun<Box<Driver>>,
     /// Notified as `ToDriver::Flush` says.
     flushes: Vec<oneshot::Sender<bool>>,
     metrics: RunMetrics,
@@ -192,6 +194,7 @@ impl DriverThread {
                 tracker: thread_tracker,
                 driven: ByRun::default(),
                 suspended: SuspendedRuns::default(),
+                cancelled: ByRun::default(),
                 flushes: Vec::new(),
                 metrics: RunMetrics::default(),
                 outdated: LastingProblem::after(Duration::ZERO),
@@ -271,6 +274,7 @@ impl DriverThread {
                     with_results.push(key);
                 }
             }
+            ToDriver::Turned(key) => self.handle_turned(key),
             ToDriver::Stop(partition, stop) => self.stop(partition, &stop),
             ToDriver::Resend(partition) => self.resend(partition),
             ToDriver::SessionEnded(partition) => self.end_session(partition),
@@ -310,6 +314,30 @@ impl DriverThread {
             spans.send_run(driver.span(), SystemTime::now(), status);
         }
         self.perform(key, actions);
+    }
+
+    fn handle_turned(&mut self, key: RunKey) {
+        if let Some(mut driver) = self.cancelled.remove(&key) {
+            let warnings = driver.continue_cancelled();
+            self.finish_cancelled(key.clone(), driver, warnings);
+        }
+        if let Some(driver) = self.driven.get_mut(&key) {
+            let actions = driver.handle_turned();
+            self.perform(key, actions);
+        }
+    }
+
+    fn finish_cancelled(
+        &mut self,
+        key: RunKey,
+        driver: Box<Driver>,
+        warnings: Option<Arc<v1::Advance>>,
+    ) {
+        if let Some(warnings) = warnings {
+            self.encode_and_send(&key, warnings);
+        } else if driver.waits_for_guest() {
+            self.cancelled.insert(key, driver);
+        }
     }
 
     fn drive(&mut self, partition: u32, mut drive: v1::Drive) {
@@ -394,7 +422,12 @@ impl DriverThread {
         let state = WorkflowState::new(drive.run.clone(), queue, find_step_body);
         let tracker = Arc::clone(&self.tracker);
         let payloads = self.shared.executor.payloads().clone();
-        let state = state.with_clock(clock).with_payloads(payloads);
+        let mut state = state.with_clock(clock).with_payloads(payloads);
+        if self.shared.registry.guest.is_some() {
+            let (executor, key) = (self.shared.executor.clone(), key.clone());
+            let wake = move || executor.send_to_driver(ToDriver::Turned(key.clone()));
+            state.wake_driver = Some(Arc::new(wake));
+        }
         let state = Rc::new(state.with_stopwatch(move |change| tracker.control(change)));
         let future = call(Rc::clone(&state), drive.input.clone());
         let tracked = TrackedFunction::new(future, key.clone(), Arc::clone(&self.tracker));
@@ -552,9 +585,8 @@ impl DriverThread {
             tracing::info!(run, reason, "the node ended the lease on this run");
             self.drop_run(&key);
         } else if let Some(mut driver) = self.suspended.remove_under(&key, stop.fence) {
-            if let Some(warnings) = driver.end_cancelled(stop.why.clone()) {
-                self.encode_and_send(&key, warnings);
-            }
+            let warnings = driver.end_cancelled(stop.why.clone());
+            self.finish_cancelled(key, driver, warnings);
         } else {
             // The executor has got the same message, but maybe before this thread had started the step.
             self.shared.executor.stop(partition, stop.fence);

@@ -7,6 +7,7 @@ use std::{
     any::Any,
     collections::{HashMap, hash_map::Entry},
     panic::{AssertUnwindSafe, catch_unwind},
+    pin::pin,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering},
@@ -145,6 +146,12 @@ impl Executor {
         self.0.nodes.send(partition, message);
     }
 
+    pub(super) fn send_to_driver(&self, message: ToDriver) {
+        if let Some(drivers) = &*self.0.drivers.lock() {
+            drivers.send(message);
+        }
+    }
+
     /// Starts an attempt, unless one was started under the same fence.
     pub(super) fn start(&self, assignment: Assignment) {
         let stop = CancellationToken::new();
@@ -168,14 +175,13 @@ impl Executor {
     /// Notes that an attempt is running. Returns false if its fence is known.
     fn register(&self, assignment: &Assignment, stop: &CancellationToken) -> bool {
         let lease = (assignment.run.partition, assignment.grant.fence);
-        let timeout = timeout_of(&assignment.grant);
         let attempt = ActiveAttempt {
             run: assignment.run.run.clone(),
             entry: assignment.grant.entry,
             step: Arc::clone(&assignment.body.step),
             assigned_by: assignment.assigned_by,
             has_ended: false,
-            lease_ends_at: timeout.map(|timeout| Instant::now() + timeout + LEASE_AFTER_TIMEOUT),
+            lease_ends_at: lease_end_of(&assignment.grant),
             stop: stop.clone(),
         };
         match self.0.attempts.lock().entry(lease) {
@@ -286,6 +292,11 @@ impl Executor {
             attempt: grant.attempt,
             progress: self.decode(&grant.progress),
             stop,
+            is_in_guest: AtomicBool::new(false),
+            #[cfg(feature = "host")]
+            item: assignment.body.item,
+            #[cfg(feature = "host")]
+            lease_ends_at: lease_end_of(grant),
             app: self.0.app.clone(),
             has_left_out_progress: AtomicBool::new(false),
             saver: Arc::new(Saver::new(
@@ -327,9 +338,7 @@ impl Executor {
                     fence,
                     outcome,
                 };
-                if let Some(drivers) = &*self.0.drivers.lock() {
-                    drivers.send(ToDriver::StepResult(run, result));
-                }
+                self.send_to_driver(ToDriver::StepResult(run, result));
             }
             AssignedBy::Node => {
                 if let Some(attempt) = self.0.attempts.lock().get_mut(&lease) {
@@ -477,6 +486,11 @@ fn timeout_of(grant: &v1::Grant) -> Option<Duration> {
     (grant.timeout_ms > 0).then(|| Duration::from_millis(grant.timeout_ms))
 }
 
+/// When the node ends the lease of an attempt that begins now, because of its timeout.
+fn lease_end_of(grant: &v1::Grant) -> Option<Instant> {
+    Some(Instant::now() + timeout_of(grant)? + LEASE_AFTER_TIMEOUT)
+}
+
 /// The items of a map need no slot, because their workflow limits their number itself.
 fn slots_of(assignment: &Assignment) -> i64 {
     i64::from(assignment.body.item.is_none())
@@ -494,6 +508,10 @@ async fn run_body(
     let attempt = cx.clone();
     // The body is created inside the future, so that a panic before its first await is caught as well.
     let body = AssertUnwindSafe(async move { assignment.body.start(cx).await }).catch_unwind();
+    let mut body = pin!(body.map(|ended| match ended {
+        Ok(result) => outcome_of(result, &attempt, assignment.read_output, protocol),
+        Err(panic) => panicked(&*panic),
+    }));
     let stopped = async {
         stop.cancelled().await;
         tokio::time::sleep(STOP_GRACE).await;
@@ -505,18 +523,24 @@ async fn run_body(
             None => std::future::pending().await,
         }
     };
-    tokio::select! {
+    let aborted = tokio::select! {
         biased;
-        ended = body => match ended {
-            Ok(result) => outcome_of(result, &attempt, assignment.read_output, protocol),
-            Err(panic) => panicked(&*panic),
-        },
+        outcome = &mut body => return outcome,
         () = stopped => Kind::Stopped(v1::Empty {}),
         () = timed_out => Kind::Retryable(v1::Retryable {
             message: format!("timed out after {:?}", timeout.unwrap_or_default()),
             after_ms: 0,
             not_yet: false,
         }),
+    };
+    if !attempt.0.is_in_guest.load(Ordering::Relaxed) {
+        return aborted;
+    }
+    // Dropping the body would not end the work of a guest, and the next attempt could begin beside it.
+    stop.cancel();
+    match body.await {
+        Kind::Stopped(_) => aborted,
+        outcome => outcome,
     }
 }
 

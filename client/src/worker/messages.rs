@@ -95,6 +95,8 @@ pub(crate) enum ToDriver {
     Advanced(u32, v1::Advanced),
     /// The result of a step that ran on this worker.
     StepResult(RunKey, v1::StepResult),
+    /// The guest that executes the function of this run has answered.
+    Turned(RunKey),
     /// The node has ended the lease on a run, or on one of its steps.
     Stop(u32, v1::Stop),
     /// The work stream is open again. Every Advance without an answer is sent again.

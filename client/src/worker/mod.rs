@@ -47,8 +47,8 @@ use crate::{
     notice, protocol, shape,
     step_cx::{App, StepCx},
 };
-pub(crate) use registry::CreateStepBody;
-use registry::{CallWorkflow, RegisteredWorkflow, Registry};
+pub(crate) use registry::{CallWorkflow, CreateStepBody};
+use registry::{RegisteredWorkflow, Registry};
 use running::{RunningWorker, Settings};
 
 /// A process that executes workflows and steps.
@@ -179,22 +179,26 @@ impl Worker {
     ///     .workflow(ORDER.version(2), order_v2)
     /// # }
     /// ```
-    pub fn workflow<I, O, F>(mut self, workflow: Workflow<I, O>, f: F) -> Self
+    pub fn workflow<I, O, F>(self, workflow: Workflow<I, O>, f: F) -> Self
     where
         I: Data,
         O: Data,
         F: AsyncFn(Cx, I) -> Result<O, Fail> + Send + Sync + 'static,
     {
-        let (name, version) = (workflow.name().to_owned(), workflow.number());
-        let registered = RegisteredWorkflow {
-            call: create_workflow_call(f),
-            input_shape: shape::of::<I>().text(),
-        };
-        let workflows = &mut self.registry.workflows;
-        if workflows
-            .insert((name.clone(), version), registered)
-            .is_some()
-        {
+        let (call, input_shape) = (create_workflow_call(f), shape::of::<I>().text());
+        self.with_workflow(workflow.name(), workflow.number(), call, input_shape)
+    }
+
+    pub(crate) fn with_workflow(
+        mut self,
+        name: &str,
+        version: u32,
+        call: CallWorkflow,
+        input_shape: String,
+    ) -> Self {
+        let (key, workflows) = ((name.to_owned(), version), &mut self.registry.workflows);
+        let registered = RegisteredWorkflow { call, input_shape };
+        if workflows.insert(key, registered).is_some() {
             self.duplicates.push(format!("workflow {name}@v{version}"));
         }
         self
@@ -213,22 +217,34 @@ impl Worker {
     /// Worker::new(client, "files").step(READ, read)
     /// # }
     /// ```
-    pub fn step<I, O, F, Fut>(mut self, step: Step<I, O>, f: F) -> Self
+    pub fn step<I, O, F, Fut>(self, step: Step<I, O>, f: F) -> Self
     where
         I: Data,
         O: Data,
         F: Fn(StepCx, I) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = StepResult<O>> + Send + 'static,
     {
-        let output = shape::of::<O>().text();
-        let outputs = &mut self.registry.step_outputs;
-        outputs.insert(step.name().to_owned(), output);
-        let create = create_step_body(step, f);
+        let (create, output_shape) = (create_step_body(step, f), shape::of::<O>().text());
+        self.with_step(step.name(), create, output_shape)
+    }
+
+    pub(crate) fn with_step(mut self, name: &str, create: CreateStepBody, output: String) -> Self {
+        self.registry.step_outputs.insert(name.to_owned(), output);
         let steps = &mut self.registry.steps;
-        if steps.insert(step.name().to_owned(), create).is_some() {
-            self.duplicates.push(format!("step {}", step.name()));
+        if steps.insert(name.to_owned(), create).is_some() {
+            self.duplicates.push(format!("step {name}"));
         }
         self
+    }
+
+    /// Makes this the worker of the program that has started this process. That program ends itself if a step outlasts
+    /// its lease, since only that ends the step.
+    #[cfg(feature = "host")]
+    pub(crate) fn of_guest(mut self, sdk: String) -> Self {
+        let guest = std::os::unix::process::parent_id();
+        self.registry.name = registry::name_of_process(&self.registry.queue, guest);
+        self.registry.guest = Some(sdk);
+        self.if_stuck(Stuck::GoOn)
     }
 
     /// Executes workflows and steps until the process gets SIGTERM or Ctrl-C, or until the worker is drained.
@@ -313,7 +329,7 @@ where
         Box::pin(async move {
             let input: I = state
                 .convert(|| serde_json::from_slice(&input))
-                .map_err(|cause| unreadable_input(&state, &cause))?;
+                .map_err(|cause| unreadable_input(&state, cause.to_string()))?;
             let protocol = state.protocol();
             let output = f(Cx(Rc::clone(&state)), input).await?;
             Ok::<_, Fail>(state.convert(|| encode_run_output(&state, &output, protocol)))
@@ -327,8 +343,8 @@ where
 /// # Panics
 /// The run has done nothing since it has folded its journal. A failure would undo its earlier steps. So the node
 /// quarantines it with the text of the panic, and other code can continue it.
-fn unreadable_input(state: &WorkflowState, cause: &serde_json::Error) -> Fail {
-    let cause = state.hide_cause(format_args!("its input cannot be read"), cause.to_string());
+pub(crate) fn unreadable_input(state: &WorkflowState, cause: String) -> Fail {
+    let cause = state.hide_cause(format_args!("its input cannot be read"), cause);
     let inner = state.inner.borrow();
     let has_just_folded = inner.journal.state.is_some() && !inner.journal.is_replaying();
     drop(inner);
@@ -368,7 +384,11 @@ where
 ///
 /// # Panics
 /// The output cannot be recorded. The node then quarantines the run with the text of the panic, and undoes nothing.
-fn encode_run_output<O: Data>(state: &WorkflowState, output: &O, protocol: u32) -> Bytes {
+pub(crate) fn encode_run_output<O: Data>(
+    state: &WorkflowState,
+    output: &O,
+    protocol: u32,
+) -> Bytes {
     let what = format_args!("the run's output");
     let output = digest::text(output)
         .unwrap_or_else(|cause| panic!("{}", state.explain_unrecordable(what, &cause)));

@@ -13,6 +13,8 @@ use uuid::Uuid;
 use super::driver::WorkflowFuture;
 use crate::cx::{Clock, StepBody, WorkflowState};
 
+const SDK: &str = concat!("rust/", env!("CARGO_PKG_VERSION"));
+
 /// The longest name of a worker. Nodes have the same limit.
 const NAME_BYTES_MAX: usize = 120;
 
@@ -22,7 +24,7 @@ const STEP_OUTPUTS_BYTES_MAX: usize = 512 * 1024;
 /// Creates the body of a step for an input.
 pub(crate) type CreateStepBody = Arc<dyn Fn(Bytes) -> StepBody + Send + Sync>;
 /// Calls a workflow function with its state and input.
-pub(super) type CallWorkflow =
+pub(crate) type CallWorkflow =
     Arc<dyn Fn(Rc<WorkflowState>, Bytes) -> WorkflowFuture + Send + Sync>;
 
 #[derive(Clone)]
@@ -42,6 +44,8 @@ pub(super) struct Registry {
     pub(super) step_outputs: HashMap<String, String>,
     pub(super) limits: Vec<v1::NamedLimit>,
     pub(super) name: String,
+    /// The SDK of the program in another language that executes the functions, such as `python/0.2.0`.
+    pub(super) guest: Option<String>,
     /// The clock that workflow functions read. None: that of this machine.
     pub(super) clock: Option<Clock>,
     /// Identifies this process. With it, nodes distinguish a worker that reconnects from one that was restarted.
@@ -52,8 +56,6 @@ pub(super) struct Registry {
 
 impl Registry {
     pub(super) fn new(queue: &str) -> Self {
-        let system = rustix::system::uname();
-        let host = system.nodename().to_string_lossy();
         Self {
             queue: queue.to_owned(),
             slots: 64,
@@ -61,7 +63,8 @@ impl Registry {
             steps: HashMap::new(),
             step_outputs: HashMap::new(),
             limits: Vec::new(),
-            name: default_name(queue, &host, std::process::id()),
+            name: name_of_process(queue, std::process::id()),
+            guest: None,
             clock: None,
             process: Uuid::new_v4().to_string(),
             drain_end: watch::Sender::new(None),
@@ -87,6 +90,7 @@ impl Registry {
             step_outputs: self.step_outputs.clone(),
             limits: self.limits.clone(),
             name: self.name.clone(),
+            guest: self.guest.clone(),
             clock: Some(clock),
             process,
             drain_end: watch::Sender::new(None),
@@ -150,7 +154,7 @@ impl Registry {
             queue: self.queue.clone(),
             name: self.name.clone(),
             process: self.process.clone(),
-            sdk: concat!("rust/", env!("CARGO_PKG_VERSION")).to_owned(),
+            sdk: self.guest.as_deref().unwrap_or(SDK).to_owned(),
             workflows,
             step_outputs: self.outputs_of(&steps),
             steps,
@@ -175,6 +179,11 @@ impl Registry {
         });
         outputs.collect()
     }
+}
+
+pub(super) fn name_of_process(queue: &str, process: u32) -> String {
+    let system = rustix::system::uname();
+    default_name(queue, &system.nodename().to_string_lossy(), process)
 }
 
 /// The name that people see if the program sets none. The host is part of it because processes in containers often have

@@ -13,6 +13,8 @@ use crate::{
 /// The function requests the calls of a step in another order.
 const OTHER_ORDER: &str = "the journal has this input for another call, so the function probably loops over a HashMap or a HashSet; use a BTreeMap or a BTreeSet";
 const OTHER_VALUE: &str = "if its code was changed, register it as a new version; otherwise it depends on the clock, a random number or the order of a HashMap, so use cx.now(), cx.random() or a BTreeMap";
+const OTHER_ORDER_IN_GUEST: &str = "the journal has this input for another call, so the function probably loops over a set; sort it first";
+const OTHER_VALUE_IN_GUEST: &str = "if its code was changed, register it as a new version; otherwise it depends on the clock, a random number or the order of a set, so use cx.now(), cx.random() or a sorted list";
 /// How much of an input an explanation shows, and how much of that comes before the first difference.
 const SHOWN_BYTES: usize = 80;
 const SHOWN_BEFORE: usize = 30;
@@ -22,10 +24,11 @@ impl WorkflowState {
     ///
     /// The inputs come last and in quotes, because nodes hide what texts quote from people who may not see payloads.
     pub(super) fn explain_other_input(&self, is_other_call: bool, inputs: [&Bytes; 2]) -> String {
-        let cause = if is_other_call {
-            OTHER_ORDER
-        } else {
-            OTHER_VALUE
+        let cause = match (is_other_call, self.inner.borrow().guest.is_some()) {
+            (true, false) => OTHER_ORDER,
+            (false, false) => OTHER_VALUE,
+            (true, true) => OTHER_ORDER_IN_GUEST,
+            (false, true) => OTHER_VALUE_IN_GUEST,
         };
         if inputs.iter().any(|input| input.is_empty()) {
             return cause.to_owned(); // an operation without an input of its own, such as a map

@@ -68,8 +68,11 @@ impl WorkflowState {
     /// Describes what the function requests instead of a recorded operation. If it could not read an output before,
     /// that is the cause.
     pub(crate) fn explain_request(&self, request: String) -> String {
-        match &self.inner.borrow().unreadable_output {
-            Some(why) => format!("{request} ({why})"),
+        let inner = self.inner.borrow();
+        let guest = inner.guest.as_ref();
+        let place = guest.and_then(|guest| guest.first_misfit.as_ref());
+        match place.or(inner.unreadable_output.as_ref()) {
+            Some(detail) => format!("{request} ({detail})"),
             None => request,
         }
     }

@@ -128,7 +128,7 @@ impl WorkflowState {
     /// Records the reason in place of a view or an attribute. These values are only displayed and searched, so a bad
     /// one must not stop the run. Every replay leaves it out as well. The run gets a warning: see
     /// `journal::warning_of`.
-    fn leave_out(&self, key: &OperationKey, reason: &str) {
+    pub(in crate::cx) fn leave_out(&self, key: &OperationKey, reason: &str) {
         let (run, label) = (&self.run, &key.name);
         let is_new = self.inner.borrow_mut().left_out.insert(label.clone());
         if is_new {

@@ -34,15 +34,12 @@ impl Driver {
         }
     }
 
-    /// Creates the next Advance. None: one is in flight, or there is nothing to report.
+    /// Creates the next Advance. None: one is in flight, the driver waits for its guest, or there is nothing to report.
     pub(crate) fn next_advance(&mut self) -> Option<Arc<v1::Advance>> {
         if self.is_recovering || !self.outbox.is_answered() {
             return None;
         }
-        self.show_deliveries();
-        self.return_grants();
-        let results = self.outbox.next_results(RESULT_BYTES_MAX);
-        self.show_outputs(&results);
+        let results = self.show_news()?;
         // A step that was open at the end of the replay may have moved the function on to something new.
         self.check_all_matched();
         if self.function.is_some() {
@@ -60,10 +57,27 @@ impl Driver {
         }
         self.must_report = !self.unsent_intents.is_empty();
         self.last_advance = self.last_advance.saturating_add(1);
-        self.rows_before_advance = self.rows_seen;
         let advance = Arc::new(self.advance_with(results, intents, unreadable, failure));
         self.outbox.send(Arc::clone(&advance));
         Some(advance)
+    }
+
+    /// Shows the function all deliveries, and then the results that the next Advance carries. Returns these results once
+    /// the function has seen them. What arrives in between is left for a later Advance.
+    fn show_news(&mut self) -> Option<Vec<v1::StepResult>> {
+        if self.shown_results.is_none() {
+            self.show_deliveries();
+            if self.waits_for_guest() {
+                return None;
+            }
+            self.return_grants();
+            let results = self.outbox.next_results(RESULT_BYTES_MAX);
+            self.rows_before_advance = self.rows_seen;
+            self.show_outputs(&results);
+            self.shown_results = Some(results);
+        }
+        let has_seen = !self.waits_for_guest();
+        self.shown_results.take_if(|_| has_seen)
     }
 
     fn advance_with(
@@ -145,6 +159,11 @@ impl Driver {
             outcomes: Vec::new(),
             cancel: Some(reason),
         });
+        self.continue_cancelled()
+    }
+
+    /// Continues `end_cancelled`, for example after the guest has answered.
+    pub(crate) fn continue_cancelled(&mut self) -> Option<Arc<v1::Advance>> {
         self.poll();
         self.late_warnings()
     }
@@ -157,7 +176,9 @@ impl Driver {
     }
 
     fn show_deliveries(&mut self) {
-        while let Some((number, events)) = self.deliveries.pop_front() {
+        while !self.waits_for_guest()
+            && let Some((number, events)) = self.deliveries.pop_front()
+        {
             self.last_seen_delivery = number;
             self.must_report = true; // the Advance fixes the place of the delivery in the journal
             self.state.add_events(events);

@@ -38,7 +38,7 @@ pub(super) struct WorkflowFunction {
 
 /// What a function has done when it was polled.
 pub(super) enum Polled {
-    /// The function waits for an event of its run.
+    /// The function waits for an event of its run, or its guest is still executing it.
     Waiting,
     /// The function begins again with this state.
     Folds(Bytes),
@@ -91,6 +91,7 @@ impl WorkflowFunction {
         state.note_event();
         match self.poll_until_waiting(state) {
             Ok(Poll::Pending) if state.ignores_cancel() => Polled::IgnoresCancel,
+            Ok(Poll::Pending) if state.waits_for_guest() => Polled::Waiting,
             Ok(Poll::Pending) => match (state.take_fold(), explain_foreign_future(state)) {
                 (Some(folded), _) => Polled::Folds(folded),
                 (None, None) => Polled::Waiting,
@@ -151,6 +152,9 @@ fn explain_foreign_future(state: &WorkflowState) -> Option<String> {
 fn explain_panic(state: &WorkflowState, panic: &(dyn Any + Send)) -> String {
     let text = error::panic_text(panic);
     let (run, last) = (&state.run, state.last_operation());
+    if state.inner.borrow().guest.is_some() {
+        return format!("the workflow function of run {run} failed after {last}: {text}");
+    }
     let hint = if text.contains("no reactor running") || text.contains("Tokio") {
         "; workflow functions run outside Tokio: move I/O, timers and spawning into a step"
     } else {

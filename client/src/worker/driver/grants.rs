@@ -56,6 +56,9 @@ impl Driver {
         if self.is_over() {
             return GrantDecision::Wait; // the next Advance returns the grant
         }
+        if self.waits_for_guest() {
+            return GrantDecision::Wait; // the function may be about to withdraw the step
+        }
         if self.state.is_withdrawn(entry) {
             // Before the node knows that the step is withdrawn, it would grant the step again.
             return if self.has_sent_intents() {

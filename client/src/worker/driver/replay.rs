@@ -4,7 +4,7 @@
 //! it at once. If the function does not request a recorded operation at all, the checks in this file notice it after the
 //! replay.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::sync::Arc;
 
 use holdfast_proto::{
     spans::RunSpan,
@@ -13,7 +13,7 @@ use holdfast_proto::{
 };
 
 use super::{Driver, Failure};
-use crate::journal::{self, Divergence, EventBatch, OperationKey, RecordedIntent};
+use crate::journal::{self, Divergence, OperationKey, RecordedIntent};
 
 /// What the end of a function is called in a divergence.
 const END: &str = "the end of the function";
@@ -48,17 +48,24 @@ impl Driver {
         };
         self.last_seen_delivery = drive.delivery;
         self.must_report = true;
-        self.show_recorded(events);
+        self.recorded = Some(events);
+        self.poll();
+        self.show_recorded();
     }
 
-    /// Shows the function all recorded events. It has to request everything that the journal has.
-    fn show_recorded(&mut self, events: VecDeque<EventBatch>) {
-        self.poll();
-        for batch in events {
-            self.state.add_events(batch);
-            self.poll();
+    /// Shows the function the recorded events. It has to request everything that the journal has.
+    pub(super) fn show_recorded(&mut self) {
+        while !self.waits_for_guest()
+            && let Some(events) = &mut self.recorded
+        {
+            if let Some(batch) = events.pop_front() {
+                self.state.add_events(batch);
+                self.poll();
+            } else {
+                self.recorded = None;
+                self.check_all_matched();
+            }
         }
-        self.check_all_matched();
     }
 
     /// Checks that the function has requested all recorded operations before it requests new ones or returns.

@@ -91,16 +91,29 @@ async fn check_file(file: &str) {
     logs::capture();
     let text = std::fs::read_to_string(folder().join(format!("{file}.json"))).unwrap();
     let demands: BTreeMap<String, Demand> = serde_json::from_str(&text).unwrap();
-    let mut unmet = Vec::new();
+    let (mut unmet, mut journals) = (Vec::new(), String::new());
     for (name, demand) in &demands {
         let checked = AssertUnwindSafe(check(name, demand)).catch_unwind().await;
         println!("{} {name}", if checked.is_ok() { "met" } else { "UNMET" });
-        unmet.extend(checked.err().map(|_| name));
+        match checked {
+            Ok(journal) => journals.extend(["# ", name, "\n", &journal, "\n"]),
+            Err(_) => unmet.push(name),
+        }
     }
     assert!(unmet.is_empty(), "unmet demands: {unmet:#?}");
+    let path = folder().join(format!("journals/{file}.txt"));
+    if std::env::var_os("UPDATE").is_some() {
+        std::fs::write(&path, &journals).unwrap();
+    }
+    let expected = std::fs::read_to_string(path).unwrap();
+    for (journal, expected) in journals.split("\n\n").zip(expected.split("\n\n")) {
+        assert_eq!(journal, expected, "UPDATE=1 writes the journals");
+    }
+    assert_eq!(journals.len(), expected.len(), "UPDATE=1 writes them");
 }
 
-async fn check(name: &str, demand: &Demand) {
+/// Returns the journal of the run.
+async fn check(name: &str, demand: &Demand) -> String {
     let observed = play(&TestCluster::new(), name, demand).await;
     for (what, expected) in &demand.expect {
         assert_eq!(observed.get(what), Some(expected), "{name}: {what}");
@@ -114,6 +127,7 @@ async fn check(name: &str, demand: &Demand) {
         })
         .await;
     }
+    observed["journal"].as_str().unwrap().to_owned()
 }
 
 /// Runs the program of a demand, and returns everything that a demand can expect.
@@ -154,6 +168,17 @@ async fn play(cluster: &TestCluster, id: &str, demand: &Demand) -> Value {
         "children": statuses_of_children(&client, id).await,
         "recorded": recorded(&run).await,
         "log": log,
+        "journal": without_tokens(&cluster.journal(id)),
+    })
+}
+
+/// Replaces each word of 32 hexadecimal digits, since tokens are random.
+fn without_tokens(journal: &str) -> String {
+    let is_token = |word: &&str| word.len() == 32 && word.bytes().all(|c| c.is_ascii_hexdigit());
+    let words = journal.split(|c: char| !c.is_ascii_hexdigit());
+    let tokens = words.filter(is_token);
+    tokens.fold(journal.to_owned(), |text, token| {
+        text.replace(token, "TOKEN")
     })
 }
 

@@ -1,0 +1,291 @@
+//! A workflow function that a guest executes: it gets one event in each turn, and answers with its requests.
+//!
+//! To the driver this is a function like any other. It turns each request into the operation that a function in Rust
+//! would await, so both write the same journal.
+//!
+//! Invariant: the guest gets events one by one, in the order of the journal, as the branches of a race do. So it cannot
+//! tell how many of them have arrived together.
+
+mod messages;
+mod operations;
+mod wait;
+
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap, VecDeque},
+    future::poll_fn,
+    panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
+    rc::Rc,
+    sync::{Arc, mpsc},
+    task::{Context, Poll, Wake, Waker},
+    time::UNIX_EPOCH,
+};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use serde_json::json;
+
+use super::{
+    race::{self, Branch},
+    state::{GuestState, WorkflowState},
+};
+use crate::{
+    error::{Fail, panic_text},
+    host::{
+        Host,
+        values::{Payload, Raw},
+    },
+    time::millis,
+    worker::{CallWorkflow, encode_run_output, unreadable_input},
+};
+use messages::{Action, Event, Outcome, Request, ToGuest};
+use wait::GuestWait;
+
+/// A function in the memory of the guest. Its inline steps need it even after it has folded.
+struct Remote {
+    host: Arc<Host>,
+    id: u64,
+}
+
+impl Drop for Remote {
+    fn drop(&mut self) {
+        let drop = json!({ "drop": { "function": self.id } });
+        self.host.pipe.notify(&drop);
+    }
+}
+
+/// An operation in progress. A wait returns itself as well, because it continues if the guest cannot read its payload.
+type Open = Branch<'static, (Outcome, Option<GuestWait>)>;
+
+struct Function {
+    state: Rc<WorkflowState>,
+    remote: Arc<Remote>,
+    /// The operations in progress, by the numbers that the guest has given them.
+    open: HashMap<u64, (Open, Waker)>,
+    /// Those that may have an outcome.
+    woken: Arc<Mutex<BTreeSet<u64>>>,
+    /// The outcomes of operations that have ended as soon as they were requested.
+    immediate: VecDeque<Event>,
+    /// The wait whose payload the guest has got last.
+    last_wait: Option<GuestWait>,
+    knows_cancel: bool,
+    /// The number of operations in the journal when the guest got their values.
+    known_operations: usize,
+}
+
+struct WakeOperation(u64, Arc<Mutex<BTreeSet<u64>>>);
+
+/// The driver polls the function after each event anyway.
+impl Wake for WakeOperation {
+    fn wake(self: Arc<Self>) {
+        self.1.lock().insert(self.0);
+    }
+}
+
+/// How a function has ended.
+enum End {
+    Returned(Result<Bytes, Fail>),
+    Folded,
+}
+
+/// Lets the guest execute the runs of a workflow that its worker with this number has registered.
+pub(crate) fn workflow(host: &Arc<Host>, worker: u64, name: &str, version: u32) -> CallWorkflow {
+    let (host, name) = (Arc::clone(host), name.to_owned());
+    Arc::new(move |state, input| {
+        state.inner.borrow_mut().guest = Some(GuestState::default());
+        let (host, id, workflow) = (Arc::clone(&host), host.pipe.new_id(), name.clone());
+        Box::pin(async move {
+            let input = state.convert(|| serde_json::from_slice(&input));
+            let input: Raw = input.map_err(|cause| unreadable_input(&state, cause.to_string()))?;
+            let start = Event::Start {
+                worker,
+                workflow,
+                version,
+                run: state.run.clone(),
+                input: Payload(input),
+                folded: state.folded().map(Payload),
+                is_check: state.wake_driver.is_none(),
+            };
+            Function::new(state, Remote { host, id }).run(start).await
+        })
+    })
+}
+
+/// Ends the function as a panic does: the node retries the run, and then quarantines it with this text.
+fn break_with(why: String) -> ! {
+    resume_unwind(Box::new(why))
+}
+
+impl Function {
+    fn new(state: Rc<WorkflowState>, remote: Remote) -> Self {
+        Self {
+            state,
+            remote: Arc::new(remote),
+            open: HashMap::new(),
+            woken: Arc::default(),
+            immediate: VecDeque::new(),
+            last_wait: None,
+            knows_cancel: false,
+            known_operations: 0,
+        }
+    }
+
+    async fn run(mut self, mut event: Event) -> Result<Bytes, Fail> {
+        loop {
+            for Request { op, at, action } in self.turn(event).await {
+                self.state.note_event(); // the guest measures the time of its code itself
+                let performed = catch_unwind(AssertUnwindSafe(|| self.perform(op, action)));
+                match performed {
+                    Ok(None) => self.note_misfit(at),
+                    Ok(Some(End::Returned(result))) => return result,
+                    Ok(Some(End::Folded)) => std::future::pending().await,
+                    Err(panic) => break_with(format!("{} ({at})", panic_text(&*panic))),
+                }
+            }
+            event = poll_fn(|_| self.poll_event()).await;
+        }
+    }
+
+    /// Shows the guest an event, and returns what the function requests then.
+    async fn turn(&mut self, event: Event) -> Vec<Request> {
+        let (state, (answer, answered)) = (Rc::clone(&self.state), mpsc::channel());
+        let (turn, pipe) = (self.turn_with(event), &self.remote.host.pipe);
+        let wake_driver = state.wake_driver.clone();
+        let on_answer = move |requests| {
+            drop(answer.send(requests)); // the driver may have dropped the function
+            wake_driver.inspect(|wake| wake());
+        };
+        state.convert(|| pipe.call(pipe.new_id(), &turn, on_answer));
+        let poll_answer = |_: &mut Context<'_>| {
+            let answer = match state.wake_driver {
+                Some(_) => answered.try_recv().ok(),
+                None => answered.recv().ok(),
+            };
+            let mut inner = state.inner.borrow_mut();
+            inner.guest.get_or_insert_default().is_working = answer.is_none();
+            answer.map_or(Poll::Pending, Poll::Ready)
+        };
+        let answer = poll_fn(poll_answer).await;
+        let requests = answer.unwrap_or_else(|broken| break_with(broken.message));
+        let requests = state.convert(|| serde_json::from_str(requests.get()));
+        requests.unwrap_or_else(|cause| break_with(format!("a request is malformed: {cause}")))
+    }
+
+    fn turn_with(&mut self, event: Event) -> ToGuest {
+        let now_ms = self
+            .state
+            .now()
+            .duration_since(UNIX_EPOCH)
+            .map_or(0, millis);
+        let journal = &self.state.inner.borrow().journal;
+        let mut values: BTreeMap<String, Vec<Option<String>>> = BTreeMap::new();
+        let known = std::mem::replace(&mut self.known_operations, journal.intents.len());
+        if known != journal.intents.len() {
+            for (name, value) in journal.unmatched_values() {
+                let value = value.map(|value| String::from_utf8_lossy(value).into_owned());
+                values.entry(name.to_owned()).or_default().push(value);
+            }
+        }
+        ToGuest::Turn {
+            function: self.remote.id,
+            event,
+            now_ms,
+            recorded: journal.unmatched() + usize::from(journal.end.is_some()),
+            values,
+        }
+    }
+
+    fn perform(&mut self, op: u64, action: Action) -> Option<End> {
+        let state = Rc::clone(&self.state);
+        match action {
+            Action::Complete(output) => {
+                let encode = || encode_run_output(&state, &output.0, state.protocol());
+                return Some(End::Returned(Ok(state.convert(encode))));
+            }
+            Action::Fail { code, message } => {
+                return Some(End::Returned(Err(Fail { code, message })));
+            }
+            Action::UnreadableInput(why) => {
+                return Some(End::Returned(Err(unreadable_input(&state, why))));
+            }
+            Action::Fold(folded) => {
+                state.fold(&folded.0);
+                return Some(End::Folded);
+            }
+            Action::Record(name, value) => drop(state.record(&name, || value.0)),
+            Action::Publish(view, value) => state.publish(&view, &value.0),
+            Action::Attribute(name, value) => state.set_attribute(&name, value),
+            Action::LeaveOut(label, why) => state.leave_out(&state.next_key(&label), &why),
+            Action::Withdraw(ops) => {
+                let open = ops.iter().filter_map(|op| self.open.remove(op));
+                let open = open.map(|(operation, _)| operation).collect();
+                state.withdraw_losers(state.next_key(race::NAME), open);
+            }
+            Action::Unreadable(why) => {
+                let wait = self.last_wait.take().expect("a wait has had a payload");
+                self.begin(op, wait.continue_without_payload(why));
+            }
+            Action::Wait(wait) => self.begin(op, wait.open(&state)),
+            Action::Step(step) => self.begin(op, step.open(&state, &self.remote, op)),
+            Action::Map(map) => self.begin(op, map.open(&state)),
+            Action::Child(child) => self.begin(op, child.open(&state)),
+            Action::Sleep(ms) => self.begin(op, operations::sleep(&state, ms)),
+            Action::SleepUntil(time) => self.begin(op, operations::sleep_until(&state, time)),
+            Action::Mark => self.begin(op, operations::mark(&state)),
+            Action::UndoTo(mark) => self.begin(op, operations::undo_to(&state, mark)),
+        }
+        None
+    }
+
+    /// Gives an operation its journal entry. It sees no event yet, because those of other operations may come first.
+    fn begin(&mut self, op: u64, operation: Open) {
+        let waker = Waker::from(Arc::new(WakeOperation(op, Arc::clone(&self.woken))));
+        self.open.insert(op, (operation, waker));
+        let state = Rc::clone(&self.state);
+        if let Poll::Ready(Some(event)) = state.poll_in_order(|| Poll::Ready(self.poll(op))) {
+            self.immediate.push_back(event);
+        }
+    }
+
+    fn poll(&mut self, op: u64) -> Option<Event> {
+        let (operation, waker) = self.open.get_mut(&op)?;
+        let polled = operation.as_mut().poll(&mut Context::from_waker(waker));
+        let Poll::Ready((outcome, wait)) = polled else {
+            return None;
+        };
+        self.open.remove(&op);
+        self.last_wait = wait;
+        Some(Event::Ended { op, outcome })
+    }
+
+    fn poll_event(&mut self) -> Poll<Event> {
+        if let Some(event) = self.immediate.pop_front() {
+            return Poll::Ready(event);
+        }
+        let state = Rc::clone(&self.state);
+        state.poll_in_order(|| {
+            if let Some(cancelled) = state.visible_cancel().filter(|_| !self.knows_cancel) {
+                self.knows_cancel = true;
+                self.open.clear(); // this event ends all of them
+                return Poll::Ready(Event::Cancel(cancelled.0));
+            }
+            loop {
+                let Some(op) = self.woken.lock().pop_first() else {
+                    return Poll::Pending;
+                };
+                if let Some(event) = self.poll(op) {
+                    return Poll::Ready(event);
+                }
+            }
+        })
+    }
+
+    /// Remembers where the code has left the journal, if it has done so with its last request.
+    fn note_misfit(&self, at: String) {
+        let inner = &mut *self.state.inner.borrow_mut();
+        let is_new = inner.journal.has_passed() && !inner.new_intents.is_empty();
+        if is_new || inner.divergence.is_some() {
+            let guest = inner.guest.get_or_insert_default();
+            guest.first_misfit.get_or_insert(at);
+        }
+    }
+}

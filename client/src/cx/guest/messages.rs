@@ -1,0 +1,104 @@
+//! The events that a guest gets in a turn, and the requests with which it answers.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::{
+    operations::{ChildRequest, MapRequest, StepRequest},
+    wait::WaitRequest,
+};
+use crate::{
+    attribute::Attribute,
+    cx::Mark,
+    host::values::{Ms, Payload},
+};
+
+#[derive(Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum ToGuest {
+    Turn {
+        function: u64,
+        event: Event,
+        now_ms: u64,
+        /// The entries of the journal that the function has not requested yet.
+        recorded: usize,
+        /// The recorded values and the tokens of waits by name, in the order in which the function needs them.
+        #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+        values: BTreeMap<String, Vec<Option<String>>>,
+    },
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Event {
+    Start {
+        worker: u64,
+        workflow: String,
+        version: u32,
+        run: String,
+        input: Payload,
+        folded: Option<Payload>,
+        /// A replay without a lease, which only checks the code.
+        is_check: bool,
+    },
+    Ended {
+        op: u64,
+        #[serde(flatten)]
+        outcome: Outcome,
+    },
+    Cancel(String),
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Outcome {
+    Done(Payload),
+    Items(Vec<Outcome>),
+    Failed(Failure),
+}
+
+#[derive(Default, Serialize)]
+pub(super) struct Failure {
+    pub(super) code: String,
+    pub(super) message: String,
+    pub(super) attempts: u32,
+    pub(super) item: Option<usize>,
+    /// The id of a child run.
+    pub(super) run: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Request {
+    /// The number by which the guest knows the operation.
+    #[serde(default)]
+    pub(super) op: u64,
+    /// The file and the line of the request.
+    pub(super) at: String,
+    #[serde(rename = "do")]
+    pub(super) action: Action,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Action {
+    Step(Box<StepRequest>),
+    Map(Box<MapRequest>),
+    Child(Box<ChildRequest>),
+    Wait(Box<WaitRequest>),
+    Sleep(Ms),
+    SleepUntil(Ms),
+    Mark,
+    UndoTo(Mark),
+    Record(String, Payload),
+    Publish(String, Payload),
+    Attribute(String, Attribute),
+    LeaveOut(String, String),
+    Withdraw(Vec<u64>),
+    Unreadable(String),
+    Complete(Payload),
+    Fail { code: String, message: String },
+    Fold(Payload),
+    UnreadableInput(String),
+}

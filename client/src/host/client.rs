@@ -1,0 +1,311 @@
+//! The calls of a guest's client: they start, read and change runs, and answer waits.
+//!
+//! Answers have the JSON form of the HTTP API.
+
+use std::collections::BTreeMap;
+
+use futures::StreamExt;
+use holdfast_proto::resources::{journal::JournalRow, runs as resource};
+use serde::Deserialize;
+use serde_json::{Value, value::RawValue};
+
+use super::{
+    error::{Answer, CallError, answer, answer_list},
+    schedules,
+    values::{Ms, Payload, With},
+};
+use crate::{
+    Attribute, Batch, Client, ClientError, Each, Ended, Resolve, RestartFrom, Run, Runs, Settle,
+    Start, Status, Waits, codec, wire as v1,
+};
+
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub(super) enum Call {
+    Start(NewRun),
+    Run {
+        id: String,
+        /// The id of the request, under which it may be repeated.
+        request: Option<String>,
+        call: RunCall,
+    },
+    Runs(Filter),
+    Batch {
+        id: String,
+        call: RunCall,
+        filter: Filter,
+    },
+    Waits {
+        run: Option<String>,
+    },
+    Answer {
+        token: String,
+        by: Option<String>,
+        answer: WaitAnswer,
+    },
+    Schedule(String, schedules::Call),
+    Schedules,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct NewRun {
+    workflow: String,
+    id: String,
+    input: Payload,
+    at_ms: Option<Ms>,
+    timeout_ms: Option<Ms>,
+    #[serde(default)]
+    attributes: BTreeMap<String, Attribute>,
+    serial_key: Option<String>,
+    priority: Option<i32>,
+    traceparent: Option<String>,
+    #[serde(with = "IfEnded")]
+    if_ended: Ended,
+    request: Option<String>,
+    signal: Option<(String, Payload)>,
+    signal_id: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(remote = "Ended", rename_all = "snake_case")]
+enum IfEnded {
+    ReturnResult,
+    Reject,
+    NewGeneration,
+    RetryFailed,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum RunCall {
+    Result(Option<Ms>),
+    ResultUnlessHeld,
+    Signal(String, Payload),
+    View(String),
+    Describe(Option<u32>),
+    Journal(Option<u32>),
+    FailedAttempts(Option<u32>),
+    Explain,
+    Cancel(String),
+    Terminate(String),
+    Pause(String),
+    Resume(String),
+    Delete(String),
+    Retry(Option<String>),
+    /// The step at which the run begins again, and whether that is the one that has failed.
+    Restart(Option<String>, bool),
+    /// The step, its output, who states it, and why.
+    CompleteStep(String, Payload, String, String),
+    /// The step, a code and a message, who states them, and why.
+    FailStep(String, (String, String), String, String),
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Filter {
+    limit: usize,
+    status: Option<Vec<resource::Status>>,
+    workflow: Option<String>,
+    version: Option<u32>,
+    parent: Option<String>,
+    #[serde(default)]
+    attributes: BTreeMap<String, Attribute>,
+    #[serde(default)]
+    retrying: bool,
+    step: Option<String>,
+    code: Option<String>,
+    cause: Option<String>,
+    text: Option<String>,
+    started_after: Option<Ms>,
+    started_before: Option<Ms>,
+    ended_after: Option<Ms>,
+    ended_before: Option<Ms>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum WaitAnswer {
+    Value(Payload),
+    Approve,
+    Reject(String),
+    Fail(String, String),
+    Heartbeat,
+}
+
+impl Call {
+    pub(super) async fn perform(self, client: &Client) -> Answer {
+        match self {
+            Self::Start(run) => answer(run.start(client).await?.id()),
+            Self::Run { id, request, call } => {
+                let run = client.run_json(&id).with(request, Run::under);
+                Box::pin(call.perform(&run)).await
+            }
+            Self::Runs(filter) => {
+                let (mut runs, mut found) = (filter.runs(client), Vec::new());
+                while found.len() < filter.limit
+                    && let Some(page) = runs.raw_page().await?
+                {
+                    found.extend(page);
+                }
+                found.truncate(filter.limit);
+                answer_list::<_, resource::RunSummary>(found)
+            }
+            Self::Batch { id, call, filter } => {
+                let batch = call.into_batch(client, id)?;
+                let runs = batch.find(filter.runs(client), filter.limit).await?;
+                let errors = batch.change(runs).map(|(run, changed)| {
+                    (run, changed.err().as_ref().map(ClientError::to_string))
+                });
+                answer(errors.collect::<BTreeMap<_, _>>().await)
+            }
+            Self::Waits { run } => {
+                let mut waits = client.waits().with(run.as_deref(), Waits::run);
+                let mut found = Vec::new();
+                while let Some(page) = waits.raw_page().await? {
+                    found.extend(page);
+                }
+                answer_list::<_, resource::Wait>(found)
+            }
+            Self::Answer { token, by, answer } => answer.send(client, &token, by).await,
+            Self::Schedule(name, call) => Box::pin(call.perform(client, &name)).await,
+            Self::Schedules => schedules::list(client).await,
+        }
+    }
+}
+
+impl NewRun {
+    fn start(self, client: &Client) -> Start<Value> {
+        let start = client.start_text(&self.workflow, self.id, self.input.text());
+        start
+            .if_ended(self.if_ended)
+            .with_ms(self.at_ms, Start::at)
+            .with_ms(self.timeout_ms, Start::timeout)
+            .with(self.serial_key, Start::serial_key)
+            .with(self.priority, Start::priority)
+            .with(self.traceparent.as_deref(), Start::traceparent)
+            .with(self.request, Start::under)
+            .with(self.signal_id, Start::signal_id)
+            .with(self.signal, |start, (name, value)| {
+                start.with_named_signal(&name, &value.0)
+            })
+            .with_each(self.attributes, |start, (name, value)| {
+                start.attribute(&name, value)
+            })
+    }
+}
+
+impl RunCall {
+    async fn perform(self, run: &Run<Value>) -> Answer {
+        let by = |settle: Settle, who: String, reason: String| settle.by(who).reason(reason);
+        let status = match self {
+            Self::Result(within) => return answer(run.result_text(within.map(Into::into)).await?),
+            Self::ResultUnlessHeld => {
+                let run = run.with_output::<Box<RawValue>>();
+                return answer(Payload(run.result_unless_held().await?));
+            }
+            Self::View(name) => return read_view(run.view_bytes(&name).await?.as_deref()),
+            Self::Describe(generation) => {
+                let with_input = v1::GetRequest {
+                    input: true,
+                    ..Default::default()
+                };
+                let described = run.history(generation).describe(with_input).await?;
+                return answer(resource::Run::from(described));
+            }
+            Self::Journal(generation) => {
+                let rows = run.history(generation).journal_from(0, true).await?;
+                return answer_list::<_, JournalRow>(rows);
+            }
+            Self::FailedAttempts(generation) => {
+                let attempts = run.history(generation).failed_attempts().await?;
+                return answer_list::<_, resource::FailedAttempt>(attempts);
+            }
+            Self::Explain => return answer(run.explain().await?),
+            Self::Signal(name, value) => run.signal_text(&name, value.text()).send().await?,
+            Self::Cancel(reason) => run.cancel(&reason).await?,
+            Self::Terminate(reason) => run.terminate(&reason).await?,
+            Self::Pause(reason) => run.pause(&reason).await?,
+            Self::Resume(reason) => run.resume_because(&reason).await?,
+            Self::Delete(reason) => run.delete(&reason).await?,
+            Self::Retry(step) => run.retry(step.as_deref()).await?,
+            Self::Restart(step, is_failure) => {
+                let from = restart_point(step.as_deref(), is_failure);
+                Status::of(run.restart_at(from).await?.1.status())
+            }
+            Self::CompleteStep(step, output, who, reason) => {
+                by(run.complete_step_text(&step, output.text()), who, reason).await?
+            }
+            Self::FailStep(step, (code, message), who, reason) => {
+                by(run.fail_step(&step, &code, &message), who, reason).await?
+            }
+        };
+        answer(resource::Status::from(status.to_wire()))
+    }
+
+    fn into_batch(self, client: &Client, id: String) -> Result<Batch, CallError> {
+        Ok(match self {
+            Self::Cancel(reason) => client.batch(id, Each::Cancel(reason)),
+            Self::Resume(reason) => client.batch(id, Each::Resume(reason)),
+            Self::Retry(step) => client.batch(id, Each::Retry(step)),
+            Self::Signal(name, value) => {
+                client.batch(id, Each::SignalText(name, value.text().to_owned()))
+            }
+            Self::Pause(reason) => client.pause_batch(id, &reason),
+            Self::Restart(step, is_failure) => {
+                client.restart_batch(id, restart_point(step.as_deref(), is_failure))
+            }
+            _ => return Err(CallError::malformed("a batch cannot make this call")),
+        })
+    }
+}
+
+fn restart_point(step: Option<&str>, is_failure: bool) -> RestartFrom<'_> {
+    match step {
+        Some(step) => RestartFrom::Step(step),
+        None if is_failure => RestartFrom::Failure,
+        None => RestartFrom::Beginning,
+    }
+}
+
+fn read_view(view: Option<&[u8]>) -> Answer {
+    let read = |json| serde_json::from_slice(json).map_err(|cause| codec::explain(json, &cause));
+    let view = view.map(read).transpose().map_err(CallError::malformed)?;
+    answer(view.map(Payload))
+}
+
+impl Filter {
+    fn runs(&self, client: &Client) -> Runs {
+        let status = |status: &resource::Status| Status::of((*status).into());
+        let statuses = self.status.as_ref().map(|all| all.iter().map(status));
+        let runs = client.runs().with(statuses, Runs::statuses);
+        runs.with(self.workflow.as_deref(), Runs::workflow)
+            .with(self.version, Runs::version)
+            .with(self.parent.as_deref(), Runs::parent)
+            .with_if(self.retrying, Runs::retrying)
+            .with(self.step.as_deref(), Runs::step)
+            .with(self.code.as_deref(), Runs::code)
+            .with(self.cause.as_deref(), Runs::cause)
+            .with(self.text.as_deref(), Runs::text)
+            .with_ms(self.started_after, Runs::started_after)
+            .with_ms(self.started_before, Runs::started_before)
+            .with_ms(self.ended_after, Runs::ended_after)
+            .with_ms(self.ended_before, Runs::ended_before)
+            .with_each(&self.attributes, |runs, (name, value)| {
+                runs.attribute(name, value.clone())
+            })
+    }
+}
+
+impl WaitAnswer {
+    async fn send(self, client: &Client, token: &str, by: Option<String>) -> Answer {
+        let resolve = match self {
+            Self::Value(value) => client.resolve_text(token, value.text()),
+            Self::Approve => client.approve(token),
+            Self::Reject(reason) => client.reject(token, &reason),
+            Self::Fail(code, message) => client.reject_with_code(token, &code, &message),
+            Self::Heartbeat => client.heartbeat(token),
+        };
+        answer(resolve.with(by, Resolve::by).send().await?.0)
+    }
+}

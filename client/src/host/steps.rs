@@ -1,0 +1,181 @@
+//! Lets the guest execute the attempts of steps, and answers what they ask.
+
+use std::{
+    collections::HashMap,
+    panic::resume_unwind,
+    sync::atomic::Ordering,
+    time::{Duration, Instant},
+};
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tokio::sync::oneshot;
+
+use super::{
+    Host,
+    error::{Answer, CallError, answer},
+    values::{Payload, Raw},
+};
+use crate::{
+    error::{StepError, StepResult},
+    step_cx::StepCx,
+    time::millis,
+};
+
+/// How often the guest learns how long an attempt may continue.
+const RENEW_EVERY: Duration = Duration::from_millis(250);
+/// The longest time that the guest is promised. It has to notice soon if this process is frozen.
+const LEASE_MAX: Duration = Duration::from_secs(60);
+
+/// The attempts that the guest is executing, by the ids of their calls.
+#[derive(Default)]
+pub(super) struct Attempts(Mutex<HashMap<u64, StepCx>>);
+
+/// Where the guest finds the code of a step.
+#[derive(Clone, Copy, Serialize)]
+#[serde(untagged)]
+pub(crate) enum Body {
+    Registered { worker: u64 },
+    Closure { function: u64, op: u64 },
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "snake_case")]
+enum ToGuest<'a> {
+    Step {
+        #[serde(flatten)]
+        body: Body,
+        name: &'a str,
+        input: &'a str,
+        run: &'a str,
+        item: Option<u32>,
+        number: u32,
+        key: &'a str,
+        fence: u64,
+        lease_ms: u64,
+    },
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Call {
+    Heartbeat(Payload),
+    Save(Payload),
+    Progress,
+    Saved,
+    SavedByStep,
+    OutputOfStep,
+    Traceparent,
+}
+
+/// An attempt that the guest has not answered. If a test cluster kills its worker, this asks the guest to stop.
+struct OpenAttempt<'a> {
+    host: &'a Host,
+    id: u64,
+    is_answered: bool,
+}
+
+impl OpenAttempt<'_> {
+    fn stop(&self) {
+        let stop = json!({ "stop": { "attempt": self.id } });
+        self.host.pipe.notify(&stop);
+    }
+}
+
+impl Drop for OpenAttempt<'_> {
+    fn drop(&mut self) {
+        self.host.attempts.0.lock().remove(&self.id);
+        if !self.is_answered {
+            self.stop();
+        }
+    }
+}
+
+impl Host {
+    /// Executes an attempt. It lasts until the guest answers, also after it was asked to stop.
+    pub(crate) async fn execute(&self, body: Body, input: &str, cx: StepCx) -> StepResult<Raw> {
+        cx.0.is_in_guest.store(true, Ordering::Relaxed);
+        let id = self.pipe.new_id();
+        self.attempts.0.lock().insert(id, cx.clone());
+        let mut open = OpenAttempt {
+            host: self,
+            id,
+            is_answered: false,
+        };
+        let call = ToGuest::Step {
+            body,
+            name: &cx.0.step,
+            input,
+            run: cx.run_id(),
+            item: cx.0.item,
+            number: cx.attempt(),
+            key: cx.idempotency_key(),
+            fence: cx.fence(),
+            lease_ms: lease_ms(&cx),
+        };
+        let (answer, answered) = oneshot::channel();
+        let on_answer = move |outcome| drop(answer.send(outcome));
+        self.pipe.call(id, &call, on_answer);
+        let stop = async {
+            cx.cancelled().await;
+            open.stop();
+        };
+        let answer = tokio::select! {
+            biased;
+            answer = answered => answer.expect("the pipe keeps a call until it is answered"),
+            _ = async { tokio::join!(stop, self.renew(id, &cx)) } => unreachable!(),
+        };
+        open.is_answered = true;
+        read_outcome(answer, &cx)
+    }
+
+    /// Never returns.
+    async fn renew(&self, attempt: u64, cx: &StepCx) {
+        loop {
+            tokio::time::sleep(RENEW_EVERY).await;
+            let renew = json!({ "renew": { "attempt": attempt, "lease_ms": lease_ms(cx) } });
+            self.pipe.notify(&renew);
+        }
+    }
+}
+
+/// The time until the attempt has to be over, even if it was asked to stop before.
+fn lease_ms(cx: &StepCx) -> u64 {
+    let now = Instant::now();
+    let ends = cx.0.lease_ends_at;
+    let by_timeout = ends.map_or(LEASE_MAX, |ends| ends.saturating_duration_since(now));
+    millis(cx.0.lease.remaining(now).min(by_timeout).min(LEASE_MAX))
+}
+
+fn read_outcome(answer: Answer, cx: &StepCx) -> StepResult<Raw> {
+    let error = match answer.map(|output| serde_json::from_str(output.get())) {
+        Ok(Ok(Payload(output))) => return Ok(output),
+        Ok(Err(cause)) => CallError::new("unrecorded", cause),
+        Err(error) => error,
+    };
+    Err(match error.kind.as_str() {
+        "crashed" => resume_unwind(Box::new(error.message)),
+        "unreadable" => {
+            let cause = cx.hide_cause("its input cannot be read", error.message);
+            StepError::terminal("INPUT_TYPE", cause)
+        }
+        _ => error.into_step_error(),
+    })
+}
+
+impl Attempts {
+    pub(super) async fn perform(&self, attempt: u64, call: Call) -> Answer {
+        let cx = self.0.lock().get(&attempt).cloned();
+        let cx = cx.ok_or(StepError::Stopped)?;
+        match call {
+            Call::Heartbeat(progress) => answer(cx.heartbeat(progress.0).await?),
+            Call::Save(value) => answer(cx.save(&value.0).await?),
+            Call::Progress => answer(cx.progress().map(Payload)),
+            Call::Saved => answer(cx.saved()?.map(Payload)),
+            Call::SavedByStep => answer(cx.saved_by_step()?.map(Payload)),
+            Call::OutputOfStep => answer(cx.output_of_step()?.map(Payload)),
+            Call::Traceparent => answer(cx.traceparent()),
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! The calls with which the test kit of a guest controls a `TestCluster`.
+
+use std::{sync::Arc, time::UNIX_EPOCH};
+
+use serde::Deserialize;
+
+use super::{
+    Host,
+    error::{Answer, CallError, answer},
+    values::Ms,
+    worker::Spec,
+};
+use crate::{
+    testing::{self, TestCluster, commits::Moment},
+    time::millis,
+};
+
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Call {
+    /// Takes the place of `connect`.
+    Create,
+    Spawn(Spec),
+    Advance(Ms),
+    Now,
+    Journal(String),
+    CrashAfter(String),
+    CrashAt(usize, Moment),
+    CrashedAt,
+    Replay(Spec, String),
+}
+
+impl Call {
+    pub(super) async fn perform(self, host: &Arc<Host>) -> Answer {
+        let cluster = || {
+            let cluster = host.test_cluster.get();
+            cluster.ok_or_else(|| CallError::malformed("this host has no test cluster"))
+        };
+        match self {
+            Self::Create => {
+                return host.use_client(host.test_cluster.get_or_init(TestCluster::new).client());
+            }
+            Self::Now => {
+                let now = cluster()?.now().duration_since(UNIX_EPOCH);
+                return answer(now.map_or(0, millis));
+            }
+            Self::Journal(run) => return answer(cluster()?.journal(&run)),
+            Self::CrashedAt => return answer(cluster()?.crashed_at()),
+            Self::Spawn(spec) => cluster()?.spawn(host.worker(spec)?).await,
+            Self::Advance(time) => cluster()?.advance(time.into()).await,
+            Self::CrashAfter(step) => cluster()?.crash_worker_after_name(&step),
+            Self::CrashAt(commit, moment) => cluster()?.crash_at(commit, moment),
+            Self::Replay(spec, exported) => {
+                let worker = host.worker(spec)?;
+                let replayed = tokio::task::block_in_place(|| testing::replay(&worker, &exported));
+                replayed.map_err(|misfit| CallError::new("misfit", misfit))?;
+            }
+        }
+        answer(())
+    }
+}

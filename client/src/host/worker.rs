@@ -1,0 +1,153 @@
+//! Builds the worker that a guest describes, and runs it for as long as the guest shows life.
+
+use std::{collections::BTreeMap, os::unix::process::parent_id, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use futures::FutureExt;
+use holdfast_proto::shape::Shape;
+use serde::Deserialize;
+use serde_json::json;
+use tokio::sync::oneshot;
+
+use super::{
+    Host,
+    error::{Answer, CallError, answer},
+    steps::Body,
+    values::{Ms, With},
+};
+use crate::{
+    cx::{StepBody, encode_output, guest},
+    worker::{CreateStepBody, LimitSpec, Worker},
+};
+
+const PING_EVERY: Duration = Duration::from_millis(500);
+const FROZEN_AFTER: Duration = Duration::from_secs(60);
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Spec {
+    /// The number by which the guest knows this worker.
+    worker: u64,
+    sdk: String,
+    queue: String,
+    workflows: Vec<WorkflowSpec>,
+    /// The shapes of the outputs, by the names of the steps.
+    steps: BTreeMap<String, Shape>,
+    #[serde(default)]
+    limits: BTreeMap<String, Limit>,
+    name: Option<String>,
+    slots: Option<usize>,
+    grace_ms: Option<Ms>,
+    frozen_after_ms: Option<Ms>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct WorkflowSpec {
+    name: String,
+    version: u32,
+    input: Shape,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Limit {
+    rate: Option<u32>,
+    per_ms: Ms,
+    burst: Option<u32>,
+    concurrency: Option<u32>,
+}
+
+impl Limit {
+    fn spec(&self) -> LimitSpec {
+        let spec = match self.rate {
+            Some(count) => LimitSpec::rate(count, self.per_ms.into()),
+            None => LimitSpec::with_concurrency(1),
+        };
+        spec.with(self.burst, LimitSpec::burst)
+            .with(self.concurrency, LimitSpec::concurrency)
+    }
+}
+
+impl Host {
+    /// Returns when the worker has shut down.
+    pub(super) async fn serve(self: &Arc<Self>, spec: Spec) -> Answer {
+        let frozen_after = spec.frozen_after_ms.map_or(FROZEN_AFTER, Duration::from);
+        tokio::select! {
+            served = self.worker(spec)?.run_until(self.leaving.cancelled()) => answer(served?),
+            // The heartbeats of this process would keep leases that nobody serves.
+            () = self.guest_frozen(frozen_after) => std::process::exit(1),
+        }
+    }
+
+    pub(super) fn worker(self: &Arc<Self>, spec: Spec) -> Result<Worker, CallError> {
+        let number = spec.worker;
+        let worker = Worker::new(self.client()?, &spec.queue)
+            .of_guest(spec.sdk)
+            .with(spec.name.as_deref(), Worker::name)
+            .with(spec.slots, Worker::slots)
+            .with_ms(spec.grace_ms, Worker::grace)
+            .with_each(&spec.limits, |worker, (name, limit)| {
+                worker.limit(name, limit.spec())
+            })
+            .with_each(&spec.steps, |worker, (name, output)| {
+                worker.with_step(name, self.step(number, name), output.text())
+            });
+        Ok(worker.with_each(spec.workflows, |worker, workflow| {
+            let call = guest::workflow(self, number, &workflow.name, workflow.version);
+            let input = workflow.input.text();
+            worker.with_workflow(&workflow.name, workflow.version, call, input)
+        }))
+    }
+
+    fn step(self: &Arc<Self>, worker: u64, name: &str) -> CreateStepBody {
+        let (host, name) = (Arc::clone(self), Arc::<str>::from(name));
+        Arc::new(move |input: Bytes| {
+            let host = Arc::clone(&host);
+            StepBody::new(Arc::clone(&name), move |cx| {
+                let (host, input) = (Arc::clone(&host), input.clone());
+                let attempt = async move {
+                    let (body, input) = (Body::Registered { worker }, str::from_utf8(&input)?);
+                    encode_output(&host.execute(body, input, cx).await?)
+                };
+                attempt.boxed()
+            })
+        })
+    }
+
+    /// Returns when the guest has neither answered nor used a processor for this long. One that computes may be unable
+    /// to answer. Pings are counted instead of time, because this process may have been frozen as well.
+    async fn guest_frozen(&self, after: Duration) {
+        loop {
+            let (pong, mut answered) = oneshot::channel();
+            let (ping, on_answer) = (json!({ "ping": {} }), move |answer| drop(pong.send(answer)));
+            self.pipe.call(self.pipe.new_id(), &ping, on_answer);
+            let (mut used, mut silent) = (None, Duration::ZERO);
+            loop {
+                tokio::time::sleep(PING_EVERY).await;
+                if answered.try_recv().is_ok() {
+                    break;
+                }
+                let before = std::mem::replace(&mut used, processor_time_of_guest());
+                let is_idle = used.is_some() && used == before;
+                silent = if is_idle {
+                    silent + PING_EVERY
+                } else {
+                    Duration::ZERO
+                };
+                if silent >= after {
+                    return;
+                }
+            }
+        }
+    }
+}
+
+/// In clock ticks. None: the system does not tell it.
+fn processor_time_of_guest() -> Option<u64> {
+    let stat = std::fs::read(format!("/proc/{}/stat", parent_id())).ok()?;
+    let stat = String::from_utf8_lossy(&stat);
+    let (_, after_name) = stat.rsplit_once(") ")?;
+    let user_and_system = after_name.split(' ').skip(11).take(2);
+    user_and_system.map(|ticks| ticks.parse::<u64>().ok()).sum()
+}
