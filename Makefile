@@ -19,7 +19,7 @@ simulator = cargo build --profile sim -p holdfast-jepsen --no-default-features -
 simulate = "$$CARGO_TARGET_DIR/sim/jepsen-sim"
 simulate_clusters = $(simulate) --jobs $$(nproc)
 
-.PHONY: help demo test ci fix format lint bench chaos sim selftest images fuzz shipped released openapi packets monitoring console dist book package installed manifests rules python
+.PHONY: help demo test pytest ci fix format lint bench chaos sim selftest images fuzz shipped released openapi packets monitoring console dist book package installed manifests rules python
 help: ## lists these targets
 	@sed -n 's/^\([a-z]*\):.*## /\1\t/p' Makefile
 demo: ## runs 30 orders on three nodes, kills the leader and audits the result (KILL=worker kills a worker; STAY=1 lets you do it again in the console)
@@ -27,9 +27,13 @@ demo: ## runs 30 orders on three nodes, kills the leader and audits the result (
 	$(program)
 	$(bin) demo --orders 30 --kill $(or $(KILL),leader) $(if $(STAY),,--exit)
 test: ## runs all tests; needs no Docker, display or network service
-	@scripts/setup python3
+	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
 	scripts/test
+pytest: ## runs only the tests of the Python package (ONLY=… selects some by name)
+	@scripts/setup python3/ensurepip:python3-venv
+	$(ready)
+	scripts/pytest $(if $(ONLY),-k '$(ONLY)')
 format:
 	@scripts/setup
 	cargo fmt --all --check

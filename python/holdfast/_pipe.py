@@ -1,0 +1,152 @@
+"""`Pipe`: the child process `holdfast-host`, and the frames with which it and this program call each other."""
+
+import json
+import logging
+import os
+import shutil
+import subprocess
+import threading
+import weakref
+from collections.abc import Callable
+from concurrent.futures import Future
+from contextlib import suppress
+from itertools import count
+from pathlib import Path
+from typing import Any
+
+from ._errors import ClientError, Fail, HostError, RunFailed, Stopped, TryAgain
+from ._guard import log, refuse_in_workflow
+from ._values import dumps
+
+PROTOCOL = 1
+HELLO_WITHIN_S = 20
+
+Handler = Callable[[Any, dict[str, Any]], None]
+"""Gets the id and the fields of a call of the host, on the thread that reads. It must not wait."""
+
+_pipes: "weakref.WeakSet[Pipe]" = weakref.WeakSet()
+
+
+def find_host() -> str:
+    packaged = Path(__file__).with_name("holdfast-host")
+    if path := os.environ.get("HOLDFAST_HOST") or (str(packaged) if packaged.exists() else shutil.which(packaged.name)):
+        return path
+    raise HostError(
+        f"the program holdfast-host is neither in {packaged.parent} nor on the PATH; "
+        "install the wheel of Holdfast for this platform, or set HOLDFAST_HOST to the program"
+    )
+
+
+class Pipe:
+    def __init__(self) -> None:
+        refuse_in_workflow("a client")
+        self.path, self.ended = find_host(), Future[int]()
+        try:
+            self.process = subprocess.Popen([self.path], stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
+        except OSError as cause:
+            raise HostError(f"the host {self.path} cannot be started: {cause.strerror}") from None
+        self._input: Any = self.process.stdin
+        self._output: Any = self.process.stdout
+        self._calls: dict[int, Future[Any]] = {0: (hello := Future[Any]())}
+        self._ids, self._writing, self.is_open = count(1), threading.Lock(), True
+        self.handlers: dict[str, Handler] = {
+            "hello": lambda _, fields: self._calls.pop(0).set_result(fields),
+            "log": lambda _, line: log.log(logging.getLevelName(line["level"].upper()), "%s", line["text"]),
+            "ping": lambda call, _: self.send({"id": call}),
+        }
+        _pipes.add(self)
+        threading.Thread(target=self._read, name="holdfast-pipe", daemon=True).start()
+        self._check_version(hello)
+
+    def _check_version(self, hello: Future[Any]) -> None:
+        try:
+            host = hello.result(HELLO_WITHIN_S)
+            self.version: str = host["version"]
+            if PROTOCOL in host["protocols"]:
+                return
+            problem = (
+                f"has version {self.version} and speaks protocols {host['protocols']}, but this package {PROTOCOL}"
+            )
+        except (HostError, TimeoutError):
+            problem = "does not answer as holdfast-host does"
+        self.process.kill()
+        raise HostError(f"the host {self.path} {problem}; use the host of this package, or correct HOLDFAST_HOST")
+
+    def call(self, call: object) -> Future[Any]:
+        refuse_in_workflow("a client")
+        self._calls[id := next(self._ids)] = answer = Future[Any]()
+        answer.set_running_or_notify_cancel()
+        self.send({"id": id, "call": call})
+        if not self.is_open:
+            self._fail_calls()
+        return answer
+
+    def ask(self, call: object) -> Any:
+        return self.call(call).result()
+
+    def send(self, frame: dict[str, Any]) -> None:
+        body = dumps(frame).encode(errors="replace")
+        unsent = memoryview(len(body).to_bytes(4, "big") + body)
+        with suppress(OSError, ValueError), self._writing:  # the thread that reads notices the end of the host
+            while unsent:
+                unsent = unsent[self._input.write(unsent) :]
+
+    def close(self) -> None:
+        """Ends the host at once."""
+        if self.is_open:
+            self.process.kill()
+            self.ended.result()
+
+    def _read(self) -> None:
+        try:
+            with open(self._output.fileno(), "rb", 65536, closefd=False) as frames:
+                while size := int.from_bytes(frames.read(4), "big"):
+                    self._dispatch(json.loads(frames.read(size)))
+        except ValueError:
+            pass  # the host has died in the middle of a frame, or is another program
+        finally:
+            self.is_open = False
+            self.process.kill()
+            code = self.process.wait()
+            with self._writing:
+                self._input.close()
+                self._output.close()
+            self._fail_calls()
+            self.ended.set_result(code)
+
+    def _dispatch(self, frame: dict[str, Any]) -> None:
+        if "call" in frame:
+            [(name, fields)] = frame["call"].items()
+            self.handlers[name](frame.get("id"), fields)
+        elif "error" in frame:
+            self._calls.pop(frame["id"]).set_exception(_exception(**frame["error"]))
+        else:
+            self._calls.pop(frame["id"]).set_result(frame.get("answer"))
+
+    def _fail_calls(self) -> None:
+        with suppress(KeyError):
+            while True:
+                error = HostError(f"the host {self.path} has ended; a call may or may not have taken effect")
+                self._calls.popitem()[1].set_exception(error)
+
+
+def error_frame(kind: str, message: str, **details: object) -> dict[str, Any]:
+    return {"error": {"kind": kind, "message": message, **details}}
+
+
+def _exception(kind: str, code: str, message: str) -> BaseException:
+    if kind in ("fail", "run_failed"):
+        return (Fail if kind == "fail" else RunFailed)(code, message)
+    plain = {"stopped": Stopped, "retry": TryAgain, "timed_out": TimeoutError, "misfit": AssertionError}
+    return plain[kind](message) if kind in plain else ClientError(kind, code, message)
+
+
+def _close_in_fork() -> None:
+    """Two writers would mix their frames. A client in the new process starts a host of its own."""
+    for pipe in list(_pipes):
+        pipe.is_open, pipe._writing = False, threading.Lock()
+        pipe._input.close()
+        pipe._output.close()
+
+
+os.register_at_fork(after_in_child=_close_in_fork)

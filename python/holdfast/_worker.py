@@ -1,0 +1,159 @@
+"""`Worker` and `serve`: register workflows and steps, and execute them until the program is asked to stop."""
+
+import logging
+import os
+import signal
+import sys
+import threading
+import time
+from collections.abc import Iterable, Mapping
+from concurrent.futures import Future
+from types import ModuleType
+from typing import Any, Self, TypedDict, Unpack
+
+from ._client import Client
+from ._errors import ClientError, HostError
+from ._guard import log
+from ._guest import Guest, Registry
+from ._names import Limit, Step, Workflow
+from ._pipe import Pipe
+from ._places import place_of
+from ._values import Duration, ms, shape
+
+Code = Workflow[Any, Any] | Step[Any, Any] | ModuleType
+"""A module stands for all workflows and steps in it."""
+
+BLOCKED_AFTER_S = 10
+RESTART_AFTER_S = 0.5
+
+
+class WorkerOptions(TypedDict, total=False):
+    name: str
+    slots: int
+    grace: Duration
+    limits: Mapping[str, Limit]
+    blocked_after: Duration
+    frozen_after: Duration
+
+
+def register(guest: Guest, pipe: Pipe, code: Iterable[Code], queue: str, options: WorkerOptions) -> dict[str, Any]:
+    """Lets the guest find the code, and describes it for the host."""
+    if unknown := options.keys() - WorkerOptions.__annotations__.keys():
+        raise TypeError(f"a worker has no option {min(unknown)}")
+    registry = Registry({}, {}, (ms(options.get("blocked_after", BLOCKED_AFTER_S)) or 0) / 1000)
+    for part in code:
+        members = vars(part).values() if isinstance(part, ModuleType) else [part]
+        if not (found := [one for one in members if isinstance(one, Step | Workflow) and one.function]):
+            raise TypeError(f"{part!r} has no code with the decorator @workflow or @step")
+        for one in found:
+            known: Any = registry.steps if isinstance(one, Step) else registry.workflows
+            if known.setdefault(one.name if isinstance(one, Step) else (one.name, one.version), one) is not one:
+                raise ValueError(f"two functions have the name of {one!r}; give one another name or version")
+    guest.registries.append(registry)
+    workflows, limits = registry.workflows.values(), options.get("limits", {}).items()
+    return {
+        "worker": len(guest.registries) - 1,
+        "sdk": f"python/{pipe.version}",
+        "queue": queue,
+        "workflows": [{"name": one.name, "version": one.version, "input": shape(one._types[0])} for one in workflows],
+        "steps": {name: shape(step._types[1]) for name, step in registry.steps.items()},
+        "limits": {
+            name: {"rate": one.rate, "per_ms": ms(one.per), "burst": one.burst, "concurrency": one.concurrency}
+            for name, one in limits
+        },
+        "name": options.get("name"),
+        "slots": options.get("slots"),
+        "grace_ms": ms(options.get("grace")),
+        "frozen_after_ms": ms(options.get("frozen_after")),
+    }
+
+
+class Worker:
+    """Executes workflows and steps in the background, for example in a web server: `with Worker(…):`."""
+
+    def __init__(self, *code: Code, queue: str, client: Client | None = None, **options: Unpack[WorkerOptions]) -> None:
+        self._code, self._queue, self._client, self._options = code, queue, client or Client(), options
+        self._is_leaving, self._ended = False, Future[None]()
+
+    def start(self) -> None:
+        self._process = os.getpid()
+        self._connect()
+        threading.Thread(target=self._supervise, name="holdfast-worker", daemon=True).start()
+
+    def stop(self) -> None:
+        """Takes no new work, and finishes the steps within `grace`. A second call stops them at once."""
+        if self._is_leaving:
+            self._guest.stop_attempts()
+        self._is_leaving = True
+        self._pipe.call({"leave": {}})
+
+    def wait(self) -> None:
+        """Returns when the worker has stopped or was drained. Raises `ClientError` if the cluster has refused it."""
+        if os.getpid() != self._process:
+            raise RuntimeError("a worker does not survive a fork; start one in each process, after the fork")
+        self._ended.result()
+
+    def __enter__(self) -> Self:
+        self.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.stop()
+        self.wait()
+
+    def _connect(self) -> None:
+        self._pipe = self._client._connect()
+        try:
+            self._guest = Guest(self._pipe)
+            spec = register(self._guest, self._pipe, self._code, self._queue, self._options)
+        except BaseException:
+            self._pipe.close()
+            raise
+        self._served = self._pipe.call({"serve": spec})
+
+    def _supervise(self) -> None:
+        """Starts another host if one dies. The steps of the old one stop, or end the program when their leases end."""
+        try:
+            while isinstance(error := self._served.exception(), HostError) and not self._is_leaving:
+                log.warning("the host has ended with code %s, so another one starts", self._pipe.ended.result())
+                time.sleep(RESTART_AFTER_S)
+                self._connect()
+                if self._is_leaving:
+                    self._pipe.call({"leave": {}})
+        except Exception as cause:
+            error = cause
+        self._pipe.close()
+        self._ended.set_exception(error) if error else self._ended.set_result(None)
+
+
+_serving: dict[int, str] = {}
+
+
+def serve(*code: Code, queue: str, client: Client | None = None, **options: Unpack[WorkerOptions]) -> None:
+    """Executes workflows and steps until the program gets SIGTERM or Ctrl-C, or until the worker is drained."""
+    if first := _serving.get(os.getpid()):
+        raise RuntimeError(
+            f"serve at {place_of()} is called while the one at {first} runs, maybe because its module is imported or "
+            'reloaded; call it only under `if __name__ == "__main__":`'
+        )
+    if not log.hasHandlers():
+        log.addHandler(handler := logging.StreamHandler())
+        handler.setFormatter(logging.Formatter("holdfast: %(message)s"))
+        log.setLevel(log.level or logging.INFO)
+    worker, is_main = (
+        Worker(*code, queue=queue, client=client, **options),
+        threading.current_thread() is threading.main_thread(),
+    )
+    _serving[os.getpid()], earlier = place_of(), {}
+    try:
+        worker.start()
+        for number in (signal.SIGINT, signal.SIGTERM) if is_main else ():
+            earlier[number] = signal.signal(number, lambda *_: threading.Thread(target=worker.stop).start())
+        os.register_at_fork(after_in_child=lambda: [signal.signal(*pair) for pair in earlier.items()])
+        worker.wait()
+    except (ClientError, HostError) as error:
+        sys.exit(f"holdfast: {place_of()}: {error}")
+    finally:
+        del _serving[os.getpid()]
+        while earlier:
+            signal.signal(*earlier.popitem())

@@ -1,0 +1,103 @@
+"""Checks the demands in the folder `conformance`, and that they write the same journals as in Rust."""
+
+import json
+import logging
+import re
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+from programs import Steps, World, doubled, typed
+
+import holdfast as hf
+from holdfast.testing import Cluster, crash_everywhere
+
+FOLDER = Path(__file__).parents[3] / "conformance"
+DEMANDS = {
+    name: demand for file in sorted(FOLDER.glob("*.json")) for name, demand in json.loads(file.read_text()).items()
+}
+JOURNALS = dict(
+    journal.removeprefix("# ").split("\n", 1)
+    for file in FOLDER.glob("journals/*.txt")
+    for journal in file.read_text().strip().split("\n\n")
+)
+
+
+@pytest.mark.parametrize("name", DEMANDS)
+def test_the_demand_is_met_with_the_journal_of_rust(
+    name: str, holdfast: Cluster, caplog: pytest.LogCaptureFixture
+) -> None:
+    caplog.set_level(logging.DEBUG)
+    demand = DEMANDS[name]
+    observed = play(holdfast, name, demand) | {"log": lines_of(caplog.records, name)}
+    # The test outlives the worker that its cluster kills, so it still logs the outcome of the last attempt.
+    observed["log"] = [line for line in observed["log"] if line != f"{demand.get('kill_worker_after')} 1 done"]
+    assert {what: observed.get(what, "nothing") for what in demand["expect"]} == demand["expect"]
+    journal = re.sub("panicked: SystemExit at .*?: ", "panicked: ", holdfast.journal(name).strip())
+    assert re.sub("[0-9a-f]{32}", "TOKEN", journal) == JOURNALS[name]
+
+    def crashing(cluster: Cluster) -> None:
+        crashed = play(cluster, name, demand)
+        for what in ("output", "fails", "children", "executed"):
+            assert crashed.get(what) == observed.get(what)
+
+    if demand.get("crash_everywhere"):
+        crash_everywhere(crashing)
+
+
+def play(cluster: Cluster, id: str, demand: dict[str, Any]) -> dict[str, Any]:
+    """Runs the program of a demand, and returns what it can expect."""
+    world = World()
+    steps = Steps(world, "")
+    cluster.serve(steps.script(), typed, doubled, *steps.all, queue="main")
+    cluster.serve(*Steps(world, "other ").all, queue="other")
+    if "kill_worker_after" in demand:
+        cluster.crash_worker_after(hf.Step(demand["kill_worker_after"]))
+    begin = cluster.now()
+    run = cluster.start(hf.Workflow[Any, Any](demand["program"]), id, demand["input"])
+    for second, action in demand.get("outside", []):
+        cluster.advance(begin + timedelta(seconds=second) - cluster.now())
+        act(cluster, run, world, action)
+    try:
+        end = {"output": run.result()}
+    except hf.RunFailed as failed:
+        end = {"cancelled": True} if failed.code == "CANCELLED" else {"fails": failed.code}
+    children = sorted(cluster.runs(parent=id), key=lambda child: child["id"])
+    return end | {
+        "executions": list(world.executions),
+        "executed": set(world.executions),
+        "seconds": (cluster.now() - begin) // timedelta(seconds=1),
+        "children": [child["status"].replace("_", " ") for child in children],
+        "recorded": recorded(run),
+    }
+
+
+def act(cluster: Cluster, run: hf.Run[Any], world: World, action: object) -> None:
+    def token_of(wait: str) -> Any:
+        return world.tokens.get(wait) or next(one["token"] for one in cluster.waits() if one["signal"] == wait)
+
+    match action:
+        case {"answer": [wait, value]}:
+            cluster.resolve(token_of(wait), json.loads(json.dumps(value, sort_keys=True)))  # as Rust sends it
+        case {"reject": [wait, code]}:
+            cluster.reject(token_of(wait), "no", code=code)
+        case {"heartbeat": wait}:
+            cluster.heartbeat(token_of(wait))
+        case _:
+            run.cancel("not needed")
+
+
+def recorded(run: hf.Run[Any]) -> list[Any]:
+    """The outputs of steps, items and children, and the answers to waits, as the journal has them."""
+    rows = run.journal()
+    maps = [intent["entry"] for row in rows for intent in row["intents"] if intent["kind"] == "map"]
+    outcomes = [outcome for row in rows for outcome in (row.get("items") or {}).get("outcomes", []) + row["outcomes"]]
+    return [one["value"] for one in outcomes if one["entry"] not in maps and one.get("value") is not None]
+
+
+def lines_of(records: list[Any], run: str) -> list[str]:
+    """A worker that is killed may or may not get as far as to log that its attempt has stopped."""
+    own = [record for record in records if (record.holdfast_run or "").split("~")[0] == run]
+    parts = [(one.holdfast_step, one.holdfast_item, one.holdfast_attempt, one.getMessage()) for one in own]
+    return [" ".join(str(part) for part in line if part is not None) for line in parts if line[-1] != "stopped"]
