@@ -1,7 +1,6 @@
 """`Attempt`: one execution of a step, and what it can ask the host."""
 
 import asyncio
-import inspect
 import json
 import os
 import sys
@@ -18,7 +17,7 @@ from ._errors import Fail, NotYet, Stopped, Throttled, TryAgain
 from ._guard import current_attempt, log
 from ._names import Step, Undo
 from ._pipe import Pipe, error_frame
-from ._places import describe, place_of, place_of_coroutine, text_of
+from ._places import describe, place_of, place_of_code, place_of_coroutine, text_of
 from ._values import BadValue, Duration, decode, dumps, encode, ms
 
 T = TypeVar("T")
@@ -125,7 +124,7 @@ class Attempt:
 
     def _execute(self, step: Step[Any, Any], function: Callable[..., Any]) -> Any:
         """Calls the function. It returns an output, or an awaitable that `_execute_async` takes."""
-        self._thread = threading.get_ident()
+        self._thread, self._function = threading.get_ident(), function
         current_attempt.set(self)
         self.check()
         process, arguments = os.getpid(), step._arguments(_read_input(self._input, step._types[0]), self)
@@ -133,8 +132,7 @@ class Attempt:
             return function(*arguments)
         finally:
             if os.getpid() != process:
-                code = inspect.unwrap(function).__code__
-                where = f"{code.co_filename}:{code.co_firstlineno}"
+                where = place_of_code(function)
                 print(f"holdfast: a fork of step {step.name} at {where} ends here; use os._exit", file=sys.stderr)
                 os._exit(1)
 
@@ -149,7 +147,7 @@ class Attempt:
         try:
             answer: dict[str, Any] = self._explain(error) if error is not None else {"answer": encode(output)}
         except Exception as cause:  # also that of a `to_json`, which must not repeat a step that is done
-            why = str(cause) if isinstance(cause, BadValue) else describe(cause)
+            why = f"{cause} ({place_of_code(self._function)})" if isinstance(cause, BadValue) else describe(cause)
             answer = error_frame("unrecorded" if error is None else "retry", why)
         kind = answer["error"]["kind"] if "error" in answer else "done"
         log.debug("%s", _OUTCOMES.get(kind, kind), exc_info=None if isinstance(error, Fail | TryAgain) else error)

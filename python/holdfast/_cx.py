@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import inspect
 import re
 import secrets
 import uuid
@@ -16,8 +15,8 @@ from . import _guard
 from ._branches import Rules, outputs_of, run_branches
 from ._errors import Dropped, Fail, StepFailed
 from ._function import Function, Operation
-from ._names import Found, In, MapOptions, Out, Probe, Retry, Signal, Step, StepOptions, Undo, View, Workflow
-from ._places import place_of
+from ._names import Found, In, MapOptions, Out, Probe, Readable, Retry, Signal, Step, StepOptions, Undo, View, Workflow
+from ._places import place_of, place_of_code
 from ._values import EPOCH, BadValue, Duration, decode, encode, ms, shape
 
 if TYPE_CHECKING:
@@ -59,7 +58,7 @@ class Cx:
         step: Step[In, Out],
         input: In = _NOTHING,
         *,
-        undo: Step[Undo[In, Out], None] | None = None,
+        undo: Step[Undo[In, Any], None] | None = None,
         reconcile: Step[Probe[In], Found[Out]] | None = None,
         **options: Unpack[StepOptions],
     ) -> Op[Out]:
@@ -132,10 +131,10 @@ class Cx:
         return self._await({"child": request}, f"workflow {workflow.name}", str)
 
     @overload
-    def wait(self, signal: Signal[T], **options: Unpack[WaitOptions]) -> Op[T]: ...
+    def wait(self, signal: Readable[T], **options: Unpack[WaitOptions]) -> Op[T]: ...
     @overload
     def wait(self, signal: str, **options: Unpack[WaitOptions]) -> Op[Any]: ...
-    def wait(self, signal: Signal[Any] | str, **options: Unpack[WaitOptions]) -> Op[Any]:
+    def wait(self, signal: Readable[Any] | str, **options: Unpack[WaitOptions]) -> Op[Any]:
         """Waits for a signal, or for a person's answer to the question `ask`. Raises `TimeoutError` after `timeout`.
 
         A signal that arrives early is kept, and one of another type is ignored. A `fallible` wait can be rejected.
@@ -154,7 +153,7 @@ class Cx:
             task.add_done_callback(lambda ended: ended.cancelled() and wait.cancel())
         return wait
 
-    def _open_wait(self, signal: Signal[T], options: WaitOptions, at: str, *, has_token: bool) -> OpenWait[T]:
+    def _open_wait(self, signal: Readable[T], options: WaitOptions, at: str, *, has_token: bool) -> OpenWait[T]:
         known = self._function.values.get(signal.name)
         with _guard.unchecked():
             token = (known and known.popleft()) or secrets.token_hex(16)
@@ -298,7 +297,7 @@ async def execute(function: Function, workflow: Workflow[Any, Any], local_steps:
     except BadValue as cause:
         return function.end({"unreadable_input": str(cause)})
     output = await code(Cx(function, local_steps), *workflow._arguments(input))
-    at = f"{inspect.unwrap(code).__code__.co_filename}:{inspect.unwrap(code).__code__.co_firstlineno}"
+    at = place_of_code(code)
     try:
         function.end({"complete": encode(output)}, at)
     except BadValue as cause:

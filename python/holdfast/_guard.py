@@ -113,8 +113,8 @@ def refuse_in_workflow(what: str, advice: str = "move it into a step") -> None:
         function.refuse(what, advice)
 
 
-def _on_audit(event: str, _: object) -> None:
-    if event in _FORBIDDEN:
+def _on_audit(event: str, arguments: tuple[object, ...]) -> None:
+    if event in _FORBIDDEN and _thread.function and "/zoneinfo/" not in str(arguments[:1]):
         refuse_in_workflow(f"{_FORBIDDEN[event]} ({event})")
 
 
@@ -128,6 +128,8 @@ def _on_call(_: FrameType, event: str, called: Any) -> None:
     owner, name = getattr(called, "__self__", None), called.__name__
     if called is _sleep:
         return refuse_in_workflow("time.sleep", _SLEEP_ADVICE)
+    if name == "start_new_thread":  # Python 3.11 does not report it to audit hooks
+        return refuse_in_workflow("a thread")
     if (owner is time and name in _CLOCKS) or (name in ("now", "utcnow", "today") and _is_date(owner)):
         what, advice = "the clock", "use cx.now()"
     elif owner is random._inst or name in ("urandom", "getrandom"):  # type: ignore[attr-defined,unused-ignore]

@@ -30,7 +30,7 @@ from ._places import describe, place_of
 # The watchdog counts its checks instead of time. It does not run either while a step keeps the interpreter to itself.
 CHECK_EVERY_S = 0.1
 SLOW_AFTER_CHECKS = 10
-STOP_AFTER_CHECKS, EXIT_AFTER_CHECKS = 2, 10
+STOP_AFTER_CHECKS, EXIT_AFTER_CHECKS = 2, 4
 BLOCKED_THREADS_MAX = 32
 WATCHED_RUNS = 20
 IDLE_THREAD_ENDS_S = 60
@@ -94,7 +94,7 @@ def _loop_of_steps(_process: int) -> asyncio.AbstractEventLoop:
 
 
 class Guest:
-    def __init__(self, pipe: Pipe, *, is_test: bool = False) -> None:
+    def __init__(self, pipe: Pipe, *, is_test: bool = False, exits_if_stuck: bool = False) -> None:
         _guard.install()
         self.registries: list[Registry] = []
         self.replace_step: Callable[[str, Callable[..., Any]], Callable[..., Any]] = lambda _, function: function
@@ -102,9 +102,10 @@ class Guest:
         self._pipe, self._is_test, self._submit = pipe, is_test, _threads(os.getpid()).submit
         self._functions: dict[int, Function] = {}
         self._turns: dict[Function, _Turn] = {}
-        self._blocked: list[threading.Thread] = []
+        # The threads that the watchdog has given up on, with the processor time that they had used at its last check.
+        self._blocked: dict[threading.Thread, int] = {}
         self._runs = Counter[str]()
-        self._lock = threading.Lock()
+        self._lock, self._exits_if_stuck = threading.Lock(), exits_if_stuck
         # The functions that have an open turn, and whether the host has dropped them since.
         self._unfinished: dict[Function, bool] = {}
         pipe.handlers.update(turn=self._on_turn, drop=self._on_drop, step=self._on_step)
@@ -162,8 +163,9 @@ class Guest:
     def _answer_turn(self, call: int, frame: dict[str, Any]) -> None:
         try:
             self._pipe.send({"id": call, **frame})
-        except (TypeError, OverflowError) as cause:
-            self._pipe.send({"id": call, **error_frame("crashed", f"an option of an operation is wrong: {cause}")})
+        except (TypeError, ValueError) as cause:
+            places = ", ".join(dict.fromkeys(request["at"] for request in frame["answer"]))
+            self._pipe.send({"id": call, **error_frame("crashed", f"an option is wrong: {cause} ({places})")})
 
     def _on_step(self, call: int, fields: dict[str, Any]) -> None:
         if "worker" in fields:
@@ -212,11 +214,9 @@ class Guest:
             time.sleep(CHECK_EVERY_S)
             for function, turn in list(self._turns.items()):
                 self._check_turn(function, turn)
-            for attempt in [] if self._is_test else list(self.attempts.values()):
+            for attempt in list(self.attempts.values()):
                 self._check_lease(attempt)
-            self._blocked = [thread for thread in self._blocked if thread.is_alive()]
-            for thread in self._blocked:
-                ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread.ident or 0), ctypes.py_object(Dropped))
+            self._blocked = {one: _interrupt(one, used) for one, used in self._blocked.items() if one.is_alive()}
 
     def _check_turn(self, function: Function, turn: _Turn) -> None:
         frame = sys._current_frames().get(turn.thread.ident or 0)
@@ -227,14 +227,14 @@ class Guest:
             log.warning("the workflow function of run %s has blocked for 1 s at %s", function.run_id, place_of(frame))
         if turn.checks * CHECK_EVERY_S < function.start["blocked_after_s"]:
             return
-        why = f"it has blocked for {turn.checks * CHECK_EVERY_S:.0f} s at {place_of(frame)}; move this into a step"
+        why = f"it has blocked for {turn.checks * CHECK_EVERY_S:g} s at {place_of(frame)}; move this into a step"
         with self._lock:
             if self._turns.get(function) is not turn:
                 return
             del self._turns[function]
             self._unfinished.pop(function, None)
             function.break_with(why)
-        self._blocked.append(turn.thread)
+        self._blocked[turn.thread] = 0
         if turn.call is not None:
             self._answer_turn(turn.call, error_frame("crashed", why))
         if len(self._blocked) >= BLOCKED_THREADS_MAX:
@@ -248,12 +248,22 @@ class Guest:
         attempt._overdue_checks += 1
         if attempt._overdue_checks >= STOP_AFTER_CHECKS:
             attempt._stop()
-        if attempt._overdue_checks >= EXIT_AFTER_CHECKS:
+        if self._exits_if_stuck and attempt._overdue_checks >= (EXIT_AFTER_CHECKS if self._pipe.is_open else 1):
             _end_process(
                 f"step {attempt.step} of run {attempt.run_id} did not stop before its lease ended, and may run "
                 f"elsewhere by now; it is at {attempt._place(sys._current_frames())}: call attempt.check() often, "
                 "and give calls to other systems a timeout"
             )
+
+
+def _interrupt(thread: threading.Thread, used_ns: int) -> int:
+    """Raises `Dropped` in a thread that computes. If it waited instead, Python 3.11 would hang all profiled threads."""
+    with suppress(OSError, ValueError):  # it has ended, or this is not Linux
+        with open(f"/proc/self/task/{thread.native_id}/schedstat") as statistics:
+            before, used_ns = used_ns, int(statistics.read().split()[0])
+        if 0 < before < used_ns:
+            ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread.ident or 0), ctypes.py_object(Dropped))
+    return used_ns
 
 
 def _end_process(why: str) -> NoReturn:

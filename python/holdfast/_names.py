@@ -16,8 +16,8 @@ if TYPE_CHECKING:
     from ._cx import Cx
 
 In = TypeVar("In")
-Out = TypeVar("Out")
-Read = TypeVar("Read", covariant=True)
+Out = TypeVar("Out", covariant=True)
+T = TypeVar("T")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -117,15 +117,15 @@ class _Named:
         return get_args(getattr(self, "__orig_class__", None)) or (Any, Any)
 
 
-class Signal(_Named, Generic[Out]):
+class Readable(_Named, Generic[Out]):
+    """Lets type checkers accept a signal or a view wherever a wider type is read."""
+
+
+class Signal(Readable[T]):
     """The name of a signal, and the type of its payload: `Signal[bool]("approval")`."""
 
 
-class Readable(_Named, Generic[Read]):
-    """Lets type checkers accept a view wherever a wider type is read."""
-
-
-class View(Readable[Out]):
+class View(Readable[T]):
     """The name and the type of a value that a run publishes: `View[str]("stage")`."""
 
 

@@ -101,6 +101,8 @@ class Pipe:
         try:
             with open(self._output.fileno(), "rb", 65536, closefd=False) as frames:
                 while size := int.from_bytes(frames.read(4), "big"):
+                    if 0 in self._calls and size > 1000:
+                        break  # this is no hello, but the text of another program
                     self._dispatch(json.loads(frames.read(size)))
         except ValueError:
             pass  # the host has died in the middle of a frame, or is another program

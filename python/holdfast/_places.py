@@ -1,5 +1,6 @@
 """Finds the file and the line in the program's own code for a call or an exception."""
 
+import inspect
 import os
 import site
 import sys
@@ -8,6 +9,7 @@ import traceback
 from collections.abc import Iterable
 from functools import cache
 from types import FrameType
+from typing import Any
 
 _OWN = (os.path.dirname(__file__) + os.sep, os.path.dirname(os.__file__) + os.sep, "<frozen ", "<string>")
 _INSTALLED = (*site.getsitepackages(), site.getusersitepackages(), sysconfig.get_path("purelib"))
@@ -43,6 +45,12 @@ def place_of_coroutine(coroutine: object) -> str:
         frames.append((frame, frame.f_lineno))
         coroutine = getattr(coroutine, "cr_await", None)
     return _innermost(reversed(frames))
+
+
+def place_of_code(function: Any) -> str:
+    """Where a function is defined."""
+    code = getattr(inspect.unwrap(function), "__code__", None)
+    return f"{code.co_filename}:{code.co_firstlineno}" if code else repr(function)
 
 
 def text_of(value: object) -> str:

@@ -23,7 +23,7 @@ _KINDS = {type(None): "null", bool: "boolean", int: "integer", float: "number", 
 _AS_TEXT = (date, time, UUID, Decimal, PurePath, bytes)
 _LISTS: dict[Any, Any] = {list: list, set: set, frozenset: frozenset, tuple: tuple, abc.Sequence: list, abc.Set: set}
 
-dumps = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), check_circular=False).encode
+dumps = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), allow_nan=False).encode
 
 
 class BadValue(ValueError):
@@ -83,7 +83,10 @@ def _plain(value: Any, depth: int) -> Any:
         items = list(_each(_plain, ((nth, item, depth + 1) for nth, item in enumerate(value))).values())
         return sorted(items, key=dumps) if isinstance(value, abc.Set) else items
     if isinstance(value, abc.Mapping):
-        return _each(_plain, ((_key(key), item, depth + 1) for key, item in value.items()))
+        fields = _each(_plain, ((_key(key), item, depth + 1) for key, item in value.items()))
+        if len(fields) < len(value):
+            raise BadValue("has two keys with the same text")
+        return fields
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
         return _each(_plain, ((f.name, getattr(value, f.name), depth + 1) for f in dataclasses.fields(value) if f.init))
     if hasattr(value, "model_dump"):

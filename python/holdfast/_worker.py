@@ -9,7 +9,7 @@ import time
 from collections.abc import Iterable, Mapping
 from concurrent.futures import Future
 from types import ModuleType
-from typing import Any, Self, TypedDict, Unpack
+from typing import Any, Literal, Self, TypedDict, Unpack
 
 from ._client import Client
 from ._errors import ClientError, HostError
@@ -34,6 +34,7 @@ class WorkerOptions(TypedDict, total=False):
     limits: Mapping[str, Limit]
     blocked_after: Duration
     frozen_after: Duration
+    if_stuck: Literal["exit", "go_on"]
 
 
 def register(guest: Guest, pipe: Pipe, code: Iterable[Code], queue: str, options: WorkerOptions) -> dict[str, Any]:
@@ -73,6 +74,7 @@ class Worker:
 
     def __init__(self, *code: Code, queue: str, client: Client | None = None, **options: Unpack[WorkerOptions]) -> None:
         self._code, self._queue, self._client, self._options = code, queue, client or Client(), options
+        self._exits_if_stuck = options.get("if_stuck") != "go_on"
         self._is_leaving, self._ended = False, Future[None]()
 
     def start(self) -> None:
@@ -86,6 +88,8 @@ class Worker:
             self._guest.stop_attempts()
         self._is_leaving = True
         self._pipe.call({"leave": {}})
+        if steps := len(self._guest.attempts):
+            log.info("this worker ends once its steps have ended (%s running)", steps)
 
     def wait(self) -> None:
         """Returns when the worker has stopped or was drained. Raises `ClientError` if the cluster has refused it."""
@@ -104,7 +108,7 @@ class Worker:
     def _connect(self) -> None:
         self._pipe = self._client._connect()
         try:
-            self._guest = Guest(self._pipe)
+            self._guest = Guest(self._pipe, exits_if_stuck=self._exits_if_stuck)
             spec = register(self._guest, self._pipe, self._code, self._queue, self._options)
         except BaseException:
             self._pipe.close()
@@ -117,6 +121,8 @@ class Worker:
             while isinstance(error := self._served.exception(), HostError) and not self._is_leaving:
                 log.warning("the host has ended with code %s, so another one starts", self._pipe.ended.result())
                 time.sleep(RESTART_AFTER_S)
+                while self._guest.attempts and self._exits_if_stuck:
+                    time.sleep(RESTART_AFTER_S)
                 self._connect()
                 if self._is_leaving:
                     self._pipe.call({"leave": {}})

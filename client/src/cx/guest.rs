@@ -133,7 +133,7 @@ impl Function {
         loop {
             for Request { op, at, action } in self.turn(event).await {
                 self.state.note_event(); // the guest measures the time of its code itself
-                let performed = catch_unwind(AssertUnwindSafe(|| self.perform(op, action)));
+                let performed = catch_unwind(AssertUnwindSafe(|| self.perform(op, &action)));
                 match performed {
                     Ok(None) => self.note_misfit(at),
                     Ok(Some(End::Returned(result))) => return result,
@@ -167,7 +167,7 @@ impl Function {
         let answer = poll_fn(poll_answer).await;
         let requests = answer.unwrap_or_else(|broken| break_with(broken.message));
         let requests = state.convert(|| serde_json::from_str(requests.get()));
-        requests.unwrap_or_else(|cause| break_with(format!("a request is malformed: {cause}")))
+        requests.unwrap_or_else(|cause| break_with(format!("the guest has sent no list of requests: {cause}")))
     }
 
     fn turn_with(&mut self, event: Event) -> ToGuest {
@@ -194,9 +194,10 @@ impl Function {
         }
     }
 
-    fn perform(&mut self, op: u64, action: Action) -> Option<End> {
+    fn perform(&mut self, op: u64, action: &Raw) -> Option<End> {
         let state = Rc::clone(&self.state);
-        match action {
+        let action = state.convert(|| serde_json::from_str(action.get()));
+        match action.unwrap_or_else(|cause| break_with(format!("an option is wrong: {cause}"))) {
             Action::Complete(output) => {
                 let encode = || encode_run_output(&state, &output.0, state.protocol());
                 return Some(End::Returned(Ok(state.convert(encode))));

@@ -28,6 +28,9 @@ const RENEW_EVERY: Duration = Duration::from_millis(250);
 /// The longest time that the guest is promised. It has to notice soon if this process is frozen.
 const LEASE_MAX: Duration = Duration::from_secs(60);
 
+/// The time that a guest has to end itself before a node ends the lease of an attempt that has timed out.
+const TIME_TO_EXIT: Duration = Duration::from_secs(1);
+
 /// The attempts that the guest is executing, by the ids of their calls.
 #[derive(Default)]
 pub(super) struct Attempts(Mutex<HashMap<u64, StepCx>>);
@@ -143,8 +146,8 @@ impl Host {
 /// The time until the attempt has to be over, even if it was asked to stop before.
 fn lease_ms(cx: &StepCx) -> u64 {
     let now = Instant::now();
-    let ends = cx.0.lease_ends_at;
-    let by_timeout = ends.map_or(LEASE_MAX, |ends| ends.saturating_duration_since(now));
+    let left = |ends: Instant| ends.saturating_duration_since(now + TIME_TO_EXIT);
+    let by_timeout = cx.0.lease_ends_at.map_or(LEASE_MAX, left);
     millis(cx.0.lease.remaining(now).min(by_timeout).min(LEASE_MAX))
 }
 

@@ -11,7 +11,7 @@ use super::{
 use crate::{
     attribute::Attribute,
     cx::Mark,
-    host::values::{Ms, Payload},
+    host::values::{Ms, Payload, Raw},
 };
 
 #[derive(Serialize)]
@@ -76,8 +76,9 @@ pub(super) struct Request {
     pub(super) op: u64,
     /// The file and the line of the request.
     pub(super) at: String,
+    /// An `Action`. It is read later, so that a mistake in it can be named with its line.
     #[serde(rename = "do")]
-    pub(super) action: Action,
+    pub(super) action: Raw,
 }
 
 #[derive(Deserialize)]

@@ -1,0 +1,162 @@
+"""What the tests share: a real node, programs as processes of their own, and runs in a test cluster."""
+
+import inspect
+import os
+import random
+import signal
+import socket
+import subprocess
+import sys
+import textwrap
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Any, TypeVar
+
+import pytest
+
+import holdfast as hf
+from holdfast.testing import Cluster
+
+T = TypeVar("T")
+PACKAGE = Path(hf.__file__).parents[1]
+PATIENCE_S = 60
+
+
+@hf.step
+def echo(value: Any) -> Any:
+    return value
+
+
+@hf.step
+def refuse(code: str) -> None:
+    raise hf.Fail(code, "as requested")
+
+
+def output_of(cluster: Cluster, workflow: hf.Workflow[None, T], *steps: hf.Step[Any, Any]) -> T:
+    cluster.serve(workflow, echo, refuse, *steps)
+    return cluster.start(workflow, "run").result()
+
+
+def reason_of(cluster: Cluster, workflow: hf.Workflow[None, Any], *steps: hf.Step[Any, Any]) -> str:
+    """Why the run waits for a person."""
+    with pytest.raises(hf.ClientError) as held:
+        output_of(cluster, workflow, *steps)
+    assert held.value.kind == "held", held.value
+    return held.value.message
+
+
+def here(code: hf.Workflow[Any, Any] | hf.Step[Any, Any] | Callable[..., Any]) -> str:
+    """The file and the line in a function that has the comment `here`."""
+    function: Any = getattr(code, "function", code)
+    lines, first = inspect.getsourcelines(function)
+    [line] = [first + nth for nth, text in enumerate(lines) if "# here" in text]
+    return f"{inspect.getsourcefile(function)}:{line}"
+
+
+def until(check: Callable[[], T | None]) -> T:
+    ends = time.monotonic() + PATIENCE_S
+    while not (found := check()):
+        assert time.monotonic() < ends, f"this never became true: {inspect.getsource(check)}"
+        time.sleep(0.02)
+    return found
+
+
+class Process:
+    """A process in a group of its own, whose output goes to a file."""
+
+    def __init__(self, command: list[str], log: Path, **variables: str) -> None:
+        self._log = log
+        with log.open("wb") as file:
+            environment = os.environ | variables
+            self.process = subprocess.Popen(command, stdout=file, stderr=file, env=environment, start_new_session=True)
+
+    def log(self) -> str:
+        return self._log.read_text(errors="replace")
+
+    def wait_for(self, text: str, times: int = 1) -> None:
+        until(lambda: self.process.poll() is not None or self.log().count(text) >= times)
+        assert self.log().count(text) >= times, self.log()
+
+    def exit_code(self) -> int:
+        return self.process.wait(PATIENCE_S)
+
+    def hosts(self) -> list[int]:
+        found = []
+        for stat in Path("/proc").glob("[0-9]*/stat"):
+            with suppress(OSError):
+                name, _, rest = stat.read_text().rpartition(") ")
+                state, _, group = rest.split()[:3]
+                if name.endswith("(holdfast-host") and state != "Z" and int(group) == self.process.pid:
+                    found.append(int(stat.parent.name))
+        return found
+
+    def kill(self) -> None:
+        with suppress(ProcessLookupError):
+            os.killpg(self.process.pid, signal.SIGKILL)
+        self.process.wait()
+
+
+class Node:
+    """`holdfast dev` with the programs that use it. A program is the text of its code, after the usual imports."""
+
+    def __init__(self, folder: Path, address: str) -> None:
+        self.folder, self.address, self.client = folder, address, hf.Client(address)
+        self.processes: list[Process] = []
+
+    def write(self, code: str, name: str = "program") -> Path:
+        imports = "import asyncio, os, sys, time\nfrom pathlib import Path\nimport holdfast as hf\n"
+        (file := self.folder / f"{name}.py").write_text(imports + textwrap.dedent(code))
+        return file
+
+    def start(self, program: Path, **variables: str) -> Process:
+        log = self.folder / f"{len(self.processes)}.log"
+        variables |= {"HOLDFAST_ENDPOINTS": self.address, "PYTHONPATH": str(PACKAGE), "FOLDER": str(self.folder)}
+        self.processes.append(Process([sys.executable, "-u", str(program)], log, **variables))
+        return self.processes[-1]
+
+    def serve(self, program: Path, **variables: str) -> Process:
+        (worker := self.start(program, **variables)).wait_for("connected to")
+        return worker
+
+    def run(self, workflow: str, id: str, input: object = None) -> hf.Run[Any]:
+        return self.client.start(hf.Workflow[Any, Any](workflow), id, input)
+
+    def command(self, *arguments: str) -> subprocess.CompletedProcess[str]:
+        environment = os.environ | {"HOLDFAST_ENDPOINTS": self.address, "PYTHONPATH": str(PACKAGE)}
+        command = [os.environ["HOLDFAST_BIN"], *arguments]
+        return subprocess.run(command, capture_output=True, text=True, env=environment, timeout=PATIENCE_S, check=False)
+
+
+def marked_line(program: Path) -> str:
+    [line] = [nth for nth, text in enumerate(program.read_text().splitlines(), 1) if "# here" in text]
+    return f"{program}:{line}"
+
+
+def _has_free_ports(first: int) -> bool:
+    try:
+        for port in range(first, first + 3):
+            socket.create_server(("127.0.0.1", port)).close()
+    except OSError:
+        return False
+    return True
+
+
+@contextmanager
+def running_node(folder: Path) -> Iterator[Node]:
+    # These ports are below those that the system gives to outgoing connections.
+    port = next(filter(_has_free_ports, random.sample(range(27100, 32000, 10), 100)))
+    ready = folder / "ready"
+    options = ["--port", str(port), "--data", str(folder / "data"), "--ready-file", str(ready)]
+    server = Process([os.environ["HOLDFAST_BIN"], "dev", *options], folder / "node.log")
+    node = Node(folder, f"127.0.0.1:{port}")
+    try:
+        until(lambda: ready.exists() or server.process.poll() is not None)
+        assert ready.exists(), server.log()
+        yield node
+    finally:
+        node.client.close()
+        for process in [*node.processes, server]:
+            process.kill()
+        print(*(process.log()[-3000:] for process in node.processes), sep="\n---\n")  # for a test that has failed

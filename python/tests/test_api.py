@@ -1,0 +1,71 @@
+"""Python has the whole API of Rust, and type checkers know its types."""
+
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+import holdfast as hf
+import holdfast.testing
+
+ROOT = Path(__file__).parents[2]
+PAGE = (ROOT / "docs/python.md").read_text()
+ROWS = [[cell.strip() for cell in row.split("|")[1:3]] for row in PAGE.splitlines() if re.match(r"\| `\w+::", row)]
+TYPES = ["Cx", "StepCx", "Call", "MapCall", "Child", "Wait", "FallibleWait", "Branches", "Retry", "Worker", "Client"]
+
+
+def methods_in_rust(name: str) -> set[str]:
+    """The public methods of a type, without those that administer a cluster."""
+    sources = (file.read_text() for file in (ROOT / "client/src").rglob("*.rs") if file.name != "admin.rs")
+    blocks = re.findall(rf"^impl(?:<[^\n]*?>)? {name}(?:<[^\n]*>)? {{$(.*?)^}}$", "".join(sources), re.M | re.S)
+    return set(re.findall(r"^    pub (?:async )?fn (\w+)", "".join(blocks), re.M))
+
+
+@pytest.mark.parametrize("name", [*TYPES, "Run", "Start", "Schedule", "TestCluster"])
+def test_each_method_of_rust_has_a_row_in_the_reference(name: str) -> None:
+    listed = {method for rust, _ in ROWS if rust.startswith(f"`{name}::") for method in re.findall(r"(\w+)`", rust)}
+    assert methods_in_rust(name)
+    assert methods_in_rust(name) - listed == set()
+
+
+def test_each_method_that_the_reference_names_exists_in_python() -> None:
+    owners = {"cx": hf.Cx, "attempt": hf.Attempt, "client": hf.Client, "run": hf.Run, "schedule": hf.Schedule}
+    owners |= {"holdfast": holdfast.testing.Cluster, "worker": hf.Worker}
+    named = [call for _, python in ROWS for call in re.findall(r"`(?:await )?(\w+)\.(\w+)\(", python)]
+    assert len(named) > 60
+    assert [(owner, method) for owner, method in named if not hasattr(owners.get(owner, hf), method)] == []
+
+
+def test_a_type_checker_knows_steps_answers_and_results_and_refuses_wrong_ones(tmp_path: Path) -> None:
+    (program := tmp_path / "program.py").write_text("""
+from typing import assert_type
+import holdfast as hf
+from shop import APPROVAL, STAGE, Order, Receipt, charge, fetch_order, notify, purchase, refund
+
+async def workflow(cx: hf.Cx, order: Order) -> None:
+    assert_type(await cx.step(charge, order, undo=refund), Receipt)
+    assert_type(await cx.step(notify, "ada"), None)
+    assert_type(await cx.map(fetch_order, ["1"]), list[Order])
+    assert_type(await cx.child(purchase, "1"), Receipt)
+    assert_type(await cx.wait(APPROVAL, timeout=5), bool)
+    assert_type(await cx.race(cx.step(fetch_order, "1"), cx.step(fetch_order, "2")), tuple[int, Order])
+    print(await cx.step(charge, order, undo=refund), await cx.wait(APPROVAL))
+    await cx.step(charge, "1")  # wrong
+    await cx.step(fetch_order, "1", undo=refund)  # wrong
+    await cx.step(charge, order, retries=3)  # wrong
+    cx.publish(STAGE, 7)  # wrong
+
+def client(client: hf.Client) -> None:
+    run = client.start(purchase, "id", "1")
+    assert_type(run.result(), Receipt)
+    print(assert_type(run.view(STAGE), str | None))
+    run.signal(APPROVAL, "yes")  # wrong
+    client.start(purchase, "id", 1)  # wrong
+""")
+    mypy = [sys.executable, "-m", "mypy", "--strict", "--config-file=", f"--cache-dir={tmp_path}", str(program)]
+    path = f"{ROOT}/python:{ROOT}/python/examples"
+    checked = subprocess.run(mypy, env={"MYPYPATH": path}, cwd=tmp_path, capture_output=True, text=True, check=False)
+    wrong = {nth for nth, line in enumerate(program.read_text().splitlines(), 1) if line.endswith("# wrong")}
+    assert {int(line) for line in re.findall(r":(\d+): error", checked.stdout)} == wrong, checked.stdout
