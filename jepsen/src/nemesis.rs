@@ -12,6 +12,7 @@ mod disk;
 mod failpoints;
 mod fault_client;
 mod herd;
+mod hosts;
 mod interrupted_batch;
 mod leader_call;
 mod membership;
@@ -36,6 +37,7 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 
+pub(crate) use self::hosts::{Half, kill_half, repair_half};
 pub(crate) use self::mixed_cluster::{complete_upgrade, first_program};
 pub(crate) use self::process::restore_settings;
 use crate::dice::Dice;
@@ -56,6 +58,8 @@ pub enum FaultKind {
     KillAll,
     Majority,
     KillWorker,
+    KillHost,
+    KillGuest,
     Stop,
     Storm,
     Herd,
@@ -111,6 +115,8 @@ pub const FAULTS: &[(FaultKind, &str, &str)] = &[
     (FaultKind::KillAll, "kill-all", "SIGKILL of all nodes at once"),
     (FaultKind::Majority, "majority", "SIGKILL of a majority of the nodes, including a leader"),
     (FaultKind::KillWorker, "kill-worker", "SIGKILL of a worker, which is restarted later"),
+    (FaultKind::KillHost, "kill-host", "SIGKILL of the host of a worker in another language: its guest must start another one"),
+    (FaultKind::KillGuest, "kill-guest", "SIGKILL of a worker in another language, but not of its host, which must end by itself"),
     (FaultKind::Stop, "stop", "rolling restart of all nodes with SIGTERM"),
     (FaultKind::Storm, "storm", "SIGKILL and restart of all nodes every 2 s"),
     (FaultKind::Herd, "herd", "SIGKILL of a leader to which 500 more workers are connected"),
@@ -228,6 +234,11 @@ impl FaultKind {
         )
     }
 
+    /// Whether it needs workers with a host, which those of the harness are not.
+    pub fn needs_hosts(self) -> bool {
+        matches!(self, Self::KillHost | Self::KillGuest)
+    }
+
     pub fn name(self) -> &'static str {
         let entry = FAULTS.iter().find(|(kind, _, _)| *kind == self);
         entry.map_or("", |(_, name, _)| name)
@@ -269,6 +280,9 @@ impl FaultKind {
             }
             _ if self.needs_own_workers() && testbed.options.user_workflow.is_some() => {
                 Some("not possible with --worker-cmd")
+            }
+            _ if self.needs_hosts() && testbed.options.worker_command.is_none() => {
+                Some("needs --worker-cmd with a worker in another language")
             }
             _ if self == Self::Schedule && testbed.options.partitions > 1 => {
                 Some("needs one partition")
@@ -370,6 +384,8 @@ async fn inject(kind: FaultKind, testbed: &Arc<Testbed>, clients: &Arc<Clients>,
         FaultKind::KillAll => process::kill_all(testbed, dice).await,
         FaultKind::Majority => process::kill_majority(testbed, dice).await,
         FaultKind::KillWorker => process::kill_worker(testbed, dice).await,
+        FaultKind::KillHost => hosts::kill_random_half(testbed, dice, Half::Host).await,
+        FaultKind::KillGuest => hosts::kill_random_half(testbed, dice, Half::Guest).await,
         FaultKind::Stop => process::restart_in_turn(testbed).await,
         FaultKind::Storm => process::storm(testbed, dice).await,
         FaultKind::Herd => herd::kill_leader_of_herd(testbed, dice).await,

@@ -10,6 +10,7 @@ const TICK: Duration = Duration::from_millis(10);
 pub struct Stat {
     /// For example `T` for a process that was stopped by a signal.
     pub state: char,
+    pub parent: u32,
     pub group: u32,
     pub cpu_time: Duration,
     /// The CPU time of its children that have ended.
@@ -25,11 +26,18 @@ impl Stat {
         let number = |index: usize| fields.get(index)?.parse::<u32>().ok();
         Some(Self {
             state: fields.first()?.chars().next()?,
+            parent: number(1)?,
             group: number(2)?,
             cpu_time: TICK * number(11)? + TICK * number(12)?,
             cpu_time_of_children: TICK * number(13)? + TICK * number(14)?,
         })
     }
+}
+
+/// The first 15 bytes of the name of the program that a process runs.
+pub fn program_of(pid: u32) -> Option<String> {
+    let name = fs::read_to_string(format!("/proc/{pid}/comm")).ok()?;
+    Some(name.trim_end().to_owned())
 }
 
 /// The ids of all processes.

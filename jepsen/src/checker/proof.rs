@@ -28,6 +28,10 @@ pub struct Proof {
     pub kills: usize,
     /// Those of them that led the cluster.
     pub leaders: usize,
+    /// Those that were the host of a worker in another language.
+    pub hosts: usize,
+    /// Those that were the guest of such a host.
+    pub guests: usize,
     /// Log entries that record something of a run.
     pub commits: usize,
     /// Moments right before and right after these entries.
@@ -84,7 +88,8 @@ pub fn judge(recorded: &Records, report: &Report) -> Proof {
         killed.count()
     };
     let leaders = kills_of("kill-leader");
-    let kills = kills_of("kill-worker") + leaders;
+    let (hosts, guests) = (kills_of("kill-host"), kills_of("kill-guest"));
+    let kills = kills_of("kill-worker") + hosts + guests + leaders;
     let (lost, doubled) = (
         runs.problems.len(),
         steps.problems.len() + effects.problems.len(),
@@ -106,6 +111,8 @@ pub fn judge(recorded: &Records, report: &Report) -> Proof {
         verdict,
         kills,
         leaders,
+        hosts,
+        guests,
         commits: plan.commits,
         moments: plan.moments.len(),
         moments_hit: plan.moments.iter().filter(|kills| **kills > 0).count(),

@@ -13,11 +13,13 @@ pub const MS: u64 = 1_000_000;
 /// A fault may still show its effects for this long after it ended.
 const AFTERMATH_NS: u64 = 10_000 * MS;
 /// Faults that a majority of the nodes works through as soon as it has a leader.
-const FAULTS_OF_ONE_NODE: [&str; 21] = [
+const FAULTS_OF_ONE_NODE: [&str; 23] = [
     "kill",
     "kill-leader",
     "kill-quick",
     "kill-worker",
+    "kill-host",
+    "kill-guest",
     "transfer",
     "membership",
     "wipe",

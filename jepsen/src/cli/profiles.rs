@@ -81,8 +81,10 @@ fn other_workloads() -> impl Iterator<Item = String> {
     })
 }
 
+/// The faults that work with the workers of the harness.
 fn all_kinds() -> impl Iterator<Item = FaultKind> {
-    FAULTS.iter().map(|(kind, _, _)| *kind)
+    let kinds = FAULTS.iter().map(|(kind, _, _)| *kind);
+    kinds.filter(|kind| !kind.needs_hosts())
 }
 
 fn all_faults_and_pairs() -> Vec<String> {
@@ -258,7 +260,8 @@ mod tests {
             for (other, other_name, _) in &FAULTS[index + 1..] {
                 let has_both =
                     |kinds: &Vec<FaultKind>| kinds.contains(one) && kinds.contains(other);
-                let is_possible = one.is_compatible_with(*other);
+                let is_possible =
+                    one.is_compatible_with(*other) && !one.needs_hosts() && !other.needs_hosts();
                 assert_eq!(
                     groups.iter().any(has_both),
                     is_possible,

@@ -31,7 +31,8 @@ const CLEAR_LINE: &str = "\r\x1b[2K";
 ///
 /// Starts a cluster on this machine and many runs of the workflow. In each run, a worker or the leader is killed right
 /// before or right after another commit. The exit code is 0 if every run ends and no recorded step runs again. Effects
-/// are judged as well if the worker reports them to the address in JEPSEN_SINK.
+/// are judged as well if the worker reports them to the address in JEPSEN_SINK. A worker in another language loses its
+/// host and its guest in turn.
 #[derive(clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct Prove {

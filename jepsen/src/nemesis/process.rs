@@ -13,7 +13,7 @@ use crate::clock::monotonic_ns;
 use crate::dice::Dice;
 use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped};
 use crate::run::{Member, Testbed};
-use holdfast_local::cluster::Process;
+use holdfast_local::cluster::{Process, ProcessError};
 use holdfast_local::procfs::Stat;
 
 /// A killed process stays down for at most this time, and for at most half of the interval between faults.
@@ -41,7 +41,7 @@ const STILL_EXISTS: &str = "its process still exists";
 pub(super) const ENDED_BEFORE: &str = "the process had already ended";
 
 /// How long a killed process stays down. Sometimes it returns at once, before an election begins.
-fn random_down_time(testbed: &Testbed, dice: &mut Dice) -> Duration {
+pub(super) fn random_down_time(testbed: &Testbed, dice: &mut Dice) -> Duration {
     if dice.chance(20) {
         return Duration::ZERO;
     }
@@ -303,7 +303,11 @@ fn resume(testbed: &Testbed, fault: &str, process: &Process) {
 }
 
 /// A random worker. Without workers the fault is skipped.
-fn random_worker(testbed: &Testbed, dice: &mut Dice, fault: &str) -> Option<Arc<Process>> {
+pub(super) fn random_worker(
+    testbed: &Testbed,
+    dice: &mut Dice,
+    fault: &str,
+) -> Option<Arc<Process>> {
     let workers = testbed.workers();
     if workers.is_empty() {
         testbed.record(fault, &[], Skipped, "there are no workers");
@@ -323,7 +327,10 @@ pub(super) async fn kill_worker(testbed: &Arc<Testbed>, dice: &mut Dice) {
     testbed.sleep_in_fault_phase(down_time).await;
     let targets = [worker.name()];
     match worker.restart() {
-        Ok(()) => testbed.record(FAULT, &targets, Healed, "restarted"),
+        // Another fault on this worker may have started it.
+        Ok(()) | Err(ProcessError::StillRunning { .. }) => {
+            testbed.record(FAULT, &targets, Healed, "restarted")
+        }
         Err(cause) => testbed.record(FAULT, &targets, Indeterminate, &cause.to_string()),
     }
 }

@@ -37,12 +37,8 @@ pub fn proof_summary(proof: &Proof) -> String {
 }
 
 fn rows(proof: &Proof) -> Vec<(&'static str, String)> {
-    let workers = proof.kills - proof.leaders;
     let mut rows = vec![
-        (
-            "kills",
-            format!("{workers} of workers, {} of leaders", proof.leaders),
-        ),
+        ("kills", describe_kills(proof)),
         ("moments", describe_moments(proof)),
         ("runs", describe_runs(proof)),
         ("steps", format!("{} completed", proof.judged.steps)),
@@ -59,6 +55,16 @@ fn rows(proof: &Proof) -> Vec<(&'static str, String)> {
         rows.push(("workers", value));
     }
     rows
+}
+
+fn describe_kills(proof: &Proof) -> String {
+    let (leaders, hosts, guests) = (proof.leaders, proof.hosts, proof.guests);
+    let workers = proof.kills - leaders;
+    let halves = match hosts + guests {
+        0 => String::new(),
+        _ => format!(" ({hosts} of their hosts alone, {guests} of their guests alone)"),
+    };
+    format!("{workers} of workers{halves}, {leaders} of leaders")
 }
 
 fn describe_moments(proof: &Proof) -> String {

@@ -173,6 +173,11 @@ impl Process {
         reap(&mut state).is_some() && !state.stop_requested
     }
 
+    /// Announces that this program will end the process in another way than by a signal to its whole group.
+    pub fn expect_exit(&self) {
+        self.state.lock().stop_requested = true;
+    }
+
     /// Uses another program from the next [`restart`](Self::restart) on, for example a newer build.
     pub fn set_program(&self, program: impl Into<PathBuf>) {
         self.state.lock().spec.program = program.into();

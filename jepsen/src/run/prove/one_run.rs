@@ -10,6 +10,7 @@ use super::plan::{Plan, PlannedKill, Victim};
 use super::{KILL_LEADER, KILL_WORKER, Prover};
 use crate::checker::log::is_final;
 use crate::clock::monotonic_ns;
+use crate::nemesis::{Half, kill_half, repair_half};
 use crate::proxy::{Direction, HeldMessage, Moment, Trap};
 use crate::records::FaultStatus::{Healed, Indeterminate, Installed};
 use crate::records::{Answer, Call};
@@ -160,21 +161,30 @@ impl Prover {
             Direction::ToWorker => format!("right after commit {commits} of {}", planned.run),
         };
         match planned.victim {
-            Victim::Worker => self.kill_worker(held, &moment),
+            Victim::Worker(half) => self.kill_worker(held, half, &moment).await,
             Victim::Leader => self.kill_leader(held, &moment).await,
         }
     }
 
-    /// Kills the worker that has sent a message or was to receive it, and starts it again.
-    fn kill_worker(&self, held: HeldMessage, moment: &str) -> bool {
-        let workers = self.testbed.workers();
-        let worker = workers.iter().find(|worker| worker.name() == held.worker);
-        // A worker can end by itself at any time.
-        let Some(worker) = worker.filter(|worker| worker.kill9().is_ok()) else {
+    /// Kills the worker that has sent a message or was to receive it, and starts it again. One that has a host loses
+    /// only this half.
+    async fn kill_worker(&self, held: HeldMessage, half: Half, moment: &str) -> bool {
+        let testbed = &self.testbed;
+        let workers = testbed.workers();
+        let Some(worker) = workers.iter().find(|worker| worker.name() == held.worker) else {
             return false;
         };
+        if kill_half(testbed, worker, half, moment).await {
+            drop(held);
+            repair_half(testbed, worker, half).await;
+            return true;
+        }
+        // A worker can end by itself at any time.
+        if worker.kill9().is_err() {
+            return false;
+        }
         drop(held);
-        let (testbed, targets) = (&self.testbed, [worker.name()]);
+        let targets = [worker.name()];
         testbed.record(KILL_WORKER, &targets, Installed, moment);
         match worker.restart() {
             Ok(()) => testbed.record(KILL_WORKER, &targets, Healed, "restarted"),

@@ -1,5 +1,7 @@
 //! Decides in which run, and at which moment of it, a process is killed next.
 
+use crate::nemesis::Half;
+
 /// Every tenth process that is killed is a leader, the others are workers.
 const LEADER_INTERVAL: usize = 10;
 /// After so many runs that did not end as expected, more of them would show nothing else.
@@ -7,7 +9,8 @@ const FAILURES_MAX: usize = 10;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Victim {
-    Worker,
+    /// A worker with a host loses only this half.
+    Worker(Half),
     Leader,
 }
 
@@ -73,7 +76,7 @@ impl Plan {
         let (victim, planned) = if number.is_multiple_of(LEADER_INTERVAL) {
             (Victim::Leader, &mut self.planned_leaders)
         } else {
-            (Victim::Worker, &mut self.planned_workers)
+            (Victim::Worker(self.next_half()), &mut self.planned_workers)
         };
         let moment = *planned % self.moments.len() + 1;
         *planned += 1;
@@ -82,6 +85,16 @@ impl Plan {
             moment,
             victim,
         })
+    }
+
+    /// Hosts and guests take turns, and each moment gets the other one in the next round.
+    fn next_half(&self) -> Half {
+        let (planned, moments) = (self.planned_workers, self.moments.len());
+        if (planned / moments + planned % moments).is_multiple_of(2) {
+            Half::Host
+        } else {
+            Half::Guest
+        }
     }
 
     pub(super) fn count_kill(&mut self, kill: &PlannedKill) {
@@ -137,6 +150,22 @@ mod tests {
         assert_eq!(of_workers[..5], [1, 2, 3, 4, 1]);
         assert_eq!(of_leaders[..5], [1, 2, 3, 4, 1]);
         assert_eq!(plan.into_moments(), [26, 26, 24, 24]);
+    }
+
+    #[test]
+    fn two_rounds_kill_a_host_and_a_guest_at_every_moment() {
+        for moments in [3, 4] {
+            let mut plan = Plan::new(2 * moments, moments);
+            let kills: Vec<PlannedKill> = std::iter::from_fn(|| plan.next_kill()).collect();
+            for half in [Half::Host, Half::Guest] {
+                let of_half = kills
+                    .iter()
+                    .filter(|kill| kill.victim == Victim::Worker(half));
+                let mut hit: Vec<usize> = of_half.map(|kill| kill.moment).collect();
+                hit.sort_unstable();
+                assert_eq!(hit, Vec::from_iter(1..=moments), "{half:?}");
+            }
+        }
     }
 
     #[test]
