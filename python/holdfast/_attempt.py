@@ -45,10 +45,12 @@ class Attempt:
         self._on_stop: list[Callable[[], object]] = []
         self._task: asyncio.Task[Any] | None = None
         self._thread = self._overdue_checks = 0
-        self._renew(fields["lease_ms"])
+        self._renew(fields["lease_end_ms"])
 
     def check(self) -> None:
         """Raises `Stopped` if the attempt has to stop. Call it in a long `def` step. Async steps are cancelled."""
+        while not (self._is_stopped or self.lease_remaining()):
+            time.sleep(0.005)  # a renewal may wait in the pipe; otherwise the watchdog stops the attempt
         if self._is_stopped:
             raise Stopped
 
@@ -63,7 +65,7 @@ class Attempt:
 
     def lease_remaining(self) -> float:
         """The seconds for which the attempt may continue. They are renewed as long as the cluster answers."""
-        return 0 if self._is_stopped else max(self._lease_ends - time.monotonic(), 0)
+        return 0 if self._is_stopped else max(self._lease_left(), 0)
 
     def heartbeat(self, progress: object = None) -> None:
         """Shows that the attempt is alive, and records its progress for the next one. Raises `Stopped` like `check`."""
@@ -106,9 +108,12 @@ class Attempt:
         text = self._ask(question)
         return None if text is None else decode(text, kind)
 
-    def _renew(self, lease_ms: int) -> None:
-        self._lease_ends = time.monotonic() + lease_ms / 1000
-        if lease_ms:
+    def _lease_left(self) -> float:
+        return self._lease_end_ms / 1000 - time.clock_gettime(time.CLOCK_MONOTONIC)
+
+    def _renew(self, lease_end_ms: int) -> None:
+        self._lease_end_ms = lease_end_ms
+        if self._lease_left() > 0:
             self._overdue_checks = 0
 
     def _stop(self) -> None:
@@ -140,6 +145,7 @@ class Attempt:
         self._task = task = asyncio.current_task()
         assert task
         self._on_stop.append(lambda: task.get_loop().call_soon_threadsafe(task.cancel))
+        self.check()
         return await begin()
 
     def _answer(self, output: object = None, error: BaseException | None = None) -> dict[str, Any]:

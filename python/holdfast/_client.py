@@ -179,10 +179,11 @@ class Client:
         return self._call(call).result()
 
     def _call(self, call: object) -> Future[Any]:
-        with self._connecting:
-            if not (self._pipe and self._pipe.is_open):
-                self._pipe = self._connect()
-                weakref.finalize(self, _end_host, self._pipe)
+        if not (self._pipe and self._pipe.is_open):
+            with self._connecting:
+                if not (self._pipe and self._pipe.is_open):
+                    self._pipe = self._connect()
+                    weakref.finalize(self, _end_host, self._pipe)
         attempt = current_attempt.get()
         return self._pipe.call({"client_of_step": [attempt.fence, call]} if attempt else {"client": call})
 

@@ -110,7 +110,9 @@ class Guest:
         self._unfinished: dict[Function, bool] = {}
         pipe.handlers.update(turn=self._on_turn, drop=self._on_drop, step=self._on_step)
         pipe.handlers["stop"] = lambda _, of: self._with_attempt(of, Attempt._stop)
-        pipe.handlers["renew"] = lambda _, of: self._with_attempt(of, lambda attempt: attempt._renew(of["lease_ms"]))
+        pipe.handlers["renew"] = lambda _, of: self._with_attempt(
+            of, lambda attempt: attempt._renew(of["lease_end_ms"])
+        )
         pipe.ended.add_done_callback(lambda _: self._on_end())
         threading.Thread(target=self._watch, name="holdfast-watchdog", daemon=True).start()
 
@@ -243,12 +245,13 @@ class Guest:
             )
 
     def _check_lease(self, attempt: Attempt) -> None:
-        if attempt._lease_ends > time.monotonic():
+        is_over = attempt._lease_left() <= 0
+        if self._pipe.is_open and not is_over:
             return
         attempt._overdue_checks += 1
         if attempt._overdue_checks >= STOP_AFTER_CHECKS:
             attempt._stop()
-        if self._exits_if_stuck and attempt._overdue_checks >= (EXIT_AFTER_CHECKS if self._pipe.is_open else 1):
+        if self._exits_if_stuck and is_over and attempt._overdue_checks >= EXIT_AFTER_CHECKS:
             _end_process(
                 f"step {attempt.step} of run {attempt.run_id} did not stop before its lease ended, and may run "
                 f"elsewhere by now; it is at {attempt._place(sys._current_frames())}: call attempt.check() often, "

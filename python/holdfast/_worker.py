@@ -78,7 +78,7 @@ class Worker:
         self._is_leaving, self._ended = False, Future[None]()
 
     def start(self) -> None:
-        self._process = os.getpid()
+        self._process, self._place = os.getpid(), place_of()
         self._connect()
         threading.Thread(target=self._supervise, name="holdfast-worker", daemon=True).start()
 
@@ -117,18 +117,20 @@ class Worker:
 
     def _supervise(self) -> None:
         """Starts another host if one dies. The steps of the old one stop, or end the program when their leases end."""
-        try:
-            while isinstance(error := self._served.exception(), HostError) and not self._is_leaving:
-                log.warning("the host has ended with code %s, so another one starts", self._pipe.ended.result())
+        while isinstance(error := self._served.exception(), HostError) and not self._is_leaving:
+            log.warning("the host has ended with code %s, so another one starts", self._pipe.ended.result())
+            time.sleep(RESTART_AFTER_S)
+            while self._guest.attempts and self._exits_if_stuck:
                 time.sleep(RESTART_AFTER_S)
-                while self._guest.attempts and self._exits_if_stuck:
-                    time.sleep(RESTART_AFTER_S)
+            try:
                 self._connect()
-                if self._is_leaving:
-                    self._pipe.call({"leave": {}})
-        except Exception as cause:
-            error = cause
+            except (HostError, ClientError) as cause:
+                log.error("%s", cause)
+            if self._is_leaving:
+                self._pipe.call({"leave": {}})
         self._pipe.close()
+        if error:
+            log.error("the worker at %s has ended: %s", self._place, error)
         self._ended.set_exception(error) if error else self._ended.set_result(None)
 
 
@@ -152,13 +154,16 @@ def serve(*code: Code, queue: str, client: Client | None = None, **options: Unpa
     )
     _serving[os.getpid()], earlier = place_of(), {}
     try:
-        worker.start()
+        try:
+            worker.start()
+        except (ClientError, HostError) as error:
+            sys.exit(f"holdfast: {place_of()}: {error}")
         for number in (signal.SIGINT, signal.SIGTERM) if is_main else ():
             earlier[number] = signal.signal(number, lambda *_: threading.Thread(target=worker.stop).start())
         os.register_at_fork(after_in_child=lambda: [signal.signal(*pair) for pair in earlier.items()])
         worker.wait()
-    except (ClientError, HostError) as error:
-        sys.exit(f"holdfast: {place_of()}: {error}")
+    except (ClientError, HostError):
+        sys.exit(1)  # the log has the reason
     finally:
         del _serving[os.getpid()]
         while earlier:

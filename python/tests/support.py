@@ -110,10 +110,10 @@ class Node:
         (file := self.folder / f"{name}.py").write_text(imports + textwrap.dedent(code))
         return file
 
-    def start(self, program: Path, **variables: str) -> Process:
+    def start(self, program: Path, *arguments: str, **variables: str) -> Process:
         log = self.folder / f"{len(self.processes)}.log"
         variables |= {"HOLDFAST_ENDPOINTS": self.address, "PYTHONPATH": str(PACKAGE), "FOLDER": str(self.folder)}
-        self.processes.append(Process([sys.executable, "-u", str(program)], log, **variables))
+        self.processes.append(Process([sys.executable, "-u", str(program), *arguments], log, **variables))
         return self.processes[-1]
 
     def serve(self, program: Path, **variables: str) -> Process:

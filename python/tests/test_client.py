@@ -10,7 +10,7 @@ import pytest
 
 import holdfast as hf
 from holdfast.testing import replay
-from support import Node, echo, marked_line, refuse, until
+from support import PACKAGE, Node, echo, marked_line, refuse, until
 
 
 @hf.workflow
@@ -182,3 +182,13 @@ def test_deploy_check_and_replay_name_the_line_that_does_not_fit(wrong: str, nam
     assert node.command(*command).returncode == 0
     replayed = node.command(*command, "--as", "v2")
     assert replayed.returncode != 0 and named in replayed.stdout and marked_line(program) in replayed.stdout
+
+
+def test_the_examples_work_as_their_texts_say(node: Node) -> None:
+    examples = PACKAGE / "examples"
+    node.serve(examples / "shop.py")
+    submit = node.start(examples / "shop.py", "1001")
+    assert (submit.exit_code(), submit.log()) == (0, "receipt-1001, last stage: shipping\n")
+    worker = f"{sys.executable} {examples}/bench.py"
+    measured = node.command("bench", "steps", "--local", "1", "--secs", "1", "--warm-up", "0", "--worker", worker)
+    assert measured.returncode == 0 and "its host" in measured.stdout, measured

@@ -36,7 +36,7 @@ GATED = """
         await cx.run("first", lambda: note("first"))
         return await cx.step(gated, checks)
 
-    hf.serve(order, gated, queue="q", frozen_after=1, grace=60, if_stuck=os.environ.get("IF_STUCK", "exit"))
+    hf.serve(order, gated, queue="q", frozen_after=2, grace=60, if_stuck=os.environ.get("IF_STUCK", "exit"))
 """
 
 
@@ -99,6 +99,41 @@ def test_the_host_of_a_frozen_program_ends_so_that_others_get_its_runs(node: Nod
     assert finish(node, run) == "second"
     worker.process.send_signal(signal.SIGCONT)
     worker.wait_for("connected to", times=2)
+
+
+def test_a_program_that_thaws_begins_no_step_that_it_was_sent_while_it_was_frozen(node: Node) -> None:
+    worker = node.serve(node.write(GATED))
+    worker.process.send_signal(signal.SIGSTOP)
+
+    @hf.workflow
+    async def caller(cx: hf.Cx) -> str:
+        return await cx.step(hf.Step[bool, str]("gated"), True, queue="q")
+
+    with hf.Worker(caller, queue="callers", client=node.client):
+        until(lambda: "caller" in node.command("deploy", "list").stdout)
+        run = node.client.start(caller, "run")
+        until(lambda: not worker.hosts())
+        node.serve(node.write(GATED), BUILD="second")
+        assert finish(node, run) == "second"
+    worker.process.send_signal(signal.SIGCONT)
+    worker.wait_for("connected to", times=2)
+    assert notes(node) == ["begin", "end"]
+
+
+def test_a_worker_tries_again_if_its_next_host_does_not_start(node: Node) -> None:
+    (host := node.folder / "holdfast-host").symlink_to(os.environ["HOLDFAST_HOST"])
+    worker = node.serve(node.write(GATED), HOLDFAST_HOST=str(host))
+    host.rename(away := node.folder / "away")
+    os.kill(worker.hosts()[0], signal.SIGKILL)
+    worker.wait_for("cannot be started")
+    away.rename(host)
+    worker.wait_for("connected to", times=2)
+
+
+def test_a_worker_that_the_cluster_refuses_says_why_and_ends(node: Node) -> None:
+    worker = node.start(program := node.write('hf.serve(hf.Step("one", lambda: 1), queue="")  # here'))
+    assert worker.exit_code() == 1
+    assert f"the worker at {marked_line(program)} has ended: [HF" in worker.log() and "Traceback" not in worker.log()
 
 
 def test_a_step_that_keeps_the_interpreter_for_longer_than_a_lease_keeps_its_lease(node: Node) -> None:

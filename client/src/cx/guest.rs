@@ -167,7 +167,9 @@ impl Function {
         let answer = poll_fn(poll_answer).await;
         let requests = answer.unwrap_or_else(|broken| break_with(broken.message));
         let requests = state.convert(|| serde_json::from_str(requests.get()));
-        requests.unwrap_or_else(|cause| break_with(format!("the guest has sent no list of requests: {cause}")))
+        requests.unwrap_or_else(|cause| {
+            break_with(format!("the guest has sent no list of requests: {cause}"))
+        })
     }
 
     fn turn_with(&mut self, event: Event) -> ToGuest {

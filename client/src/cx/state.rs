@@ -74,7 +74,7 @@ pub(crate) struct WorkflowState {
 #[derive(Default)]
 pub(crate) struct GuestState {
     /// The guest has got an event, and has not answered yet.
-    pub(super) is_working: bool,
+    pub(crate) is_working: bool,
     /// The file and the line of the first operation in a replay that the journal does not have.
     pub(super) first_misfit: Option<String>,
 }

@@ -8,6 +8,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::sync::oneshot;
@@ -56,7 +57,7 @@ enum ToGuest<'a> {
         number: u32,
         key: &'a str,
         fence: u64,
-        lease_ms: u64,
+        lease_end_ms: u64,
     },
 }
 
@@ -115,7 +116,7 @@ impl Host {
             number: cx.attempt(),
             key: cx.idempotency_key(),
             fence: cx.fence(),
-            lease_ms: lease_ms(&cx),
+            lease_end_ms: lease_end_ms(&cx),
         };
         let (answer, answered) = oneshot::channel();
         let on_answer = move |outcome| drop(answer.send(outcome));
@@ -137,18 +138,21 @@ impl Host {
     async fn renew(&self, attempt: u64, cx: &StepCx) {
         loop {
             tokio::time::sleep(RENEW_EVERY).await;
-            let renew = json!({ "renew": { "attempt": attempt, "lease_ms": lease_ms(cx) } });
+            let renew = json!({ "renew": { "attempt": attempt, "lease_end_ms": lease_end_ms(cx) } });
             self.pipe.notify(&renew);
         }
     }
 }
 
-/// The time until the attempt has to be over, even if it was asked to stop before.
-fn lease_ms(cx: &StepCx) -> u64 {
+/// When the attempt has to be over, by the clock that all processes of this machine share. A duration would be wrong
+/// after the frame has waited for a guest that was frozen.
+fn lease_end_ms(cx: &StepCx) -> u64 {
+    let clock = Duration::try_from(clock_gettime(ClockId::Monotonic));
+    let clock = clock.expect("this clock is never negative");
     let now = Instant::now();
     let left = |ends: Instant| ends.saturating_duration_since(now + TIME_TO_EXIT);
     let by_timeout = cx.0.lease_ends_at.map_or(LEASE_MAX, left);
-    millis(cx.0.lease.remaining(now).min(by_timeout).min(LEASE_MAX))
+    millis(clock + cx.0.lease.remaining(now).min(by_timeout).min(LEASE_MAX))
 }
 
 fn read_outcome(answer: Answer, cx: &StepCx) -> StepResult<Raw> {

@@ -5,6 +5,7 @@ mod cancellation;
 mod children;
 mod failures;
 mod folds;
+mod guests;
 mod maps;
 mod new_versions;
 mod races;
