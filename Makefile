@@ -19,7 +19,7 @@ simulator = cargo build --profile sim -p holdfast-jepsen --no-default-features -
 simulate = "$$CARGO_TARGET_DIR/sim/jepsen-sim"
 simulate_clusters = $(simulate) --jobs $$(nproc)
 
-.PHONY: help demo test pytest ci fix format lint bench chaos sim selftest images fuzz shipped released openapi packets monitoring console dist book package installed manifests rules python
+.PHONY: help demo test pytest ci fix format lint bench chaos sim selftest images fuzz shipped released openapi packets monitoring console dist book package wheel pip installed manifests rules python
 help: ## lists these targets
 	@sed -n 's/^\([a-z]*\):.*## /\1\t/p' Makefile
 demo: ## runs 30 orders on three nodes, kills the leader and audits the result (KILL=worker kills a worker; STAY=1 lets you do it again in the console)
@@ -43,7 +43,7 @@ python: ## checks the formatting, the lints and the types of all Python code
 lint: format python ## checks formatting and lints; changes no files
 	@$(ready)
 	cargo clippy --workspace --all-targets --all-features -- -D warnings
-ci: lint dist test packets openapi released manifests demo shipped chaos ## runs everything that CI runs
+ci: lint dist test packets openapi released manifests pip demo shipped chaos ## runs everything that CI runs
 fix: ## formats the code and applies lints
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
@@ -103,9 +103,17 @@ fuzz: ## gives arbitrary bytes to every decoder (FOR=1m of processor time for ea
 	@$(ready)
 	$(harness)
 	$(jepsen) fuzz --for $(or $(FOR),1m)
-package: ## builds a Debian package of the program that scripts/dist builds, in target/package
+package: wheel ## builds the wheel, and a Debian package of the program that scripts/dist builds, in target/package
 	@scripts/setup dpkg-shlibdeps:dpkg-dev strip:binutils
 	scripts/package
+wheel: ## builds only the wheel of the Python package, in target/package
+	@scripts/setup python3/ensurepip:python3-venv strip:binutils
+	scripts/wheel
+pip: ## installs a wheel in a new Python project without Rust, and tries its host in an empty root (root; WHEEL=FILE tries this one)
+	@scripts/setup python3/ensurepip:python3-venv strip:binutils
+	$(ready)
+	$(program)
+	scripts/try-wheel $(bin) $(if $(WHEEL),'$(WHEEL)')
 installed: ## installs, starts, upgrades and removes the Debian package in a Debian system of its own (root)
 	@scripts/setup debootstrap systemd-nspawn:systemd-container dpkg-shlibdeps:dpkg-dev strip:binutils
 	$(ready)

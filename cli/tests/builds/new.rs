@@ -70,10 +70,11 @@ fn plain_cargo() -> Command {
     cargo
 }
 
-/// Builds examples of the SDK. Cargo has done so already if it runs all tests.
+/// Builds examples of the SDK, and the host for those in Python. Cargo has done so already if it runs all tests.
 pub fn build_examples(names: &[&str]) {
     let mut build = plain_cargo();
     build.args(["build", "--locked", "--workspace", "--all-features"]);
+    build.args(["--bin", "holdfast-host"]);
     for name in names {
         build.args(["--example", name]);
     }
@@ -168,4 +169,46 @@ fn new_does_not_change_a_folder_that_already_exists() {
     let before = std::fs::read(&manifest).unwrap();
     create_greeter(project.folder.path()).exits_with(8, &["greeter already exists"]);
     assert_eq!(std::fs::read(&manifest).unwrap(), before);
+}
+
+/// `scripts/try-wheel` types the printed commands, with a real wheel.
+#[test]
+fn a_python_project_has_its_own_names_and_depends_on_the_file_of_a_wheel() {
+    let folder = tempfile::tempdir().unwrap();
+    let wheel = "a \"#1\"/holdfast-0.2.0-py3-none-any.whl";
+    std::fs::create_dir(folder.path().join("a \"#1\"")).unwrap();
+    std::fs::write(folder.path().join(wheel), "").unwrap();
+    let mut new = holdfast(&["new", "My-Shop", "--lang", "PY", "--wheel", wheel]);
+    CommandOutput::of(&new.current_dir(&folder).output().unwrap())
+        .exits_with(0, &["Created My-Shop", "python My-Shop/my_shop.py"]);
+    let assert_contains = |name: &str, part: &str| {
+        let text = std::fs::read_to_string(folder.path().join("My-Shop").join(name)).unwrap();
+        assert!(text.contains(part) && !text.contains("greeter"), "{text}");
+    };
+    assert_contains("my_shop.py", "name=\"My-Shop-hello\"");
+    assert_contains("my_shop.py", "queue=\"My-Shop-greetings\"");
+    assert_contains("test_my_shop.py", "from my_shop import");
+    assert_contains("pyproject.toml", "[\"holdfast @ file:///");
+    assert_contains(
+        "pyproject.toml",
+        "/a%20%22%231%22/holdfast-0.2.0-py3-none-any.whl\"]",
+    );
+}
+
+#[test]
+fn a_python_project_that_could_not_work_is_refused_and_leaves_no_folder() {
+    let folder = tempfile::tempdir().unwrap();
+    for (arguments, message) in [
+        ("json --lang python", "such as my-json"),
+        ("shop --lang cobol", "rust, python"),
+        ("shop --lang python --wheel gone.whl", "gone.whl: No such"),
+        ("shop --lang python --wheel .", "not a wheel of Holdfast"),
+        ("shop --lang python --sdk .", "takes --wheel FILE"),
+        ("shop --wheel gone.whl", "add --lang python"),
+    ] {
+        let mut new = holdfast(&["new"]);
+        new.args(arguments.split(' ')).current_dir(&folder);
+        CommandOutput::of(&new.output().unwrap()).exits_with(2, &[message]);
+    }
+    assert_eq!(std::fs::read_dir(&folder).unwrap().count(), 0);
 }
