@@ -165,6 +165,9 @@ impl Setup {
             .current_dir(&self.folder)
             .env("PATH", path)
             .env("EXAMPLES", built().join("examples"))
+            .env("PYTHONPATH", root().join("python"))
+            .env("PYTHONDONTWRITEBYTECODE", "1")
+            .env("PYTHONUNBUFFERED", "1") // as in a terminal
             .env("HOLDFAST_ENDPOINTS", self.replace_ports("127.0.0.1:7100"))
             .env("HOLDFAST_LISTEN__API", self.replace_ports("127.0.0.1:7100"))
             .env(
@@ -212,10 +215,11 @@ impl Setup {
 
 /// Builds the example programs if they are missing or outdated, as they may be when only this crate is tested.
 fn update_examples() {
-    let client = Path::new(env!("CARGO_MANIFEST_DIR")).join("../client");
+    let client = root().join("client");
     let sources = ["src", "examples"].map(|folder| last_change(&client.join(folder)));
     let programs = EXAMPLES.map(|name| modified(&built().join("examples").join(name)));
-    if programs.iter().min() < sources.iter().max() {
+    let host = modified(&built().join("holdfast-host"));
+    if programs.iter().min() < sources.iter().max() || host < last_change(&client.join("src")) {
         build_examples(&EXAMPLES);
     }
 }
@@ -236,6 +240,10 @@ fn last_change(folder: &Path) -> Option<SystemTime> {
         }
     });
     times.max().flatten()
+}
+
+fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
 /// The folder with the binary, in which Cargo also creates the folder `examples`.
@@ -326,15 +334,23 @@ impl Drop for Terminal {
     }
 }
 
-fn read_page(name: &str) -> Vec<Example> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
-    parse_page(&std::fs::read_to_string(path.join(name)).unwrap())
+fn read_page(name: &str) -> String {
+    std::fs::read_to_string(root().join("docs").join(name)).unwrap()
 }
 
-#[test]
-fn the_quickstart_prints_what_it_shows() {
+/// Replaces the worker of a page by the one that the page names for Python. It uses the package in the sources, and
+/// finds the host on the path; `scripts/try-wheel` tests the wheel.
+fn in_python(page: &str, example: &str) -> String {
+    let rust = format!("$ cargo run --example {example} &");
+    let python = format!("`target/venv/bin/python python/examples/{example}.py &`");
+    assert!(page.contains(&rust) && page.contains(&python));
+    let worker = format!("$ python3 \"$PYTHONPATH/examples/{example}.py\" &");
+    page.replace(&rust, &worker)
+}
+
+fn check_quickstart(page: &str) {
     let setup = Setup::new();
-    let examples = read_page("quickstart.md");
+    let examples = parse_page(page);
     let (dev, rest) = examples.split_first().unwrap();
     assert_eq!(dev.command, "holdfast dev");
     let _node = setup.start_dev(dev);
@@ -342,8 +358,24 @@ fn the_quickstart_prints_what_it_shows() {
 }
 
 #[test]
+fn the_quickstart_prints_what_it_shows() {
+    check_quickstart(&read_page("quickstart.md"));
+}
+
+#[test]
+fn the_quickstart_prints_the_same_with_the_worker_in_python() {
+    check_quickstart(&in_python(&read_page("quickstart.md"), "hello"));
+}
+
+#[test]
 fn the_tutorial_prints_what_it_shows() {
-    Setup::new().check("tutorial", &read_page("tutorial.md"));
+    Setup::new().check("tutorial", &parse_page(&read_page("tutorial.md")));
+}
+
+#[test]
+fn the_tutorial_prints_the_same_with_the_worker_in_python() {
+    let page = in_python(&read_page("tutorial.md"), "order");
+    Setup::new().check("tutorial", &parse_page(&page));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Checks that all Rust code in README.md and docs/ is part of an example that compiles.
+//! Checks that all Rust and Python code in README.md and docs/ is part of an example.
 
 use std::path::{Path, PathBuf};
 
@@ -45,12 +45,13 @@ fn is_part_of(block: &[String], example: &str) -> bool {
     lines.windows(block.len()).any(|window| window == block)
 }
 
-#[test]
-fn every_rust_snippet_is_a_part_of_an_example() {
+fn assert_snippets_are_in_examples(language: &str, extension: &str) {
     let mut pages = vec![root().join("README.md")];
     find_files(&root().join("docs"), "md", &mut pages);
     let mut examples = Vec::new();
-    find_files(&root().join("client/examples"), "rs", &mut examples);
+    for folder in ["client/examples", "python/examples"] {
+        find_files(&root().join(folder), extension, &mut examples);
+    }
     let examples: Vec<String> = examples
         .iter()
         .map(|path| std::fs::read_to_string(path).unwrap())
@@ -58,7 +59,7 @@ fn every_rust_snippet_is_a_part_of_an_example() {
     let mut count = 0;
     for page in pages {
         let text = std::fs::read_to_string(&page).unwrap();
-        for (number, block) in code_blocks(&text, "rust") {
+        for (number, block) in code_blocks(&text, language) {
             count += 1;
             assert!(
                 examples.iter().any(|example| is_part_of(&block, example)),
@@ -70,19 +71,37 @@ fn every_rust_snippet_is_a_part_of_an_example() {
     assert!(count > 0, "README.md shows a workflow");
 }
 
+/// The workflow is the text of the example from `start` to the first `end` after it.
+fn assert_readme_shows_workflow(language: &str, path: &str, start: &str, end: &str) {
+    let example = std::fs::read_to_string(root().join(path)).unwrap();
+    let readme = std::fs::read_to_string(root().join("README.md")).unwrap();
+    let rest = &example[example.find(start).unwrap()..];
+    let workflow = rest[..rest.find(end).unwrap() + end.len()].trim_end();
+    let blocks = code_blocks(&readme, language);
+    assert!(
+        blocks.iter().any(|(_, block)| block.join("\n") == workflow),
+        "the workflow in README.md is not the one of {path}; copy it from there"
+    );
+}
+
+#[test]
+fn every_rust_snippet_is_a_part_of_an_example() {
+    assert_snippets_are_in_examples("rust", "rs");
+}
+
+#[test]
+fn every_python_snippet_is_a_part_of_an_example() {
+    assert_snippets_are_in_examples("python", "py");
+}
+
 #[test]
 fn readme_shows_the_whole_workflow_of_the_order_example() {
-    let example = std::fs::read_to_string(root().join("client/examples/order.rs")).unwrap();
-    let readme = std::fs::read_to_string(root().join("README.md")).unwrap();
-    let workflow: Vec<String> = example
-        .lines()
-        .skip_while(|line| !line.starts_with("async fn order("))
-        .map(str::to_owned)
-        .collect();
-    let end = workflow.iter().position(|line| line == "}").unwrap();
-    let blocks = code_blocks(&readme, "rust");
-    assert!(
-        blocks.iter().any(|(_, block)| *block == workflow[..=end]),
-        "the workflow in README.md is not the one of client/examples/order.rs; copy it from there"
-    );
+    let path = "client/examples/order.rs";
+    assert_readme_shows_workflow("rust", path, "async fn order(", "\n}\n");
+}
+
+#[test]
+fn readme_shows_the_whole_workflow_of_the_shop_in_python() {
+    let path = "python/examples/shop.py";
+    assert_readme_shows_workflow("python", path, "@hf.workflow", "\n\n\n");
 }
