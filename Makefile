@@ -65,12 +65,14 @@ shipped: ## checks that the program contains no failpoints
 	$(program)
 	scripts/shipped $(bin)
 chaos: ## simulates the core and whole clusters, then tests real processes under faults (PROFILE=ci, night, rest or release)
-	@$(ready)
+	@scripts/setup python3/ensurepip:python3-venv
+	$(ready)
 	$(program)
 	$(harness)
 	( $(simulated); $(simulator); $(simulate) core --seeds 0..50000 --for $(or $(FOR),45s)
 	  $(simulate_clusters) --scenario all; $(simulate_clusters) --seeds 0..150 --for 45 )
 	$(jepsen) run --bin $(bin) --profile $(or $(PROFILE),ci) --seed $(or $(SEED),42)
+	scripts/pytest jepsen/python
 sim: ## simulates the core (SEEDS=0..100000) and whole clusters (CLUSTERS=0..200)
 	@$(ready)
 	$(simulated)

@@ -159,8 +159,10 @@ fn count_rows(counts: &BTreeMap<String, u64>) -> impl Iterator<Item = String> {
 /// All pairs of faults that can occur in the same run.
 fn possible_pairs() -> Vec<(&'static str, &'static str)> {
     let mut pairs = Vec::new();
-    for (index, (kind, name, _)) in FAULTS.iter().enumerate() {
-        let others = FAULTS[index + 1..].iter();
+    // No profile has workers with a host.
+    let faults = FAULTS.iter().filter(|(kind, _, _)| !kind.needs_hosts());
+    for (index, (kind, name, _)) in faults.clone().enumerate() {
+        let others = faults.clone().skip(index + 1);
         let others = others.filter(|(other, _, _)| kind.is_compatible_with(*other));
         pairs.extend(others.map(|(_, other, _)| (*name, *other)));
     }

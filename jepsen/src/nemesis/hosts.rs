@@ -59,6 +59,12 @@ fn living(pid: u32) -> Option<Stat> {
     Stat::of(pid).filter(|stat| stat.state != 'Z')
 }
 
+fn signal(pid: u32, signal: Signal) {
+    if let Some(pid) = Pid::from_raw(pid.cast_signed()) {
+        let _ = kill_process(pid, signal); // an error means that it has ended
+    }
+}
+
 /// Returns whether the condition came true in time.
 async fn wait_until(condition: impl Fn() -> bool) -> bool {
     let deadline = Instant::now() + REACTION_TIMEOUT;
@@ -81,12 +87,13 @@ pub(crate) async fn kill_half(testbed: &Testbed, worker: &Process, half: Half, n
         worker.expect_exit();
     }
     for pair in &pairs {
-        let victim = match half {
-            Half::Host => pair.host,
-            Half::Guest => pair.guest,
-        };
-        if let Some(victim) = Pid::from_raw(victim.cast_signed()) {
-            let _ = kill_process(victim, Signal::KILL); // an error means that it has ended
+        match half {
+            Half::Host => signal(pair.host, Signal::KILL),
+            Half::Guest => {
+                signal(pair.guest, Signal::KILL);
+                // The fault that may have paused this worker cannot reach its host any more.
+                signal(pair.host, Signal::CONT);
+            }
         }
     }
     let name = worker.name();

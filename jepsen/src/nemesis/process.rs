@@ -329,7 +329,7 @@ pub(super) async fn kill_worker(testbed: &Arc<Testbed>, dice: &mut Dice) {
     match worker.restart() {
         // Another fault on this worker may have started it.
         Ok(()) | Err(ProcessError::StillRunning { .. }) => {
-            testbed.record(FAULT, &targets, Healed, "restarted")
+            testbed.record(FAULT, &targets, Healed, "restarted");
         }
         Err(cause) => testbed.record(FAULT, &targets, Indeterminate, &cause.to_string()),
     }

@@ -163,7 +163,7 @@ mod tests {
                     .filter(|kill| kill.victim == Victim::Worker(half));
                 let mut hit: Vec<usize> = of_half.map(|kill| kill.moment).collect();
                 hit.sort_unstable();
-                assert_eq!(hit, Vec::from_iter(1..=moments), "{half:?}");
+                assert_eq!(hit, (1..=moments).collect::<Vec<_>>(), "{half:?}");
             }
         }
     }
