@@ -69,7 +69,7 @@ enum Call {
     Attempt(u64, steps::Call),
     Client(client::Call),
     /// A call of the client that a step makes, with the fence of its attempt.
-    ClientOfStep(u64, client::Call),
+    InStep(u64, client::Call),
     Test(testing::Call),
 }
 
@@ -155,10 +155,7 @@ impl Host {
             }
             Call::Attempt(id, call) => self.attempts.perform(id, call).await,
             Call::Client(call) => call.perform(self.client()?).await,
-            Call::ClientOfStep(fence, call) if self.test_cluster.get().is_some() => {
-                as_attempt(fence, call.perform(self.client()?)).await
-            }
-            Call::ClientOfStep(_, call) => call.perform(self.client()?).await,
+            Call::InStep(fence, call) => as_attempt(fence, call.perform(self.client()?)).await,
             Call::Test(call) => call.perform(self).await,
         }
     }

@@ -23,7 +23,8 @@ use crate::{
 };
 
 /// What happens to a time that comes while the run of an earlier one is open.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Overlap {
     /// The time starts no run. This is the default.
     Skip,

@@ -4,24 +4,12 @@ A *workflow* is an async function that survives crashes. It calls *steps*, which
 signals. Holdfast records the result of each step. If a worker dies, another one continues exactly where it stopped.
 """
 
+# isort: skip_file
 from ._attempt import Attempt
 from ._client import Batch, Client, Codec, Run, RunFilter, Schedule
 from ._cx import Cx, Mark, OpenWait
-from ._errors import (
-    Cancelled,
-    ChildFailed,
-    ClientError,
-    Fail,
-    HostError,
-    NotYet,
-    RunFailed,
-    StepFailed,
-    Stopped,
-    Throttled,
-    TryAgain,
-    WaitFailed,
-    WaitTimedOut,
-)
+from ._errors import Cancelled, ChildFailed, ClientError, Fail, HostError, NotYet, RunFailed, StepFailed, Stopped
+from ._errors import Throttled, TryAgain, WaitFailed, WaitTimedOut
 from ._names import Found, Limit, Probe, Retry, Signal, Step, Undo, View, Workflow, step, workflow
 from ._worker import Worker, serve
 

@@ -10,7 +10,6 @@ from collections.abc import Callable
 from contextlib import suppress
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
-from types import FrameType
 from typing import Any, TypeVar, get_origin
 
 from ._errors import Fail, NotYet, Stopped, Throttled, TryAgain
@@ -29,7 +28,7 @@ _OUTCOMES = {"retry": "retryable", "fail": "terminal", "crashed": "panicked", "u
 class Attempt:
     """What a step gets as its second parameter."""
 
-    def __init__(self, pipe: Pipe, call: int, fields: dict[str, Any]) -> None:
+    def __init__(self, pipe: Pipe, call: int, fields: dict[str, Any], on_end: Callable[[], object]) -> None:
         self.idempotency_key: str = fields["key"]
         """The same for all attempts of this step. Pass it to the API that you call."""
         self.fence: int = fields["fence"]
@@ -40,10 +39,10 @@ class Attempt:
         self.step: str = fields["name"]
         self.item: int | None = fields["item"]
         """The position of the item, if the step belongs to a map."""
-        self._pipe, self._call, self._input = pipe, call, fields["input"]
+        self._pipe, self._call, self._input, self._on_end = pipe, call, fields["input"], on_end
         self._is_stopped = False
         self._on_stop: list[Callable[[], object]] = []
-        self._task: asyncio.Task[Any] | None = None
+        self._coroutine: Any = None
         self._thread = self._overdue_checks = 0
         self._renew(fields["lease_end_ms"])
 
@@ -73,7 +72,7 @@ class Attempt:
 
     def progress(self, kind: type[T]) -> T | None:
         """The last progress of an earlier attempt."""
-        with suppress(BadValue):
+        with suppress(BadValue):  # it is only a shortcut
             return self._read("progress", kind)
         return None
 
@@ -121,35 +120,44 @@ class Attempt:
         for stop in [] if was_stopped else list(self._on_stop):
             stop()
 
-    def _place(self, frames: dict[int, FrameType]) -> str:
-        coroutine: Any = self._task and self._task.get_coro()
-        if coroutine and not coroutine.cr_running:
-            return place_of_coroutine(coroutine)
-        return place_of(frames.get(self._thread))
+    def _place(self) -> str:
+        if self._coroutine and not self._coroutine.cr_running:
+            return place_of_coroutine(self._coroutine)
+        return place_of(sys._current_frames().get(self._thread))
 
-    def _execute(self, step: Step[Any, Any], function: Callable[..., Any]) -> Any:
-        """Calls the function. It returns an output, or an awaitable that `_execute_async` takes."""
-        self._thread, self._function = threading.get_ident(), function
+    def _call_function(self, step: Step[Any, Any], function: Callable[..., Any]) -> Any:
+        self._thread, self._function, process = threading.get_ident(), function, os.getpid()
         current_attempt.set(self)
         self.check()
-        process, arguments = os.getpid(), step._arguments(_read_input(self._input, step._types[0]), self)
         try:
-            return function(*arguments)
+            return function(*step._arguments(_read_input(self._input, step._types[0]), self))
         finally:
             if os.getpid() != process:
-                where = place_of_code(function)
-                print(f"holdfast: a fork of step {step.name} at {where} ends here; use os._exit", file=sys.stderr)
+                log.error("a fork of step %s at %s ends here; use os._exit", step.name, place_of_code(function))
                 os._exit(1)
 
-    async def _execute_async(self, begin: Callable[[], Any]) -> Any:
-        self._task = task = asyncio.current_task()
-        assert task
-        self._on_stop.append(lambda: task.get_loop().call_soon_threadsafe(task.cancel))
-        self.check()
-        return await begin()
+    def _execute(self, step: Step[Any, Any], function: Callable[..., Any], loop: Callable[[], Any]) -> None:
+        try:
+            output = self._call_function(step, function)
+        except BaseException as error:
+            return self._answer(error=error)
+        # A lambda or a decorator around an async function returns a coroutine.
+        self._execute_on(loop(), lambda: output) if asyncio.iscoroutine(output) else self._answer(output)
 
-    def _answer(self, output: object = None, error: BaseException | None = None) -> dict[str, Any]:
-        """The outcome as the host reads it."""
+    def _execute_on(self, loop: asyncio.AbstractEventLoop, begin: Callable[[], Any]) -> None:
+        async def execute() -> None:
+            task: Any = asyncio.current_task()
+            self._on_stop.append(lambda: loop.call_soon_threadsafe(task.cancel))
+            try:
+                self.check()
+                self._coroutine = begin()
+                self._answer(await self._coroutine)
+            except BaseException as error:
+                self._answer(error=error)
+
+        loop.call_soon_threadsafe(loop.create_task, execute())
+
+    def _answer(self, output: object = None, error: BaseException | None = None) -> None:
         try:
             answer: dict[str, Any] = self._explain(error) if error is not None else {"answer": encode(output)}
         except Exception as cause:  # also that of a `to_json`, which must not repeat a step that is done
@@ -157,7 +165,8 @@ class Attempt:
             answer = error_frame("unrecorded" if error is None else "retry", why)
         kind = answer["error"]["kind"] if "error" in answer else "done"
         log.debug("%s", _OUTCOMES.get(kind, kind), exc_info=None if isinstance(error, Fail | TryAgain) else error)
-        return answer
+        self._on_end()
+        self._pipe.answer(self._call, answer)
 
     def _explain(self, error: BaseException) -> dict[str, Any]:
         if isinstance(error, Stopped) or (isinstance(error, asyncio.CancelledError) and self._is_stopped):

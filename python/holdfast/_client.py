@@ -163,8 +163,9 @@ class Client:
 
     def close(self) -> None:
         """Ends the host. It also ends with the client or the program."""
-        if self._pipe:
-            self._pipe.close()
+        if self._pipe and self._pipe.is_open:
+            self._pipe.kill()
+            self._pipe.ended.result()
 
     def __enter__(self) -> Self:
         return self
@@ -183,9 +184,9 @@ class Client:
             with self._connecting:
                 if not (self._pipe and self._pipe.is_open):
                     self._pipe = self._connect()
-                    weakref.finalize(self, _end_host, self._pipe)
+                    weakref.finalize(self, self._pipe.kill)
         attempt = current_attempt.get()
-        return self._pipe.call({"client_of_step": [attempt.fence, call]} if attempt else {"client": call})
+        return self._pipe.call({"in_step": [attempt.fence, call]} if attempt else {"client": call})
 
     def _connect(self) -> Pipe:
         pipe, codec = Pipe(), self._codec
@@ -193,15 +194,15 @@ class Client:
         def convert(call: int, fields: Json) -> None:
             try:
                 converted = _convert(codec, fields["method"], base64.b64decode(fields["bytes"]))
-                pipe.send({"id": call, "answer": base64.b64encode(converted).decode()})
+                pipe.answer(call, {"answer": base64.b64encode(converted).decode()})
             except Exception as error:
-                pipe.send({"id": call, **error_frame("crashed", describe(error))})
+                pipe.answer(call, error_frame("crashed", describe(error)))
 
         pipe.handlers["codec"] = convert
         try:
             pipe.ask({"connect": self._settings})
         except BaseException:
-            pipe.close()
+            pipe.kill()
             raise
         return pipe
 
@@ -210,11 +211,6 @@ def _convert(codec: Any, method: str, data: bytes) -> Any:
     if method == "digest_secret" and hasattr(codec, method):
         return codec.digest_secret()
     return codec.decode(data) if method == "decode" else codec.encode(data)
-
-
-def _end_host(pipe: Pipe) -> None:
-    if pipe.is_open:  # a fork must not end the host of its parent
-        pipe.process.kill()
 
 
 def _start_fields(options: StartOptions) -> Json:

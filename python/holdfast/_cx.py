@@ -9,7 +9,7 @@ import uuid
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from contextlib import AbstractContextManager
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any, Generic, NewType, NoReturn, TypedDict, TypeVar, Unpack, overload
+from typing import Any, Generic, NewType, NoReturn, TypedDict, TypeVar, Unpack, overload
 
 from . import _guard
 from ._branches import Rules, outputs_of, run_branches
@@ -18,9 +18,6 @@ from ._function import Function, Operation
 from ._names import Found, In, MapOptions, Out, Probe, Readable, Retry, Signal, Step, StepOptions, Undo, View, Workflow
 from ._places import place_of, place_of_code
 from ._values import EPOCH, BadValue, Duration, decode, encode, ms, shape
-
-if TYPE_CHECKING:
-    pass
 
 T = TypeVar("T")
 Op = Coroutine[Any, Any, T]
@@ -34,6 +31,15 @@ class WaitOptions(TypedDict, total=False):
     timeout: Duration
     fallible: bool
     heartbeat: Duration
+
+
+class DetachOptions(TypedDict, total=False):
+    id: str | None
+    timeout: Duration | None
+
+
+class ChildOptions(DetachOptions, total=False):
+    retry: Retry | None
 
 
 class ItemOptions(MapOptions, Rules, total=False):
@@ -68,25 +74,20 @@ class Cx:
         """
         if not isinstance(step, Step):
             raise TypeError("cx.step needs a function with the decorator @step; for other functions use cx.run")
-        request = _options({**step._options, **options})
-        request.update(name=step.name, input=_encode(f"the input of step {step.name}", input))
-        request.update({key: other.name for key, other in (("undo", undo), ("reconcile", reconcile)) if other})
+        request = _step_request(step, input, {**step._options, **options, "undo": undo, "reconcile": reconcile})
         if "queue" in request or step.name not in self._local_steps:
             request["output"] = shape(step._types[1])
         return self._await({"step": request}, step.name, step._types[1])
 
     @overload
-    def run(
-        self, name: str, function: Callable[..., Awaitable[Out]], input: object = None, **options: Any
-    ) -> Op[Out]: ...
+    def run(self, name: str, code: Callable[..., Awaitable[T]], input: object = None, **options: Any) -> Op[T]: ...
     @overload
-    def run(self, name: str, function: Callable[..., Out], input: object = None, **options: Any) -> Op[Out]: ...
-    def run(self, name: str, function: Callable[..., Any], input: object = None, **options: Any) -> Op[Any]:
+    def run(self, name: str, code: Callable[..., T], input: object = None, **options: Any) -> Op[T]: ...
+    def run(self, name: str, code: Callable[..., Any], input: object = None, **options: Any) -> Op[Any]:
         """Runs a closure as a step, with the options of `step`. It may take the input and the `Attempt`."""
-        closure = Step[Any, Any](name, function)
-        others = {key: options.pop(key).name for key in ("undo", "reconcile") if key in options}
-        request = {**_options(options), **others, "name": name, "input": _encode(f"the input of step {name}", input)}
-        return self._await({"step": {**request, "inline": True}}, name, closure._types[1], closure)
+        closure = Step[Any, Any](name, code)
+        request = _step_request(closure, input, {**options, "inline": True})
+        return self._await({"step": request}, name, closure._types[1], closure)
 
     def map(self, step: Step[In, Out], items: Iterable[In], **options: Unpack[ItemOptions]) -> Op[list[Out]]:
         """Runs a step of this worker for up to 100,000 items, 64 at a time by default. Returns the outputs in order."""
@@ -103,32 +104,17 @@ class Cx:
         request = {**_options({**step._options, **options}), "name": step.name, "items": inputs}
         return self._await({"map": request}, step.name, step._types[1])
 
-    def child(
-        self,
-        workflow: Workflow[In, Out],
-        input: In = _NOTHING,
-        *,
-        id: str | None = None,
-        timeout: Duration | None = None,
-        retry: Retry | None = None,
-    ) -> Op[Out]:
+    def child(self, workflow: Workflow[In, Out], input: In = _NOTHING, **options: Unpack[ChildOptions]) -> Op[Out]:
         """Starts another run, and waits for its output. It is cancelled if this run ends first."""
-        request = {"workflow": workflow.name, "input": _encode(f"the input of workflow {workflow.name}", input)}
-        request.update(_options({"id": id, "timeout": timeout, "retry": retry}))
-        return self._await({"child": request}, f"workflow {workflow.name}", workflow._types[1])
+        return self._child(workflow.name, input, options, workflow._types[1])
 
-    def detach(
-        self,
-        workflow: Workflow[In, Any],
-        input: In = _NOTHING,
-        *,
-        id: str | None = None,
-        timeout: Duration | None = None,
-    ) -> Op[str]:
+    def detach(self, workflow: Workflow[In, Any], input: In = _NOTHING, **options: Unpack[DetachOptions]) -> Op[str]:
         """Starts a child run that continues without this one, and returns its id."""
-        request = {"workflow": workflow.name, "input": _encode(f"the input of workflow {workflow.name}", input)}
-        request.update(_options({"id": id, "timeout": timeout, "detached": True}))
-        return self._await({"child": request}, f"workflow {workflow.name}", str)
+        return self._child(workflow.name, input, {**options, "detached": True}, str)
+
+    def _child(self, name: str, input: object, options: object, output: Any) -> Op[Any]:
+        request = {**_options(options), "workflow": name, "input": _encode(f"the input of workflow {name}", input)}
+        return self._await({"child": request}, f"workflow {name}", output)
 
     @overload
     def wait(self, signal: Readable[T], **options: Unpack[WaitOptions]) -> Op[T]: ...
@@ -190,11 +176,8 @@ class Cx:
     async def branches_settled(self, branches: Iterable[Awaitable[T]], **rules: Unpack[Rules]) -> dict[int, T | Fail]:
         """Like `branches`, but returns the output or the failure of each branch that has ended, by its position."""
         branches = list(branches)
-        ended = await run_branches(self._function, branches, {"tolerate": len(branches), **rules})
-        return {
-            nth: fail if isinstance(fail := ended[nth].exception(), Fail) else ended[nth].result()
-            for nth in sorted(ended)
-        }
+        ended: Any = await run_branches(self._function, branches, {"tolerate": len(branches), **rules})
+        return {position: ended[position].exception() or ended[position].result() for position in sorted(ended)}
 
     def mark(self) -> Op[Mark]:
         """Marks this place, to which `undo_to` goes back. The mark stays valid in the state of a fold."""
@@ -259,7 +242,7 @@ class Cx:
         at = place_of()
 
         async def operation() -> Any:
-            started = Operation[Any](self._function, action, at, what, output)
+            started: Operation[Any] = Operation(self._function, action, at, what, output)
             if closure:
                 self._function.closures[started._op] = closure
             return await started
@@ -276,6 +259,10 @@ def _encode(what: str, value: object) -> str:
         raise ValueError(f"{what} cannot be recorded: {cause}") from None
 
 
+def _step_request(step: Step[Any, Any], input: object, options: object) -> dict[str, Any]:
+    return {**_options(options), "name": step.name, "input": _encode(f"the input of step {step.name}", input)}
+
+
 def _options(options: Any) -> dict[str, Any]:
     """The options as the host reads them. It refuses those that it does not know."""
     request: dict[str, Any] = {}
@@ -285,7 +272,7 @@ def _options(options: Any) -> dict[str, Any]:
         elif name == "limit":
             request["limits"] = [value] if isinstance(value, str) else list(value)
         elif value is not None:
-            request[name] = value._request() if name == "retry" else value
+            request[name] = value._request() if isinstance(value, Retry | Step) else value
     return request
 
 

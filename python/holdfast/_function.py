@@ -2,7 +2,8 @@
 
 import asyncio
 import contextvars
-from collections import defaultdict, deque
+import threading
+from collections import deque
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from itertools import count
@@ -65,18 +66,18 @@ class Function(Loop):
         self.open: dict[int, Operation[Any]] = {}
         self.closures: dict[int, Step[Any, Any]] = {}
         self.patches: dict[str, bool] = {}
-        self.values: defaultdict[str, deque[str | None]] = defaultdict(deque)
+        self.values: dict[str, deque[str | None]] = {}
         self.recorded = self.now_ms = 0
         self.is_silent = self.is_over = False
         self.broken: str | None = None
-        self._ops = count(1)
+        self._ops, self.in_turn = count(1), threading.Lock()
         self._requests: list[Request] = []
         self._cancelled: str | None = None
         self._time: float | None = None
 
     def turn(self, turn: dict[str, Any] | None) -> list[Request]:
         """Shows the function an event, or drops it without one. If it is `broken` then, its requests do not count."""
-        if turn:
+        if turn and not self.is_over:
             self._show(turn)
         if self.is_over or not turn:
             self._drop()
@@ -86,7 +87,7 @@ class Function(Loop):
         self.recorded, self.now_ms, self._time, self._requests = turn["recorded"], turn["now_ms"], None, []
         self.is_silent = self.recorded > 0 or self.start["is_check"]
         if "values" in turn:
-            self.values = defaultdict(deque, {name: deque(values) for name, values in turn["values"].items()})
+            self.values = {name: deque(values) for name, values in turn["values"].items()}
         [(kind, event)] = turn["event"].items()
         with _guard.running(self):
             if kind == "start":
@@ -122,10 +123,8 @@ class Function(Loop):
         except BadValue as cause:
             if operation._kind == "wait":
                 return self._requests.append({"op": event["op"], "at": operation._at, "do": {"unreadable": str(cause)}})
-            advice = "register code that can read it, then resume the run"
-            return self.break_with(
-                f"the output of {operation._what} at {operation._at} is of another type: {cause}; {advice}"
-            )
+            why = f"the output of {operation._what} at {operation._at} is of another type: {cause}"
+            return self.break_with(f"{why}; register code that can read it, then resume the run")
         del self.open[event["op"]]
         self.closures.pop(event["op"], None)
         (operation.set_exception if "failed" in event else operation.set_result)(outcome)
@@ -174,7 +173,7 @@ class Function(Loop):
         if not self.is_over:
             self.broken = why
             if error:
-                _guard.log_traceback(self.run_id, error)
+                _guard.log.error("the workflow function of run %s has raised", self.run_id, exc_info=error)
         self.is_over = True
 
     def refuse(self, what: str, advice: str = "move it into a step") -> NoReturn:

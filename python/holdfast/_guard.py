@@ -21,7 +21,6 @@ from functools import cache
 from types import FrameType
 from typing import TYPE_CHECKING, Any
 
-from ._loop import Loop
 from ._places import place_of
 
 if TYPE_CHECKING:
@@ -30,6 +29,7 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("holdfast")
 current_attempt: ContextVar[Attempt | None] = ContextVar("holdfast_attempt", default=None)
+_warn_once = cache(log.warning)
 _is_unchecked = ContextVar("holdfast_unchecked", default=False)
 
 _FORBIDDEN = {
@@ -41,20 +41,10 @@ _FORBIDDEN = {
     "sqlite3.connect": "a database",
     "builtins.input": "the keyboard",
 }
-_CLOCKS = {"time", "time_ns", "monotonic", "monotonic_ns", "perf_counter", "perf_counter_ns", "clock_gettime"}
-_DEBUGGERS = {"bdb", "pdb", "pydevd", "_pydevd_bundle"}
+_CLOCKS = {"time", "time_ns", "monotonic", "monotonic_ns", "perf_counter", "perf_counter_ns", "now", "utcnow", "today"}
+DEBUGGERS = {"bdb", "pdb", "pydevd", "_pydevd_bundle"}
 # What these modules and destructors do cannot change what the function decides.
-_HARMLESS = {
-    "importlib",
-    "logging",
-    "linecache",
-    "warnings",
-    "zoneinfo",
-    "weakref",
-    "coverage",
-    ".__del__",
-    *_DEBUGGERS,
-}
+_HARMLESS = {"importlib", "logging", "linecache", "warnings", "zoneinfo", "weakref", "coverage", ".__del__"} | DEBUGGERS
 _SLEEP_ADVICE = "use `await asyncio.sleep(…)`"
 _sleep, _as_completed = time.sleep, asyncio.as_completed
 
@@ -92,20 +82,15 @@ def unchecked() -> Iterator[None]:
         _is_unchecked.reset(token)
 
 
-def _checked_function() -> Function | None:
-    """The function that makes the present call, unless the call is allowed."""
-    if _thread.function is None or _is_unchecked.get():
-        return None
-    return None if _is_inside(sys._getframe(1), _HARMLESS) else _thread.function
-
-
-def is_in_debugger(frame: FrameType) -> bool:
-    return _is_inside(frame, _DEBUGGERS)
-
-
-def _is_inside(frame: FrameType, names: set[str]) -> bool:
+def is_inside(frame: FrameType, names: set[str]) -> bool:
     stack = (caller for caller, _ in traceback.walk_stack(frame))
     return any(names & {f.f_globals.get("__name__", "").partition(".")[0], f.f_code.co_qualname[-8:]} for f in stack)
+
+
+def _checked_function() -> Function | None:
+    """The function that makes the present call, unless the call is allowed."""
+    is_allowed = _thread.function is None or _is_unchecked.get() or is_inside(sys._getframe(1), _HARMLESS)
+    return None if is_allowed else _thread.function
 
 
 def refuse_in_workflow(what: str, advice: str = "move it into a step") -> None:
@@ -118,10 +103,6 @@ def _on_audit(event: str, arguments: tuple[object, ...]) -> None:
         refuse_in_workflow(f"{_FORBIDDEN[event]} ({event})")
 
 
-def _is_date(owner: object) -> bool:
-    return isinstance(owner, type) and issubclass(owner, date)
-
-
 def _on_call(_: FrameType, event: str, called: Any) -> None:
     if event != "c_call":
         return
@@ -130,7 +111,7 @@ def _on_call(_: FrameType, event: str, called: Any) -> None:
         return refuse_in_workflow("time.sleep", _SLEEP_ADVICE)
     if name == "start_new_thread":  # Python 3.11 does not report it to audit hooks
         return refuse_in_workflow("a thread")
-    if (owner is time and name in _CLOCKS) or (name in ("now", "utcnow", "today") and _is_date(owner)):
+    if name in _CLOCKS and (owner is time or (isinstance(owner, type) and issubclass(owner, date))):
         what, advice = "the clock", "use cx.now()"
     elif owner is random._inst or name in ("urandom", "getrandom"):  # type: ignore[attr-defined,unused-ignore]
         what, advice = "a random number", "use cx.random() or cx.uuid()"
@@ -141,27 +122,7 @@ def _on_call(_: FrameType, event: str, called: Any) -> None:
     if function := _checked_function():
         if function.start["findings"] == "refuse" and called is not print:
             function.refuse(what, advice)
-        _warn_once(function.start["workflow"], f"at {place_of()} it uses {what}; {advice}")
-
-
-@cache
-def _warn_once(workflow: str, text: str) -> None:
-    with _audible():
-        log.warning("workflow %s: %s", workflow, text)
-
-
-def log_traceback(run_id: str, error: BaseException) -> None:
-    with _audible():
-        log.error("the workflow function of run %s has raised:\n%s", run_id, "".join(traceback.format_exception(error)))
-
-
-@contextmanager
-def _audible() -> Iterator[None]:
-    function, _thread.function = _thread.function, None
-    try:
-        yield
-    finally:
-        _thread.function = function
+        _warn_once(f"workflow {function.start['workflow']}: at {place_of()} it uses {what}; {advice}")
 
 
 def _guarded_sleep(seconds: float, /) -> None:
@@ -171,7 +132,7 @@ def _guarded_sleep(seconds: float, /) -> None:
 
 def _as_completed_in_order(fs: Iterable[Any], *, timeout: float | None = None) -> Any:
     """The original starts coroutines in the order of a set."""
-    if isinstance(asyncio._get_running_loop(), Loop):
+    if _thread.function:
         fs = [asyncio.ensure_future(awaitable) for awaitable in dict.fromkeys(fs)]
     return _as_completed(fs, timeout=timeout)
 
@@ -183,13 +144,13 @@ def install() -> None:
 
     def create_named_record(*args: Any, **kwargs: Any) -> logging.LogRecord:
         record, function, attempt = create_record(*args, **kwargs), _thread.function, current_attempt.get()
-        vars(record)["holdfast_run"] = (source := function or attempt) and source.run_id
-        for name, field in {"step": "step", "item": "item", "attempt": "number"}.items():
-            vars(record)[f"holdfast_{name}"] = getattr(attempt, field, None)
-        if function and function.is_silent:
+        for name, field in {"run": "run_id", "step": "step", "item": "item", "attempt": "number"}.items():
+            vars(record)[f"holdfast_{name}"] = getattr(function or attempt, field, None)
+        if function and function.is_silent and record.name != log.name:
             record.levelno = -1  # no handler takes it
         return record
 
     logging.setLogRecordFactory(create_named_record)
     sys.addaudithook(_on_audit)
-    vars(time)["sleep"], vars(asyncio)["as_completed"] = _guarded_sleep, _as_completed_in_order
+    # Like the original, it must not become a method if a class has it as an attribute.
+    vars(time)["sleep"], vars(asyncio)["as_completed"] = staticmethod(_guarded_sleep), _as_completed_in_order

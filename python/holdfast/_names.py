@@ -163,6 +163,9 @@ class Step(_Code, Generic[In, Out]):
         self._check_parameters(2, "one input and the attempt")
         self._options = options
 
+    def _request(self) -> str:
+        return self.name
+
     def __call__(self, *_: object) -> None:
         raise TypeError(f"in a workflow, write `await cx.step({self.name}, …)`; elsewhere, call `{self.name}.function`")
 

@@ -52,7 +52,7 @@ class Pipe:
         self.handlers: dict[str, Handler] = {
             "hello": lambda _, fields: self._calls.pop(0).set_result(fields),
             "log": lambda _, line: log.log(logging.getLevelName(line["level"].upper()), "%s", line["text"]),
-            "ping": lambda call, _: self.send({"id": call}),
+            "ping": lambda call, _: self.answer(call, {}),
         }
         _pipes.add(self)
         threading.Thread(target=self._read, name="holdfast-pipe", daemon=True).start()
@@ -64,9 +64,7 @@ class Pipe:
             self.version: str = host["version"]
             if PROTOCOL in host["protocols"]:
                 return
-            problem = (
-                f"has version {self.version} and speaks protocols {host['protocols']}, but this package {PROTOCOL}"
-            )
+            problem = f"has version {self.version}, which does not speak protocol {PROTOCOL}"
         except (HostError, TimeoutError):
             problem = "does not answer as holdfast-host does"
         self.process.kill()
@@ -76,7 +74,7 @@ class Pipe:
         refuse_in_workflow("a client")
         self._calls[id := next(self._ids)] = answer = Future[Any]()
         answer.set_running_or_notify_cancel()
-        self.send({"id": id, "call": call})
+        self._send({"id": id, "call": call})
         if not self.is_open:
             self._fail_calls()
         return answer
@@ -84,18 +82,20 @@ class Pipe:
     def ask(self, call: object) -> Any:
         return self.call(call).result()
 
-    def send(self, frame: dict[str, Any]) -> None:
+    def answer(self, call: int | None, frame: dict[str, Any]) -> None:
+        if call is not None:
+            self._send({"id": call, **frame})
+
+    def _send(self, frame: dict[str, Any]) -> None:
         body = dumps(frame).encode(errors="replace")
         unsent = memoryview(len(body).to_bytes(4, "big") + body)
         with suppress(OSError, ValueError), self._writing:  # the thread that reads notices the end of the host
             while unsent:
                 unsent = unsent[self._input.write(unsent) :]
 
-    def close(self) -> None:
-        """Ends the host at once."""
-        if self.is_open:
+    def kill(self) -> None:
+        if self.is_open:  # a fork must not end the host of its parent
             self.process.kill()
-            self.ended.result()
 
     def _read(self) -> None:
         try:
@@ -103,7 +103,7 @@ class Pipe:
                 while size := int.from_bytes(frames.read(4), "big"):
                     if 0 in self._calls and size > 1000:
                         break  # this is no hello, but the text of another program
-                    self._dispatch(json.loads(frames.read(size)))
+                    self._dispatch(json.loads(frames.read(size).decode()))
         except ValueError:
             pass  # the host has died in the middle of a frame, or is another program
         finally:

@@ -223,9 +223,8 @@ def _read_whole(value: Any, cls: Any, *, is_record: bool = False) -> Any:
 
 
 def _kind(value: object) -> str:
-    return {dict: "an object", list: "a list", str: "a text", bool: "a flag", type(None): "null"}.get(
-        type(value), "a number"
-    )
+    kinds = {dict: "an object", list: "a list", str: "a text", bool: "a flag", type(None): "null"}
+    return kinds.get(type(value), "a number")
 
 
 @cache

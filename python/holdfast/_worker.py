@@ -16,7 +16,6 @@ from ._errors import ClientError, HostError
 from ._guard import log
 from ._guest import Guest, Registry
 from ._names import Limit, Step, Workflow
-from ._pipe import Pipe
 from ._places import place_of
 from ._values import Duration, ms, shape
 
@@ -37,7 +36,7 @@ class WorkerOptions(TypedDict, total=False):
     if_stuck: Literal["exit", "go_on"]
 
 
-def register(guest: Guest, pipe: Pipe, code: Iterable[Code], queue: str, options: WorkerOptions) -> dict[str, Any]:
+def register(guest: Guest, code: Iterable[Code], queue: str, options: WorkerOptions) -> dict[str, Any]:
     """Lets the guest find the code, and describes it for the host."""
     if unknown := options.keys() - WorkerOptions.__annotations__.keys():
         raise TypeError(f"a worker has no option {min(unknown)}")
@@ -54,14 +53,11 @@ def register(guest: Guest, pipe: Pipe, code: Iterable[Code], queue: str, options
     workflows, limits = registry.workflows.values(), options.get("limits", {}).items()
     return {
         "worker": len(guest.registries) - 1,
-        "sdk": f"python/{pipe.version}",
+        "sdk": f"python/{guest.pipe.version}",
         "queue": queue,
         "workflows": [{"name": one.name, "version": one.version, "input": shape(one._types[0])} for one in workflows],
         "steps": {name: shape(step._types[1]) for name, step in registry.steps.items()},
-        "limits": {
-            name: {"rate": one.rate, "per_ms": ms(one.per), "burst": one.burst, "concurrency": one.concurrency}
-            for name, one in limits
-        },
+        "limits": {name: {**vars(limit), "per": ms(limit.per)} for name, limit in limits},
         "name": options.get("name"),
         "slots": options.get("slots"),
         "grace_ms": ms(options.get("grace")),
@@ -109,9 +105,9 @@ class Worker:
         self._pipe = self._client._connect()
         try:
             self._guest = Guest(self._pipe, exits_if_stuck=self._exits_if_stuck)
-            spec = register(self._guest, self._pipe, self._code, self._queue, self._options)
+            spec = register(self._guest, self._code, self._queue, self._options)
         except BaseException:
-            self._pipe.close()
+            self._pipe.kill()
             raise
         self._served = self._pipe.call({"serve": spec})
 
@@ -128,7 +124,7 @@ class Worker:
                 log.error("%s", cause)
             if self._is_leaving:
                 self._pipe.call({"leave": {}})
-        self._pipe.close()
+        self._pipe.kill()
         if error:
             log.error("the worker at %s has ended: %s", self._place, error)
         self._ended.set_exception(error) if error else self._ended.set_result(None)
@@ -148,17 +144,14 @@ def serve(*code: Code, queue: str, client: Client | None = None, **options: Unpa
         log.addHandler(handler := logging.StreamHandler())
         handler.setFormatter(logging.Formatter("holdfast: %(message)s"))
         log.setLevel(log.level or logging.INFO)
-    worker, is_main = (
-        Worker(*code, queue=queue, client=client, **options),
-        threading.current_thread() is threading.main_thread(),
-    )
+    worker = Worker(*code, queue=queue, client=client, **options)
     _serving[os.getpid()], earlier = place_of(), {}
     try:
         try:
             worker.start()
         except (ClientError, HostError) as error:
             sys.exit(f"holdfast: {place_of()}: {error}")
-        for number in (signal.SIGINT, signal.SIGTERM) if is_main else ():
+        for number in (signal.SIGINT, signal.SIGTERM) if threading.current_thread() is threading.main_thread() else ():
             earlier[number] = signal.signal(number, lambda *_: threading.Thread(target=worker.stop).start())
         os.register_at_fork(after_in_child=lambda: [signal.signal(*pair) for pair in earlier.items()])
         worker.wait()

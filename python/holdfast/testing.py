@@ -39,7 +39,7 @@ class Cluster(Client):
 
     def serve(self, *code: Code, queue: str = "test", **options: Unpack[WorkerOptions]) -> None:
         """Starts a worker. If it is killed, another one takes its place."""
-        self._test({"spawn": register(self._guest, self._host, code, queue, options)})
+        self._test({"spawn": register(self._guest, code, queue, options)})
 
     def advance(self, duration: Duration = 0) -> None:
         """Moves the clock, and returns when all runs have got as far as they can."""
@@ -111,6 +111,6 @@ def replay(exported: str, *code: Code, codec: Codec | None = None) -> None:
     """Raises `AssertionError` unless the code fits a run that `holdfast run export` has written."""
     pipe = Client("127.0.0.1:1", codec=codec)._connect()  # a replay calls no node
     try:
-        pipe.ask({"test": {"replay": [register(Guest(pipe, is_test=True), pipe, code, "test", {}), exported]}})
+        pipe.ask({"test": {"replay": [register(Guest(pipe, is_test=True), code, "test", {}), exported]}})
     finally:
-        pipe.close()
+        pipe.kill()

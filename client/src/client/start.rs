@@ -30,7 +30,8 @@ use crate::{
 };
 
 /// What a start does if a run with the same id has ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Ended {
     /// Return the run that has ended. This is the default.
     ReturnResult,

@@ -33,7 +33,8 @@ const NEVER_MS: u64 = u64::MAX / 2;
 pub struct Retry(v1::RetryPolicy);
 
 /// What happens when a step has exhausted its retries.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum GiveUp {
     /// The run pauses until a person acts, so that no work is lost. This is the default.
     Pause,

@@ -60,20 +60,10 @@ pub(super) struct NewRun {
     serial_key: Option<String>,
     priority: Option<i32>,
     traceparent: Option<String>,
-    #[serde(with = "IfEnded")]
     if_ended: Ended,
     request: Option<String>,
     signal: Option<(String, Payload)>,
     signal_id: Option<String>,
-}
-
-#[derive(Deserialize)]
-#[serde(remote = "Ended", rename_all = "snake_case")]
-enum IfEnded {
-    ReturnResult,
-    Reject,
-    NewGeneration,
-    RetryFailed,
 }
 
 #[derive(Deserialize)]

@@ -34,7 +34,6 @@ pub(super) struct Settings {
     every_ms: Option<Ms>,
     starting: Option<String>,
     zone: String,
-    #[serde(with = "OverlapName")]
     overlap: Overlap,
     catch_up_ms: Option<Ms>,
     jitter_ms: Option<Ms>,
@@ -42,15 +41,6 @@ pub(super) struct Settings {
     attributes: BTreeMap<String, Attribute>,
     serial_key: Option<String>,
     priority: Option<i32>,
-}
-
-#[derive(Deserialize)]
-#[serde(remote = "Overlap", rename_all = "snake_case")]
-enum OverlapName {
-    Skip,
-    Queue,
-    Allow,
-    Cancel,
 }
 
 impl Call {

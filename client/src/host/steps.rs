@@ -138,7 +138,8 @@ impl Host {
     async fn renew(&self, attempt: u64, cx: &StepCx) {
         loop {
             tokio::time::sleep(RENEW_EVERY).await;
-            let renew = json!({ "renew": { "attempt": attempt, "lease_end_ms": lease_end_ms(cx) } });
+            let renew =
+                json!({ "renew": { "attempt": attempt, "lease_end_ms": lease_end_ms(cx) } });
             self.pipe.notify(&renew);
         }
     }

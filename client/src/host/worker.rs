@@ -53,7 +53,7 @@ struct WorkflowSpec {
 #[serde(deny_unknown_fields)]
 struct Limit {
     rate: Option<u32>,
-    per_ms: Ms,
+    per: Ms,
     burst: Option<u32>,
     concurrency: Option<u32>,
 }
@@ -61,7 +61,7 @@ struct Limit {
 impl Limit {
     fn spec(&self) -> LimitSpec {
         let spec = match self.rate {
-            Some(count) => LimitSpec::rate(count, self.per_ms.into()),
+            Some(count) => LimitSpec::rate(count, self.per.into()),
             None => LimitSpec::with_concurrency(1),
         };
         spec.with(self.burst, LimitSpec::burst)

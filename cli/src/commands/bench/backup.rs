@@ -40,7 +40,7 @@ pub(crate) async fn measure(bench: &Bench, finished: u64, output: Format) -> Res
     scale::wait_compacted(&local, scale::COMPACTION_TIMEOUT, bench.duration()).await?;
     let cluster = local.globals(output);
     let client = Client::connect(&cluster.endpoints).await?;
-    let measuring = with_worker(&client, &cluster, async |worker| {
+    let measuring = with_worker(&client, &cluster, None, async |worker| {
         measure_backups(bench, &local, &client, worker, finished).await
     });
     measuring.await

@@ -3,7 +3,7 @@
 use holdfast_local::cluster::Process;
 use serde_json::{Value, json};
 
-use super::local::{Local, Usage, own_usage, usage};
+use super::local::{Local, Usage, cpu_secs_of_host, own_usage, usage};
 use super::results::Measurement;
 use crate::local_cluster::sum_metric;
 use crate::output::Failure;
@@ -31,6 +31,7 @@ pub(crate) async fn with_cost(
 struct Reading {
     nodes: Vec<Usage>,
     worker: Usage,
+    host_secs: f64,
     /// The process that makes the load, which is this one.
     load: Usage,
     /// The metrics page of each node.
@@ -42,6 +43,7 @@ impl Reading {
         Ok(Self {
             nodes: local.usage(),
             worker: worker.map_or_else(Usage::default, usage),
+            host_secs: worker.map_or(0.0, cpu_secs_of_host),
             load: own_usage(),
             metrics: local.metrics().await?,
         })
@@ -56,6 +58,7 @@ pub struct Cost {
     /// Seconds of processor time, for each node.
     nodes: Vec<f64>,
     worker: f64,
+    host: f64,
     load: f64,
     disks: Vec<DiskWrites>,
     /// Log entries committed by the leader, with the mean duration of a commit.
@@ -109,6 +112,7 @@ impl Cost {
                 .map(|(before, after)| after.cpu_secs - before.cpu_secs)
                 .collect(),
             worker: after.worker.cpu_secs - before.worker.cpu_secs,
+            host: after.host_secs - before.host_secs,
             load: after.load.cpu_secs - before.load.cpu_secs,
             disks,
             commits: leader_commits,
@@ -118,7 +122,7 @@ impl Cost {
     }
 
     fn cpu_secs(&self) -> f64 {
-        self.nodes.iter().sum::<f64>() + self.worker + self.load
+        self.nodes.iter().sum::<f64>() + self.worker + self.host + self.load
     }
 
     pub fn lines(&self, measurement: &Measurement) -> Vec<String> {
@@ -126,8 +130,10 @@ impl Cost {
         let (items, unit) = (items(measurement), unit(measurement));
         let percent = |cpu_secs: &f64| format!("{:.0}", cpu_secs / secs * 100.0);
         let nodes: Vec<String> = self.nodes.iter().map(percent).collect();
+        let host = (self.host > 0.0).then(|| format!(" · its host {}", percent(&self.host)));
+        let host = host.unwrap_or_default();
         let mut lines = vec![format!(
-            "cpu      nodes {} · worker {} · load {} % of a core; {:.1} µs in total per {unit}",
+            "cpu      nodes {} · worker {}{host} · load {} % of a core; {:.1} µs in total per {unit}",
             nodes.join(" + "),
             percent(&self.worker),
             percent(&self.load),
@@ -162,7 +168,7 @@ impl Cost {
         let stages = self.stages.iter();
         let stages = stages.map(|(name, mean)| ((*name).to_owned(), json!(mean.ms)));
         json!({
-            "per": unit(measurement), "cpu_s": { "nodes": self.nodes, "worker": self.worker, "load": self.load },
+            "per": unit(measurement), "cpu_s": { "nodes": self.nodes, "worker": self.worker, "host": self.host, "load": self.load },
             "cpu_us": self.cpu_secs() * 1e6 / items,
             "disks": disks.collect::<Vec<_>>(),
             "commits_per_s": self.commits.count / secs, "commands": self.commands, "commit_ms": self.commits.ms,

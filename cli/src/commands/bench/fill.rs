@@ -36,7 +36,7 @@ pub(crate) async fn fill(local: Local, runs: Runs, output: Format) -> Result<Loc
     let backups = folder.path().join("backups");
     let cluster = local.globals(output);
     let client = Client::connect(&cluster.endpoints).await?;
-    let preparing = with_worker(&client, &cluster, async |_| {
+    let preparing = with_worker(&client, &cluster, None, async |_| {
         prepare(&client, runs, &backups).await
     });
     preparing.await?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use holdfast::{Client, wire};
 use holdfast_local::cluster::{Cluster, ClusterSpec, Process};
-use holdfast_local::procfs::Stat;
+use holdfast_local::procfs::{self, Stat};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -165,6 +165,13 @@ pub(crate) async fn leader(client: &Client) -> Result<u64, Failure> {
 /// The resources that a process has used so far; none once it has exited.
 pub fn usage(process: &Process) -> Usage {
     process.pid().map_or_else(Usage::default, usage_of_pid)
+}
+
+/// The processor time that the host of a worker in another language has used so far.
+pub fn cpu_secs_of_host(worker: &Process) -> f64 {
+    let all = procfs::pids().filter_map(Stat::of);
+    let children = all.filter(|stat| Some(stat.parent) == worker.pid());
+    children.fold(0.0, |sum, stat| sum + stat.cpu_time.as_secs_f64())
 }
 
 /// The resources that this process has used so far.

@@ -84,6 +84,9 @@ enum Benchmark {
         /// Concurrent runs
         #[arg(long, default_value_t = 64)]
         conc: usize,
+        /// Shell command of another worker for the workflow bench-steps, such as one in Python
+        #[arg(long, value_name = "COMMAND")]
+        worker: Option<String>,
     },
     /// Runs with one step
     Submit {
@@ -225,7 +228,7 @@ impl Benchmark {
     fn repeated(&self) -> Option<(String, Workload, Pace)> {
         let callers = |conc: &usize| Pace::Callers(*conc);
         Some(match self {
-            Self::Steps { steps, conc } => {
+            Self::Steps { steps, conc, .. } => {
                 let name = format!("steps {steps} conc {conc}");
                 (name, Workload::Steps(*steps), callers(conc))
             }
@@ -364,7 +367,11 @@ impl Bench {
                 Ok(())
             }
             _ => {
-                let measuring = workload::with_worker(client, cluster, async |worker| {
+                let command = match &self.benchmark {
+                    Benchmark::Steps { worker, .. } => worker.as_deref(),
+                    _ => None,
+                };
+                let measuring = workload::with_worker(client, cluster, command, async |worker| {
                     self.run_with_worker(local, client, worker).await
                 });
                 measuring.await

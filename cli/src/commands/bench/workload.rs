@@ -260,14 +260,16 @@ pub fn worker(client: &Client) -> Worker {
         })
 }
 
-/// Calls `measure` with a worker, which is stopped afterwards.
+/// Calls `measure` with a worker, which is stopped afterwards. A command replaces the worker of this program.
 pub(crate) async fn with_worker<T>(
     client: &Client,
     cluster: &Globals,
+    command: Option<&str>,
     measure: impl AsyncFnOnce(&Process) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
     let mut folder = tempfile::tempdir()?;
-    let worker = start_worker(client, cluster, &folder.path().join("worker.log")).await?;
+    let log = folder.path().join("worker.log");
+    let worker = start_worker(client, cluster, command, &log).await?;
     let measured = measure(&worker).await;
     let stopped = worker.stop(STOP_TIMEOUT).await;
     folder.disable_cleanup(stopped.is_err()); // The error names the log.
@@ -277,10 +279,20 @@ pub(crate) async fn with_worker<T>(
 }
 
 /// Starts the worker as a separate process, as in production, and waits until it is connected.
-async fn start_worker(client: &Client, cluster: &Globals, log: &Path) -> Result<Process, Failure> {
+async fn start_worker(
+    client: &Client,
+    cluster: &Globals,
+    command: Option<&str>,
+    log: &Path,
+) -> Result<Process, Failure> {
     let endpoints = cluster.endpoints.join(",");
     let args = ["--endpoints", &endpoints, "bench", "worker"];
-    let mut spec = ProcessSpec::new("worker", std::env::current_exe()?, log).args(args);
+    let mut spec = match command {
+        Some(command) => ProcessSpec::new("worker", "sh", log)
+            .args(["-c", &format!("exec env {command}")])
+            .env("HOLDFAST_ENDPOINTS", endpoints.as_str()),
+        None => ProcessSpec::new("worker", std::env::current_exe()?, log).args(args),
+    };
     let files = [
         ("HOLDFAST_CA", &cluster.ca),
         ("HOLDFAST_CERTIFICATE", &cluster.certificate),
@@ -299,7 +311,7 @@ async fn start_worker(client: &Client, cluster: &Globals, log: &Path) -> Result<
     for _ in 0..500 {
         let known = client.list_workflows(wire::ListWorkflowsRequest {}).await;
         let known = known.unwrap_or_default().workflows;
-        if known.iter().filter(is_served).count() >= WORKFLOWS {
+        if known.iter().filter(is_served).count() >= command.map_or(WORKFLOWS, |_| 1) {
             return Ok(process);
         }
         tokio::time::sleep(Duration::from_millis(20)).await;

@@ -81,15 +81,7 @@ struct RetryRequest {
     without_jitter: bool,
     max_attempts: Option<u32>,
     give_up_after_ms: Option<Ms>,
-    then: Option<Then>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "snake_case")]
-enum Then {
-    Pause,
-    Fail,
-    Compensate,
+    then: Option<GiveUp>,
 }
 
 impl RetryRequest {
@@ -99,18 +91,13 @@ impl RetryRequest {
             Some(delay) => Retry::exponential(delay.into()),
             None => Retry::default(),
         };
-        let then = self.then.map(|then| match then {
-            Then::Pause => GiveUp::Pause,
-            Then::Fail => GiveUp::Fail,
-            Then::Compensate => GiveUp::Compensate,
-        });
         first
             .with(self.factor, Retry::factor)
             .with_ms(self.cap_ms, Retry::cap)
             .with_if(self.without_jitter, Retry::without_jitter)
             .with(self.max_attempts, Retry::max_attempts)
             .with_ms(self.give_up_after_ms, Retry::give_up_after)
-            .with(then, Retry::then)
+            .with(self.then, Retry::then)
     }
 }
 
