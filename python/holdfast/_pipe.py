@@ -12,6 +12,7 @@ from concurrent.futures import Future
 from contextlib import suppress
 from itertools import count
 from pathlib import Path
+from queue import SimpleQueue
 from typing import Any
 
 from ._errors import ClientError, Fail, HostError, RunFailed, Stopped, TryAgain
@@ -48,14 +49,15 @@ class Pipe:
         self._input: Any = self.process.stdin
         self._output: Any = self.process.stdout
         self._calls: dict[int, Future[Any]] = {0: (hello := Future[Any]())}
-        self._ids, self._writing, self.is_open = count(1), threading.Lock(), True
+        self._ids, self._unsent, self.is_open = count(1), SimpleQueue[bytes](), True
         self.handlers: dict[str, Handler] = {
             "hello": lambda _, fields: self._calls.pop(0).set_result(fields),
             "log": lambda _, line: log.log(logging.getLevelName(line["level"].upper()), "%s", line["text"]),
             "ping": lambda call, _: self.answer(call, {}),
         }
         _pipes.add(self)
-        threading.Thread(target=self._read, name="holdfast-pipe", daemon=True).start()
+        for work in (self._read, self._write):
+            threading.Thread(target=work, name="holdfast-pipe", daemon=True).start()
         self._check_version(hello)
 
     def _check_version(self, hello: Future[Any]) -> None:
@@ -88,10 +90,15 @@ class Pipe:
 
     def _send(self, frame: dict[str, Any]) -> None:
         body = dumps(frame).encode(errors="replace")
-        unsent = memoryview(len(body).to_bytes(4, "big") + body)
-        with suppress(OSError, ValueError), self._writing:  # the thread that reads notices the end of the host
-            while unsent:
-                unsent = unsent[self._input.write(unsent) :]
+        self._unsent.put(len(body).to_bytes(4, "big") + body)
+
+    def _write(self) -> None:
+        """Writes frames that are waiting together, because each write lets another thread take the interpreter."""
+        with suppress(OSError), self._input:  # the thread that reads notices the end of the host
+            while first := self._unsent.get():
+                unsent = memoryview(first + b"".join([self._unsent.get() for _ in range(self._unsent.qsize())]))
+                while unsent:
+                    unsent = unsent[self._input.write(unsent) :]
 
     def kill(self) -> None:
         if self.is_open:  # a fork must not end the host of its parent
@@ -110,9 +117,8 @@ class Pipe:
             self.is_open = False
             self.process.kill()
             code = self.process.wait()
-            with self._writing:
-                self._input.close()
-                self._output.close()
+            self._output.close()
+            self._unsent.put(b"")
             self._fail_calls()
             self.ended.set_result(code)
 
@@ -146,7 +152,7 @@ def _exception(kind: str, code: str, message: str) -> BaseException:
 def _close_in_fork() -> None:
     """Two writers would mix their frames. A client in the new process starts a host of its own."""
     for pipe in list(_pipes):
-        pipe.is_open, pipe._writing = False, threading.Lock()
+        pipe.is_open = False
         pipe._input.close()
         pipe._output.close()
 
