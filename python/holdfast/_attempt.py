@@ -10,16 +10,14 @@ from collections.abc import Callable
 from contextlib import suppress
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
-from typing import Any, TypeVar, get_origin
+from typing import Any, get_origin
 
 from ._errors import Fail, NotYet, Stopped, Throttled, TryAgain
 from ._guard import current_attempt, log
 from ._names import Step, Undo
 from ._pipe import Pipe, error_frame
 from ._places import describe, place_of, place_of_code, place_of_coroutine, text_of
-from ._values import BadValue, Duration, decode, dumps, encode, ms
-
-T = TypeVar("T")
+from ._values import BadValue, Duration, T, decode, dumps, encode, ms
 
 THROTTLED_BY_DEFAULT_MS = 60_000
 _OUTCOMES = {"retry": "retryable", "fail": "terminal", "crashed": "panicked", "unreadable": "terminal"}

@@ -2,12 +2,11 @@
 
 import asyncio
 from collections.abc import Awaitable, Coroutine, Sequence
-from typing import Any, TypedDict, TypeVar
+from typing import Any, TypedDict
 
 from ._errors import Fail
 from ._loop import Loop
-
-T = TypeVar("T")
+from ._values import T
 
 
 class Rules(TypedDict, total=False):

@@ -10,15 +10,14 @@ import weakref
 from collections.abc import Generator, Mapping, Sequence
 from concurrent.futures import Future
 from datetime import datetime
-from typing import Any, Generic, Literal, Protocol, Self, TypedDict, TypeVar, Unpack, overload
+from typing import Any, Generic, Literal, Protocol, Self, TypedDict, Unpack, overload
 
 from ._guard import current_attempt
 from ._names import In, Out, Readable, Signal, Workflow
 from ._pipe import Pipe, error_frame
 from ._places import describe
-from ._values import Duration, decode, encode, ms
+from ._values import Duration, T, decode, encode, ms
 
-T = TypeVar("T")
 Json = dict[str, Any]
 """An object with the fields that the HTTP API has for it."""
 Attributes = Mapping[str, str | int | bool]

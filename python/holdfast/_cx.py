@@ -9,7 +9,7 @@ import uuid
 from collections.abc import Awaitable, Callable, Coroutine, Iterable
 from contextlib import AbstractContextManager
 from datetime import datetime, timedelta
-from typing import Any, Generic, NewType, NoReturn, TypedDict, TypeVar, Unpack, overload
+from typing import Any, Generic, NewType, NoReturn, TypedDict, Unpack, overload
 
 from . import _guard
 from ._branches import Rules, outputs_of, run_branches
@@ -17,9 +17,8 @@ from ._errors import Dropped, Fail, StepFailed
 from ._function import Function, Operation
 from ._names import Found, In, MapOptions, Out, Probe, Readable, Retry, Signal, Step, StepOptions, Undo, View, Workflow
 from ._places import place_of, place_of_code
-from ._values import EPOCH, BadValue, Duration, decode, encode, ms, shape
+from ._values import EPOCH, BadValue, Duration, T, decode, encode, ms, shape
 
-T = TypeVar("T")
 Op = Coroutine[Any, Any, T]
 """An operation. It starts when it is awaited, or given to `gather` or `create_task`."""
 Mark = NewType("Mark", int)

@@ -7,16 +7,15 @@ from collections import deque
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from itertools import count
-from typing import Any, Generic, NoReturn, TypeVar
+from typing import Any, Generic, NoReturn
 
 from . import _guard
 from ._errors import Cancelled, ChildFailed, Dropped, Fail, StepFailed, WaitFailed, WaitTimedOut
 from ._loop import Future, Loop
 from ._names import Step
 from ._places import describe, place_of, place_of_coroutine, text_of
-from ._values import BadValue, decode, encode, ms
+from ._values import BadValue, T, decode, encode, ms
 
-T = TypeVar("T")
 Request = dict[str, Any]
 
 # How often the tasks of a function that is dropped are cancelled. Each may catch it.

@@ -7,9 +7,9 @@ from collections import deque
 from collections.abc import Callable
 from contextvars import Context
 from itertools import count
-from typing import Any, Generic, NoReturn, TypeVar
+from typing import Any, Generic, NoReturn
 
-T = TypeVar("T")
+from ._values import T
 
 
 class Future(asyncio.Future[T], Generic[T]):

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypedDict, TypeVar, Unpack, get_args, get_type_hints, overload
 
-from ._values import Duration, ms
+from ._values import Duration, T, ms
 
 if TYPE_CHECKING:
     from ._attempt import Attempt
@@ -17,7 +17,6 @@ if TYPE_CHECKING:
 
 In = TypeVar("In")
 Out = TypeVar("Out", covariant=True)
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -129,6 +128,10 @@ class View(Readable[T]):
     """The name and the type of a value that a run publishes: `View[str]("stage")`."""
 
 
+def _is_needed(parameter: inspect.Parameter) -> bool:
+    return parameter.default is parameter.empty or parameter.name == "attempt"
+
+
 class _Code(_Named):
     _first = 0  # the position of the input among the parameters
 
@@ -142,10 +145,15 @@ class _Code(_Named):
         if not self.function:
             return super()._types
         hints = get_type_hints(self.function) if hasattr(self.function, "__annotations__") else {}
-        return hints.get(self._parameters[0].name, Any) if self._parameters else Any, hints.get("return", Any)
+        input: Any = hints.get(self._parameters[0].name, Any) if self._parameters else Any
+        may_be_none = self._parameters and input is not Any and not _is_needed(self._parameters[0])
+        return input | None if may_be_none else input, hints.get("return", Any)
 
     def _arguments(self, *offered: object) -> tuple[object, ...]:
-        return offered[: len(self._parameters)]
+        """A parameter with a default keeps it, unless it gets an input other than None, or is called `attempt`."""
+        wanted = zip(self._parameters, (offered[0] is not None, False), strict=False)
+        count = max((nth for nth, (one, is_given) in enumerate(wanted, 1) if is_given or _is_needed(one)), default=0)
+        return offered[:count]
 
     def _check_parameters(self, most: int, expected: str) -> None:
         if any(one.default is one.empty and one.kind < one.VAR_KEYWORD for one in self._parameters[most:]):

@@ -14,6 +14,7 @@ from pathlib import PurePath
 from typing import Annotated, Any, Literal, TypeVar, Union, get_args, get_origin, get_type_hints, is_typeddict
 from uuid import UUID
 
+T = TypeVar("T")
 Duration = timedelta | float
 """A time span. A number counts seconds."""
 
@@ -43,6 +44,8 @@ def ms(time: Duration | datetime | None) -> int | None:
         time -= EPOCH
     if time is None:
         return None
+    if isinstance(time, str):
+        raise TypeError(f"{time!r} is a text; write a timedelta, or a number of seconds")
     seconds = time.total_seconds() if isinstance(time, timedelta) else time
     return math.ceil(round(min(max(seconds, 0), 1e15) * 1000, 3))
 

@@ -17,8 +17,6 @@ from ._pipe import Pipe
 from ._values import EPOCH, Duration, ms
 from ._worker import Code, WorkerOptions, register
 
-__all__ = ["Cluster", "crash_everywhere", "replay"]
-
 
 class Cluster(Client):
     """A cluster, and its client. Its clock starts at 2026-01-01, and moves in `advance` and while a result is awaited.

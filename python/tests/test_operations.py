@@ -316,3 +316,32 @@ def test_a_step_waits_for_another_run_while_the_clock_jumps(holdfast: Cluster) -
 
     holdfast.serve(outer, inner, call)
     assert holdfast.start(outer, "outer").result() == 7
+
+
+def test_parameters_with_defaults_keep_them(holdfast: Cluster) -> None:
+    @hf.step
+    def greet(name: str = "nobody", greeting: str = "hello") -> str:
+        return f"{greeting}, {name}"
+
+    @hf.workflow
+    async def greeting(cx: hf.Cx) -> list[str]:
+        closures: list[Any] = [cx.run("closure", lambda name=name: name) for name in ("ada", "bob")]
+        return list(await asyncio.gather(cx.step(greet), cx.step(greet, "eve"), *closures))
+
+    assert output_of(holdfast, greeting, greet) == ["hello, nobody", "hello, eve", "ada", "bob"]
+
+
+def test_a_run_warns_about_a_step_that_its_sleeping_function_requests_after_a_cancellation(holdfast: Cluster) -> None:
+    @hf.workflow
+    async def tidy(cx: hf.Cx) -> None:
+        try:
+            await cx.wait("go")
+        finally:
+            await cx.step(echo, "too late")
+
+    holdfast.serve(tidy, echo)
+    run = holdfast.start(tidy, "run")
+    holdfast.advance()
+    run.cancel()
+    [warning] = until(lambda: run.describe()["warnings"])
+    assert warning["left_out"] == "step echo"
