@@ -259,7 +259,7 @@ def test_a_thousand_runs_are_replayed_although_all_of_their_steps_block(node: No
 
 def test_forks_neither_disturb_the_pipe_nor_keep_the_host_alive(node: Node) -> None:
     program = node.write("""
-        import multiprocessing
+        import ctypes, multiprocessing
         client = hf.Client()
 
         def status(run: str) -> str:
@@ -272,8 +272,8 @@ def test_forks_neither_disturb_the_pipe_nor_keep_the_host_alive(node: Node) -> N
                 statuses = pool.map(status, [attempt.run_id] * 2)
             if os.fork() == 0:
                 return ["the fork returns as well"]
-            if os.fork() == 0:
-                time.sleep(600)
+            if (libc := ctypes.PyDLL(None)).fork() == 0:  # as a library in C does it, so the pipe stays open
+                libc.sleep(600)
             return [own, *statuses, status(attempt.run_id)]
 
         @hf.workflow
