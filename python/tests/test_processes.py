@@ -289,6 +289,33 @@ def test_forks_neither_disturb_the_pipe_nor_keep_the_host_alive(node: Node) -> N
     until(lambda: not worker.hosts())
 
 
+def test_a_worker_says_that_it_does_not_survive_a_fork(node: Node) -> None:
+    program = """
+        worker = hf.Worker(hf.Step("one", lambda: 1), queue="q")
+        worker.start()
+        worker.wait() if os.fork() == 0 else os.wait()
+    """
+    node.start(node.write(program)).wait_for("a worker does not survive a fork; start one in each process")
+
+
+def test_a_worker_ends_and_names_the_line_if_functions_keep_too_many_threads(node: Node) -> None:
+    program = node.write("""
+        import queue
+
+        @hf.workflow
+        async def order(cx: hf.Cx) -> None:
+            queue.SimpleQueue().get()  # here
+
+        hf.serve(order, queue="q", blocked_after=1)
+    """)
+    worker = node.serve(program)
+    for number in range(32):
+        node.run("order", f"run-{number}")
+    assert worker.exit_code() == 70
+    last_words = worker.log().split("this worker ends, because functions block 32 threads")[1]
+    assert marked_line(program) in last_words
+
+
 def test_a_program_that_replaces_itself_continues_its_runs_with_one_host(node: Node) -> None:
     reloading = """
     import signal
