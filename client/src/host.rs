@@ -4,7 +4,7 @@
 //! Workflow functions are in `cx::guest`.
 //!
 //! Invariant: the host ends with its guest, at once and like a killed worker. It reports no open attempt as stopped,
-//! since nobody knows how far the attempt has got.
+//! since it does not know how far the attempt has got.
 
 mod client;
 mod codec;

@@ -1,4 +1,4 @@
-"""Python has the whole API of Rust, and type checkers know its types."""
+"""The reference says for each method of Rust what Python has, and type checkers know the types."""
 
 import re
 import subprocess

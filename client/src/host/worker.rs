@@ -75,7 +75,7 @@ impl Host {
         let frozen_after = spec.frozen_after_ms.map_or(FROZEN_AFTER, Duration::from);
         tokio::select! {
             served = self.worker(spec)?.run_until(self.leaving.cancelled()) => answer(served?),
-            // The heartbeats of this process would keep leases that nobody serves.
+            // The heartbeats of this process would keep leases on work that does not continue.
             () = self.guest_frozen(frozen_after) => std::process::exit(1),
         }
     }

@@ -1,7 +1,7 @@
 //! The project in Python.
 //!
 //! The program is `python/examples/template`, which is tested together with the package. Holdfast is not on PyPI, where
-//! its name may belong to somebody else, so the project depends on the file of a wheel.
+//! its name may belong to another project, so the project depends on the file of a wheel.
 
 use std::{
     os::unix::ffi::OsStrExt,
