@@ -138,6 +138,8 @@ pub(crate) struct Consensus {
     pub(crate) raft: Raft<Types, StateMachine>,
     pub(crate) pulses: Arc<Pulses>,
     acks: Arc<Acks>,
+    /// Changes when a follower asks for a read index, so that it gets its entries without delay (`pacing`).
+    pub(super) follower_reads: watch::Sender<()>,
     lease: Duration,
     pub(crate) peers: Arc<Peers>,
     pub(crate) state: Arc<dyn AnyState>,
@@ -172,9 +174,12 @@ impl Consensus {
             .config(&parts.cluster)
             .map_err(|cause| cause.to_string())?;
         let acks = Arc::new(Acks::new(parts.this));
+        let follower_reads = watch::Sender::new(());
         let network = Network {
             group: parts.group,
             acks: Arc::clone(&acks),
+            log: Arc::clone(&parts.log),
+            follower_reads: follower_reads.clone(),
             peers: Arc::clone(&parts.peers),
             pulses: Arc::clone(&parts.pulses),
             transfers: Arc::clone(&parts.transfers),
@@ -199,6 +204,7 @@ impl Consensus {
             raft,
             pulses: parts.pulses,
             acks,
+            follower_reads,
             lease: parts.profile.lease(),
             peers: parts.peers,
             state: parts.state,
@@ -465,21 +471,12 @@ impl Consensus {
 
     /// Waits until openraft has ended. Returns the reason, or `None` after a shutdown.
     pub(crate) async fn ended(&self) -> Option<String> {
-        let mut metrics = self.raft.metrics();
-        loop {
-            let running = metrics.borrow_and_update().running_state.clone();
-            match running {
-                Ok(()) => {}
-                Err(Fatal::Stopped) => return None,
-                Err(fatal) => return Some(fatal.to_string()),
-            }
-            if metrics.changed().await.is_err() {
-                // openraft has panicked, or its runtime has ended. The next call returns which.
-                return match self.raft.with_raft_state(|_| ()).await {
-                    Ok(()) | Err(Fatal::Stopped) => None,
-                    Err(fatal) => Some(fatal.to_string()),
-                };
-            }
+        // These metrics end with openraft. The others say why, but change several times for each entry.
+        let mut metrics = self.raft.server_metrics();
+        while metrics.changed().await.is_ok() {}
+        match self.raft.with_raft_state(|_| ()).await {
+            Ok(()) | Err(Fatal::Stopped) => None,
+            Err(fatal) => Some(fatal.to_string()),
         }
     }
 

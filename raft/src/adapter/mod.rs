@@ -7,6 +7,7 @@ pub(crate) mod codec;
 pub(crate) mod consensus;
 pub(crate) mod log_storage;
 pub(crate) mod network;
+mod pacing;
 pub(crate) mod pulse;
 #[cfg(holdfast_sim)]
 pub(crate) mod runtime;

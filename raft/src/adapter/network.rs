@@ -17,6 +17,7 @@ use openraft::raft::{
     StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RaftNetworkFactory};
+use tokio::sync::watch;
 use tonic::metadata::{Binary, MetadataValue};
 use tonic::{Code, Status};
 
@@ -24,10 +25,12 @@ use holdfast_proto::peer as wire;
 
 use crate::adapter::acks::Acks;
 use crate::adapter::codec;
+use crate::adapter::pacing::pace;
 use crate::adapter::pulse::Pulses;
 use crate::adapter::snapshot_transfer;
 use crate::adapter::types::{CoreSnapshot, CoreVote, Types};
-use crate::peer::append_stream::{Delayed, StreamError, in_flight, pair_in_order};
+use crate::log::LogBackend;
+use crate::peer::append_stream::{StreamError, in_flight, pair_in_order};
 use crate::peer::connections::{Peer, Peers};
 use crate::peer::identity::{Member, addressed};
 use crate::state::SnapshotData;
@@ -44,6 +47,8 @@ pub(crate) struct Network {
     pub(crate) peers: Arc<Peers>,
     pub(crate) pulses: Arc<Pulses>,
     pub(crate) acks: Arc<Acks>,
+    pub(crate) log: Arc<dyn LogBackend>,
+    pub(crate) follower_reads: watch::Sender<()>,
     pub(crate) transfers: Arc<snapshot_transfer::Transfers>,
 }
 
@@ -62,6 +67,8 @@ impl Network {
             peers: Arc::clone(&self.peers),
             pulses: Arc::clone(&self.pulses),
             acks: Arc::clone(&self.acks),
+            log: Arc::clone(&self.log),
+            follower_reads: self.follower_reads.clone(),
             transfers: Arc::clone(&self.transfers),
             kind,
         }
@@ -100,6 +107,8 @@ pub(crate) struct Client {
     peers: Arc<Peers>,
     pulses: Arc<Pulses>,
     acks: Arc<Acks>,
+    log: Arc<dyn LogBackend>,
+    follower_reads: watch::Sender<()>,
     transfers: Arc<snapshot_transfer::Transfers>,
     kind: Kind,
 }
@@ -151,7 +160,8 @@ impl Client {
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
         let (peer, address) = self.connection()?;
-        let (requests, in_flight) = in_flight(Delayed::new(requests, has_no_entries));
+        let (requests, mut pacing) = pace(requests, self.follower_reads.subscribe());
+        let (requests, in_flight) = in_flight(requests);
         let (pulses, acks) = (Arc::clone(&self.pulses), Arc::clone(&self.acks));
         // When each request in flight was sent, in order.
         let (sent_times, mut next_sent) = futures::channel::mpsc::unbounded();
@@ -168,6 +178,7 @@ impl Client {
         .increment(1);
         let replies = call.await?; // an error drops `in_flight`, and with it the requests
         let (pulses, acks) = (Arc::clone(&self.pulses), Arc::clone(&self.acks));
+        let (log, group) = (Arc::clone(&self.log), self.group);
         let results = pair_in_order(in_flight, replies).map(move |reply| {
             let reply: wire::AppendReply = reply.map_err(|error| stream_error(&error))?;
             pulses.receive(&peer, reply.pulse.as_ref());
@@ -175,6 +186,10 @@ impl Client {
             let result = codec::appended_from_wire(reply).map_err(|cause| network_error(&cause))?;
             if let (true, Ok(sent)) = (is_acknowledgement(&result), sent) {
                 acks.add(peer.node.id, sent);
+            }
+            if let Ok(matching) = &result {
+                let committed = log.state(group).committed;
+                pacing.acknowledged(matching.map(|id| id.index), committed.map(|id| id.index));
             }
             Ok(result)
         });
@@ -185,11 +200,6 @@ impl Client {
 /// Whether the node that sent this result follows this leader.
 fn is_acknowledgement(result: &StreamAppendResult<Types>) -> bool {
     matches!(result, Ok(_) | Err(StreamAppendError::Conflict(_)))
-}
-
-/// Such a request only reports that more entries are committed.
-fn has_no_entries(request: &AppendEntriesRequest<Types>) -> bool {
-    request.entries.is_empty()
 }
 
 impl RaftNetworkV2<Types> for Client {

@@ -101,6 +101,7 @@ impl GroupService for Arc<Consensus> {
 
     async fn read_index(&self) -> Result<wire::ReadIndexReply, Status> {
         use wire::read_index_reply::{NotLeader, Result as Outcome};
+        self.follower_reads.send_replace(());
         let outcome = match Consensus::read_index(self).await {
             Ok(index) => Outcome::Index(index),
             Err(NoReadIndex::NotLeader(leader)) => Outcome::NotLeader(NotLeader {

@@ -6,12 +6,12 @@
 use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker, ready};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
 use parking_lot::Mutex;
-use tokio::time::{Instant, Sleep};
+use tokio::time::Instant;
 
 /// How many requests can be without a reply. The follower queues up to 64, so that a slow
 /// disk there does not fill this node's memory.
@@ -19,9 +19,6 @@ pub(crate) const IN_FLIGHT_MAX: usize = 32;
 
 /// The stream fails if a request has no reply after this time.
 pub(crate) const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// How long an unimportant request waits for the next one. The timers of tokio cannot do less than a millisecond.
-const DELAY: Duration = Duration::from_millis(2);
 
 /// How often the age of the oldest request is checked.
 const CHECK_EVERY: Duration = Duration::from_millis(250);
@@ -34,63 +31,6 @@ pub(crate) enum StreamError {
     NoReply(Duration),
     #[error("a reply without a request")]
     UnexpectedReply,
-}
-
-/// Delays requests that `can_wait` until the next one comes, for [`DELAY`] at most. A request that only reports
-/// committed entries would wake the follower for little, and take time from the next commit.
-pub(crate) struct Delayed<S: Stream> {
-    requests: S,
-    can_wait: fn(&S::Item) -> bool,
-    delayed: Option<S::Item>,
-    /// The request after the delayed one.
-    next: Option<S::Item>,
-    has_ended: bool,
-    timer: Pin<Box<Sleep>>,
-}
-
-impl<S: Stream> Delayed<S> {
-    /// Has to be called in a tokio runtime.
-    pub(crate) fn new(requests: S, can_wait: fn(&S::Item) -> bool) -> Self {
-        Self {
-            requests,
-            can_wait,
-            delayed: None,
-            next: None,
-            has_ended: false,
-            timer: Box::pin(tokio::time::sleep(DELAY)),
-        }
-    }
-}
-
-impl<S: Stream + Unpin> Stream for Delayed<S>
-where
-    S::Item: Unpin,
-{
-    type Item = S::Item;
-
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let this = &mut *self;
-        if this.has_ended || this.next.is_some() {
-            return Poll::Ready(this.next.take());
-        }
-        if this.delayed.is_none() {
-            match ready!(this.requests.poll_next_unpin(cx)) {
-                Some(request) if (this.can_wait)(&request) => {
-                    this.delayed = Some(request);
-                    this.timer.as_mut().reset(Instant::now() + DELAY);
-                }
-                next => return Poll::Ready(next),
-            }
-        }
-        match this.requests.poll_next_unpin(cx) {
-            Poll::Ready(next) => {
-                this.has_ended = next.is_none();
-                this.next = next;
-            }
-            Poll::Pending => ready!(this.timer.as_mut().poll(cx)),
-        }
-        Poll::Ready(this.delayed.take())
-    }
 }
 
 struct Shared<S> {
@@ -222,7 +162,7 @@ where
 #[cfg(test)]
 mod tests {
     use super::*;
-    use futures::{FutureExt as _, channel::mpsc};
+    use futures::channel::mpsc;
 
     struct SetOnDrop(Arc<Mutex<bool>>);
     impl Drop for SetOnDrop {
@@ -300,26 +240,5 @@ mod tests {
             replies.next().await,
             Some(Err(StreamError::NoReply(_)))
         ));
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn an_unimportant_request_goes_out_with_the_next_one_or_after_a_short_delay() {
-        let (sender, requests) = mpsc::unbounded();
-        let mut delayed = Delayed::new(requests, |request: &u8| *request == 0);
-        sender.unbounded_send(1).unwrap();
-        assert_eq!(delayed.next().now_or_never(), Some(Some(1)), "at once");
-        sender.unbounded_send(0).unwrap();
-        assert_eq!(delayed.next().now_or_never(), None, "delayed");
-        sender.unbounded_send(2).unwrap();
-        assert_eq!(delayed.next().now_or_never(), Some(Some(0)), "in order");
-        assert_eq!(delayed.next().now_or_never(), Some(Some(2)));
-        sender.unbounded_send(0).unwrap();
-        let began = Instant::now();
-        assert_eq!(delayed.next().await, Some(0), "no other request follows");
-        assert!(began.elapsed() >= DELAY, "{:?}", began.elapsed());
-        sender.unbounded_send(0).unwrap();
-        drop(sender);
-        assert_eq!(delayed.next().now_or_never(), Some(Some(0)), "at the end");
-        assert_eq!(delayed.next().now_or_never(), Some(None));
     }
 }
