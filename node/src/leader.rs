@@ -23,7 +23,7 @@ mod stalled;
 use std::{collections::VecDeque, pin::pin, sync::Arc, time::Duration};
 
 use tokio::{
-    sync::{mpsc, watch},
+    sync::{mpsc, oneshot, watch},
     task::JoinSet,
     time::{Instant, MissedTickBehavior, interval, sleep_until},
 };
@@ -33,7 +33,7 @@ use holdfast_raft::{
     Clock, Effects, Freshness, LeaderHint, Position, ProposeError, ReadError, failpoints,
 };
 use holdfast_scheduler::{
-    entry::LeaderCommand,
+    entry::{Command, LeaderCommand},
     ids::{LimitName, Name, NodeId, SessionId},
     leader::{CommandOutcome, Input, LeaderCore, LeaseTimes, Output},
     reply::Reply,
@@ -358,17 +358,11 @@ impl LeaderTask {
                 drop(reply.send(overview)); // The caller may have gone.
                 return;
             }
-            ToLeader::Start {
-                run,
-                workflow,
+            ToLeader::Propose {
                 command,
+                expected,
                 reply,
-            } => {
-                let reply = |result| drop(reply.send(result)); // The caller may have gone.
-                let replica = &self.partition.replica;
-                replica.propose_with(Proposal::Command(command), reply);
-                Input::RunStarting { run, workflow }
-            }
+            } => return self.propose_with_grant(command, expected, reply).await,
             ToLeader::ChildrenStarting(children) => {
                 for (run, workflow) in children {
                     self.handle_input(Input::RunStarting { run, workflow })
@@ -381,6 +375,24 @@ impl LeaderTask {
             }
         };
         self.handle_input(input).await;
+    }
+
+    /// Proposes the command of a client, and in the same entry what `core` decides when it expects the command.
+    async fn propose_with_grant(
+        &mut self,
+        command: Command,
+        expected: Input,
+        reply: oneshot::Sender<ProposalResult>,
+    ) {
+        let outputs = self.decide(expected);
+        let partition = Arc::clone(&self.partition);
+        let replica = &partition.replica;
+        let offers = replica.propose_together(|| {
+            let reply = |result| drop(reply.send(result)); // The caller may have gone.
+            replica.propose_with(Proposal::Command(command), reply);
+            self.perform_at_once(outputs)
+        });
+        self.dispatch(offers).await;
     }
 
     async fn open_stream(&mut self, session: SessionId) {

@@ -55,13 +55,15 @@ struct Queue<M: Machine> {
     in_flight: BTreeMap<u64, InFlight<M>>,
     /// The number of the last entry.
     last_entry: u64,
+    /// How many calls of [`Proposer::together`] are in progress.
+    holds: usize,
     is_stopped: bool,
 }
 
 impl<M: Machine> Queue<M> {
     fn is_entry_due(&self) -> bool {
         let in_flight = self.in_flight.values().map(|entry| entry.callbacks.len());
-        is_entry_due(self.commands.len(), in_flight)
+        self.holds == 0 && is_entry_due(self.commands.len(), in_flight)
     }
 }
 
@@ -107,6 +109,7 @@ impl<M: Machine> Proposer<M> {
             bytes: 0,
             in_flight: BTreeMap::new(),
             last_entry: 0,
+            holds: 0,
             is_stopped: false,
         };
         Arc::new(Self {
@@ -163,6 +166,13 @@ impl<M: Machine> Proposer<M> {
         if is_entry_due {
             self.work.notify_one();
         }
+    }
+
+    /// Cuts no entry while `propose` runs, so that its commands can share one.
+    pub(crate) fn together<T>(&self, propose: impl FnOnce() -> T) -> T {
+        self.queue.lock().holds += 1;
+        let _hold = Hold(self);
+        propose()
     }
 
     fn not_leader(&self, leader: Option<NodeId>) -> ProposeError {
@@ -381,6 +391,21 @@ impl<M: Machine> Proposer<M> {
         let label = group.0.to_string();
         metrics::counter!("holdfast_raft_proposals_total", "group" => label, "result" => result)
             .increment(1);
+    }
+}
+
+/// Ends a call of [`Proposer::together`], also after a panic.
+struct Hold<'a, M: Machine>(&'a Proposer<M>);
+
+impl<M: Machine> Drop for Hold<'_, M> {
+    fn drop(&mut self) {
+        let mut queue = self.0.queue.lock();
+        queue.holds -= 1;
+        let is_entry_due = queue.is_entry_due();
+        drop(queue);
+        if is_entry_due {
+            self.0.work.notify_one();
+        }
     }
 }
 

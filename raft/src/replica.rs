@@ -81,6 +81,12 @@ impl<M: Machine> Replica<M> {
         self.proposer.propose(command, Box::new(done));
     }
 
+    /// Lets the commands that `propose` proposes share an entry, if they fit. It must not block, because all other
+    /// commands wait for it.
+    pub fn propose_together<T>(&self, propose: impl FnOnce() -> T) -> T {
+        self.proposer.together(propose)
+    }
+
     /// Reads rows on a thread that may wait for the disk.
     pub async fn read<T: Send + 'static>(
         &self,

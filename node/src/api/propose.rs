@@ -13,8 +13,10 @@ use holdfast_proto::v1;
 use holdfast_raft::{ProposeError, StampSource};
 use holdfast_scheduler::{
     entry::{Audited, ClientCommand, Command, StorePart},
-    ids::FeatureLevel,
-    large_payload, levels,
+    ids::{FeatureLevel, RunId},
+    large_payload,
+    leader::Input,
+    levels,
     reply::{Rejected, Reply},
     rows::TypedRows,
 };
@@ -170,8 +172,8 @@ where
     propose().await
 }
 
-/// Proposes a command. A start goes through the leader task, which can grant the run to a worker in
-/// the same log entry.
+/// Proposes a command. One that starts or wakes a run goes through the leader task, which can grant the run to a
+/// worker in the same log entry.
 pub(super) async fn propose_command(
     partition: &Partition,
     command: ClientCommand,
@@ -179,21 +181,32 @@ pub(super) async fn propose_command(
     partition.end_of_claim().await;
     let command = audited(partition, command);
     // If the inbox of the leader task is full, skip the early grant.
-    if let Some(ClientCommand::Start(start)) = command.of_client()
-        && partition.is_led_here()
+    if partition.is_led_here()
+        && let Some(expected) = command
+            .of_client()
+            .and_then(|command| expected_of(partition, command))
         && let Ok(slot) = partition.leader.try_reserve()
     {
         let (reply, replied) = oneshot::channel();
-        let (run, workflow) = (start.run.clone(), start.workflow.clone());
-        slot.send(ToLeader::Start {
-            run,
-            workflow,
+        slot.send(ToLeader::Propose {
             command,
+            expected,
             reply,
         });
         return replied.await.unwrap_or(Err(ProposeError::Unknown));
     }
     partition.replica.propose(Proposal::Command(command)).await
+}
+
+/// Tells the leader which run will need a worker after a command. If the run cannot be read, applying the command
+/// reports that.
+fn expected_of(partition: &Partition, command: &ClientCommand) -> Option<Input> {
+    let read = |id: &RunId| {
+        partition
+            .replica
+            .look(|rows| SnapshotRows(rows).run(id).ok()?)
+    };
+    Input::before(command, read)
 }
 
 /// Adds the current caller to a command whose change is recorded.

@@ -5,7 +5,7 @@ use tokio::sync::oneshot;
 use holdfast_scheduler::{
     entry::Command,
     ids::{Fence, Name, RunId, SessionId},
-    leader::Overview,
+    leader::{Input, Overview},
 };
 
 use super::ProposalResult;
@@ -49,20 +49,24 @@ pub enum ToLeader {
     /// An Advance was proposed that starts these child runs, each with its workflow. If a worker has room, they are
     /// granted to it right behind that.
     ChildrenStarting(Vec<(RunId, Name)>),
-    /// Starts a run. If a worker has room, the run is granted to it in the same log entry.
-    Start {
-        run: RunId,
-        workflow: Name,
+    /// Proposes a command that starts or wakes a run. If a worker has room, the run is granted to it in the same log
+    /// entry.
+    Propose {
         command: Command,
+        /// What the command is expected to do.
+        expected: Input,
         reply: oneshot::Sender<ProposalResult>,
     },
 }
 
 impl ToLeader {
-    /// Whether the message is about a session that may just have been attached. The effects of that are already in the
-    /// queue.
+    /// Whether the message needs the effects that are in the queue: it is about a session that may just have been
+    /// attached, or it asks for leases, whose effects do not wake the leader.
     pub(super) fn needs_effects(&self) -> bool {
-        matches!(self, Self::Opened(_) | Self::Poll { .. } | Self::Renew(..))
+        matches!(
+            self,
+            Self::Opened(_) | Self::Poll { .. } | Self::Renew(..) | Self::Inspect(_)
+        )
     }
 
     /// Whether the message was valid only for a stream that its worker has replaced since.

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use holdfast_proto::v1::{self, resolve_request::Answer};
+use holdfast_scheduler::ids::Fence;
 
 use crate::{
     codes,
@@ -143,6 +144,40 @@ async fn a_signal_and_a_timer_wake_a_suspended_run() {
     let last = advance(&drive, 1, vec![], vec![complete(2)]);
     let last = worker.advance(last).await;
     assert_eq!(last.outcome(), v1::AdvanceOutcome::Finished);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_run_gets_its_worker_in_the_log_entry_of_its_start_or_signal_or_answer() {
+    let cluster = Cluster::formed(1).await;
+    let mut worker = cluster.worker(1).await;
+    let beat = worker.beat().await; // the leader has the credit once it has echoed this
+    assert!(worker.is_echoed(beat, Duration::from_secs(10)).await);
+    let entry_of = |drive: &v1::Drive| Fence::from_wire(drive.fence).log_index().0;
+    for run in ["signalled", "answered"] {
+        let started = cluster.start(run).await.position;
+        let drive = worker.drive().await;
+        assert_eq!(entry_of(&drive), started.unwrap().index, "start of {run}");
+        let token = format!("{:032x}", drive.fence);
+        let waits = advance(&drive, 1, vec![], vec![question(&token)]);
+        worker.advance(waits).await;
+        let woken = if run == "signalled" {
+            let reply = cluster.runs(cluster.any()).signal(approve(run)).await;
+            reply.unwrap().into_inner().position
+        } else {
+            let request = v1::ResolveRequest {
+                token,
+                answer: Some(verdict(true)),
+                ..v1::ResolveRequest::default()
+            };
+            let reply = cluster.waits(cluster.any()).resolve(request).await;
+            reply.unwrap().into_inner().position
+        };
+        assert_eq!(
+            entry_of(&worker.drive().await),
+            woken.unwrap().index,
+            "{run}"
+        );
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

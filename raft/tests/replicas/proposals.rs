@@ -44,6 +44,23 @@ async fn a_transfer_to_a_node_that_dies_takes_no_longer_than_one_failover() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn commands_that_are_proposed_together_share_an_entry() {
+    let cluster = Cluster::form(1).await;
+    let leader = cluster.node(cluster.leader(1).await).replica(1);
+    let (answers, mut answered) = tokio::sync::mpsc::unbounded_channel();
+    leader.propose_together(|| {
+        for _ in 0..2 {
+            let answers = answers.clone();
+            leader.propose_with(add(new_id()), move |answer| drop(answers.send(answer)));
+            std::thread::sleep(Duration::from_millis(20)); // enough time to cut an entry
+        }
+    });
+    let (_, first) = answered.recv().await.unwrap().unwrap();
+    let (_, second) = answered.recv().await.unwrap().unwrap();
+    assert_eq!((second.index, second.slot), (first.index, first.slot + 1));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_proposal_is_answered_exactly_once_while_leaders_change() {
     let mut cluster = Cluster::form(1).await;
     let mut answers: Vec<Arc<AtomicU32>> = Vec::new();

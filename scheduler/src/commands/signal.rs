@@ -61,7 +61,7 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, signal: &Signal) -> Res
 }
 
 /// Returns the wait that was opened first among those for this signal.
-fn first_wait(run: &Run, name: &Name) -> Option<OperationNo> {
+pub fn first_wait(run: &Run, name: &Name) -> Option<OperationNo> {
     run.open
         .iter()
         .find(|(_, open)| matches!(&open.kind, OpenKind::Wait { signal, .. } if signal == name))

@@ -422,6 +422,9 @@ impl LeaderView {
             return;
         };
         let waiting = &self.transient.waiting;
+        if waiting.is_empty() {
+            return; // this is called for each lease that ends, and a worker may serve hundreds of queues
+        }
         let served = abilities.serves.iter();
         let queues = served.filter(|needs| waiting.has(needs));
         self.transient.changed_queues.extend(queues.cloned());

@@ -20,7 +20,7 @@ use crate::{
     entry::{GrantLease, Work},
     ids::{Name, Priority, Protocol, RunId, SessionId, Version},
     time::Timestamp,
-    values::run::ReadyWork,
+    values::run::{ReadyWork, Run},
 };
 
 /// Work with the session that gets it, and the credit that it uses.
@@ -146,11 +146,6 @@ impl LeaderView {
         };
         // Any worker can drive a run that has no journal yet.
         let needs = needs(*version, Protocol::FIRST);
-        let work = Work::Run(run.clone());
-        let is_known = self.transient.reserved.contains_key(&work) || self.has_run(run);
-        if is_known || self.transient.waiting.has(&needs) {
-            return None;
-        }
         let ready = ReadyWork {
             workflow: workflow.clone(),
             needs,
@@ -160,8 +155,31 @@ impl LeaderView {
             exclusive: false,
             refused_by: Vec::new(),
         };
+        self.match_early(sessions, run, &ready)
+    }
+
+    /// Chooses a session for a run that a command is about to wake. `None` if other runs wait already.
+    pub(super) fn match_waking_run(
+        &mut self,
+        sessions: &mut Sessions,
+        run: &Run,
+    ) -> Option<(GrantLease, UsedCredit)> {
+        self.match_early(sessions, &run.id, &run.as_ready_work(Timestamp(0)))
+    }
+
+    fn match_early(
+        &mut self,
+        sessions: &mut Sessions,
+        run: &RunId,
+        ready: &ReadyWork,
+    ) -> Option<(GrantLease, UsedCredit)> {
+        let work = Work::Run(run.clone());
+        let is_known = self.transient.reserved.contains_key(&work) || self.has_run(run);
+        if is_known || self.transient.waiting.has(&ready.needs) {
+            return None;
+        }
         let is_idle = |session| self.is_idle(session);
-        let session = self.choose_session(&work, &ready, sessions, is_idle)?;
+        let session = self.choose_session(&work, ready, sessions, is_idle)?;
         let credit = sessions.use_credit(session, CreditKind::Drive);
         Some((self.reserve(work, session), credit))
     }

@@ -3,10 +3,11 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use crate::{
+    commands::signal::first_wait,
     effect::Effect,
-    entry::{CollectExpiredRuns, LeaderCommand, Work},
+    entry::{AnswerKind, ClientCommand, CollectExpiredRuns, LeaderCommand, Work},
     ids::{Epoch, Fence, Name, RunId, SessionId},
-    reply::{JournalRow, Reply, StepGrant},
+    reply::{JournalRow, Reply, Status, StepGrant},
     values::run::{Run, Session},
 };
 
@@ -69,6 +70,8 @@ pub enum Input {
         run: RunId,
         workflow: Name,
     },
+    /// The same for a signal or an answer that this run waits for.
+    RunWaking(Arc<Run>),
     /// There are runs to delete.
     ExpiredRuns(CollectExpiredRuns),
     /// The outcome of a command that `Output::Propose` requested.
@@ -76,6 +79,29 @@ pub enum Input {
         id: u64,
         outcome: CommandOutcome,
     },
+}
+
+impl Input {
+    /// What the leader should know while this command is being proposed. `None` if no run will need a worker after it.
+    pub fn before(
+        command: &ClientCommand,
+        read_run: impl FnOnce(&RunId) -> Option<Arc<Run>>,
+    ) -> Option<Self> {
+        let run = match command {
+            ClientCommand::Start(start) => {
+                let (run, workflow) = (start.run.clone(), start.workflow.clone());
+                return Some(Self::RunStarting { run, workflow });
+            }
+            ClientCommand::Signal(signal) => {
+                read_run(&signal.run).filter(|run| first_wait(run, &signal.name).is_some())?
+            }
+            ClientCommand::AnswerWait(answer) if answer.kind != Some(AnswerKind::Heartbeat) => {
+                read_run(&answer.run)?
+            }
+            _ => return None,
+        };
+        (run.status() == Status::Waiting).then_some(Self::RunWaking(run))
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

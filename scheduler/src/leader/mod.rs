@@ -36,7 +36,7 @@ use crate::{
         AdmitWaiters, CollectExpiredRuns, ExpireLeases, GrantLease, LeaderCommand, RunSchedule,
         Work,
     },
-    ids::{Epoch, Fence, LimitName, Name, RunId, SessionId},
+    ids::{Epoch, Fence, LimitName, Name, SessionId},
     time::Timestamp,
 };
 
@@ -198,7 +198,14 @@ impl LeaderCore {
             } => self.handle_poll(session, &held, steps, mono),
             Input::AttemptAlive(fence) => self.view.record_heartbeat(fence, mono),
             Input::Delayed(session) => self.handle_delay(session, mono),
-            Input::RunStarting { run, workflow } => self.grant_starting_run(&run, &workflow),
+            Input::RunStarting { run, workflow } => {
+                self.grant_early(|view, sessions| {
+                    view.match_starting_run(sessions, &run, &workflow)
+                });
+            }
+            Input::RunWaking(run) => {
+                self.grant_early(|view, sessions| view.match_waking_run(sessions, &run));
+            }
             Input::ExpiredRuns(runs) => self.collect(runs),
             Input::CommandDone { id, outcome } => self.handle_outcome(id, outcome, mono),
         }
@@ -324,16 +331,16 @@ impl LeaderCore {
         }
     }
 
-    /// Proposes a lease right behind the start of its run, which saves the run one commit. If the
-    /// start does not begin the run, the grant has no effect.
-    fn grant_starting_run(&mut self, run: &RunId, workflow: &Name) {
-        if self.epoch.is_none() || self.proposals.len() >= PROPOSALS_MAX {
-            return;
-        }
-        let grant = self
-            .view
-            .match_starting_run(&mut self.sessions, run, workflow);
-        if let Some((grant, credit)) = grant {
+    /// Proposes a lease right behind the command that starts or wakes its run, which saves the run one commit. If
+    /// the run is not ready after that command, the grant has no effect.
+    fn grant_early(
+        &mut self,
+        choose: impl FnOnce(&mut LeaderView, &mut Sessions) -> Option<(GrantLease, UsedCredit)>,
+    ) {
+        if self.epoch.is_some()
+            && self.proposals.len() < PROPOSALS_MAX
+            && let Some((grant, credit)) = choose(&mut self.view, &mut self.sessions)
+        {
             self.grant_lease(grant, credit);
         }
     }

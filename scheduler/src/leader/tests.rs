@@ -10,7 +10,7 @@ use std::sync::Arc;
 use super::*;
 use crate::{
     effect::{Effect, Needs},
-    ids::{OperationNo, Priority, ProcessId, Protocol, Version},
+    ids::{OperationNo, Priority, ProcessId, Protocol, RunId, Version},
     memory_indexes::MemoryIndexes,
     time::Millis,
     values::run::{LiveLease, Session},

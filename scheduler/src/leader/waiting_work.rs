@@ -55,6 +55,10 @@ impl WaitingWork {
         }
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub(super) fn has(&self, needs: &Needs) -> bool {
         self.0.contains_key(needs)
     }

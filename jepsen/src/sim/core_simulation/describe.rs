@@ -156,6 +156,13 @@ fn describe_node_event(event: &NodeEvent) -> String {
         NodeEvent::Starting { node, run, .. } => {
             format!("node {}: the start of {run} was proposed", node + 1)
         }
+        NodeEvent::Waking { node, run } => {
+            format!(
+                "node {}: a command was proposed that wakes {}",
+                node + 1,
+                run.id
+            )
+        }
         NodeEvent::FallBehind { node } => format!("node {}: applies no more entries", node + 1),
         NodeEvent::CatchUp { node } => format!("node {}: applies what it has missed", node + 1),
     }

@@ -238,7 +238,7 @@ impl Generator {
             }
             commands.push(command);
         }
-        if self.announce_starts(&commands)? {
+        if self.announce(&commands)? {
             self.add_proposals(&mut proposed, &mut commands)?;
         }
         let replies = self.apply_random_entry(commands)?;
@@ -290,21 +290,18 @@ impl Generator {
         Ok(())
     }
 
-    /// Reports some of the starts in an entry to the leader before the entry is applied. Returns
+    /// Reports some of the commands that start or wake runs to the leader before their entry is applied. Returns
     /// whether the leader may add proposals for them to the entry.
-    fn announce_starts(&mut self, commands: &[Command]) -> Result<bool, Violation> {
+    fn announce(&mut self, commands: &[Command]) -> Result<bool, Violation> {
         let mut events = Vec::new();
-        for command in commands {
-            if let (Some(ClientCommand::Start(start)), Some(nodes)) =
-                (command.of_client(), &self.nodes)
-                && self.dice.chance(60)
-            {
-                events.push(nodes.starting(start.run.clone(), start.workflow.clone()));
-            }
+        for command in commands.iter().filter_map(Command::of_client) {
+            let nodes = self.nodes.as_ref();
+            let event = nodes.and_then(|nodes| nodes.proposing(command, self.group().rows()));
+            events.extend(event.filter(|_| self.dice.chance(60)));
         }
-        let has_starts = !events.is_empty();
+        let has_events = !events.is_empty();
         self.play_node_events(events)?;
-        Ok(has_starts && self.dice.chance(50))
+        Ok(has_events && self.dice.chance(50))
     }
 
     /// Applies what a deposed leader still proposes, if there is one.

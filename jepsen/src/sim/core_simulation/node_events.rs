@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use holdfast_scheduler::{
-    entry::LeaderCommand,
-    ids::{Epoch, Name, NodeId, ProcessId, RunId, SessionId},
-    leader::CommandOutcome,
+    entry::{ClientCommand, LeaderCommand},
+    ids::{Epoch, NodeId, ProcessId, SessionId},
+    leader::{CommandOutcome, Input},
     reply::Reply,
+    rows::{MemRows, TypedRows},
     time::{Millis, Timestamp},
 };
 
@@ -233,12 +234,17 @@ impl NodeSimulator {
         }
     }
 
-    /// Reports to the leader that the start of this run was proposed.
-    pub fn starting(&self, run: RunId, workflow: Name) -> NodeEvent {
-        NodeEvent::Starting {
-            node: self.leader,
-            run,
-            workflow,
+    /// Reports to the leader that a command was proposed, if that starts or wakes a run.
+    pub fn proposing(&self, command: &ClientCommand, rows: &MemRows) -> Option<NodeEvent> {
+        let node = self.leader;
+        match Input::before(command, |id| rows.run(id).ok()?)? {
+            Input::RunStarting { run, workflow } => Some(NodeEvent::Starting {
+                node,
+                run,
+                workflow,
+            }),
+            Input::RunWaking(run) => Some(NodeEvent::Waking { node, run }),
+            _ => None,
         }
     }
 

@@ -23,7 +23,7 @@ use holdfast_scheduler::{
     rows::{Fault, Key, MemRows, Row},
     schedules,
     time::{Millis, Timestamp},
-    values::run::Session,
+    values::run::{Run, Session},
 };
 
 use super::{
@@ -90,6 +90,11 @@ pub enum NodeEvent {
         run: RunId,
         workflow: Name,
     },
+    /// A signal or an answer was proposed for which this run waits.
+    Waking {
+        node: usize,
+        run: Arc<Run>,
+    },
     /// The node applies no entries from now on.
     FallBehind {
         node: usize,
@@ -113,6 +118,7 @@ impl NodeEvent {
             | Self::Polled { node, .. }
             | Self::Proposed { node, .. }
             | Self::Starting { node, .. }
+            | Self::Waking { node, .. }
             | Self::FallBehind { node }
             | Self::CatchUp { node } => *node,
         }
@@ -150,6 +156,7 @@ impl NodeEvent {
             },
             Self::Proposed { id, outcome, .. } => Input::CommandDone { id, outcome },
             Self::Starting { run, workflow, .. } => Input::RunStarting { run, workflow },
+            Self::Waking { run, .. } => Input::RunWaking(run),
         })
     }
 }

@@ -158,16 +158,7 @@ impl Run {
             return work;
         }
         if let (Mode::Live, None, Some(since)) = (&self.mode, &self.drive, self.ready_since) {
-            let ready = ReadyWork {
-                workflow: self.workflow.clone(),
-                needs: self.driver_needs(),
-                priority: self.order.priority,
-                since,
-                preferred_session: self.cached.map(|cached| cached.session),
-                exclusive: self.is_exclusive(),
-                refused_by: self.refused_by.clone(),
-            };
-            work.push((Work::Run(self.id.clone()), ready));
+            work.push((Work::Run(self.id.clone()), self.as_ready_work(since)));
         }
         if self.is_live() {
             self.add_ready_steps(&mut work);
@@ -176,6 +167,19 @@ impl Run {
             work.extend(self.ready_undo());
         }
         work
+    }
+
+    /// The run itself as work that waits for a driver since this time.
+    pub fn as_ready_work(&self, since: Timestamp) -> ReadyWork {
+        ReadyWork {
+            workflow: self.workflow.clone(),
+            needs: self.driver_needs(),
+            priority: self.order.priority,
+            since,
+            preferred_session: self.cached.map(|cached| cached.session),
+            exclusive: self.is_exclusive(),
+            refused_by: self.refused_by.clone(),
+        }
     }
 
     /// The ready work for which the leader looks for workers. An interrupted driver would return further steps at once,
