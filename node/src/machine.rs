@@ -17,7 +17,7 @@ use holdfast_raft::{
 use holdfast_scheduler::{
     apply::apply,
     effect::{Effect, EndedRun},
-    entry::{BecomeLeader, Body, ClientCommand, Command, Entry, LeaderCommand},
+    entry::{BecomeLeader, Body, ClientCommand, Command, Entry, LeaderCommand, Work},
     ids::{Epoch, FeatureLevel, LogIndex, RunId, SessionId},
     levels,
     memory_indexes::MemoryIndexes,
@@ -240,6 +240,22 @@ impl Machine for Engine {
 
     fn take_index_changes(&mut self) -> IndexChanges {
         self.run_index.take_changes()
+    }
+
+    /// A driver that goes from one step to the next needs nothing from the leader, unless the step can expire.
+    fn is_urgent(effect: &Effect) -> bool {
+        !matches!(
+            effect,
+            Effect::LeaseEnded {
+                work: Work::Step(..),
+                ..
+            } | Effect::LeaseBegan {
+                work: Work::Step(..),
+                timeout: None,
+                heartbeat: None,
+                ..
+            }
+        )
     }
 
     fn dirty(effect: &Effect) -> Dirty {

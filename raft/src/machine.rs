@@ -92,6 +92,11 @@ pub trait Machine: Send + Sized + 'static {
         IndexChanges::default()
     }
 
+    /// Whether the leader has to be woken for `effect`. It takes the others when it is awake anyway.
+    fn is_urgent(_effect: &Self::Effect) -> bool {
+        true
+    }
+
     /// What the leader has to read again if it loses `effect`.
     fn dirty(effect: &Self::Effect) -> Self::Dirty;
 }

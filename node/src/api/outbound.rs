@@ -148,14 +148,15 @@ impl Outbound {
             }
         }
         let message = self.ready.pop_front()?;
+        // The rare futures are boxed, because this one is moved for each message.
         match large::missing_bytes(&message) {
             0 => Some(message),
-            _ if self.accepts_large_payloads => self.restore_payloads(message).await,
+            _ if self.accepts_large_payloads => Box::pin(self.restore_payloads(message)).await,
             bytes => {
                 let why = format!(
                     "a run has payloads of {bytes} bytes, which this worker cannot receive; build it with the SDK of this release"
                 );
-                end_lease(&self.encoder.partition, &message, &why).await;
+                Box::pin(end_lease(&self.encoder.partition, &message, &why)).await;
                 self.has_ended = true;
                 self.ready.clear();
                 Some(ToWorker::Refused(v1::Refused {

@@ -16,6 +16,8 @@ use crate::machine::Machine;
 /// The effects of a few hundred entries of a busy group: a few MiB at most.
 const EFFECTS_MAX: usize = 65_536;
 const DIRTY_MAX: usize = 65_536;
+/// This many effects wake the reader even if none is urgent.
+const UNANNOUNCED_MAX: usize = 256;
 
 /// A batch of effects, or what replaces lost ones. Each has the index of the last entry that it covers.
 pub enum EffectBatch<M: Machine> {
@@ -38,7 +40,8 @@ impl<M: Machine> Effects<M> {
         }
     }
 
-    /// Waits for the next batch. `None`: the group is closed.
+    /// Waits for the next batch. `None`: the group is closed. A batch without urgent effects that arrives meanwhile does
+    /// not end the wait, but the next call returns it at once.
     pub async fn next(&mut self) -> Option<EffectBatch<M>> {
         loop {
             let arrived = self.queue.arrived.notified();
@@ -116,7 +119,11 @@ impl<M: Machine> EffectQueue<M> {
         let has_overflowed = is_full || waiting.is_everything_dirty || !waiting.dirty.is_empty();
         if !has_overflowed && waiting.effects + effects.len() <= self.effects_max {
             waiting.effects += effects.len();
+            let can_wait = waiting.effects < UNANNOUNCED_MAX && !effects.iter().any(M::is_urgent);
             waiting.batches.push_back((index, effects));
+            if can_wait {
+                return;
+            }
         } else {
             self.overflow(&mut waiting, &effects);
         }
@@ -180,7 +187,7 @@ impl<M: Machine> EffectQueue<M> {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use std::collections::BTreeMap;
+    use std::{collections::BTreeMap, task::Poll};
 
     use super::*;
     use crate::dice::Dice;
@@ -215,6 +222,10 @@ mod tests {
         }
 
         fn rebuild(&mut self, _: &RowSnapshot<'_>) {}
+
+        fn is_urgent(effect: &u64) -> bool {
+            *effect > 0
+        }
 
         fn dirty(effect: &u64) -> u64 {
             *effect
@@ -254,6 +265,24 @@ mod tests {
                     "everything"
                 }
             }
+        }
+    }
+
+    #[tokio::test]
+    async fn effects_that_are_not_urgent_wake_the_reader_only_when_there_are_many() {
+        for last in [vec![7], vec![0; UNANNOUNCED_MAX - 1]] {
+            let queue = EffectQueue::<Ids>::new();
+            let mut reader = Effects::new(&queue);
+            let mut next = std::pin::pin!(reader.next());
+            assert!(futures::poll!(&mut next).is_pending());
+            queue.push(1, vec![0]);
+            assert!(futures::poll!(&mut next).is_pending());
+            queue.push(2, last);
+            let first = futures::poll!(&mut next);
+            assert!(matches!(
+                first,
+                Poll::Ready(Some(EffectBatch::Effects(1, _)))
+            ));
         }
     }
 
