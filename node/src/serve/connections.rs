@@ -331,6 +331,7 @@ fn builder(idle: Option<Duration>) -> Builder<TokioExecutor> {
     builder
         .http2()
         .timer(TokioTimer::new())
+        .max_frame_size(64 << 10) // each frame takes a system call
         .initial_stream_window_size(1 << 20)
         .initial_connection_window_size(4 << 20)
         .max_concurrent_streams(None::<u32>)

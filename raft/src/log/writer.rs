@@ -139,7 +139,8 @@ impl LogWriter {
     }
 
     fn batch_of(&mut self, jobs: &[Job]) -> WriteBatch {
-        let mut batch = WriteBatch::default();
+        let kib: u32 = jobs.iter().map(|job| op_kib(&job.op)).sum();
+        let mut batch = WriteBatch::with_capacity_bytes(kib as usize * 1024);
         for job in jobs {
             put(&mut batch, job.group, &job.op);
         }

@@ -1,20 +1,22 @@
-//! Makes the heap of the C library return free memory, because RocksDB allocates all of its buffers there.
+//! Decides when the heap of the C library returns free memory, because RocksDB allocates all of its buffers there.
 
-/// RocksDB collects new rows in blocks of this size.
+/// Smaller blocks stay in the heap until [`trim_heap`], so that RocksDB uses the memory of its buffers again. The system
+/// would otherwise have to clear new pages for each of them. glibc allows no larger value.
 #[cfg(target_env = "gnu")]
-const LARGE_BLOCK_BYTES: libc::c_int = 1 << 20;
+const LARGE_BLOCK_BYTES: libc::c_int = 32 << 20;
 
-/// Makes the heap return large blocks at once when they are freed. This applies to the whole process, permanently.
-///
-/// By default, glibc does this only until the first of them is freed. The next ones lie between small allocations, and
-/// stay in memory for as long as these.
+/// This much may stay free at the end of the heap of each thread, which [`trim_heap`] does not return.
+#[cfg(target_env = "gnu")]
+const FREE_END_BYTES_MAX: libc::c_int = 4 << 20;
+
+/// Makes the heap keep the blocks that a load needs again, and return larger ones at once. This applies to the whole
+/// process, permanently.
 #[cfg(target_env = "gnu")]
 #[expect(unsafe_code, reason = "glibc has no other interface")]
 pub(crate) fn return_large_blocks() {
     unsafe {
         libc::mallopt(libc::M_MMAP_THRESHOLD, LARGE_BLOCK_BYTES);
-        // By default, this is twice the size above.
-        libc::mallopt(libc::M_TRIM_THRESHOLD, 2 * LARGE_BLOCK_BYTES);
+        libc::mallopt(libc::M_TRIM_THRESHOLD, FREE_END_BYTES_MAX);
     }
 }
 
