@@ -108,6 +108,9 @@ enum Benchmark {
         /// Concurrent runs
         #[arg(long, default_value_t = 64)]
         conc: usize,
+        /// Time from the start of a run to its signal in milliseconds
+        #[arg(long, default_value_t = 0)]
+        pause_ms: u64,
     },
     /// Delay of runs that sleep
     Timers {
@@ -118,7 +121,7 @@ enum Benchmark {
         #[arg(long, default_value_t = 500)]
         sleep_ms: u64,
     },
-    /// Runs with one step that returns a large result
+    /// Runs with steps that return large results
     Payload {
         /// Concurrent runs
         #[arg(long, default_value_t = 16)]
@@ -126,6 +129,9 @@ enum Benchmark {
         /// Size of the result in bytes
         #[arg(long, default_value_t = 64 * 1024)]
         bytes: u32,
+        /// Steps per run
+        #[arg(long, default_value_t = 1)]
+        steps: u32,
     },
     /// Long runs, one at a time
     Long {
@@ -217,6 +223,9 @@ enum Benchmark {
         /// Program that measures another system: `PROGRAM steps10x256` prints `steps_per_s=… runs_per_s=… p50_ms=… p99_ms=…`
         #[arg(long)]
         peer: Option<PathBuf>,
+        /// Leave out the benchmarks that the other system does not have
+        #[arg(long, requires = "peer")]
+        only_compared: bool,
     },
     /// Run the worker of the benchmarks
     #[command(hide = true)]
@@ -240,18 +249,19 @@ impl Benchmark {
                 let name = format!("latency {steps} at {rate}/s");
                 (name, Workload::Steps(*steps), Pace::Rate(*rate))
             }
-            Self::Signals { conc } => {
+            Self::Signals { conc, pause_ms } => {
                 let name = format!("signals conc {conc}");
-                (name, Workload::Signal, callers(conc))
+                let pause = Duration::from_millis(*pause_ms);
+                (name, Workload::Signal(pause), callers(conc))
             }
             Self::Timers { conc, sleep_ms } => {
                 let name = format!("timers {sleep_ms} ms conc {conc}");
                 let sleep = Duration::from_millis(*sleep_ms);
                 (name, Workload::Timer(sleep), callers(conc))
             }
-            Self::Payload { conc, bytes } => {
+            &Self::Payload { conc, bytes, steps } => {
                 let name = format!("payload {bytes} conc {conc}");
-                (name, Workload::Payload(*bytes), callers(conc))
+                (name, Workload::Payload { steps, bytes }, callers(&conc))
             }
             Self::Long { steps, fold: None } => {
                 let name = format!("long {steps}");
@@ -309,12 +319,17 @@ impl Bench {
             let client = super::client(globals).await?;
             return Ok(workload::worker(&client).run().await?);
         }
-        if let Benchmark::Table { peer } = &self.benchmark {
+        if let Benchmark::Table {
+            peer,
+            only_compared,
+        } = &self.benchmark
+        {
             let table = table::Table {
                 nodes: self.local.unwrap_or(3),
                 secs: self.secs,
                 repeats: self.repeats,
                 peer: peer.clone(),
+                only_compared: *only_compared,
             };
             return table.print().await;
         }

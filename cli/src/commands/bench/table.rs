@@ -15,7 +15,7 @@ use crate::output::{self, Failure};
 const BENCHMARK_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// Rows of the table: our arguments, what is counted, and the name of the same workload for the other system.
-const LOADS: [(&str, Count, Option<&str>); 17] = [
+const LOADS: [(&str, Count, Option<&str>); 18] = [
     ("raft --conc 1", Count::Runs("commands"), None),
     ("raft --conc 64", Count::Runs("commands"), None),
     ("raft --conc 256", Count::Runs("commands"), None),
@@ -33,8 +33,17 @@ const LOADS: [(&str, Count, Option<&str>); 17] = [
     ("submit --conc 256", Count::Runs("runs"), Some("steps1x256")),
     ("latency --rate 200", Count::Runs("runs"), None),
     ("signals --conc 64", Count::Runs("signals"), None),
+    (
+        "signals --conc 1 --pause-ms 20",
+        Count::Latency,
+        Some("signalx1"),
+    ),
     ("timers --conc 1024", Count::Runs("timers"), None),
-    ("payload --conc 16", Count::Runs("runs"), None),
+    (
+        "payload --steps 10 --conc 16",
+        Count::Steps,
+        Some("payload64k"),
+    ),
     ("long --steps 5000", Count::Steps, Some("seq5000")),
     ("fanout --conc 4 --steps 100", Count::Steps, None),
     (
@@ -65,6 +74,8 @@ enum Count {
     Steps,
     /// Runs, or what takes their place, with its name.
     Runs(&'static str),
+    /// The median of the latencies in milliseconds, for a load that pauses.
+    Latency,
 }
 
 pub struct Table {
@@ -76,11 +87,14 @@ pub struct Table {
     pub repeats: u32,
     /// A program that measures the other system: `PROGRAM WORKLOAD` prints `steps_per_s=… runs_per_s=… p50_ms=…`.
     pub peer: Option<PathBuf>,
+    /// Whether benchmarks are left out that the other system does not have.
+    pub only_compared: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 struct Figures {
-    per_second: f64,
+    /// What the `Count` of the row says.
+    counted: f64,
     p50_ms: f64,
     p99_ms: f64,
 }
@@ -88,10 +102,15 @@ struct Figures {
 impl Table {
     /// Prints each row as soon as it is measured.
     pub async fn print(&self) -> Result<(), Failure> {
-        output::print("| command | | per second | p50 | p99 | peer per second | ratio |");
+        output::print("| command | | per second, or ms | p50 | p99 | peer | ratio |");
         output::print("|---|---|---|---|---|---|---|");
         for (args, count, peer_workload) in LOADS {
-            output::print(self.row(args, count, peer_workload).await?);
+            if peer_workload.is_some() || !self.only_compared {
+                output::print(self.row(args, count, peer_workload).await?);
+            }
+        }
+        if self.only_compared {
+            return Ok(());
         }
         for args in OTHERS {
             for line in self.run_own(args, false).await?.lines() {
@@ -159,7 +178,7 @@ fn parse_own(printed: &str, count: Count) -> Result<Figures, Failure> {
         result[name].as_f64().ok_or_else(missing)
     };
     Ok(Figures {
-        per_second: number(count.name())?,
+        counted: number(count.name())?,
         p50_ms: number("p50_ms")?,
         p99_ms: number("p99_ms")?,
     })
@@ -178,7 +197,7 @@ fn parse_peer(printed: &str, count: Count) -> Result<Figures, Failure> {
             .ok_or_else(|| Failure::error(format!("the peer printed no {name}: {last}")))
     };
     Ok(Figures {
-        per_second: number(count.name())?,
+        counted: number(count.name())?,
         p50_ms: number("p50_ms")?,
         p99_ms: number("p99_ms")?,
     })
@@ -189,6 +208,7 @@ impl Count {
         match self {
             Self::Steps => "steps_per_s",
             Self::Runs(_) => "runs_per_s",
+            Self::Latency => "p50_ms",
         }
     }
 
@@ -196,6 +216,15 @@ impl Count {
         match self {
             Self::Steps => "steps",
             Self::Runs(unit) => unit,
+            Self::Latency => "ms",
+        }
+    }
+
+    /// How many times better our figure is than that of the other system.
+    fn ratio(self, own: f64, peer: f64) -> f64 {
+        match self {
+            Self::Steps | Self::Runs(_) => own / peer,
+            Self::Latency => peer / own,
         }
     }
 }
@@ -204,19 +233,19 @@ fn row_text(args: &str, count: Count, own: &[Figures], peers: &[Figures]) -> Str
     let range = |figures: &[Figures], get: fn(&Figures) -> f64| {
         Range::of(figures.iter().map(get).collect())
     };
-    let per_second = range(own, |figures| figures.per_second);
-    let peer = range(peers, |figures| figures.per_second);
+    let counted = range(own, |figures| figures.counted);
+    let peer = range(peers, |figures| figures.counted);
     let (peer_text, ratio) = match peers {
         [] => (String::new(), String::new()),
         _ => (
             peer.text(),
-            format!("{:.1}", per_second.median / peer.median),
+            format!("{:.1}", count.ratio(counted.median, peer.median)),
         ),
     };
     format!(
         "| `bench {args}` | {} | {} | {:.2} ms | {:.1} ms | {peer_text} | {ratio} |",
         count.unit(),
-        per_second.text(),
+        counted.text(),
         range(own, |figures| figures.p50_ms).median,
         range(own, |figures| figures.p99_ms).median,
     )
@@ -243,5 +272,13 @@ mod tests {
             "| `bench steps` | steps | 2000 (1000–3000) | 2000.50 ms | 9.0 ms |  |  |"
         );
         assert!(parse_peer("steps_per_s=5", Count::Steps).is_err());
+    }
+
+    #[test]
+    fn a_latency_is_better_if_it_is_lower() {
+        let own = [parse_own(r#"{"p50_ms": 2, "p99_ms": 9}"#, Count::Latency).unwrap()];
+        let peers = [parse_peer("steps_per_s=24 p50_ms=8 p99_ms=60", Count::Latency).unwrap()];
+        let row = row_text("signals", Count::Latency, &own, &peers);
+        assert!(row.ends_with("| 8.00 (8.00–8.00) | 4.0 |"), "{row}");
     }
 }

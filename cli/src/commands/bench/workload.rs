@@ -3,6 +3,7 @@
 use std::{
     fmt::Write as _,
     path::Path,
+    sync::OnceLock,
     time::{Duration, Instant, UNIX_EPOCH},
 };
 
@@ -28,7 +29,7 @@ const CHILDREN: Workflow<u32, u32> = Workflow::new("bench-children");
 const CHILD: Workflow<u32, u32> = Workflow::new("bench-child");
 const WAIT: Workflow<(), u32> = Workflow::new("bench-waits");
 const SLEEP: Workflow<u64, u64> = Workflow::new("bench-sleeps");
-const PAYLOAD: Workflow<u32, u32> = Workflow::new("bench-carries");
+const PAYLOAD: Workflow<(u32, u32), u32> = Workflow::new("bench-carries");
 const KEEP: Workflow<String, ()> = Workflow::new("bench-keeps");
 /// The name of the workflow of runs that wake up at a certain time.
 pub const WAKERS: &str = "bench-wakes";
@@ -54,12 +55,13 @@ pub enum Workload {
     Map { items: u32, in_flight: u32 },
     /// A run that starts this many child runs without steps, and gets their results.
     Children(u32),
-    /// A run that waits for a signal. The latency is the time from the signal to the end.
-    Signal,
+    /// A run that waits for a signal, which is sent this long after its start. The latency is the time from the signal
+    /// to the result.
+    Signal(Duration),
     /// A run that sleeps. The latency is how late it ends.
     Timer(Duration),
-    /// A run of one step with a result of this many bytes.
-    Payload(u32),
+    /// A run of steps whose results have this many bytes, and do not compress.
+    Payload { steps: u32, bytes: u32 },
 }
 
 impl Workload {
@@ -69,9 +71,9 @@ impl Workload {
             Self::Steps(steps)
             | Self::Folds(steps, _)
             | Self::FanOut(steps)
-            | Self::Map { items: steps, .. } => u64::from(steps),
-            Self::Payload(_) => 1,
-            Self::Children(_) | Self::Signal | Self::Timer(_) => 0,
+            | Self::Map { items: steps, .. }
+            | Self::Payload { steps, .. } => u64::from(steps),
+            Self::Children(_) | Self::Signal(_) | Self::Timer(_) => 0,
         }
     }
 
@@ -89,12 +91,20 @@ impl Workload {
                 client.start(MAP, id, input).result().await?;
             }
             Self::Children(count) => drop(client.start(CHILDREN, id, count).result().await?),
-            Self::Payload(bytes) => drop(client.start(PAYLOAD, id, bytes).result().await?),
-            Self::Signal => {
+            Self::Payload { steps, bytes } => {
+                client.start(PAYLOAD, id, (steps, bytes)).result().await?;
+            }
+            Self::Signal(pause) => {
                 let run = client.start(WAIT, id, ()).await?;
-                let sent = Instant::now();
-                run.signal(CONTINUE, 1).await?;
-                run.result().await?;
+                let signal = async {
+                    if !pause.is_zero() {
+                        tokio::time::sleep(pause).await;
+                    }
+                    let sent = Instant::now();
+                    run.signal(CONTINUE, 1).await?;
+                    Ok::<_, Failure>(sent)
+                };
+                let (sent, _) = tokio::try_join!(signal, async { Ok(run.result().await?) })?;
                 return Ok(Some(sent));
             }
             Self::Timer(duration) => {
@@ -237,9 +247,11 @@ pub fn worker(client: &Client) -> Worker {
             .await?;
         Ok(())
     }
-    async fn payload(cx: Cx, bytes: u32) -> Result<u32, Fail> {
-        let payload = cx.step(MAKE_PAYLOAD, bytes).await?;
-        Ok(u32::try_from(payload.len()).unwrap_or(u32::MAX))
+    async fn payload(cx: Cx, (steps, bytes): (u32, u32)) -> Result<u32, Fail> {
+        for _ in 0..steps {
+            cx.step(MAKE_PAYLOAD, bytes).await?;
+        }
+        Ok(steps)
     }
     Worker::new(client, "bench")
         .slots(SLOTS)
@@ -256,7 +268,11 @@ pub fn worker(client: &Client) -> Worker {
         .workflow(KEEP, async |_, _: String| Ok(()))
         .step(NO_OP, async |_, number: u32| Ok(number))
         .step(MAKE_PAYLOAD, async |_, bytes: u32| {
-            Ok("x".repeat(bytes as usize))
+            // A worker serves one benchmark, whose results have one size.
+            static RESULT: OnceLock<String> = OnceLock::new();
+            Ok(RESULT
+                .get_or_init(|| incompressible(0, bytes as usize))
+                .clone())
         })
 }
 
