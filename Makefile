@@ -7,7 +7,7 @@ export PATH := $(HOME)/.cargo/bin:$(PATH)
 # These are separate steps, because a failure inside of "eval $(…)" would not stop the target.
 ready = scripts/setup; exports=$$(scripts/rocksdb); eval "$$exports"
 # The program is not optimized, so it compiles in half the time. `scripts/dist` builds the one for measurements.
-program = cargo build --bin holdfast
+program = scripts/build
 bin = "$${CARGO_TARGET_DIR:-target}/debug/holdfast"
 # Cargo chooses the features of dependencies for all targets of a command together. With a small test among them, they are those of
 # `make test`, so the harness is built from what the tests have compiled.
