@@ -121,7 +121,7 @@ pub struct WaitFailed {
     pub message: String,
 }
 
-/// The run was cancelled. The text is the reason.
+/// The run was cancelled, or has timed out. The text is the reason.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("cancelled: {0}")]
 pub struct Cancelled(pub String);

@@ -34,8 +34,11 @@ pub(crate) const WITHDRAWS_DROPPED: u32 = 4;
 /// From this version on, names that come from data can be any printable text.
 pub(crate) const ACCEPTS_WIDE_NAMES: u32 = 4;
 
+/// From this version on, workers confirm that an attempt has stopped if a node asks for it.
+const CONFIRMS_STOPS: u32 = 5;
+
 /// The versions that this SDK supports. The node chooses one of them for each work stream.
-pub(crate) const SUPPORTED: RangeInclusive<u32> = FIRST..=WITHDRAWS_DROPPED;
+pub(crate) const SUPPORTED: RangeInclusive<u32> = FIRST..=CONFIRMS_STOPS;
 
 /// The version that each partition uses.
 #[derive(Debug, Default)]

@@ -82,6 +82,10 @@ keys! {
     81 => Deleted(digest),
     90 => FailedAttempt(run, generation, number),
     91 => EarlierGeneration(run),
+    100 => RecentSignal(run, generation, identity),
+    101 => SignalNumbers(run),
+    102 => NumberedSignal(run, number),
+    110 => StoppingAttempt(fence),
 }
 
 pub fn encode(key: &Key) -> Bytes {

@@ -172,6 +172,8 @@ proptest! {
             Key::Journal(..) => JournalRow, Key::Signal(..) => SignalRow, Key::Session(_) => SessionRow,
             Key::Limit(_) => LimitRow, Key::Workflow(_) => WorkflowRow, Key::Version(..) => VersionRow,
             Key::Token(_) => QuestionRow, Key::Call(..) => CallRow,
+            Key::SignalNumbers(_) => SignalNumbersRow, Key::NumberedSignal(..) => NumberedSignalRow,
+            Key::StoppingAttempt(_) => StoppingAttemptRow, Key::RecentSignal(..) => ReceivedSignalRow,
             Key::ReceivedSignal(..) => ReceivedSignalRow, Key::ApiKeys => ApiKeysRow,
             Key::Audit(..) | Key::AuditOfRun(..) => AuditRow, Key::Schedule(_) => ScheduleRow,
             Key::ClusterCall(..) => ClusterCallRow, Key::ClusterCallCount(..) => ClusterCallCountRow,

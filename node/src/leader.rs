@@ -19,6 +19,7 @@ mod periodic;
 mod requested_journals;
 mod schedules;
 mod stalled;
+mod stopping_attempts;
 
 use std::{collections::VecDeque, pin::pin, sync::Arc, time::Duration};
 
@@ -460,7 +461,9 @@ impl LeaderTask {
                     offers.extend(single.map(Offer::Output));
                 }
                 // A stop is sent after the offers before it. Otherwise it could overtake the work that it stops.
-                Output::News { .. } | Output::Stop { .. } => offers.push(Offer::Output(output)),
+                Output::News { .. } | Output::Stop { .. } | Output::ConfirmStop { .. } => {
+                    offers.push(Offer::Output(output))
+                }
                 Output::SessionEnded(session) => {
                     self.partition.drains.forget(session);
                     self.partition.unclaimed_leases.forget(session);

@@ -280,9 +280,10 @@ impl Machine for Engine {
             Effect::SessionAttached { session, .. } | Effect::SessionEnded(session) => {
                 Dirty::Session(*session)
             }
-            Effect::Due(_) | Effect::LimitWaits { .. } | Effect::ScheduleDue { .. } => {
-                Dirty::Indexes
-            }
+            Effect::Due(_)
+            | Effect::LimitWaits { .. }
+            | Effect::ScheduleDue { .. }
+            | Effect::ConfirmStop { .. } => Dirty::Indexes,
         }
     }
 }

@@ -42,7 +42,10 @@ class RunFailed(Fail):
 
 
 class Cancelled(asyncio.CancelledError):
-    """The run was cancelled. Each later operation raises this again, and `except Exception` does not catch it."""
+    """The run was cancelled or has timed out.
+
+    Each later operation raises this again, and `except Exception` does not catch it.
+    """
 
 
 class TryAgain(Exception):

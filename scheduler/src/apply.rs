@@ -5,8 +5,8 @@ use crate::{
     audit_log,
     commands::{
         admit_waiters, advance, answer_wait, attach, become_leader, change_keys, change_run,
-        change_schedule, collect_expired_runs, complete_step, deploy, expire_leases, fire_due,
-        grant_lease,
+        change_schedule, collect_expired_runs, complete_step, deploy, diverged_runs, expire_leases,
+        fire_due, grant_lease,
         idempotency::{self, CallIdentity},
         jump_clock, move_run, progress, ramp_version, repair, report, restart_run, retire_version,
         retry_now, return_leases, run_schedule, save_value, set_limit, set_setting, signal, start,
@@ -64,6 +64,9 @@ pub fn apply<R: Rows>(
             }
             let mut context = ApplyContext::begin_entry(rows, indexes, log_index, &partition);
             context.expect_commands(commands.len());
+            if partition.level > stored.level {
+                diverged_runs::quarantine_refused_runs(&mut context)?; // release 0.2.0 has left them ready
+            }
             let mut replies = Vec::with_capacity(commands.len());
             for (slot, command) in (0..).zip(commands) {
                 context.slot = Slot(slot);
@@ -123,7 +126,7 @@ fn apply_client_command<R: Rows>(
         ClientCommand::RetryNow(retry) => {
             on_run_once(context, command, &retry.run, retry, retry_now::apply)
         }
-        ClientCommand::Attach(attach) => context.with_savepoint(|c| attach::apply(c, attach)),
+        ClientCommand::Attach(attach) => attach::apply(context, attach),
         ClientCommand::Advance(advance) => on_run(context, &advance.run, advance, advance::apply),
         ClientCommand::Report(report) => on_run(context, &report.run, report, report::apply),
         ClientCommand::Progress(progress) => {

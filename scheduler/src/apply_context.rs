@@ -12,14 +12,15 @@ use std::{
 };
 
 use crate::{
+    commands::signal,
     effect::Effect,
     entry::{Requester, Work},
-    ids::{FeatureLevel, Fence, LimitName, LogIndex, Name, RunId, Seq, Slot, Ticket},
+    ids::{FeatureLevel, Fence, LimitName, LogIndex, RunId, Seq, Slot, Ticket},
     index_rows, levels,
     memory_indexes::MemoryIndexes,
     pending_rows::PendingRows,
     reply::{End, Reply},
-    rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
+    rows::{Fault, Key, KeyRange, ReadRows, Row, Rows, TypedRows},
     serial_queue,
     time::Timestamp,
     values::{
@@ -296,10 +297,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
                 self.append_journal(&mut run, |row| row.items = Some(items));
             }
         }
-        if run.buffered.0 > 0 {
-            let first = Key::Signal(run.id.clone(), Name::from_stored(""), (0, 0));
-            self.delete_range(&KeyRange::starting_at(first, PrefixDepth::One))?;
-        }
+        signal::delete_unread(self, &mut run)?;
         self.delete(Key::Run(run.id.clone()));
         serial_queue::begin_next(self, &run)?;
         let kept_for_parent = self.level >= levels::THIRD && run.is_undone_with_parent(&end);

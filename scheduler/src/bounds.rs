@@ -1,5 +1,7 @@
 //! Every fixed maximum of the core, with its reason.
 
+use crate::time::Millis;
+
 /// Run ids become part of keys, URLs and idempotency keys. Common payment APIs accept 255 bytes.
 pub const RUN_ID_BYTES_MAX: usize = 200;
 /// This applies to the names of workflows, steps, signals, views, queues and limits.
@@ -21,6 +23,8 @@ pub const SAVED_BYTES_MAX: usize = 16 * 1024;
 pub const COMMANDS_PER_ENTRY_MAX: usize = 512;
 /// Further steps stay scheduled until the leader grants them.
 pub const GRANTS_PER_COMMAND_MAX: usize = 128;
+/// A worker stops an attempt at its timeout. The leader ends the lease this much later.
+pub const LEASE_AFTER_TIMEOUT: Millis = Millis(5_000);
 /// A driver splits a longer list of operations into several Advances.
 pub const OPERATIONS_PER_ADVANCE_MAX: usize = 128;
 /// The open steps, timers and waits of one run. They are stored in its row.
@@ -49,6 +53,9 @@ pub const SIGNALS_PER_RUN_MAX: usize = 1_000;
 pub const SIGNAL_BYTES_PER_RUN_MAX: usize = 4 * 1024 * 1024;
 /// The size of those payloads of these signals that are stored in parts.
 pub const LARGE_SIGNAL_BYTES_PER_RUN_MAX: u64 = 64 * 1024 * 1024;
+/// The signals whose ids a generation of a run remembers as long as it exists. A new generation deletes them in one
+/// command. The ids of further signals expire.
+pub const LASTING_SIGNALS_MAX: u32 = 10_000;
 /// The highest priority of a run. The lowest one is its negative. Each priority in use adds to the work
 /// when the queue of a limit changes.
 pub const PRIORITY_MAX: i32 = 100;

@@ -85,7 +85,9 @@ pub enum Effect {
         fence: Fence,
         why: &'static str,
     },
-    /// A run was cancelled while it had no driver, so its function has not seen this. The run is as it was then.
+    /// The worker has to say when the attempt with this fence has stopped. The request to stop it comes first.
+    ConfirmStop { session: SessionId, fence: Fence },
+    /// A run was cancelled or has timed out while it had no driver, so its function has not seen this. The run is as it was then.
     MissedCancel(Arc<Run>),
     /// Something in a run falls due at this time.
     Due(Timestamp),

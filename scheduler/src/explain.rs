@@ -11,7 +11,7 @@ use std::{
 };
 
 use crate::{
-    commands::lost_lease::LOST_WORKERS,
+    commands::{lost_lease::LOST_WORKERS, stopping_attempts},
     effect::Needs,
     ids::{LimitName, Name, OperationNo, Protocol, RunId, SerialKey, SessionId, Ticket, Version},
     memory_indexes::MemoryIndexes,
@@ -240,6 +240,10 @@ fn explain_missing_driver<R: ReadRows + ?Sized>(
             "waiting for {waited} for a worker of a newer release: the journal needs worker protocol {}, which no worker of {name}@v{version} supports",
             run.protocol
         )
+    } else if !run.refused_by.is_empty() {
+        format!(
+            "waiting for {waited} for another worker of {name}@v{version}: the code of the last one does not fit the journal"
+        )
     } else if run.is_exclusive() {
         format!("waiting for {waited} for an idle worker: workers were lost while running it")
     } else {
@@ -403,7 +407,7 @@ fn explain_step<R: ReadRows + ?Sized>(
                     || format!("{waiting} waiting"),
                     |position| format!("place {position} of {waiting}"),
                 );
-                let reason = explain_limit(&limit, position, now);
+                let reason = explain_limit(&limit, position, now) + &stopping_at(rows, closed)?;
                 format!("step {name} is waiting for limit {closed} for {waited}: {queue}, {reason}")
             }
             None => {
@@ -464,6 +468,18 @@ fn explain_limit(limit: &Limit, position: Option<usize>, now: Timestamp) -> Stri
     }
     let concurrency = limit.spec.and_then(|spec| spec.concurrency);
     format!("{} of {} in use", limit.held, concurrency.unwrap_or(0))
+}
+
+/// Names an attempt that has a place at this limit although no run shows it. Empty if there is none.
+fn stopping_at<R: ReadRows + ?Sized>(rows: &R, limit: &LimitName) -> Result<String, Fault> {
+    let mut attempts = stopping_attempts::all(rows)?.into_iter();
+    let Some((_, attempt)) = attempts.find(|(_, attempt)| attempt.limits.contains(limit)) else {
+        return Ok(String::new());
+    };
+    let worker = describe_worker(rows, attempt.session)?;
+    Ok(format!(
+        "; a step on {worker} was told to stop and still has its place"
+    ))
 }
 
 fn evidence(run: &Run, now: Timestamp) -> Vec<String> {

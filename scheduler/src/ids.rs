@@ -63,6 +63,8 @@ impl Protocol {
     pub const FIRST: Self = Self(1);
     /// Since this protocol, workers withdraw what a workflow function drops after a race.
     pub const WITHDRAWS_DROPPED: Self = Self(4);
+    /// Since this protocol, workers confirm that an attempt has stopped.
+    pub const CONFIRMS_STOPS: Self = Self(5);
 }
 
 impl Version {

@@ -9,6 +9,7 @@ use std::{
 
 use crate::{
     bounds,
+    commands::stopping_attempts,
     entry::CallKind,
     ids::{Generation, LimitName, Name, OperationNo, RequestId, RunId, SerialKey, Ticket, Version},
     index_rows,
@@ -466,6 +467,16 @@ fn check_limits<R: ReadRows + ?Sized>(
             let (_, waiting, oldest) = counted.entry(limit.clone()).or_default();
             *waiting += 1;
             *oldest = [*oldest, since].into_iter().flatten().min();
+        }
+    }
+    for (fence, attempt) in stopping_attempts::all(rows)? {
+        if rows.session(attempt.session)?.is_none() {
+            violations.push(format!(
+                "attempt {fence} keeps places, but its session has ended"
+            ));
+        }
+        for limit in attempt.limits {
+            counted.entry(limit).or_default().0 += 1;
         }
     }
     for view in views::limits(rows)? {

@@ -73,7 +73,7 @@ pub const FIRST: FeatureLevel = FeatureLevel(1);
 /// - calls that change the cluster are remembered for a day, and so are all starts with a key that have begun a
 ///   run (`change_cluster_once`). For changes that no command makes, nodes request it (`RememberCall`).
 pub const SECOND: FeatureLevel = FeatureLevel(4);
-/// The level of release 0.2.0, which is in development. From this level on:
+/// The level of release 0.2.0. From this level on:
 /// - the group clock jumps by a command of its own (`JumpClock`), and its jumps make nothing older;
 /// - a child run that has completed undoes its steps if its parent does not complete;
 /// - a restarted run takes over the result of a child that a person has repaired;
@@ -99,5 +99,13 @@ pub const SECOND: FeatureLevel = FeatureLevel(4);
 /// - runs remember since when a step fails and which step has let them fail, and those that are retrying have an index;
 /// - runs keep the failed attempts of their steps, and the generation before a restart.
 pub const THIRD: FeatureLevel = FeatureLevel(5);
+/// The level of release 0.3.0, which is in development. From this level on:
+/// - a run is quarantined as soon as only workers are left whose code does not fit its journal, and a run that moves to
+///   another version forgets these workers;
+/// - a run that ends has warnings about the signals that it has not read;
+/// - an attempt that has to stop keeps its places at limits until it has stopped (`StoppingAttempt`);
+/// - a run with many signals forgets the older ones, and retention deletes them in several commands;
+/// - the function of a run that times out learns it as it learns of a cancellation.
+pub const FOURTH: FeatureLevel = FeatureLevel(6);
 /// The newest level that this release supports.
-pub const NEWEST: FeatureLevel = THIRD;
+pub const NEWEST: FeatureLevel = FOURTH;

@@ -6,10 +6,13 @@
 use bytes::Bytes;
 
 use crate::{
-    commands::idempotency::{self, CallIdentity},
+    commands::{
+        idempotency::{self, CallIdentity},
+        received_signals,
+    },
     entry::{CallKind, ClientCommand, CompleteStep, Signal, StatedOutcome},
     ids::{Digest, Generation, Name, PayloadId, RunId, Seq},
-    large_payload, levels,
+    large_payload,
     reply::Outcome,
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, TypedRows},
     values::run::Question,
@@ -31,10 +34,10 @@ pub fn of_signal<R: ReadRows + ?Sized>(rows: &R, signal: &Signal) -> Result<Opti
 
 /// As `of_signal`, but both payloads have the form in which rows store them.
 fn find_first<R: ReadRows + ?Sized>(rows: &R, signal: &Signal) -> Result<Option<Bytes>, Fault> {
-    let (key, row) = idempotency::signal_record(levels::SECOND, signal);
-    let first = match (rows.get(&key)?, row) {
-        (Some(Row::SignalDigest(first)), Row::SignalDigest(digest)) if first != digest => first,
-        _ => return Ok(None),
+    let first = received_signals::first_digest(rows, signal)?;
+    let Some(first) = first.filter(|first| *first != idempotency::digest(&[&signal.payload]))
+    else {
+        return Ok(None);
     };
     if let Some(payload) = find_buffered(rows, (&signal.run, &signal.name), first)? {
         return Ok(Some(payload));

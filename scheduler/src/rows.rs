@@ -10,7 +10,7 @@ use bytes::Bytes;
 use crate::{
     entry::CallKind,
     ids::{
-        Digest, Generation, LimitName, Name, OperationNo, PayloadId, RequestId, RunId, Seq,
+        Digest, Fence, Generation, LimitName, Name, OperationNo, PayloadId, RequestId, RunId, Seq,
         SessionId, Ticket, Token, Version,
     },
     reply::{JournalRow, Status},
@@ -24,9 +24,11 @@ use crate::{
         limit::Limit,
         run::{
             BufferedSignal, Call, CallNumbers, EarlierGeneration, FinishedRun, NumberedCall,
-            PartitionRow, Question, Run, Session, VersionRow, Workflow,
+            NumberedSignal, PartitionRow, Question, Run, Session, SignalNumbers, VersionRow,
+            Workflow,
         },
         schedule::Schedule,
+        stopping_attempt::StoppingAttempt,
     },
 };
 
@@ -104,6 +106,14 @@ pub enum Key {
     FailedAttempt(RunId, Generation, u32),
     /// The generation before the last restart of a run.
     EarlierGeneration(RunId),
+    /// Takes the place of `ReceivedSignal` once a run has very many of those. It expires.
+    RecentSignal(RunId, Generation, RequestId),
+    /// Which numbers the recent signals of a run have.
+    SignalNumbers(RunId),
+    /// Leads from a number to its recent signal.
+    NumberedSignal(RunId, u64),
+    /// An attempt that has lost the lease with this fence, and keeps its places at limits until it has stopped.
+    StoppingAttempt(Fence),
 }
 
 /// For errors, which get into logs: without the value of an attribute.
@@ -206,7 +216,7 @@ pub enum Row {
     /// Under `Key::Token`.
     Question(Arc<Question>),
     Call(Call),
-    /// Under `Key::ReceivedSignal`: the digest of the payload.
+    /// Under `Key::ReceivedSignal` and `Key::RecentSignal`: the digest of the payload.
     SignalDigest(Digest),
     ApiKeys(Arc<ApiKeys>),
     /// Under `Key::Audit` and `Key::AuditOfRun`.
@@ -221,6 +231,9 @@ pub enum Row {
     Deleted(Status),
     FailedAttempt(Arc<FailedAttempt>),
     EarlierGeneration(EarlierGeneration),
+    SignalNumbers(SignalNumbers),
+    NumberedSignal(NumberedSignal),
+    StoppingAttempt(StoppingAttempt),
 }
 
 /// This replica cannot continue: it cannot decode a row, or does not know a command or a level.
@@ -317,6 +330,10 @@ impl KeyRange {
             (Key::NumberedCall(a, x), Key::NumberedCall(b, y)) => (a == b, x == y),
             (Key::ByWorkflowEnd(a, x, ..), Key::ByWorkflowEnd(b, y, ..)) => (a == b, x == y),
             (Key::FailedAttempt(a, x, _), Key::FailedAttempt(b, y, _)) => (a == b, x == y),
+            (Key::RecentSignal(a, x, _), Key::RecentSignal(b, y, _)) => (a == b, x == y),
+            (Key::SignalNumbers(a), Key::SignalNumbers(b)) => (a == b, true),
+            (Key::NumberedSignal(a, x), Key::NumberedSignal(b, y)) => (a == b, x == y),
+            (Key::StoppingAttempt(a), Key::StoppingAttempt(b)) => (a == b, true),
             _ => return false, // of another kind
         };
         match self.depth {
@@ -426,6 +443,14 @@ typed! {
     call_numbers(run: &RunId) -> CallNumbers(CallNumbers) = Key::CallNumbers(run.clone());
     numbered_call(run: &RunId, number: u32) -> NumberedCall(NumberedCall)
         = Key::NumberedCall(run.clone(), number);
+    received_signal(run: &RunId, identity: &RequestId) -> SignalDigest(Digest)
+        = Key::ReceivedSignal(run.clone(), identity.clone());
+    recent_signal(run: &RunId, generation: Generation, identity: &RequestId) -> SignalDigest(Digest)
+        = Key::RecentSignal(run.clone(), generation, identity.clone());
+    signal_numbers(run: &RunId) -> SignalNumbers(SignalNumbers) = Key::SignalNumbers(run.clone());
+    numbered_signal(run: &RunId, number: u64) -> NumberedSignal(NumberedSignal)
+        = Key::NumberedSignal(run.clone(), number);
+    stopping_attempt(fence: Fence) -> StoppingAttempt(StoppingAttempt) = Key::StoppingAttempt(fence);
     undoable_child(parent: &RunId, generation: Generation, operation: OperationNo) -> UndoableChild(Arc<Run>)
         = Key::UndoableChild(parent.clone(), generation, Reverse(operation));
     setting(name: &Name) -> Bytes(Bytes) = Key::Setting(name.clone());

@@ -49,12 +49,9 @@ fn text(state: &State, id: &RunId, run: &AnyRun) -> String {
         lines.push(format!("{} {named}{outcome}", operation.number));
     }
     for row in &rows {
-        let cancelled = row
-            .cancel
-            .iter()
-            .map(|reason| format!("cancelled: {reason}"));
-        lines.extend(cancelled);
-        lines.extend(row.note.as_deref().map(describe_note));
+        // The row of a timeout cancels the function, too, and its note says why.
+        let cancelled = || Some(format!("cancelled: {}", row.cancel.as_ref()?));
+        lines.extend(row.note.as_deref().map(describe_note).or_else(cancelled));
     }
     lines.join("\n") + "\n"
 }

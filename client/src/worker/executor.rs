@@ -57,6 +57,8 @@ struct ActiveAttempt {
     assigned_by: AssignedBy,
     /// The body has ended, but the node has not answered the report.
     has_ended: bool,
+    /// The node has asked to confirm its end.
+    is_end_awaited: bool,
     /// When the node ends the lease, even if heartbeats continue. None: the attempt has no timeout.
     lease_ends_at: Option<Instant>,
     stop: CancellationToken,
@@ -181,6 +183,7 @@ impl Executor {
             step: Arc::clone(&assignment.body.step),
             assigned_by: assignment.assigned_by,
             has_ended: false,
+            is_end_awaited: false,
             lease_ends_at: lease_end_of(&assignment.grant),
             stop: stop.clone(),
         };
@@ -331,7 +334,10 @@ impl Executor {
         });
         match assignment.assigned_by {
             AssignedBy::Driver => {
-                self.0.attempts.lock().remove(&lease);
+                let attempt = self.0.attempts.lock().remove(&lease);
+                if attempt.is_some_and(|attempt| attempt.is_end_awaited) {
+                    self.send_stopped(run.partition, fence);
+                }
                 self.0.free_slots.fetch_add(slots, Ordering::Relaxed);
                 let result = v1::StepResult {
                     entry,
@@ -381,6 +387,25 @@ impl Executor {
         if let Some(attempt) = self.0.attempts.lock().get(&(partition, fence)) {
             attempt.stop.cancel();
         }
+    }
+
+    /// Stops an attempt, and informs the node as soon as it has ended. For one that the node has assigned, the report
+    /// does that.
+    pub(super) fn confirm_stop(&self, partition: u32, fence: u64) {
+        let mut attempts = self.0.attempts.lock();
+        let Some(attempt) = attempts.get_mut(&(partition, fence)) else {
+            return self.send_stopped(partition, fence);
+        };
+        attempt.is_end_awaited = true;
+        attempt.stop.cancel();
+    }
+
+    fn send_stopped(&self, partition: u32, fence: u64) {
+        let stopped = v1::from_worker::Message::Return(v1::Return {
+            stopped: vec![fence],
+            ..v1::Return::default()
+        });
+        self.send_to_node(partition, ToNode::Message(stopped.into()));
     }
 
     /// Stops all attempts of a run that its driver has started.

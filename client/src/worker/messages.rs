@@ -99,6 +99,9 @@ pub(crate) enum ToDriver {
     Turned(RunKey),
     /// The node has ended the lease on a run, or on one of its steps.
     Stop(u32, v1::Stop),
+    /// The node wants to know when the attempt with this fence has stopped. The driver thread passes this on, because it
+    /// could start the attempt until it has handled the `Stop` before.
+    ConfirmStop(u32, u64),
     /// The work stream is open again. Every Advance without an answer is sent again.
     Resend(u32),
     /// The session has ended, and its runs belong to other workers.

@@ -375,6 +375,10 @@ impl PartitionStream {
                 self.executor.stop(partition, stop.fence);
                 self.drivers.send(ToDriver::Stop(partition, stop));
             }
+            ToWorker::ConfirmStop(request) => {
+                self.drivers
+                    .send(ToDriver::ConfirmStop(partition, request.fence));
+            }
             ToWorker::Moved(moved) => return ControlFlow::Break(End::Reconnect(address_of(moved))),
             ToWorker::SessionEnded(ended) => {
                 self.end_session(&ended.why);
@@ -521,6 +525,7 @@ impl PartitionStream {
             steps: Vec::new(), // each of them was reported
             unbegun: all_recorded,
             rest: all_recorded,
+            stopped: Vec::new(),
         };
         let goodbye = FromWorker::Goodbye(v1::Goodbye {});
         for message in [FromWorker::Return(returned), goodbye] {

@@ -5,8 +5,8 @@ use std::cmp::Reverse;
 use holdfast_scheduler::{
     entry::CallKind,
     ids::{
-        Generation, LimitName, Name, OperationNo, PayloadId, RequestId, RunId, Seq, SessionId,
-        Token, Version,
+        Fence, Generation, LimitName, Name, OperationNo, PayloadId, RequestId, RunId, Seq,
+        SessionId, Token, Version,
     },
     rows::{NewestFirst, RetentionClass, StatusClass},
     time::Timestamp,
@@ -97,6 +97,9 @@ parts! {
     Reverse<OperationNo> =>
         |operation, out| (!operation.0.0).write(out),
         |rest| u32::read(rest).map(|inverted| Self(OperationNo(!inverted)));
+    Fence =>
+        |fence, out| fence.number().write(out),
+        |rest| u64::read(rest).map(Self::from_wire);
     Token =>
         |token, out| token.bits().write(out),
         |rest| u128::read(rest).map(Self::new);

@@ -152,7 +152,7 @@ message! {
     Progress { 1 => run, 2 => operation, 3 => fence, 4 => progress }
     SaveValue { 1 => run, 2 => operation, 3 => fence, 4 => number, 5 => value }
     StorePart { 1 => run, 2 => payload, 3 => number, 4 => bytes, 5 => of_client }
-    ReturnLeases { 1 => runs, 2 => steps, 3 => unbegun, 4 => rest_of }
+    ReturnLeases { 1 => runs, 2 => steps, 3 => unbegun, 4 => rest_of, 5 => stopped }
 }
 
 one_of! {

@@ -16,14 +16,15 @@ use holdfast_scheduler::{
         run::{
             Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, DriverLease,
             EarlierGeneration, FailedStep, Failures, FinishedRun, FoldedJournal, KeptOperations,
-            KeySource, LastAdvance, Mode, NumberedCall, OpenKind, OpenOperation, OpenOperations,
-            PartitionRow, Question, Ramp, RestartData, ResumeState, Run, Session, UnansweredStep,
-            VersionRow, Workflow,
+            KeySource, LastAdvance, Mode, NumberedCall, NumberedSignal, OpenKind, OpenOperation,
+            OpenOperations, PartitionRow, Question, Ramp, RestartData, ResumeState, Run, Session,
+            SignalNumbers, UnansweredStep, VersionRow, Workflow,
         },
         run_order::SerialPlace,
         step::{
             AttemptState, Attempts, LostLease, PendingUndo, Phase, SavedValue, Step, StepLease,
         },
+        stopping_attempt::StoppingAttempt,
     },
 };
 
@@ -82,6 +83,8 @@ message! {
         99 => withdraws_dropped,
         100 => unanswered,
         120 => failure_rows,
+        121 => diverged_at,
+        122 => lasting_signals,
     }
     FinishedRun {
         1 => id,
@@ -320,6 +323,9 @@ message! {
     Call { 1 => at, 2 => digest, 3 => generation, 4 => version }
     CallNumbers { 1 => oldest, 2 => next }
     NumberedCall { 1 => at, 2 => request, 3 => kind }
+    SignalNumbers { 1 => oldest, 2 => next }
+    NumberedSignal { 1 => at, 2 => generation, 3 => identity }
+    StoppingAttempt { 1 => session, 2 => limits, 3 => since, 4 => lease_ends, 5 => can_be_confirmed }
 }
 
 numbered! {

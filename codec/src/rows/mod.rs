@@ -67,6 +67,9 @@ fn write_row(out: &mut Writer, row: &Row) {
         Row::NumberedCall(call) => call.write_fields(out),
         Row::FailedAttempt(attempt) => attempt.write_fields(out),
         Row::EarlierGeneration(earlier) => earlier.write_fields(out),
+        Row::SignalNumbers(numbers) => numbers.write_fields(out),
+        Row::NumberedSignal(signal) => signal.write_fields(out),
+        Row::StoppingAttempt(attempt) => attempt.write_fields(out),
     }
 }
 
@@ -121,6 +124,10 @@ pub fn decode(key: &Key, bytes: &Bytes) -> Result<Row, DecodeError> {
         Key::NumberedCall(..) => Row::NumberedCall(Message::read_fields(reader)?),
         Key::FailedAttempt(..) => Row::FailedAttempt(Message::read_fields(reader)?),
         Key::EarlierGeneration(_) => Row::EarlierGeneration(Message::read_fields(reader)?),
+        Key::RecentSignal(..) => Row::SignalDigest(read_only_field(reader)?),
+        Key::SignalNumbers(_) => Row::SignalNumbers(Message::read_fields(reader)?),
+        Key::NumberedSignal(..) => Row::NumberedSignal(Message::read_fields(reader)?),
+        Key::StoppingAttempt(_) => Row::StoppingAttempt(Message::read_fields(reader)?),
     })
 }
 

@@ -156,6 +156,11 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
             Output::Stop {
                 work, fence, why, ..
             } => Ok(vec![stop(work, *fence, why)]),
+            Output::ConfirmStop { fence, .. } => {
+                let fence = fence.number();
+                let request = ToWorker::ConfirmStop(v1::ConfirmStop { fence });
+                Ok(vec![Offer::Message(request)])
+            }
             Output::SessionEnded(session) => {
                 let ended = v1::SessionEnded {
                     session: session.0,

@@ -471,6 +471,7 @@ pub fn return_leases(returned: v1::Return, session: SessionId) -> Checked<Return
         steps: returned.steps.iter().map(step).collect::<Checked<_>>()?,
         unbegun: returned.unbegun,
         rest_of: returned.rest.then_some(session),
+        stopped: returned.stopped.into_iter().map(Fence::from_wire).collect(),
     })
 }
 

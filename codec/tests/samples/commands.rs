@@ -401,6 +401,7 @@ fn later_commands() -> Vec<Command> {
         .chain(super::outside::commands())
         .chain([super::access::starter_command()])
         .chain(super::schedules::third_level_commands())
+        .chain([super::stops_and_signals::command()])
         .collect()
 }
 

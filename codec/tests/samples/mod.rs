@@ -20,6 +20,7 @@ mod run_order;
 mod runs;
 mod saved_values;
 mod schedules;
+mod stops_and_signals;
 mod warnings;
 
 use bytes::Bytes;

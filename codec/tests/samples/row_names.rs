@@ -55,6 +55,10 @@ named!(KINDS, kind(Key),
     Key::NumberedCall(..) => "numbered-call",
     Key::FailedAttempt(..) => "failed-attempt",
     Key::EarlierGeneration(_) => "earlier-generation",
+    Key::RecentSignal(..) => "recent-signal",
+    Key::SignalNumbers(_) => "signal-numbers",
+    Key::NumberedSignal(..) => "numbered-signal",
+    Key::StoppingAttempt(_) => "stopping-attempt",
 );
 named!(MODES, mode(Mode),
     Mode::Scheduled { .. } => "mode scheduled",
@@ -224,6 +228,9 @@ pub fn row_names(key: &Key, row: &Row) -> Vec<&'static str> {
         | Row::CallNumbers(_)
         | Row::NumberedCall(_)
         | Row::EarlierGeneration(_)
+        | Row::SignalNumbers(_)
+        | Row::NumberedSignal(_)
+        | Row::StoppingAttempt(_)
         | Row::Audit(_) => {}
     }
     names

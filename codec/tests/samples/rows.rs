@@ -210,6 +210,7 @@ pub fn rows() -> Vec<(Key, Row)> {
     rows.extend(super::schedules::third_level_rows());
     rows.extend(super::failing_steps::rows());
     rows.extend(super::history::rows());
+    rows.extend(super::stops_and_signals::rows());
     rows
 }
 

@@ -216,6 +216,8 @@ pub(super) fn bare_run(mode: Mode) -> Run {
         cached: None,
         suspects: Vec::new(),
         refused_by: Vec::new(),
+        diverged_at: None,
+        lasting_signals: 0,
         failed_steps: Vec::new(),
         panics: 0,
         requests: Vec::new(),

@@ -71,6 +71,8 @@ test('stored notes are shown in the wording of the console', () => {
     'charge-payment undone by refund-payment',
   ]);
   expect(textsOf(row("the run's own time ran out"))).toEqual(['Timed out (run timeout)']);
+  const timeout = { ...row("the run's own time ran out"), cancel: 'the run timed out' };
+  expect(textsOf(timeout)).toEqual(['Timed out (run timeout)']);
   expect(textsOf(row('restarted from entry 2, with the results before it'))).toEqual([
     'Restarted from charge-payment, with the results before it',
   ]);

@@ -57,7 +57,8 @@ export function journalLines(row: JournalRow, context: JournalContext): JournalL
     ...row.outcomes.map((outcome) => outcomeLine(outcome, row, context)),
     ...row.intents.map((intent) => intentLine(intent, context)),
   ];
-  if (row.cancel !== null) lines.push(line('stopped', 'Cancellation requested', row.cancel));
+  // The row of a timeout cancels the function, too, and its note says why.
+  if (row.cancel !== null && !row.note) lines.push(line('stopped', 'Cancellation requested', row.cancel));
   else if (row.note && !answerIn(row, context)) lines.push(line('paused', noteText(row, context)));
   return lines;
 }

@@ -152,10 +152,7 @@ test('the timeline marks leader changes during the run, pauses and cancellations
   const change = (ms: number, leader: string): ClusterEvent => {
     return { type: 'leader.changed', id: `1:${ms}.1`, leader, at: at(ms) };
   };
-  const rows = [
-    row(60, [], [], { note: 'paused' }),
-    row(80, [], [], { cancel: 'by ops', note: 'cancel asked' }),
-  ];
+  const rows = [row(60, [], [], { note: 'paused' }), row(80, [], [], { cancel: 'by ops' })];
   const events = [change(-5, '1'), change(40, '2'), change(400, '3')];
   const markers = markersOf(rows, events, { ...RUN, ended: at(100) }, journalContext(rows, RUN));
   expect(markers.map((marker) => marker.text)).toEqual(['n2 is leader', 'Paused', 'Cancellation requested']);

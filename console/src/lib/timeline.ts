@@ -308,7 +308,7 @@ export function markersOf(
   });
   const notes = rows.flatMap((row): Marker[] => {
     const at = Date.parse(row.at);
-    if (row.cancel !== null) return [{ at, kind: 'cancel', text: 'Cancellation requested' }];
+    if (row.cancel !== null && !row.note) return [{ at, kind: 'cancel', text: 'Cancellation requested' }];
     // The journal begins with the last fold, and nothing before it is left.
     const isFold = row.intents.some(({ kind }) => kind === 'fold');
     if (isFold) return [{ at, kind: 'note', text: 'Journal folded' }];

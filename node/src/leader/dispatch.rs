@@ -40,9 +40,12 @@ impl Offer {
     /// rows of the journal with them.
     fn is_in_memory<R: ReadRows + ?Sized>(&self, rows: &R, partition: &Partition) -> bool {
         match self {
-            Self::Output(Output::Stop { .. } | Output::SessionEnded(_) | Output::News { .. }) => {
-                true
-            }
+            Self::Output(
+                Output::Stop { .. }
+                | Output::ConfirmStop { .. }
+                | Output::SessionEnded(_)
+                | Output::News { .. },
+            ) => true,
             Self::Output(Output::Drive { session, run, .. }) => {
                 let stream = partition.streams.of(*session);
                 let held = stream.as_ref().map(|stream| &stream.worker().leases);
@@ -67,7 +70,10 @@ impl Offer {
                 leases.first().map(|(work, _)| work.run())
             }
             Self::Output(
-                Output::Propose { .. } | Output::Echo { .. } | Output::SessionEnded(_),
+                Output::Propose { .. }
+                | Output::Echo { .. }
+                | Output::ConfirmStop { .. }
+                | Output::SessionEnded(_),
             ) => None,
             Self::Ended(_, lease) => Some(lease.run()),
         }

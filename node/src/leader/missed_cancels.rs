@@ -1,4 +1,4 @@
-//! Lets workers replay runs that were cancelled while no worker had their function in memory.
+//! Lets workers replay runs that were cancelled or timed out while no worker had their function in memory.
 //!
 //! A function that has seen the cancellation may request steps that do not happen any more, and the run gets a warning
 //! about them. The replay changes nothing else. So it is slow, and is left out if many runs are cancelled at once.

@@ -53,6 +53,7 @@ impl LeaderTask {
         self.collect_expired_runs().await;
         self.tidy_limits().await;
         self.check_open_runs().await;
+        self.check_stopping_attempts().await;
         self.replay_missed_cancel().await;
     }
 

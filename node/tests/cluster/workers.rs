@@ -497,3 +497,48 @@ async fn a_cancelled_run_undoes_its_completed_steps() {
     assert_eq!(status_of(&run), v1::RunStatus::Cancelled);
     assert_eq!(run.reason, "the customer called");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_place_of_a_terminated_run_is_free_after_a_lease_term_if_its_worker_never_reports() {
+    let cluster = Cluster::formed_with(1, short_leases).await;
+    let erp = v1::NamedLimit {
+        name: "erp".into(),
+        spec: Some(v1::LimitSpec {
+            concurrency: 1,
+            ..v1::LimitSpec::default()
+        }),
+    };
+    let hello = v1::Hello {
+        limits: vec![erp],
+        ..hello(1)
+    };
+    let mut worker = worker_with_protocol_3(&cluster, hello).await;
+    let mut limited = charge(0);
+    if let Some(v1::intent::Kind::Step(step)) = &mut limited.kind {
+        step.limits = vec!["erp".into()];
+    }
+    for run in ["order-1", "order-2"] {
+        cluster.start(run).await;
+        let drive = worker.drive().await;
+        let first = advance(&drive, 1, vec![], vec![limited.clone()]);
+        worker.advance(first).await;
+    }
+    let terminated_at = Instant::now();
+    let request = v1::ChangeRequest {
+        run_id: "order-1".into(),
+        reason: "a test".into(),
+        ..v1::ChangeRequest::default()
+    };
+    let mut runs = cluster.runs(cluster.any());
+    runs.terminate(request).await.unwrap();
+    let drive = loop {
+        worker.beat().await; // the session does not end
+        let next = tokio::time::timeout(Duration::from_millis(100), worker.drive());
+        if let Ok(drive) = next.await {
+            break drive;
+        }
+        assert!(terminated_at.elapsed() < PATIENCE);
+    };
+    assert_eq!((drive.run.as_str(), drive.grants.len()), ("order-2", 1));
+    assert!(terminated_at.elapsed() >= Duration::from_secs(2));
+}

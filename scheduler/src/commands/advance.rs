@@ -24,6 +24,7 @@ use crate::{
     bounds,
     commands::{
         attempt_outcome::finish_attempt,
+        diverged_runs,
         ending::{begin_ending, store_or_finish},
         failed_attempts,
         fold_journal::fold_journal,
@@ -35,13 +36,13 @@ use crate::{
     },
     effect::Effect,
     entry::{Advance, AttemptOutcome, Operation, OperationKind, Work, WorkflowFailure},
-    ids::{DeliveryNo, FeatureLevel, OperationNo, SessionId},
+    ids::{DeliveryNo, FeatureLevel, OperationNo},
     journal::Delivery,
     large_payload, levels,
     reply::{AdvanceOutcome, Advanced, End, JournalRow, Outcome, Rejected, Reply},
-    rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
+    rows::{Fault, Key, Row, Rows, TypedRows},
     values::{
-        run::{CachedWorkflow, DriverLease, LastAdvance, REFUSALS_MAX, Run},
+        run::{CachedWorkflow, DriverLease, LastAdvance, Run},
         step::truncated,
         warning::add_warnings,
     },
@@ -326,12 +327,7 @@ fn record_workflow_failure<R: Rows>(
             let evidence = format!(
                 "replay diverged at {key}: the journal has {expected}, the code asked for {got}"
             );
-            context.append_journal(run, |row| row.note = Some(evidence.clone()));
-            if !find_other_code(context, run)? {
-                let refused_by = std::mem::take(&mut run.refused_by);
-                run.quarantine(evidence);
-                run.refused_by = refused_by;
-            }
+            diverged_runs::record_refusal(context, run, evidence)?;
         }
         WorkflowFailure::Panicked(text) => {
             run.panics += 1;
@@ -342,29 +338,6 @@ fn record_workflow_failure<R: Rows>(
         }
     }
     Ok(())
-}
-
-/// Remembers that the code of the driver does not fit the journal. Returns whether another worker is connected that has
-/// not tried the run yet, for example because the others were upgraded already.
-fn find_other_code<R: Rows>(context: &ApplyContext<'_, R>, run: &mut Run) -> Result<bool, Fault> {
-    let Some(drive) = run.drive.filter(|_| context.level >= levels::THIRD) else {
-        return Ok(false);
-    };
-    run.refused_by.push(drive.session);
-    if run.refused_by.len() >= REFUSALS_MAX {
-        return Ok(false);
-    }
-    let (needs, mut is_found) = (run.driver_needs(), false);
-    let first = Key::Session(SessionId(0));
-    let sessions = KeyRange::starting_at(first, PrefixDepth::Kind);
-    context.scan(&sessions, &mut |_, row| {
-        let Row::Session(session) = row else {
-            return false;
-        };
-        is_found = session.can_take(&needs) && !run.refused_by.contains(&session.id);
-        !is_found
-    })?;
-    Ok(is_found)
 }
 
 /// A person who resumes the run allows it the same amount again. Below level `SECOND`, its next Advance

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use crate::{
     apply_context::ApplyContext,
     bounds,
-    commands::{change_run::resume_run, ending::store_or_finish, set_limit},
+    commands::{diverged_runs, set_limit},
     effect::Effect,
     entry::Attach,
     ids::{LimitName, Name, ProcessId, Protocol, SessionId, Version},
@@ -15,8 +15,14 @@ use crate::{
     values::run::{Session, VersionRow, Workflow},
 };
 
-/// A session that has ended is refused: the worker must drop its leases before it opens a new one.
 pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Attach) -> Result<Reply, Fault> {
+    let reply = context.with_savepoint(|context| attach(context, command))?;
+    diverged_runs::quarantine_refused_runs(context)?; // the worker may serve other versions than before
+    Ok(reply)
+}
+
+/// A session that has ended is refused: the worker must drop its leases before it opens a new one.
+fn attach<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Attach) -> Result<Reply, Fault> {
     if let Some(rejected) = check(command) {
         return Ok(rejected.into());
     }
@@ -54,7 +60,7 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Attach) -> Re
         limit_families::declare_for_worker(context, name, *spec)?;
     }
     clear_suspicion(context, &command.process)?;
-    resume_diverged_runs(context, id)?;
+    diverged_runs::resume_for(context, id)?;
     for limit in limits_to_check(context, command, has_changed) {
         let at = context.now;
         context.emit(Effect::LimitWaits { limit, at });
@@ -180,29 +186,6 @@ fn register_workflows<R: Rows>(
         }
     }
     Ok(warnings)
-}
-
-/// Lets runs continue whose journals no worker could replay so far. The code of this one may fit them.
-fn resume_diverged_runs<R: Rows>(
-    context: &mut ApplyContext<'_, R>,
-    session: SessionId,
-) -> Result<(), Fault> {
-    let Some(session) = context.session(session)? else {
-        return Ok(());
-    };
-    for id in context.indexes().diverged.clone() {
-        let Some(run) = context.run(&id)? else {
-            continue;
-        };
-        if session.can_take(&run.driver_needs()) && !run.refused_by.contains(&session.id) {
-            let mut run = Arc::unwrap_or_clone(run);
-            let refused_by = run.refused_by.clone();
-            resume_run(context, &mut run, "another worker has connected")?;
-            run.refused_by = refused_by;
-            store_or_finish(context, run)?;
-        }
-    }
-    Ok(())
 }
 
 /// A process that attaches again has not died, so no run is suspected of having killed it.

@@ -8,14 +8,17 @@ use crate::{
     apply_context::ApplyContext,
     commands::{
         completed_children,
-        ending::{begin_ending, close_step, end_children_next, finish, store_or_finish},
+        ending::{
+            begin_ending, cancel_function, close_step, end_children_next, finish, store_or_finish,
+        },
         idempotency::{CallIdentity, CallLookup},
         limit_queue::{check_limits_again, schedule_step},
         lost_lease::{lose_driver_lease, lose_local_step_leases},
         run_status,
+        stopping_attempts::keep_places,
     },
     effect::Effect,
-    entry::{ChangeRun, RunAction, Work},
+    entry::{ChangeRun, RunAction},
     ids::OperationNo,
     journal::Delivery,
     levels,
@@ -103,22 +106,11 @@ pub fn cancel_run<R: Rows>(
     mut run: Run,
     reason: String,
 ) -> Result<(), Fault> {
-    if let (None, Some(cached), Some(fence)) = (run.drive, run.cached, run.newest_fence) {
-        context.emit(Effect::Stop {
-            work: Work::Run(run.id.clone()),
-            session: cached.session,
-            fence,
-            why: "the run was cancelled", // its function may still request something, and gets a warning
-        });
-    }
     let delivery = Delivery {
         cancel: Some(reason.clone()),
         ..Delivery::default()
     };
-    context.deliver(&mut run, delivery);
-    if run.drive.is_none() && run.last_advance.is_some() {
-        context.emit(Effect::MissedCancel(Arc::new(run.clone())));
-    }
+    cancel_function(context, &mut run, delivery, "the run was cancelled");
     begin_ending(context, &mut run, End::Cancelled(reason))?;
     store_or_finish(context, run)
 }
@@ -179,6 +171,7 @@ pub fn terminate_run<R: Rows>(
     not_undone.extend(completed_children::describe(context, &run)?);
     let open: Vec<OperationNo> = run.open.keys().copied().collect();
     for operation in open {
+        keep_places(context, &mut run, operation)?;
         close_step(context, &mut run, operation)?;
     }
     run.drive = None;

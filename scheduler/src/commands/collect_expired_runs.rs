@@ -16,7 +16,7 @@ use crate::{
     audit_log, bounds,
     commands::{
         answer_wait::delete_folded_tokens, completed_children, earlier_generation, failed_attempts,
-        fold_journal::delete_payloads, idempotency, store_part,
+        fold_journal::delete_payloads, idempotency, received_signals, store_part,
     },
     entry::{CollectExpiredRuns, Operation},
     ids::{Generation, Name, OperationNo, RequestId, RunId, Seq},
@@ -181,6 +181,11 @@ pub fn collect<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result
         return Ok(Reply::Processed { count, has_more });
     }
     if !run.forgotten && completed_children::release(context, id)? {
+        let (count, has_more) = (1, true);
+        return Ok(Reply::Processed { count, has_more });
+    }
+    let has_batches = !run.forgotten && context.level >= levels::FOURTH;
+    if has_batches && received_signals::delete_batch(context, id)? {
         let (count, has_more) = (1, true);
         return Ok(Reply::Processed { count, has_more });
     }

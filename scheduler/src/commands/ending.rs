@@ -8,13 +8,16 @@ use crate::{
         children::deliver_result_to_parent,
         collect_expired_runs::delete_earlier_generations,
         completed_children::newest_child,
+        diverged_runs::quarantine_if_refused,
         limit_queue::{free_unused_places, release_limits},
         maps::advance_maps,
+        stopping_attempts::keep_places,
         undos::{continue_requested_undos, schedule_next_undo},
     },
     effect::Effect,
     entry::Work,
     ids::{Generation, OperationNo},
+    journal::Delivery,
     levels,
     reply::End,
     rows::{Fault, Rows},
@@ -37,6 +40,9 @@ pub fn store_or_finish<R: Rows>(
     advance_maps(context, run)?;
     continue_requested_undos(context, run)?;
     undo_needless_completion(context, run)?;
+    if quarantine_if_refused(context, run)? {
+        free_unused_places(context, run)?;
+    }
     if let Mode::Undoing { end } = &run.mode {
         let end = end.clone();
         if run.local_steps_in_flight() == 0 {
@@ -117,6 +123,28 @@ pub fn begin_ending<R: Rows>(
     Ok(())
 }
 
+/// Delivers a cancellation, also to a function that has no driver. It may still request steps, for example in a `finally`
+/// block. They do not happen, and its worker reports warnings about them.
+pub fn cancel_function<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    cancellation: Delivery,
+    why: &'static str,
+) {
+    if let (None, Some(cached), Some(fence)) = (run.drive, run.cached, run.newest_fence) {
+        context.emit(Effect::Stop {
+            work: Work::Run(run.id.clone()),
+            session: cached.session,
+            fence,
+            why,
+        });
+    }
+    context.deliver(run, cancellation);
+    if run.drive.is_none() && run.last_advance.is_some() {
+        context.emit(Effect::MissedCancel(Arc::new(run.clone())));
+    }
+}
+
 /// Lets `FireDue` end the attached children of a run.
 pub fn end_children_next<R: Rows>(context: &ApplyContext<'_, R>, run: &mut Run) {
     let (since, after) = (context.now, None);
@@ -150,6 +178,7 @@ fn stop_step<R: Rows>(
         .filter(|step| has_driver || !step.is_local()) // only a driver reports local steps
         .and_then(|step| step.attempts.lease().copied());
     let Some(lease) = lease else {
+        keep_places(context, run, operation)?; // a quarantine may have told it to stop
         return close_step(context, run, operation);
     };
     context.emit(Effect::Stop {

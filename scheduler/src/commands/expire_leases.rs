@@ -7,11 +7,13 @@ use crate::{
     bounds,
     commands::{
         attempt_outcome::{finish_attempt, work_under_fence},
+        diverged_runs,
         ending::store_or_finish,
         failed_attempts::{self, TIMED_OUT},
         lost_lease::{
             end_step_lease, lose_driver_lease, lose_step_lease, lose_undo_lease, record_lost_worker,
         },
+        stopping_attempts,
         undos::finish_undo_attempt,
     },
     effect::Effect,
@@ -91,6 +93,7 @@ fn end_session<R: Rows>(
     if !has_more {
         delete_session(context, id)?;
     }
+    diverged_runs::quarantine_refused_runs(context)?; // they may have waited for this worker
     Ok(Reply::Processed { count, has_more })
 }
 
@@ -109,6 +112,7 @@ pub fn end_session_at_once<R: Rows>(
 
 fn delete_session<R: Rows>(context: &mut ApplyContext<'_, R>, id: SessionId) -> Result<(), Fault> {
     context.with_savepoint(|context| {
+        stopping_attempts::end_all_of(context, id)?;
         context.delete(Key::Session(id));
         context.emit(Effect::SessionEnded(id));
         Ok(Reply::Done)

@@ -12,7 +12,7 @@ use crate::{
     bounds,
     commands::{
         children::{cancel_withdrawn, end_children, withdraw_next_children},
-        ending::{begin_ending, store_or_finish},
+        ending::{begin_ending, cancel_function, store_or_finish},
         limit_queue::schedule_step,
         undos::retry_undos,
     },
@@ -117,7 +117,14 @@ fn time_out_run<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run) -> Re
     } else {
         String::new()
     };
-    context.deliver(run, Delivery::note("the run's own time ran out"));
+    let note = Delivery::note("the run's own time ran out");
+    if context.level >= levels::FOURTH {
+        let why = "the run timed out";
+        let cancel = Some(why.to_owned());
+        cancel_function(context, run, Delivery { cancel, ..note }, why);
+    } else {
+        context.deliver(run, note);
+    }
     begin_ending(context, run, End::TimedOut(activity))
 }
 

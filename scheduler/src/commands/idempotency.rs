@@ -1,9 +1,9 @@
-//! Recognizes repeated calls and signals, so that a retry of a client changes nothing.
+//! Recognizes repeated calls, so that a retry of a client changes nothing.
 //!
 //! A call is identified by its key, its kind, and the run or the part of the cluster that it changes. A
 //! digest of its arguments finds keys that were used for something else. Calls are remembered for a day,
-//! even when the run id starts again. Signals are remembered as long as the generation that received
-//! them. Answers to waits are recognized by their token (`answer_wait`).
+//! even when the run id starts again. Signals are recognized by their id (`received_signals`), and
+//! answers to waits by their token (`answer_wait`).
 
 use twox_hash::XxHash3_64;
 
@@ -11,8 +11,8 @@ use crate::{
     apply_context::ApplyContext,
     bounds,
     command_table::{CallKey, Target},
-    entry::{CallKind, ClientCommand, ScheduleChange, Signal},
-    ids::{Digest, FeatureLevel, Generation, LimitName, RequestId, RunId, Version},
+    entry::{CallKind, ClientCommand, ScheduleChange},
+    ids::{Digest, Generation, LimitName, RequestId, RunId, Version},
     levels,
     reply::{Rejected, Reply},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
@@ -349,57 +349,7 @@ fn forget_old_calls<R: Rows>(context: &mut ApplyContext<'_, R>, today: Day) -> R
     Ok(())
 }
 
-/// Whether a signal was received before.
-pub enum SignalLookup {
-    /// This row remembers the signal from now on.
-    New(Key, Row),
-    Repeat,
-    /// The id was used for another signal of this name.
-    Rejected(Rejected),
-}
-
-pub fn look_up_signal<R: Rows>(
-    context: &ApplyContext<'_, R>,
-    signal: &Signal,
-) -> Result<SignalLookup, Fault> {
-    let key_of_first_release = Key::ReceivedSignal(signal.run.clone(), signal.id.clone());
-    if context.get(&key_of_first_release)?.is_some() {
-        return Ok(SignalLookup::Repeat);
-    }
-    let (key, row) = signal_record(context.level, signal);
-    Ok(match (context.get(&key)?, &row) {
-        (None, _) => SignalLookup::New(key, row),
-        (Some(Row::SignalDigest(first)), Row::SignalDigest(digest)) if first != *digest => {
-            SignalLookup::Rejected(key_reused(CallTarget::Run(signal.run.clone()), &signal.id))
-        }
-        (Some(_), _) => SignalLookup::Repeat,
-    })
-}
-
-/// The row that remembers a signal.
-pub fn signal_record(level: FeatureLevel, signal: &Signal) -> (Key, Row) {
-    let Signal {
-        run,
-        name,
-        id,
-        payload,
-    } = signal;
-    if level < levels::SECOND {
-        return (Key::ReceivedSignal(run.clone(), id.clone()), Row::Mark);
-    }
-    let digest = digest(&[payload]);
-    // The parts cannot be confused, because neither names nor ids contain spaces.
-    let identity = if *id.as_str() == *format!("start-{run}") {
-        // Clients of the first release send the signals of all starts under this one id.
-        format!("{name} {id} {digest}")
-    } else {
-        format!("{name} {id}")
-    };
-    let key = Key::ReceivedSignal(run.clone(), RequestId::from_stored(&identity));
-    (key, Row::SignalDigest(digest))
-}
-
-fn key_reused(target: CallTarget, request: &RequestId) -> Rejected {
+pub(super) fn key_reused(target: CallTarget, request: &RequestId) -> Rejected {
     let request = request.clone();
     Rejected::KeyReused { target, request }
 }

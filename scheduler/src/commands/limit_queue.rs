@@ -146,12 +146,17 @@ pub fn release_limits<R: Rows>(
     if let Some(step) = run.step_mut(operation) {
         step.admitted = false;
     }
-    for name in names {
+    free_places(context, names)
+}
+
+/// Frees one place at each of these limits.
+pub fn free_places<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    limits: Vec<LimitName>,
+) -> Result<(), Fault> {
+    for name in limits {
         let Some(mut limit) = context.limit(&name)? else {
-            return Err(Fault(format!(
-                "limit {name} is held by {} and has no row",
-                run.id
-            )));
+            return Err(Fault(format!("limit {name} is in use and has no row")));
         };
         limit.release();
         context.store_limit(name.clone(), limit);

@@ -7,6 +7,7 @@ use crate::{
         ending::close_withdrawn_step,
         failed_attempts::{self, LOST},
         limit_queue::{check_limits_again, release_limits, schedule_unadmitted_step},
+        stopping_attempts::keep_places,
         undos::finish_undo_attempt,
     },
     effect::Effect,
@@ -153,6 +154,7 @@ pub fn lose_local_step_leases<R: Rows>(
             fence: lease.fence,
             why,
         });
+        keep_places(context, run, operation)?;
         lose_step_lease(context, run, operation, why)?;
     }
     Ok(())

@@ -6,6 +6,8 @@
 //! - `late_report`: which reports still count after that;
 //! - `failed_attempts`: which errors of its attempts a run keeps;
 //! - `limit_queue`: how steps wait for limits;
+//! - `stopping_attempts`: how an attempt that has to stop keeps its places at limits;
+//! - `diverged_runs`: where a run goes whose journal does not fit the code of a worker;
 //! - `maps`: how the items of maps begin and end;
 //! - `ending`: how a run undoes its steps and ends;
 //! - `children`: how a run starts and ends its children, and gets their results;
@@ -14,6 +16,7 @@
 //! - `fold_journal`: how a run drops its journal and continues;
 //! - `earlier_generation`: what stays of a run that is restarted;
 //! - `idempotency`: how repeated calls are recognized;
+//! - `received_signals`: how repeated signals are recognized;
 //! - `run_status`: replies that contain the status of a run.
 
 pub mod admit_waiters;
@@ -30,6 +33,7 @@ pub mod collect_expired_runs;
 pub mod complete_step;
 pub mod completed_children;
 pub mod deploy;
+pub mod diverged_runs;
 pub mod earlier_failures;
 pub mod earlier_generation;
 pub mod ending;
@@ -47,6 +51,7 @@ pub mod maps;
 pub mod move_run;
 pub mod progress;
 pub mod ramp_version;
+pub mod received_signals;
 pub mod reopen_waits;
 pub mod repair;
 pub mod report;
@@ -61,5 +66,6 @@ pub mod set_limit;
 pub mod set_setting;
 pub mod signal;
 pub mod start;
+pub mod stopping_attempts;
 pub mod store_part;
 pub mod undos;

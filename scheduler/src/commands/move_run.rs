@@ -7,6 +7,7 @@ use crate::{
         limit_queue::check_limits_again, lost_lease::lose_driver_lease,
     },
     entry::MoveRun,
+    levels,
     reply::{Rejected, Reply},
     rows::{Fault, Rows, TypedRows},
     values::run::Run,
@@ -45,6 +46,9 @@ fn move_run<R: Rows>(
     run.version = version.version;
     run.queue = version.queue.clone();
     run.cached = None; // the worker that keeps the function in memory has the old code
+    if context.level >= levels::FOURTH {
+        run.refused_by.clear(); // the same workers may have other code for this version
+    }
     context.append_journal(&mut run, |row| row.note = Some(note));
     check_limits_again(context, &run); // the other version may have the workers that its steps lacked
     let status = run.status();

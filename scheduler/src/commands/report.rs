@@ -11,7 +11,7 @@ use crate::{
         ending::store_or_finish,
         failed_attempts,
         late_report::{take_back_loss, work_of_lost_lease},
-        store_part,
+        stopping_attempts, store_part,
         undos::finish_undo_attempt,
     },
     entry::{AttemptOutcome, Report, StepResult, Work},
@@ -33,12 +33,12 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Report) -> Re
     let Some(run) = context.run(&command.run)? else {
         let finished = context.finished(&command.run)?;
         let reports = finished.as_ref().map(|run| run.reports.as_slice());
-        return Ok(reply_to_old_report(reports.unwrap_or_default(), result));
+        return take_old_report(context, reports.unwrap_or_default(), result);
     };
     let leased = work_under_fence(&run, result.operation, result.fence);
     let is_late = leased.is_none();
     let Some(work) = leased.or_else(|| work_of_lost_lease(context, &run, result)) else {
-        return Ok(reply_to_old_report(&run.reports, result));
+        return take_old_report(context, &run.reports, result);
     };
     let large = large_payload::output_of(&result.outcome);
     if let Err(rejected) = check_item(&run, result.operation, large, context.level) {
@@ -72,14 +72,18 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Report) -> Re
     Ok(Reply::Reported(Reported::Accepted))
 }
 
-/// Answers a report that does not count any more. `reports` are those that the run remembers.
-fn reply_to_old_report(reports: &[Fence], result: &StepResult) -> Reply {
-    let is_repeat = reports.contains(&result.fence);
-    Reply::Reported(if is_repeat {
-        Reported::Duplicate
-    } else {
-        Reported::Stale
-    })
+/// Answers a report that does not count any more. It only shows that its attempt has stopped. `reports` are those that the
+/// run remembers.
+fn take_old_report<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    reports: &[Fence],
+    result: &StepResult,
+) -> Result<Reply, Fault> {
+    if reports.contains(&result.fence) {
+        return Ok(Reply::Reported(Reported::Duplicate));
+    }
+    stopping_attempts::end(context, result.fence)?;
+    Ok(Reply::Reported(Reported::Stale))
 }
 
 fn finish_step<R: Rows>(

@@ -79,7 +79,7 @@ fn restart<R: Rows>(
     let generation = Generation(earlier.generation.0 + 1);
     let now = context.now;
     let warnings = earlier.warnings.iter();
-    let warnings = warnings.filter(|warning| warning.signal().is_none()); // signals have to be sent again
+    let warnings = warnings.filter(|warning| !warning.is_about_signal()); // signals have to be sent again
     let mut run = Run {
         digest: earlier.digest,
         value_digest: earlier.value_digest,

@@ -12,6 +12,7 @@ use crate::{
             local_step_leases, lose_driver_lease, lose_step_lease, lose_undo_lease,
             return_unbegun_step,
         },
+        stopping_attempts,
         undos::finish_undo_attempt,
     },
     entry::{AttemptOutcome, ReturnLeases, Work},
@@ -40,6 +41,12 @@ pub fn apply<R: Rows>(
             return_step(context, command, run, *operation, *fence)
         })?;
         count += u32::from(reply == Reply::Done);
+    }
+    for fence in &command.stopped {
+        context.with_savepoint(|context| {
+            stopping_attempts::end(context, *fence)?;
+            Ok(Reply::Done)
+        })?;
     }
     if let Some(session) = command.rest_of.filter(|_| is_unbegun(context, command)) {
         return_rest(context, command, session)?;

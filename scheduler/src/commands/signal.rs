@@ -1,6 +1,6 @@
 //! `Signal`: delivers a message to the wait that expects it, or buffers it until there is one.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 
@@ -9,7 +9,7 @@ use crate::{
     bounds,
     commands::{
         ending::store_or_finish,
-        idempotency::{self, SignalLookup},
+        received_signals::{self, SignalLookup},
         run_status, store_part,
     },
     entry::Signal,
@@ -27,11 +27,11 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, signal: &Signal) -> Res
     if bytes > bounds::INLINE_PAYLOAD_BYTES_MAX {
         return Ok(Rejected::payload_too_large("the signal's payload", bytes).into());
     }
-    let (key, record) = match idempotency::look_up_signal(context, signal)? {
-        SignalLookup::New(key, record) => (key, record),
+    match received_signals::look_up(context, signal)? {
+        SignalLookup::New => {}
         SignalLookup::Repeat => return run_status::current(context, &signal.run),
         SignalLookup::Rejected(rejected) => return Ok(rejected.into()),
-    };
+    }
     let Some(run) = context.run(&signal.run)? else {
         return run_status::not_open(context, &signal.run);
     };
@@ -54,7 +54,7 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, signal: &Signal) -> Res
     } else {
         buffer(context, &mut run, signal);
     }
-    context.put(key, record);
+    received_signals::remember(context, &mut run, signal)?;
     let status = run.status();
     store_or_finish(context, run)?;
     Ok(Reply::Changed(status))
@@ -124,6 +124,29 @@ pub fn buffer<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run, signal:
     };
     let key = Key::Signal(signal.run.clone(), signal.name.clone(), ticket);
     context.put(key, Row::Signal(buffered));
+}
+
+/// Deletes the buffered signals of a run that ends. They were acknowledged, so the run gets warnings about them.
+pub fn delete_unread<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+) -> Result<(), Fault> {
+    if run.buffered.0 == 0 {
+        return Ok(());
+    }
+    let first = Key::Signal(run.id.clone(), Name::from_stored(""), (0, 0));
+    let signals = KeyRange::starting_at(first, PrefixDepth::One);
+    if context.level >= levels::FOURTH {
+        let mut counts: BTreeMap<Name, u32> = BTreeMap::new();
+        context.scan(&signals, &mut |key, _| {
+            if let Key::Signal(_, name, _) = key {
+                *counts.entry(name).or_default() += 1;
+            }
+            true
+        })?;
+        run.add_unread_signals(&counts);
+    }
+    context.delete_range(&signals)
 }
 
 /// Takes the oldest buffered signal of this name.

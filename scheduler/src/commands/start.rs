@@ -13,7 +13,7 @@ use crate::{
         completed_children::refuse_if_undoable,
         earlier_failures, earlier_generation,
         idempotency::{self, CallIdentity, CallLookup},
-        signal, store_part,
+        received_signals, signal, store_part,
     },
     entry::{IfEnded, Signal, Start},
     ids::{Digest, FeatureLevel, Generation, Name, Priority, RequestId, RunId, Seq},
@@ -396,8 +396,7 @@ fn start_run<R: Rows>(
     store_part::require_protocol(&mut run, &command.input, context.level);
     if let Some(signal) = signal_of(command) {
         store_part::require_protocol(&mut run, &signal.payload, context.level);
-        let (key, record) = idempotency::signal_record(context.level, &signal);
-        context.put(key, record);
+        received_signals::remember(context, &mut run, &signal)?;
         signal::buffer(context, &mut run, &signal);
     }
     if let Some(earlier) = earlier {

@@ -165,4 +165,6 @@ pub struct ReturnLeases {
     pub unbegun: bool,
     /// The session of a worker that leaves. The same applies to everything else that is leased to it.
     pub rest_of: Option<SessionId>,
+    /// Attempts that were told to stop, and that have done so or whose leases have expired (`StoppingAttempt`).
+    pub stopped: Vec<Fence>,
 }

@@ -50,6 +50,11 @@ impl LeaderCore {
                     });
                 }
             }
+            Effect::ConfirmStop { session, fence } => {
+                if self.can_send(session) {
+                    self.outputs.push(Output::ConfirmStop { session, fence });
+                }
+            }
             Effect::SessionAttached { session, .. } => {
                 self.renew_session(session, mono);
                 self.view.apply_effect(effect, mono);

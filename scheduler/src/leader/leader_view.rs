@@ -226,6 +226,7 @@ impl LeaderView {
             | Effect::Granted { .. }
             | Effect::JournalGrew { .. }
             | Effect::Stop { .. }
+            | Effect::ConfirmStop { .. }
             | Effect::MissedCancel(_)
             | Effect::RunChanged { .. } => {}
         }

@@ -5,13 +5,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
+    bounds,
     entry::Work,
     ids::{Fence, RunId, SessionId},
     values::run::LiveLease,
 };
 
-/// A worker stops an attempt at its timeout. The leader ends the lease this much later.
-const TIMEOUT_GRACE_MS: u64 = 5_000;
 /// Heartbeats of attempts may be this late.
 const HEARTBEAT_GRACE_MS: u64 = 1_000;
 /// A driver without a local step in progress must send an Advance within this time.
@@ -48,7 +47,7 @@ impl WatchedLease {
     fn restart_timeout(&mut self, mono: u64) {
         let timeout = self.lease.timeout;
         let end = timeout.map(|timeout| mono.saturating_add(timeout.0));
-        self.timeout_end = end.map(|end| end.saturating_add(TIMEOUT_GRACE_MS));
+        self.timeout_end = end.map(|end| end.saturating_add(bounds::LEASE_AFTER_TIMEOUT.0));
     }
 
     /// When the lease expires if this is the last sign of life.

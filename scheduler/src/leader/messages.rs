@@ -176,6 +176,8 @@ pub enum Output {
         fence: Fence,
         why: &'static str,
     },
+    /// Ask a worker to say when an attempt has stopped.
+    ConfirmStop { session: SessionId, fence: Fence },
     /// Tell a worker that its session has ended, and close its stream.
     SessionEnded(SessionId),
 }
@@ -191,6 +193,7 @@ impl Output {
             | Self::News { session, .. }
             | Self::Reoffer { session, .. }
             | Self::Stop { session, .. }
+            | Self::ConfirmStop { session, .. }
             | Self::SessionEnded(session) => Some(*session),
         }
     }

@@ -67,7 +67,7 @@ pub struct Limit {
     pub tokens_milli: u64,
     /// The time up to which the bucket has been refilled.
     pub refilled: Timestamp,
-    /// Steps that hold a place: admitted and not finished.
+    /// Steps that hold a place, because they are admitted and not finished, and attempts that are still stopping.
     pub held: u32,
     /// Nothing is admitted before this time. Then the limit reopens in stages.
     pub closed_until: Option<Timestamp>,

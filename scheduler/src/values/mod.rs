@@ -16,4 +16,5 @@ pub mod run;
 pub mod run_order;
 pub mod schedule;
 pub mod step;
+pub mod stopping_attempt;
 pub mod warning;

@@ -48,7 +48,7 @@ pub use finished_run::{
 pub use folded_journal::FoldedJournal;
 pub use partition::PartitionRow;
 pub use session::Session;
-pub use signals::{BufferedSignal, Question};
+pub use signals::{BufferedSignal, NumberedSignal, Question, SignalNumbers};
 pub use wake_sources::{LeaseTarget, LimitWaiter, LiveLease, ReadyWork, WakeSource};
 pub use workflow::{Failures, Ramp, VersionRow, Workflow};
 
@@ -101,6 +101,8 @@ pub struct Run {
     /// The workers whose code could not replay the journal. They do not get the run again before it has completed a step,
     /// or a person has resumed it.
     pub refused_by: Vec<SessionId>,
+    /// The row of the journal that says why the last of these workers could not replay it. `None` below level `FOURTH`.
+    pub diverged_at: Option<Seq>,
     /// Some of the steps that have failed for good, the newest first. Empty below level `THIRD`.
     pub failed_steps: Vec<FailedStep>,
     /// Panics of the workflow code in a row.
@@ -112,10 +114,12 @@ pub struct Run {
     pub reports: Vec<Fence>,
     /// The number of buffered signals, and the sum of their bytes.
     pub buffered: (u32, u64),
+    /// How many signals have a row under `Key::ReceivedSignal`. Those from before level `FOURTH` do not count.
+    pub lasting_signals: u32,
     /// The newest answers of people, at most `ANSWERS_SHOWN_MAX`.
     pub answers: Vec<Answer>,
     pub attributes: Attributes,
-    /// At most `WARNINGS_PER_RUN_MAX`.
+    /// At most `WARNINGS_PER_RUN_MAX`. The end of the run may add as many about unread signals.
     pub warnings: Vec<Warning>,
     pub parent: Option<ParentSpan>,
     /// The protocol that a worker needs to replay the journal.
@@ -336,11 +340,13 @@ impl Run {
             cached: None,
             suspects: Vec::new(),
             refused_by: Vec::new(),
+            diverged_at: None,
             failed_steps: Vec::new(),
             panics: 0,
             requests: Vec::new(),
             reports: Vec::new(),
             buffered: (0, 0),
+            lasting_signals: 0,
             answers: Vec::new(),
             attributes: Attributes::new(),
             warnings: Vec::new(),

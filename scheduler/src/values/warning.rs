@@ -1,5 +1,7 @@
 //! Warnings on runs: which attribute, view or signal was left out, and why.
 
+use std::collections::BTreeMap;
+
 use crate::{
     bounds,
     ids::Name,
@@ -8,9 +10,11 @@ use crate::{
 
 /// Begins the name of a signal that was left out.
 const SIGNAL: &str = "signal ";
+/// Begins the name of signals that were still buffered when their run ended.
+const UNREAD_SIGNAL: &str = "unread signal ";
 
 /// Warns users that a run has left out a value that could not be stored or read, or an operation that its function
-/// requested after the run was cancelled.
+/// requested after the run was cancelled or had timed out.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Warning {
     /// For example `attribute coupon`. A run has one warning for each.
@@ -42,7 +46,29 @@ impl Warning {
         Self::new(&format!("{SIGNAL}{name}"), &reason)
     }
 
-    /// The name of the signal that was left out. `None` for attributes and views.
+    /// The warnings of a run that ends with these numbers of unread signals: one for each of the first names.
+    pub fn of_unread_signals(counts: &BTreeMap<Name, u32>) -> Vec<Self> {
+        let named = counts.len().min(bounds::WARNINGS_PER_RUN_MAX);
+        let unnamed: u32 = counts.values().skip(named).sum();
+        let warning = |((name, count), number): ((&Name, &u32), usize)| {
+            let signals = if *count == 1 { "signal" } else { "signals" };
+            let others = if number == named && unnamed > 0 {
+                format!(", and {unnamed} with further names")
+            } else {
+                String::new()
+            };
+            let reason =
+                format!("the run ended without reading {count} {signals} with this name{others}");
+            Self::new(&format!("{UNREAD_SIGNAL}{name}"), &reason)
+        };
+        counts.iter().zip(1..=named).map(warning).collect()
+    }
+
+    pub fn is_about_signal(&self) -> bool {
+        self.signal().is_some() || self.left_out.starts_with(UNREAD_SIGNAL)
+    }
+
+    /// The name of the signal that the function could not read. `None` for all other warnings.
     pub fn signal(&self) -> Option<&str> {
         self.left_out.strip_prefix(SIGNAL)
     }
@@ -61,6 +87,16 @@ pub fn add_warnings(known: &mut Vec<Warning>, new: &[Warning]) {
 impl Run {
     pub fn add_warnings(&mut self, warnings: &[Warning]) {
         add_warnings(&mut self.warnings, warnings);
+    }
+
+    /// Adds the warnings about unread signals, also if the run has no room for other warnings.
+    pub fn add_unread_signals(&mut self, counts: &BTreeMap<Name, u32>) {
+        for warning in Warning::of_unread_signals(counts) {
+            // A completed child ends again after it has undone its steps.
+            self.warnings
+                .retain(|known| known.left_out != warning.left_out);
+            self.warnings.push(warning);
+        }
     }
 
     /// Sets an attribute, or adds a warning if the run has no room for another one.

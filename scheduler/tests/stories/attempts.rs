@@ -348,6 +348,7 @@ fn a_step_that_never_began_is_given_to_another_worker_even_if_it_must_not_be_rep
         steps: vec![(id.clone(), OperationNo(1), fence)],
         unbegun: true,
         rest_of: None,
+        stopped: vec![],
     }));
     assert_eq!(story.status(&id), Status::Ready);
     assert_eq!(story.grant(remote, b), Reply::Done);

@@ -38,7 +38,7 @@ fn complete_run(story: &mut Story, id: &str, worker: SessionId) -> RunId {
 
 /// Deletes expired runs. The retention periods in milliseconds are for completed runs, for all
 /// others, and for ids.
-fn collect(story: &mut Story, [completed, failed, ids]: [u64; 3], at_most: u32) -> Reply {
+pub fn collect(story: &mut Story, [completed, failed, ids]: [u64; 3], at_most: u32) -> Reply {
     let now = story.now;
     let ended_before = |retention: u64| Timestamp(now.0.saturating_sub(retention) + 1);
     story.propose(LeaderCommand::CollectExpiredRuns(CollectExpiredRuns {
@@ -67,7 +67,7 @@ fn has_no_data(story: &Story, id: &RunId) -> bool {
 }
 
 /// Returns all keys that contain the id of the run.
-fn keys_of(story: &Story, id: &RunId) -> Vec<Key> {
+pub fn keys_of(story: &Story, id: &RunId) -> Vec<Key> {
     let keys = story.rows.iter().map(|(key, _)| key);
     let keys = keys.filter(|key| format!("{key:?}").contains(id.as_str()));
     keys.cloned().collect()

@@ -170,3 +170,83 @@ fn until_the_level_rises_runs_have_no_warnings() {
     assert_eq!(story.status(&id), Status::Completed);
     assert!(left_out(&story, &id).is_empty());
 }
+
+/// Completes a run that got these signals, and has read one of the name `paid`.
+fn complete_with_signals(story: &mut Story, signals: &[&str]) -> Vec<Warning> {
+    let worker = story.worker("w1");
+    let id = story.start("order-1");
+    for (number, signal) in signals.iter().enumerate() {
+        story.signal(&id, signal, &format!("s{number}"));
+    }
+    let mut driver = story.drive(&id, worker);
+    story.advance(&mut driver, vec![], vec![wait_for("paid", None)]);
+    let too_large = |number| Warning::new(&format!("view v{number}"), "it is too large");
+    story.send(ClientCommand::Advance(Advance {
+        warnings: (0..bounds::WARNINGS_PER_RUN_MAX).map(too_large).collect(),
+        ..driver.next_advance(vec![], vec![complete()])
+    }));
+    let finished = story.rows.finished(&id).unwrap().unwrap();
+    finished.warnings[bounds::WARNINGS_PER_RUN_MAX..].to_vec()
+}
+
+#[test]
+fn a_run_that_ends_names_its_unread_signals_even_if_it_has_no_room_for_other_warnings() {
+    let mut story = Story::new();
+    let warnings = complete_with_signals(&mut story, &["paid", "payd", "paid", "payd"]);
+    let expected = [
+        (
+            "unread signal paid",
+            "the run ended without reading 1 signal with this name",
+        ),
+        (
+            "unread signal payd",
+            "the run ended without reading 2 signals with this name",
+        ),
+    ];
+    assert_eq!(
+        warnings,
+        expected.map(|(left_out, reason)| Warning::new(left_out, reason))
+    );
+    let id = run_id("order-1");
+    restarts::restart(&mut story, &id, None, "again");
+    assert_eq!(left_out(&story, &id).len(), bounds::WARNINGS_PER_RUN_MAX);
+}
+
+#[test]
+fn unread_signals_with_many_names_are_all_counted() {
+    let signals = [
+        "paid", "a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "j",
+    ];
+    let warnings = complete_with_signals(&mut Story::new(), &signals);
+    assert_eq!(warnings.len(), 8);
+    let last = "the run ended without reading 1 signal with this name, and 3 with further names";
+    assert_eq!(warnings[7], Warning::new("unread signal h", last));
+}
+
+#[test]
+fn a_run_has_no_warning_about_signals_if_it_has_read_all_or_the_level_has_not_risen() {
+    assert_eq!(complete_with_signals(&mut Story::new(), &["paid"]), []);
+    let mut released = Story::with_level(levels::THIRD);
+    assert_eq!(complete_with_signals(&mut released, &["paid", "paid"]), []);
+}
+
+#[test]
+fn the_function_of_a_run_that_times_out_is_cancelled_once_the_level_has_risen() {
+    for (level, is_cancelled) in [(levels::THIRD, false), (levels::FOURTH, true)] {
+        let mut story = Story::with_level(level);
+        let worker = story.worker("w1");
+        story.send(ClientCommand::Start(Start {
+            timeout: Some(Millis(1_000)),
+            ..start("order-1", "1")
+        }));
+        let id = run_id("order-1");
+        let mut driver = story.drive(&id, worker);
+        story.advance(&mut driver, vec![], vec![wait_for("go", None)]);
+        story.wait(1_000).fire_timers();
+        assert_eq!(story.status(&id), Status::TimedOut);
+        let is_replay = |effect: &Effect| matches!(effect, Effect::MissedCancel(_));
+        assert_eq!(story.effects.iter().any(is_replay), is_cancelled);
+        let last = story.journal(&id).pop().unwrap();
+        assert_eq!(last.cancel.is_some(), is_cancelled);
+    }
+}

@@ -201,7 +201,7 @@ fn a_quarantined_run_stays_quarantined_when_a_step_that_must_not_be_repeated_is_
 }
 
 /// Lets this worker drive a run whose journal its code cannot replay.
-fn refuse(story: &mut Story, id: &RunId, worker: SessionId) {
+pub fn refuse(story: &mut Story, id: &RunId, worker: SessionId) {
     let mut driver = story.drive(id, worker);
     let mut advance = driver.next_advance(vec![], vec![]);
     advance.failure = Some(diverged());
@@ -209,7 +209,7 @@ fn refuse(story: &mut Story, id: &RunId, worker: SessionId) {
 }
 
 /// Whether the leader would grant the run to this worker.
-fn may_get(story: &Story, id: &RunId, worker: SessionId) -> bool {
+pub fn may_get(story: &Story, id: &RunId, worker: SessionId) -> bool {
     let ready = story.live_run(id).ready_work();
     let is_refused = |(_, ready): &(_, ReadyWork)| ready.refused_by.contains(&worker);
     !ready.is_empty() && !ready.iter().any(is_refused)
@@ -300,7 +300,7 @@ fn a_run_that_has_killed_its_workers_does_not_resume_by_itself() {
     assert_eq!(story.status(&id), Status::Quarantined);
 }
 
-fn diverged() -> WorkflowFailure {
+pub fn diverged() -> WorkflowFailure {
     WorkflowFailure::Diverged {
         key: StepKey {
             scope: "0".into(),

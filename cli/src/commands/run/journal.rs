@@ -54,8 +54,8 @@ fn line(row: &wire::JournalRow, entries: &Entries<'_>) -> Option<String> {
     }
     if !row.note.is_empty() {
         parts.push(describe_note(&row.note, entries));
-    }
-    if let Some(cancel) = &row.cancel {
+    } else if let Some(cancel) = &row.cancel {
+        // The row of a timeout cancels the function, too, and its note says why.
         parts.push(format!("cancellation requested: {}", cancel.message));
     }
     let parts: Vec<String> = parts.iter().map(one_line).collect();

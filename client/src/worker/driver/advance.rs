@@ -134,7 +134,8 @@ impl Driver {
         let lost = self.state.lost_to_cancel(intents).into_iter();
         let lost = lost.map(|left_out| v1::Warning {
             left_out,
-            reason: "its function requested it after the run was cancelled".to_owned(),
+            reason: "its function requested it after the run was cancelled or had timed out"
+                .to_owned(),
         });
         let left_out = intents.iter().filter_map(journal::warning_of);
         let mut warnings: Vec<v1::Warning> = left_out.chain(lost).collect();
@@ -147,7 +148,7 @@ impl Driver {
         if !lost.is_empty() {
             let lost = lost.join(", ");
             let text = format!(
-                "run {run} was cancelled, so this does not happen any more: {lost}; use an undo or a detached child run"
+                "run {run} was cancelled or has timed out, so this does not happen any more: {lost}; use an undo or a detached child run"
             );
             notice::rule_broken(run, &text);
         }

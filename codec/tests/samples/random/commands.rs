@@ -151,6 +151,7 @@ impl Choices {
                     .list(|choices| (choices.run_id(), choices.operation_no(), choices.fence())),
                 unbegun: self.flag(),
                 rest_of: self.maybe(Self::session),
+                stopped: self.list(Self::fence),
             }),
             ClientCommand::Detach(_) => ClientCommand::Detach(self.session()),
             ClientCommand::Deploy(_) => ClientCommand::Deploy(Deploy {

@@ -20,13 +20,15 @@ use holdfast_scheduler::{
         run::{
             Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, DriverLease,
             EarlierGeneration, FailedStep, FinishedRun, FoldedJournal, KeptOperations, KeySource,
-            LastAdvance, Mode, NumberedCall, OpenKind, OpenOperation, PartitionRow, Question, Ramp,
-            RestartData, ResumeState, Run, Session, UnansweredStep, VersionRow, Workflow,
+            LastAdvance, Mode, NumberedCall, NumberedSignal, OpenKind, OpenOperation, PartitionRow,
+            Question, Ramp, RestartData, ResumeState, Run, Session, SignalNumbers, UnansweredStep,
+            VersionRow, Workflow,
         },
         run_order::SerialPlace,
         step::{
             AttemptState, Attempts, LostLease, PendingUndo, Phase, SavedValue, Step, StepLease,
         },
+        stopping_attempt::StoppingAttempt,
     },
 };
 
@@ -106,6 +108,12 @@ impl Choices {
                 Key::FailedAttempt(self.run_id(), Generation(self.n32()), self.n32())
             }
             Key::EarlierGeneration(_) => Key::EarlierGeneration(self.run_id()),
+            Key::RecentSignal(..) => {
+                Key::RecentSignal(self.run_id(), Generation(self.n32()), self.request())
+            }
+            Key::SignalNumbers(_) => Key::SignalNumbers(self.run_id()),
+            Key::NumberedSignal(..) => Key::NumberedSignal(self.run_id(), self.n64()),
+            Key::StoppingAttempt(_) => Key::StoppingAttempt(self.fence()),
         }
     }
 
@@ -283,6 +291,23 @@ impl Choices {
                 oldest: self.n32(),
                 next: self.n32(),
             }),
+            Key::RecentSignal(..) => Row::SignalDigest(Digest(self.n64() | 1)),
+            Key::SignalNumbers(_) => Row::SignalNumbers(SignalNumbers {
+                oldest: self.n64(),
+                next: self.n64(),
+            }),
+            Key::NumberedSignal(..) => Row::NumberedSignal(NumberedSignal {
+                at: self.time(),
+                generation: Generation(self.n32()),
+                identity: self.request(),
+            }),
+            Key::StoppingAttempt(_) => Row::StoppingAttempt(StoppingAttempt {
+                session: self.session(),
+                limits: self.list(Self::limit_name),
+                since: self.time(),
+                lease_ends: self.maybe(Self::time),
+                can_be_confirmed: self.flag(),
+            }),
             Key::Deleted(_) => Row::Deleted(self.one_of(&[Status::Completed, Status::TimedOut])),
             Key::NumberedCall(..) => Row::NumberedCall(NumberedCall {
                 at: self.time(),
@@ -340,6 +365,8 @@ impl Choices {
             cached: self.maybe(Self::cached),
             suspects: self.list(Self::process),
             refused_by: self.list(Self::session),
+            diverged_at: self.maybe(|choices| Seq(choices.n32())),
+            lasting_signals: self.n32(),
             failed_steps: self.list(Self::failed_step),
             panics: self.n32(),
             requests: self.list(Self::request),

@@ -109,6 +109,7 @@ milestones! {
     HeartbeatEchoed "a heartbeat echoed", HeartbeatNotEchoed "a heartbeat not echoed",
     LeasesOfferedAgain "leases offered again", Polled "a worker asked for steps", SessionExpired "a silent session expired",
     ProposalLost "a proposal lost", LateProposal "a proposal of a deposed leader",
+    AttemptStopping "an attempt that keeps its places until it has stopped",
     AllRunsFinished "every run finished", Encoded "an entry and its rows encoded and decoded",
 }
 

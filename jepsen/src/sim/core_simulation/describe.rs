@@ -251,7 +251,8 @@ fn describe_return(leases: &ReturnLeases) -> String {
         .rest_of
         .map(|session| format!(", and all others of session {session}"));
     let rest = rest.unwrap_or_default();
-    format!("return leases {runs:?} {steps:?}{rest}, {begun} begun")
+    let stopped = &leases.stopped;
+    format!("return leases {runs:?} {steps:?}{rest}, {begun} begun; stopped {stopped:?}")
 }
 
 fn describe_schedule_change(change: &ScheduleChange) -> String {

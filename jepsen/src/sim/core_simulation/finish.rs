@@ -6,7 +6,7 @@ use holdfast_scheduler::{
     effect::Needs,
     entry::{
         AdmitWaiters, Advance, AttemptOutcome, ChangeRun, ClientCommand, Command, GrantLease,
-        LeaderCommand, OperationKind, Report, RunAction, Signal, StepResult, Work,
+        LeaderCommand, OperationKind, Report, ReturnLeases, RunAction, Signal, StepResult, Work,
     },
     ids::{Fence, Name, OperationNo, Protocol, RequestId, SessionId, Version},
     large_payload,
@@ -54,6 +54,7 @@ impl Generator {
             }
             self.pass_time(Millis(30_000))?;
             self.resume_held_runs(round)?;
+            self.confirm_stops()?;
             if self.has_leaders() {
                 self.apply_proposals()?;
             } else {
@@ -108,6 +109,17 @@ impl Generator {
                 run: run.id.clone(),
                 reason: String::new(),
                 request: RequestId::from_stored(&format!("end{round}")),
+            }))?;
+        }
+        Ok(())
+    }
+
+    fn confirm_stops(&mut self) -> Result<(), Violation> {
+        let stopped = self.stopping_attempts();
+        if !stopped.is_empty() {
+            self.apply_client_command(ClientCommand::ReturnLeases(ReturnLeases {
+                stopped,
+                ..ReturnLeases::default()
             }))?;
         }
         Ok(())

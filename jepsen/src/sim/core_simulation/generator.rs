@@ -16,6 +16,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use bytes::Bytes;
 use holdfast_scheduler::{
     apply::Applied,
+    commands::stopping_attempts,
     effect::{Effect, Needs},
     entry::{
         Advance, Attach, Audited, BecomeLeader, Body, ClientCommand, CollectExpiredRuns, Command,
@@ -99,6 +100,12 @@ impl Generator {
 
     pub(super) fn group(&self) -> &Group {
         &self.history.group
+    }
+
+    /// The attempts that keep places at limits until they have stopped.
+    pub(super) fn stopping_attempts(&self) -> Vec<Fence> {
+        let attempts = stopping_attempts::all(self.group().rows()).unwrap_or_default();
+        attempts.into_iter().map(|(fence, _)| fence).collect()
     }
 
     /// What the replicas have agreed on.

@@ -179,6 +179,10 @@ impl Group {
                     }
                     continue;
                 }
+                Some(Row::StoppingAttempt(_)) => {
+                    self.coverage.reach(Milestone::AttemptStopping);
+                    continue;
+                }
                 Some(Row::Signal(signal)) => {
                     if signal.id.as_str() == "returned" {
                         self.coverage.reach(Milestone::SignalGivenBack);
@@ -306,7 +310,9 @@ pub fn panic_message(panic: &(dyn Any + Send)) -> String {
 fn may_panic(command: &Command) -> bool {
     match command {
         Command::Client(ClientCommand::ReturnLeases(leases)) => {
-            leases.runs.len() + leases.steps.len() == 1 && leases.rest_of.is_none()
+            leases.runs.len() + leases.steps.len() == 1
+                && leases.rest_of.is_none()
+                && leases.stopped.is_empty()
         }
         Command::Client(
             ClientCommand::Attach(_)

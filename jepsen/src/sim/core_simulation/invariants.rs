@@ -336,6 +336,7 @@ impl InvariantChecker {
         if entry.has_injected_panic {
             check_savepoint(entry)?;
         }
+        self.observe_stopping_attempts(entry);
         self.observe_reopened_children(entry)?;
         self.observe_outputs_of_runs(entry);
         for write in entry.writes {
@@ -366,6 +367,7 @@ impl InvariantChecker {
                 self.check_final_state(id, write, entry)?;
             }
         }
+        self.check_ready_runs()?;
         self.check_ends_of_parents(entry)?;
         self.check_buffered_signals(entry)?;
         self.check_acknowledged_change(entry)?;

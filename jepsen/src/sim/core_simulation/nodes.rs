@@ -432,7 +432,8 @@ impl Node {
                 Output::Drive { session, .. }
                 | Output::Execute { session, .. }
                 | Output::News { session, .. }
-                | Output::Stop { session, .. } => self.check_stream(session)?,
+                | Output::Stop { session, .. }
+                | Output::ConfirmStop { session, .. } => self.check_stream(session)?,
                 Output::SessionEnded(session) => {
                     self.streams.remove(&session);
                 }

@@ -8,6 +8,7 @@ use holdfast_scheduler::ids::LogIndex;
 /// To find the code that checks one of them, search for its name in quotes.
 pub const INVARIANTS: &[&str] = &[
     "W1",
+    "W2",
     "S1",
     "S2",
     "S3",

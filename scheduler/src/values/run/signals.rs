@@ -1,9 +1,12 @@
-//! Signals that no wait has taken yet, and the tokens with which people answer waits.
+//! Signals that are buffered or remembered for a week, and the tokens with which people answer waits.
 
 use bytes::Bytes;
 
 use super::Answer;
-use crate::ids::{Generation, OperationNo, RequestId, RunId};
+use crate::{
+    ids::{Generation, OperationNo, RequestId, RunId},
+    time::Timestamp,
+};
 
 /// Leads from a token to its wait. Kept as long as the journal, so that a late answer gets a
 /// helpful reply. After a fold, it is kept as long as the row of the run has the answer.
@@ -21,4 +24,21 @@ pub struct Question {
 pub struct BufferedSignal {
     pub id: RequestId,
     pub payload: Bytes,
+}
+
+/// The numbers of the recent signals of a run, in the order of their arrival and across its generations.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct SignalNumbers {
+    pub oldest: u64,
+    /// The number of the next signal.
+    pub next: u64,
+}
+
+/// Leads from a number to the row under `Key::RecentSignal`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NumberedSignal {
+    /// When the signal arrived, on the steady clock.
+    pub at: Timestamp,
+    pub generation: Generation,
+    pub identity: RequestId,
 }

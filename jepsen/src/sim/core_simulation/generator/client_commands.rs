@@ -398,6 +398,7 @@ impl Generator {
             steps,
             unbegun: self.dice.chance(50),
             rest_of: self.dice.chance(30).then(|| self.random_session()),
+            stopped: self.stopping_attempts().into_iter().take(1).collect(),
         })
     }
 

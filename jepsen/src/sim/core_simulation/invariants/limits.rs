@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use holdfast_scheduler::{
-    entry::LimitSpec,
-    ids::{LimitName, OperationNo},
-    rows::Row,
+    entry::{ClientCommand, LimitSpec, RunAction},
+    ids::{Fence, LimitName, OperationNo, SessionId},
+    rows::{Key, Row},
     time::Timestamp,
     values::run::Run,
 };
@@ -26,6 +26,8 @@ pub(super) struct ObservedLimit {
     /// What was set for this name. A limit without it has the setting of its family.
     spec: Option<LimitSpec>,
     held: u32,
+    /// The attempts of terminated runs that their workers may still execute.
+    stopping: BTreeMap<Fence, SessionId>,
     admissions: VecDeque<Timestamp>,
     closed_until: Timestamp,
     /// Whether the limit was set in an entry with other commands. The order of the setting and the
@@ -93,6 +95,42 @@ impl InvariantChecker {
         limit.closed_until = Timestamp(0);
     }
 
+    /// An attempt of a terminated run counts at its limits until its worker names it or is lost.
+    pub(super) fn observe_stopping_attempts(&mut self, entry: &Observation<'_>) {
+        let is_named = |fence: &Fence| {
+            entry.client_commands().any(|(command, _)| match command {
+                ClientCommand::Report(report) => report.result.fence == *fence,
+                ClientCommand::ReturnLeases(leases) => leases.stopped.contains(fence),
+                _ => false,
+            })
+        };
+        let is_lost = |session: &SessionId| {
+            let mut writes = entry.writes.iter();
+            writes.any(|write| write.key == Key::Session(*session) && write.after.is_none())
+        };
+        for limit in self.limits.values_mut() {
+            let is_running =
+                |fence: &Fence, session: &mut SessionId| !is_named(fence) && !is_lost(session);
+            limit.stopping.retain(is_running);
+        }
+        if let Some(run) = terminated_run(entry) {
+            for (_, step) in run.steps().filter(|(_, step)| step.admitted) {
+                let Some(lease) = step.attempts.lease() else {
+                    continue;
+                };
+                for name in &step.limits {
+                    if self
+                        .setting_of(name)
+                        .is_some_and(|spec| spec.concurrency.is_some())
+                    {
+                        let limit = self.limits.entry(name.clone()).or_default();
+                        limit.stopping.insert(lease.fence, lease.session);
+                    }
+                }
+            }
+        }
+    }
+
     /// Checks the steps that limits have admitted between two states of a run.
     pub(super) fn check_admissions(
         &mut self,
@@ -129,6 +167,23 @@ impl InvariantChecker {
     }
 }
 
+/// The run that the only command of the entry has terminated, as it was before.
+fn terminated_run<'a>(entry: &Observation<'a>) -> Option<&'a Run> {
+    let [command] = entry.commands() else {
+        return None;
+    };
+    let Some(ClientCommand::ChangeRun(RunAction::Terminate, change)) = command.of_client() else {
+        return None;
+    };
+    entry
+        .writes
+        .iter()
+        .find_map(|write| match (&write.before, &write.after) {
+            (Some(Row::Run(run)), None) if run.id == change.run => Some(&**run),
+            _ => None,
+        })
+}
+
 /// The steps that count at limits, with the names of these limits.
 fn admitted_steps(run: Option<&Run>) -> BTreeMap<OperationNo, &[LimitName]> {
     let mut admitted = BTreeMap::new();
@@ -157,11 +212,11 @@ impl ObservedLimit {
             "limit {name} admitted a step at {now}, but is closed until {until}"
         );
         if let Some(max) = spec.concurrency {
+            let held = self.held as usize + self.stopping.len();
             require!(
-                self.held <= max,
+                held <= max as usize,
                 "S14",
-                "limit {name} is held by {} steps, but its concurrency is {max}",
-                self.held
+                "limit {name} is held by {held} steps, but its concurrency is {max}"
             );
         }
         self.admissions.push_back(now);

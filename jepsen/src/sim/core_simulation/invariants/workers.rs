@@ -1,8 +1,9 @@
-//! The invariant of workers: each gets only work that it has registered.
+//! The invariants of workers: each gets only work that it has registered, and no run waits for one that will not take it.
 
 use holdfast_scheduler::{
     entry::Work,
     ids::{Fence, Name, SessionId},
+    reply::Status,
     rows::Row,
     values::run::Run,
 };
@@ -21,6 +22,26 @@ impl InvariantChecker {
             Some(Row::Session(session)) => drop(self.sessions.insert(id, session.clone())),
             _ => drop(self.sessions.remove(&id)),
         }
+    }
+
+    /// If workers serve a ready run, one of them can get it. Otherwise the run would only seem to wait for a free one.
+    pub(super) fn check_ready_runs(&self) -> Result<(), Violation> {
+        let runs = self.open_runs.values();
+        for run in runs.filter(|run| run.status() == Status::Ready) {
+            let version = (run.workflow.clone(), run.version);
+            let mut serving = self.sessions.values().filter(|session| {
+                let has_version = session.workflows.contains(&version);
+                has_version && session.protocol >= run.protocol && !session.leaving
+            });
+            let is_served = serving.clone().next().is_some();
+            require!(
+                !is_served || serving.any(|session| !run.refused_by.contains(&session.id)),
+                "W2",
+                "run {} is ready, but all workers that serve it have refused it",
+                run.id
+            );
+        }
+        Ok(())
     }
 
     /// `run` has the new lease with this fence.

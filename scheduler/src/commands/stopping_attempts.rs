@@ -1,0 +1,104 @@
+//! Keeps the places at limits of attempts whose runs do not wait for them, until these attempts have stopped.
+//!
+//! A run that is cancelled waits for its steps. One that is terminated does not, and no run waits for the local steps of a
+//! driver that it has lost. Their workers may still execute them, so a limit would exceed its concurrency if it admitted
+//! others.
+//!
+//! The places are free when the worker reports the attempt, confirms that it has stopped, or loses its session. The leader
+//! frees them when the lease has expired (`StoppingAttempt::has_expired`).
+
+use crate::{
+    apply_context::ApplyContext,
+    bounds,
+    commands::limit_queue::free_places,
+    effect::Effect,
+    ids::{Fence, LimitName, OperationNo, Protocol, SessionId},
+    levels,
+    rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
+    values::{run::Run, stopping_attempt::StoppingAttempt},
+};
+
+/// Moves the places of a step to its attempt, if a worker executes one. Call this before the lease ends.
+pub fn keep_places<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    operation: OperationNo,
+) -> Result<(), Fault> {
+    let Some(step) = run.step(operation).filter(|step| step.admitted) else {
+        return Ok(());
+    };
+    let Some(lease) = step.attempts.lease().copied() else {
+        return Ok(());
+    };
+    if context.level < levels::FOURTH || !has_concurrency(context, &step.limits)? {
+        return Ok(());
+    }
+    let Some(session) = context.session(lease.session)? else {
+        return Ok(());
+    };
+    let timed_out = step.timeout.map(|timeout| lease.since.after(timeout));
+    let attempt = StoppingAttempt {
+        session: session.id,
+        limits: step.limits.clone(),
+        since: context.now,
+        lease_ends: timed_out.map(|at| at.after(bounds::LEASE_AFTER_TIMEOUT)),
+        can_be_confirmed: session.protocol >= Protocol::CONFIRMS_STOPS,
+    };
+    if attempt.can_be_confirmed {
+        let (session, fence) = (lease.session, lease.fence);
+        context.emit(Effect::ConfirmStop { session, fence });
+    }
+    let key = Key::StoppingAttempt(lease.fence);
+    context.put(key, Row::StoppingAttempt(attempt));
+    if let Some(step) = run.step_mut(operation) {
+        step.admitted = false;
+    }
+    Ok(())
+}
+
+fn has_concurrency(rows: &impl ReadRows, limits: &[LimitName]) -> Result<bool, Fault> {
+    for name in limits {
+        let spec = rows.limit(name)?.and_then(|limit| limit.spec);
+        if spec.is_some_and(|spec| spec.concurrency.is_some()) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Frees the places of the attempt with this fence, if it still has some.
+pub fn end<R: Rows>(context: &mut ApplyContext<'_, R>, fence: Fence) -> Result<(), Fault> {
+    let Some(attempt) = context.stopping_attempt(fence)? else {
+        return Ok(());
+    };
+    context.delete(Key::StoppingAttempt(fence));
+    free_places(context, attempt.limits)
+}
+
+/// Frees the places of all attempts of a session that ends.
+pub fn end_all_of<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    session: SessionId,
+) -> Result<(), Fault> {
+    for (fence, attempt) in all(context)? {
+        if attempt.session == session {
+            end(context, fence)?;
+        }
+    }
+    Ok(())
+}
+
+/// There are at most as many as the limits with a concurrency have places.
+pub fn all<R: ReadRows + ?Sized>(rows: &R) -> Result<Vec<(Fence, StoppingAttempt)>, Fault> {
+    let mut attempts = Vec::new();
+    let first = Key::StoppingAttempt(Fence::default());
+    let range = KeyRange::starting_at(first, PrefixDepth::Kind);
+    rows.scan(&range, &mut |key, row| {
+        let (Key::StoppingAttempt(fence), Row::StoppingAttempt(attempt)) = (key, row) else {
+            return false;
+        };
+        attempts.push((fence, attempt));
+        true
+    })?;
+    Ok(attempts)
+}
