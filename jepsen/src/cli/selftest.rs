@@ -13,7 +13,7 @@ use holdfast_jepsen::selftest::copy::PlantedCopy;
 use holdfast_jepsen::selftest::processes::{self, JudgedRun, PROCESS_BUGS, ProcessBug};
 use holdfast_jepsen::selftest::table::{Bug, Table};
 use holdfast_jepsen::selftest::{BUG_VARIABLE, cargo_tests, histories};
-use holdfast_jepsen::sim::core_simulation::processor_count;
+use holdfast_jepsen::sim::core_simulation::{PLANTED_SEEDS_FILE, processor_count};
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 
@@ -53,7 +53,7 @@ pub struct Selftest {
     store: PathBuf,
 }
 
-/// Exit codes: 0 all bugs were found, 1 a bug was not found, 254 invalid arguments, 255 the harness
+/// Exit codes: 0 all bugs were found, 1 a bug was not found or needs another seed, 254 invalid arguments, 255 the harness
 /// itself failed.
 pub fn run(args: &Selftest, runtime: &Runtime) -> ExitCode {
     match find_bugs(args, runtime) {
@@ -115,6 +115,8 @@ struct Summary<'a> {
     bugs: BTreeMap<&'a str, bool>,
     /// Whether a test run without any bug was not valid.
     has_invalid_control: bool,
+    /// Whether the seeds that CI plays have missed a bug that another one finds.
+    has_new_seeds: bool,
 }
 
 impl<'a> Summary<'a> {
@@ -127,7 +129,12 @@ impl<'a> Summary<'a> {
         let all = self.bugs.len();
         let found = self.bugs.values().filter(|is_found| **is_found).count();
         print_results(&format!("{found} of {all} bugs found\n"));
-        if found == all && !self.has_invalid_control {
+        if self.has_new_seeds {
+            print_results(&format!(
+                "some bugs need other seeds now; commit {PLANTED_SEEDS_FILE}\n"
+            ));
+        }
+        if found == all && !self.has_invalid_control && !self.has_new_seeds {
             VALID
         } else {
             VIOLATED
@@ -152,8 +159,10 @@ fn find_bugs(args: &Selftest, runtime: &Runtime) -> Result<u8, String> {
     if selection.needs_simulator() {
         let simulator = copy.build_simulator()?;
         let jobs = args.jobs.unwrap_or_else(processor_count);
-        let hunts = histories::hunt(&simulator, &selection.histories, jobs);
+        let seeds = histories::read_seeds(&args.workspace)?;
+        let hunts = histories::hunt(&simulator, &selection.histories, &seeds, jobs);
         let verdicts = runtime.block_on(hunts)?;
+        summary.has_new_seeds = histories::update_seeds(&args.workspace, &seeds, &verdicts)?;
         print_table(&verdicts, |verdicts| histories::table(&table, verdicts));
         for verdict in &verdicts {
             summary.add(&verdict.bug.name, verdict.is_found());

@@ -39,7 +39,7 @@ pub use campaign::{Campaign, CampaignResult, processor_count, run_campaign};
 pub use coverage::{Coverage, MILESTONES};
 pub use describe::{describe_history, describe_seed};
 pub use hunt::{HuntResult, hunt};
-pub use seeds::{kept_seeds, seeds_file};
+pub use seeds::{PLANTED_SEEDS_FILE, kept_seeds, seeds_file, seeds_in};
 pub use shrink::shrink;
 pub use swarm::Swarm;
 pub use violation::{INVARIANTS, Violation};

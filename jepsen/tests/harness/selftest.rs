@@ -11,7 +11,7 @@ use holdfast_jepsen::{
         processes::PROCESS_BUGS,
         table::{FOLDER, Table, Test},
     },
-    sim::core_simulation::INVARIANTS,
+    sim::core_simulation::{INVARIANTS, PLANTED_SEEDS_FILE, kept_seeds, seeds_in},
 };
 
 /// The page that explains the invariants of the core simulation.
@@ -89,4 +89,14 @@ fn clusters_and_processes_have_to_find_only_bugs_of_the_table() {
         assert!(table.has(name), "{name} is not in the table");
     }
     assert!(PROCESS_BUGS.iter().all(|bug| !bug.invariants.is_empty()));
+}
+
+#[test]
+fn every_campaign_plays_a_seed_for_each_bug_in_the_core() {
+    let (text, played) = (read(PLANTED_SEEDS_FILE), kept_seeds());
+    for bug in table().bugs().iter().filter(|bug| bug.test.is_none()) {
+        let seed = seeds_in(&text).find(|(_, name)| *name == bug.name);
+        let is_played = seed.is_some_and(|(seed, _)| played.contains(&seed));
+        assert!(is_played, "run `jepsen selftest --bug {}`", bug.name);
+    }
 }

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use holdfast_jepsen::sim::core_simulation::{
     Campaign, check_replays, describe_history, describe_seed, hunt, kept_seeds, play_seed,
-    run_campaign, seeds_file, shrink,
+    run_campaign, shrink,
 };
 
 /// The seeds from the environment, if there are any.
@@ -34,10 +34,9 @@ fn assert_valid(seed: u64) {
 }
 
 #[test]
-fn seeds_that_failed_before_are_valid() {
-    let text = std::fs::read_to_string(seeds_file()).unwrap();
-    let seeds = kept_seeds(&text);
-    assert!(seeds.len() >= 2, "the file has no seeds: {text}");
+fn seeds_that_failed_before_or_find_planted_bugs_are_valid() {
+    let seeds = kept_seeds();
+    assert!(seeds.len() > 30, "the files have too few seeds: {seeds:?}");
     seeds.into_iter().for_each(assert_valid);
 }
 

@@ -17,8 +17,6 @@ use super::{
 };
 use crate::terminal::{print_progress, print_results};
 
-/// Seeds that failed before are part of the program.
-const KEPT_SEEDS: &str = include_str!("../../../seeds/tier-a.txt");
 /// A campaign with this many seeds has to reach every milestone.
 const SEEDS_FOR_FULL_COVERAGE: u64 = 2_000;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
@@ -79,9 +77,11 @@ pub fn run(args: &Args) -> ExitCode {
     if !args.hunt.is_empty() {
         return run_hunt(args);
     }
-    for seed in kept_seeds(KEPT_SEEDS) {
+    for seed in kept_seeds() {
         if let Some(violation) = play_seed(seed).violation {
-            print_progress(&format!("seed {seed}, which failed before, fails again\n"));
+            print_progress(&format!(
+                "seed {seed}, one of those in jepsen/seeds, fails\n"
+            ));
             return report_failure(seed, &violation);
         }
     }

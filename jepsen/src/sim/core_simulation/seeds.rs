@@ -1,18 +1,35 @@
-//! Seeds that failed before, which every campaign and test plays first.
+//! Seeds that every campaign and test plays first: those that failed before, and those that find the planted bugs.
 //!
-//! Each line of the file has the letter `a`, a seed, and what the seed found. No line is ever
-//! removed.
+//! Each line of the two files has the letter `a`, a seed, and what the seed found. No line of a seed that failed is ever
+//! removed. `jepsen selftest` writes the other file.
 
 use std::path::{Path, PathBuf};
 
-/// The seeds of the core simulation in the text of such a file.
-pub fn kept_seeds(text: &str) -> Vec<u64> {
-    let lines = text.lines().filter_map(|line| line.strip_prefix("a "));
-    let seeds = lines.filter_map(|line| line.split_whitespace().next()?.parse().ok());
-    seeds.collect()
+/// The file with a seed for each planted bug, in the workspace.
+pub const PLANTED_SEEDS_FILE: &str = "jepsen/seeds/planted.txt";
+
+/// The seeds of both files, which are part of the program.
+pub fn kept_seeds() -> Vec<u64> {
+    let files = [
+        include_str!("../../../seeds/tier-a.txt"),
+        include_str!("../../../seeds/planted.txt"),
+    ];
+    let lines = files.into_iter().flat_map(seeds_in);
+    let mut seeds: Vec<u64> = lines.map(|(seed, _)| seed).collect();
+    seeds.sort_unstable();
+    seeds.dedup();
+    seeds
 }
 
-/// The file in the repository.
+/// The seeds of the core simulation in the text of such a file, each with what it found.
+pub fn seeds_in(text: &str) -> impl Iterator<Item = (u64, &str)> {
+    text.lines().filter_map(|line| {
+        let (seed, found) = line.strip_prefix("a ")?.split_once(' ')?;
+        Some((seed.parse().ok()?, found))
+    })
+}
+
+/// The file of the seeds that failed before, in the repository.
 pub fn seeds_file() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("seeds/tier-a.txt")
 }
@@ -24,6 +41,7 @@ mod tests {
     #[test]
     fn only_lines_of_the_core_simulation_are_read() {
         let text = "# comment\na 17 S12: a signal was lost\nb 4 S1: x\na 99 W1: y\n";
-        assert_eq!(kept_seeds(text), [17, 99]);
+        let seeds: Vec<(u64, &str)> = seeds_in(text).collect();
+        assert_eq!(seeds, [(17, "S12: a signal was lost"), (99, "W1: y")]);
     }
 }
