@@ -19,17 +19,20 @@ simulator = cargo build --profile sim -p holdfast-jepsen --no-default-features -
 simulate = "$$CARGO_TARGET_DIR/sim/jepsen-sim"
 simulate_clusters = $(simulate) --jobs $$(nproc)
 
-.PHONY: help demo test pytest ci fix format lint bench chaos sim selftest images fuzz shipped released openapi packets monitoring console dist book package wheel pip installed manifests rules python
+.PHONY: help demo test quick pytest ci night fix format lint bench chaos faults mixed sim selftest images fuzz fuzz-api browser shipped released openapi packets monitoring console dist book package wheel pip installed manifests rules python
 help: ## lists these targets
-	@sed -n 's/^\([a-z]*\):.*## /\1\t/p' Makefile
+	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile
 demo: ## runs 30 orders on three nodes, kills the leader and audits the result (KILL=worker kills a worker; STAY=1 lets you do it again in the console)
 	@$(ready)
 	$(program)
 	$(bin) demo --orders 30 --kill $(or $(KILL),leader) $(if $(STAY),,--exit)
-test: ## runs all tests; needs no Docker, display or network service
+test: ## runs the tests of all crates and of the Python package; needs no Docker, display or network service (ONLY=… selects Rust tests by name)
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
-	scripts/test
+	scripts/test $(if $(ONLY),'$(ONLY)')
+quick: ## runs the tests that need no RocksDB: those of the core, the stored formats, the messages and the client library
+	@scripts/setup python3
+	python3 scripts/python/run_tests.py -- -p holdfast-scheduler -p holdfast-codec -p holdfast-proto -p holdfast --all-features --tests
 pytest: ## runs only the tests of the Python package (ONLY=… selects some by name)
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
@@ -43,7 +46,9 @@ python: ## checks the formatting, the lints and the types of all Python code
 lint: format python ## checks formatting and lints; changes no files
 	@$(ready)
 	cargo clippy --workspace --all-targets --all-features -- -D warnings
-ci: lint dist test packets openapi released manifests pip demo shipped chaos ## runs everything that CI runs
+ci: lint test packets openapi released manifests pip demo shipped browser chaos ## runs everything that CI runs
+night: ## runs what is too long for CI, with new seeds (root; ONLY=… selects parts, SEED=… repeats a night)
+	@scripts/night $(ONLY)
 fix: ## formats the code and applies lints
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
@@ -69,10 +74,22 @@ chaos: ## simulates the core and whole clusters, then tests real processes under
 	$(ready)
 	$(program)
 	$(harness)
-	( $(simulated); $(simulator); $(simulate) core --seeds 0..50000 --for $(or $(FOR),45s)
-	  $(simulate_clusters) --scenario all; $(simulate_clusters) --seeds 0..150 --for 45 )
+	( $(simulated); $(simulator); $(simulate) core $(if $(FOR),--seeds 0..50000 --for $(FOR),--seeds 0..2000)
+	  $(simulate_clusters) --scenario all; $(simulate_clusters) --seeds 0..100 )
 	$(jepsen) run --bin $(bin) --profile $(or $(PROFILE),ci) --seed $(or $(SEED),42)
 	scripts/pytest jepsen/python
+faults: ## only tests real processes under faults, with nodes that have failpoints (PROFILE=ci, JOBS=1 at the same time)
+	@scripts/setup ip:iproute2 iptables faketime
+	$(ready)
+	$(harness) --bin holdfast
+	scripts/released >/dev/null
+	$(jepsen) run --bin $(bin) --profile $(or $(PROFILE),ci) --seed $(or $(SEED),42) --jobs $(or $(JOBS),$$(nproc))
+mixed: ## tests a cluster whose nodes change between this release and the last one, while leaders are killed
+	@$(ready)
+	$(program)
+	$(harness)
+	scripts/released >/dev/null
+	$(jepsen) run --bin $(bin) --workload mix --nemesis mixed-cluster,kill-leader --duration $(or $(FOR),100s) --seed $(or $(SEED),42)
 sim: ## simulates the core (SEEDS=0..100000) and whole clusters (CLUSTERS=0..200)
 	@$(ready)
 	$(simulated)
@@ -94,7 +111,7 @@ monitoring: ## tests the alerts and the dashboard with Prometheus and three node
 	$(ready)
 	promtool check config docker/prometheus.yml
 	promtool test rules docker/alerts.test.yml deploy/kubernetes/monitoring/pod-alerts.test.yml
-	cargo test -p holdfast-cli --test program -- --ignored prometheus_
+	cargo test --workspace --all-features --test program -- --ignored prometheus_
 images: ## tests the disk of a node after power cuts and with damaged files (IMAGES=1200)
 	@scripts/setup strace
 	$(ready)
@@ -104,7 +121,12 @@ images: ## tests the disk of a node after power cuts and with damaged files (IMA
 fuzz: ## gives arbitrary bytes to every decoder (FOR=1m of processor time for each)
 	@$(ready)
 	$(harness)
-	$(jepsen) fuzz --for $(or $(FOR),1m)
+	$(jepsen) fuzz --for $(or $(FOR),1m) $(if $(SEED),--seed $(SEED))
+fuzz-api: ## sends a node random HTTP requests, and compares its responses with docs/openapi.json
+	@scripts/setup python3/ensurepip:python3-venv
+	$(ready)
+	$(program)
+	scripts/fuzz-api $(bin) $(if $(SEED),--seed $(SEED))
 package: wheel ## builds the wheel, and a Debian package of the program that scripts/dist builds, in target/package
 	@scripts/setup dpkg-shlibdeps:dpkg-dev strip:binutils
 	scripts/package
@@ -135,6 +157,10 @@ console: ## builds console/dist, compares it with the committed files, and tests
 	@$(ready)
 	$(program) --example checkout
 	scripts/console $(bin)
+browser: ## does the same as `make console`, but only with the browser tests that have the tag @short
+	@$(ready)
+	$(program) --example checkout
+	scripts/console $(bin) --grep @short
 dist: ## checks, tests and builds the web console, and compares console/dist with the committed files (Node.js 20.19)
 	@scripts/console
 book: ## builds the documentation in target/book; installs mdbook first if it is missing

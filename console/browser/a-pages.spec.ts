@@ -1,6 +1,7 @@
 /** Every page is accessible, fits on a phone and keeps the content security policy. */
 import { expect, type Page, test } from '@playwright/test';
 import { API, addSchedule, startWaitingOrder } from './api';
+import { SHORT } from './cluster';
 import { expectGoodLooks } from './looks';
 
 const RUN = 'example-run';
@@ -36,7 +37,7 @@ for (const path of PAGES) {
     await expectGoodLooks(page, `page${path.replaceAll('/', '-')}`);
   });
 
-  test(`${path} logs no error and requests nothing from other hosts`, async ({ page }) => {
+  test(`${path} logs no error and requests nothing from other hosts`, SHORT, async ({ page }) => {
     const problems: string[] = [];
     page.on('console', (message) => message.type() === 'error' && problems.push(message.text()));
     page.on('pageerror', (error) => problems.push(error.message));

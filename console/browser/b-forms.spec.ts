@@ -3,6 +3,7 @@ import { expect, type Page, test } from '@playwright/test';
 import type { Answer, Run } from '../src/api/types';
 import { runAgainHref, startHref } from '../src/lib/start-link';
 import { call } from './api';
+import { SHORT } from './cluster';
 import { expectGoodLooks } from './looks';
 import { useShop } from './shop';
 
@@ -32,7 +33,7 @@ async function countRuns(): Promise<number> {
   return (await call<Answer<'get', '/runs'>>(shop.api, '/runs?page_size=500')).runs.length;
 }
 
-test('a run is started with the keyboard alone, from the fields of its type', async ({ page }) => {
+test('a run is started with the keyboard alone, from the fields of its type', SHORT, async ({ page }) => {
   await page.goto(shop.api);
   await expect(page.getByText('Connected to')).toBeVisible();
   await page.keyboard.press('n');
@@ -246,30 +247,34 @@ async function openInbox(page: Page, ...customers: string[]) {
 const question = (page: Page, customer: string) =>
   page.getByRole('article', { name: `Ship the cart of ${customer}?` });
 
-test('keys approve and reject one question after the other, and each leaves a link', async ({ page }) => {
-  await openInbox(page, 'kim', 'lea', 'max');
-  await expect(question(page, 'kim')).toContainText('customer kim lines 300 items delivery Standard');
-  await page.keyboard.type('ja');
-  await expect(field(page, 'Your name')).toBeFocused();
-  await page.keyboard.type('Ada\n');
-  await expect(question(page, 'lea').getByRole('link')).toBeFocused();
-  await page.keyboard.press('r');
-  await expect(field(page, 'Reason')).toBeFocused();
-  await page.keyboard.type('too heavy\n');
-  await expect(page.locator('.question')).toHaveText([
-    /kim.*Approved by Ada.*completed/,
-    /lea.*Rejected by Ada.*failed/,
-    /max/,
-  ]);
-  await question(page, 'max').locator('summary').click();
-  await expect(question(page, 'max')).toContainText('sku-99');
-  await expectGoodLooks(page, 'inbox-unfolded');
-  await page.keyboard.press('a');
-  await page.keyboard.press('Enter');
-  await expect(page.getByText('No pending approvals.')).toBeVisible();
-  await page.locator('.question').getByRole('link', { name: 'lea' }).click();
-  expect((await shownRun(page)).failure?.message).toBe('by Ada');
-});
+test(
+  'keys approve and reject one question after the other, and each leaves a link',
+  SHORT,
+  async ({ page }) => {
+    await openInbox(page, 'kim', 'lea', 'max');
+    await expect(question(page, 'kim')).toContainText('customer kim lines 300 items delivery Standard');
+    await page.keyboard.type('ja');
+    await expect(field(page, 'Your name')).toBeFocused();
+    await page.keyboard.type('Ada\n');
+    await expect(question(page, 'lea').getByRole('link')).toBeFocused();
+    await page.keyboard.press('r');
+    await expect(field(page, 'Reason')).toBeFocused();
+    await page.keyboard.type('too heavy\n');
+    await expect(page.locator('.question')).toHaveText([
+      /kim.*Approved by Ada.*completed/,
+      /lea.*Rejected by Ada.*failed/,
+      /max/,
+    ]);
+    await question(page, 'max').locator('summary').click();
+    await expect(question(page, 'max')).toContainText('sku-99');
+    await expectGoodLooks(page, 'inbox-unfolded');
+    await page.keyboard.press('a');
+    await page.keyboard.press('Enter');
+    await expect(page.getByText('No pending approvals.')).toBeVisible();
+    await page.locator('.question').getByRole('link', { name: 'lea' }).click();
+    expect((await shownRun(page)).failure?.message).toBe('by Ada');
+  },
+);
 
 test('several questions are answered at once, and only the selected ones', async ({ page }) => {
   await openInbox(page, 'ann', 'ben', 'cat', 'dan');

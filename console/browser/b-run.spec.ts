@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { expect, type Page, test } from '@playwright/test';
 import type { Cluster } from '../src/api/types';
 import { API, call, expectStatus, startWaitingOrder } from './api';
-import { PROGRAM } from './cluster';
+import { PROGRAM, SHORT } from './cluster';
 import { expectGoodLooks } from './looks';
 import { useShop } from './shop';
 
@@ -147,33 +147,35 @@ test('a step is retried from its panel, which keeps its last ten errors, and get
   await expect(panelOf(page).locator('.step-data')).toContainText('"paid by phone"');
 });
 
-test('a run is restarted from the panel, and its earlier generation keeps its journal and errors', async ({
-  page,
-}) => {
-  await startDeclined('declined');
-  await page.goto(`${shop.api}/runs/declined?step=1`);
-  await expect(panelOf(page).locator('.step-error')).toContainText('CARD_DECLINED: no funds');
-  await panelOf(page).getByRole('button', { name: 'Restart from here…' }).click();
-  await expect(page.getByRole('dialog').getByRole('listitem')).toHaveText([/charge-card #1/]);
-  await page.getByRole('button', { name: 'Restart run' }).click();
-  await expect(page.locator('.run-head')).toContainText(/completed.*generation 2/);
-  await expect(attemptsIn(page).last()).toContainText('completed');
-  await expect(page.locator('.journal')).not.toContainText('Workflow failed');
-  await panelOf(page).getByRole('link', { name: 'generation 1' }).click();
-  await expect(page).toHaveURL(/\?step=1&generation=1$/);
-  await expect(page.locator('.summary')).toContainText('Generation 1 failed · CARD_DECLINED');
-  await expect(attemptsIn(page).first()).toContainText('timeout on try 1');
-  await expect(attemptsIn(page).last()).toContainText('CARD_DECLINED: no funds');
-  await expect(page.locator('.journal')).toContainText('Workflow failed');
-  await expect(page.getByRole('button', { name: /Restart/ })).toHaveCount(0);
-  await expectGoodLooks(page, 'earlier-generation');
-  await page.getByRole('link', { name: 'Open the current generation' }).click();
-  await expect(page.getByRole('link', { name: 'Open generation 1' })).toBeVisible();
-  // The page still follows the run.
-  await call(shop.api, '/runs/declined/restart', { from: '#2' });
-  await expect(page.locator('.run-head')).toContainText(/completed.*generation 3/);
-  await expect(laneOf(page, 'ship-parcel').locator('.period.leased')).toHaveCount(1);
-});
+test(
+  'a run is restarted from the panel, and its earlier generation keeps its journal and errors',
+  SHORT,
+  async ({ page }) => {
+    await startDeclined('declined');
+    await page.goto(`${shop.api}/runs/declined?step=1`);
+    await expect(panelOf(page).locator('.step-error')).toContainText('CARD_DECLINED: no funds');
+    await panelOf(page).getByRole('button', { name: 'Restart from here…' }).click();
+    await expect(page.getByRole('dialog').getByRole('listitem')).toHaveText([/charge-card #1/]);
+    await page.getByRole('button', { name: 'Restart run' }).click();
+    await expect(page.locator('.run-head')).toContainText(/completed.*generation 2/);
+    await expect(attemptsIn(page).last()).toContainText('completed');
+    await expect(page.locator('.journal')).not.toContainText('Workflow failed');
+    await panelOf(page).getByRole('link', { name: 'generation 1' }).click();
+    await expect(page).toHaveURL(/\?step=1&generation=1$/);
+    await expect(page.locator('.summary')).toContainText('Generation 1 failed · CARD_DECLINED');
+    await expect(attemptsIn(page).first()).toContainText('timeout on try 1');
+    await expect(attemptsIn(page).last()).toContainText('CARD_DECLINED: no funds');
+    await expect(page.locator('.journal')).toContainText('Workflow failed');
+    await expect(page.getByRole('button', { name: /Restart/ })).toHaveCount(0);
+    await expectGoodLooks(page, 'earlier-generation');
+    await page.getByRole('link', { name: 'Open the current generation' }).click();
+    await expect(page.getByRole('link', { name: 'Open generation 1' })).toBeVisible();
+    // The page still follows the run.
+    await call(shop.api, '/runs/declined/restart', { from: '#2' });
+    await expect(page.locator('.run-head')).toContainText(/completed.*generation 3/);
+    await expect(laneOf(page, 'ship-parcel').locator('.period.leased')).toHaveCount(1);
+  },
+);
 
 test('an address with a step or a generation that does not exist says so', async ({ page }) => {
   await shop.start('plain');

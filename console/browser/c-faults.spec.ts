@@ -2,26 +2,33 @@
 import { execFileSync } from 'node:child_process';
 import { expect, test } from '@playwright/test';
 import { API, call, expectStatus, isMarked, markPage, nodes, startOrder, startWaitingOrder } from './api';
+import { SHORT } from './cluster';
 
-test('the page switches to another node when the leader that served it is killed', async ({ page }) => {
-  await startWaitingOrder('before-the-kill');
-  const leader = (await nodes()).find((node) => node.leads.length > 0);
-  const other = (await nodes()).find((node) => node.node !== leader?.node);
-  await page.goto(`http://${leader?.api}/cluster`);
-  await expect(page.getByText(`Connected to n${leader?.node}`)).toBeVisible();
-  await markPage(page);
-  await page.getByRole('button', { name: 'Kill leader' }).click();
-  await expect(page.getByText(`Killed n${leader?.node}`)).toBeVisible();
-  await expect(page.getByText(/Reconnected to n/)).toBeVisible();
-  await page.getByRole('link', { name: 'Runs', exact: true }).click();
-  await startOrder('after-the-kill', `http://${other?.api}`);
-  await expect(page.getByRole('link', { name: 'after-the-kill' })).toBeVisible();
-  await page.getByRole('link', { name: 'before-the-kill' }).click();
-  await expect(page.locator('.marker.leader')).toContainText(/n\d is leader/);
-  await page.setViewportSize({ width: 360, height: 740 });
-  expect(await page.evaluate(() => document.documentElement.scrollWidth - innerWidth)).toBeLessThanOrEqual(0);
-  expect(await isMarked(page)).toBe(true);
-});
+test(
+  'the page switches to another node when the leader that served it is killed',
+  SHORT,
+  async ({ page }) => {
+    await startWaitingOrder('before-the-kill');
+    const leader = (await nodes()).find((node) => node.leads.length > 0);
+    const other = (await nodes()).find((node) => node.node !== leader?.node);
+    await page.goto(`http://${leader?.api}/cluster`);
+    await expect(page.getByText(`Connected to n${leader?.node}`)).toBeVisible();
+    await markPage(page);
+    await page.getByRole('button', { name: 'Kill leader' }).click();
+    await expect(page.getByText(`Killed n${leader?.node}`)).toBeVisible();
+    await expect(page.getByText(/Reconnected to n/)).toBeVisible();
+    await page.getByRole('link', { name: 'Runs', exact: true }).click();
+    await startOrder('after-the-kill', `http://${other?.api}`);
+    await expect(page.getByRole('link', { name: 'after-the-kill' })).toBeVisible();
+    await page.getByRole('link', { name: 'before-the-kill' }).click();
+    await expect(page.locator('.marker.leader')).toContainText(/n\d is leader/);
+    await page.setViewportSize({ width: 360, height: 740 });
+    expect(await page.evaluate(() => document.documentElement.scrollWidth - innerWidth)).toBeLessThanOrEqual(
+      0,
+    );
+    expect(await isMarked(page)).toBe(true);
+  },
+);
 
 test('the runs of a drained worker continue on the next one', async ({ page }) => {
   await startWaitingOrder('before-the-drain');

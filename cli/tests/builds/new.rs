@@ -38,7 +38,7 @@ impl Project {
         cargo
             .args(["clippy", "--offline"])
             .args(args)
-            .args(["--config", "profile.dev.package.'*'.debug=false"])
+            .args(["--config", "profile.dev.debug=false"])
             .env("CARGO_TARGET_DIR", &self.target)
             .current_dir(self.path());
         CommandOutput::of(&cargo.output().unwrap())

@@ -56,6 +56,9 @@ pub struct Fuzz {
     /// CPU time for each target, e.g. 30s, 10m or 24h
     #[arg(long = "for", default_value = "1m", value_parser = parse_time)]
     cpu_time: Duration,
+    /// The seed of the fuzzer; by default it chooses one
+    #[arg(long)]
+    seed: Option<u64>,
     /// The folder of the fuzz targets
     #[arg(long, default_value = "fuzz")]
     folder: PathBuf,
@@ -137,11 +140,11 @@ impl Fuzz {
     fn build(&self) -> io::Result<PathBuf> {
         let host = format!("{}-unknown-linux-gnu", std::env::consts::ARCH);
         let target_folder = std::env::var_os("CARGO_TARGET_DIR").map_or_else(
-            || self.folder.join("target"),
+            || self.folder.join("../target/fuzz"),
             |folder| PathBuf::from(folder).join("fuzz"),
         );
         let status = Command::new("cargo")
-            .args(["build", "--release", "--bins", "--target", &host])
+            .args(["build", "--profile", "fuzz", "--bins", "--target", &host])
             .current_dir(&self.folder)
             .env("RUSTFLAGS", FLAGS)
             .env("CARGO_TARGET_DIR", std::path::absolute(&target_folder)?)
@@ -149,7 +152,7 @@ impl Fuzz {
         if !status.success() {
             return Err(io::Error::other("the fuzz targets do not compile"));
         }
-        Ok(target_folder.join(host).join("release"))
+        Ok(target_folder.join(host).join("fuzz"))
     }
 
     /// Runs one target until it has used its CPU time or has failed.
@@ -184,6 +187,7 @@ impl Fuzz {
                     format!("-artifact_prefix={}/", artifacts.display()),
                 ])
                 .arg("-print_final_stats=1")
+                .args(self.seed_option(result.inputs))
                 .stderr(log)
                 .status()?;
             result.has_failed = !status.success();
@@ -192,6 +196,12 @@ impl Fuzz {
         }
         result.corpus_files = std::fs::read_dir(&corpus)?.count();
         Ok(result)
+    }
+
+    /// The seed of a slice, after this many inputs in earlier ones. libFuzzer takes 32 bits, and chooses a seed for 0.
+    fn seed_option(&self, inputs: u64) -> Option<String> {
+        let seed = self.seed?.wrapping_add(inputs) % u64::from(u32::MAX) + 1;
+        Some(format!("-seed={seed}"))
     }
 
     fn artifacts(&self, target: &str) -> PathBuf {

@@ -45,6 +45,12 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str, Option<&str>)] = &[
     ("holdfast-jepsen", "holdfast-codec", Some("sim")),
     ("holdfast-jepsen", "holdfast-raft", Some("sim-cluster")),
     ("holdfast-jepsen", "holdfast-node", Some("sim-cluster")),
+    ("holdfast-fuzz", "holdfast", None),
+    ("holdfast-fuzz", "holdfast-codec", None),
+    ("holdfast-fuzz", "holdfast-proto", None),
+    ("holdfast-fuzz", "holdfast-scheduler", None),
+    ("holdfast-fuzz", "holdfast-raft", Some("server")),
+    ("holdfast-fuzz", "holdfast-node", Some("server")),
 ];
 
 /// No feature has this name, so such a dependency is allowed in tests alone.

@@ -17,7 +17,7 @@ mod files;
 
 use std::path::{Path, PathBuf};
 
-/// The folders of all crates. `fuzz` is a workspace of its own.
+/// The folders of all crates.
 const CRATES: [&str; 10] = [
     "scheduler",
     "proto",
