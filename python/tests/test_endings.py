@@ -52,9 +52,9 @@ def test_a_finished_run_warns_about_the_signal_that_it_has_not_read(node: Node) 
     assert warning in node.command("run", "show", "run").stdout
 
 
-@pytest.mark.parametrize("queue", [None, "q"])
+@pytest.mark.parametrize("is_on_queue", [False, True])
 def test_a_step_of_a_terminated_run_keeps_its_place_at_a_limit_until_it_has_ended(
-    node: Node, queue: str | None
+    node: Node, is_on_queue: bool
 ) -> None:
     events: list[str] = []
     may_end = threading.Event()
@@ -67,7 +67,10 @@ def test_a_step_of_a_terminated_run_keeps_its_place_at_a_limit_until_it_has_ende
 
     @hf.workflow
     async def order(cx: hf.Cx) -> None:
-        await cx.step(book, cx.run_id, limit="erp", **({"queue": queue} if queue else {}))
+        if is_on_queue:
+            await cx.step(book, cx.run_id, limit="erp", queue="q")
+        else:
+            await cx.step(book, cx.run_id, limit="erp")
 
     with hf.Worker(order, book, queue="q", client=node.client, limits={"erp": hf.Limit(concurrency=1)}):
         until(lambda: "order" in node.command("deploy", "list").stdout)
