@@ -8,9 +8,13 @@ mod attempts;
 mod consistency;
 mod effects;
 pub mod evidence;
+mod excuses;
 pub mod failover;
+mod failover_limit;
+pub mod fault_windows;
 mod final_states;
 pub mod findings;
+pub mod impact;
 mod journal;
 mod leases;
 mod limits;
@@ -27,6 +31,7 @@ mod replicas;
 mod restores;
 mod saved_values;
 mod signals;
+pub mod spans;
 mod starts;
 pub mod status;
 pub mod test_run;
@@ -50,6 +55,11 @@ pub const RESULTS: &str = "results.json";
 /// Each node has to answer this many operations after the faults ended, or nothing is known about
 /// it.
 pub(crate) const OPS_PER_NODE_MIN: usize = 20;
+
+/// The name under which all liveness checks can be required.
+pub const LIVENESS: &str = "liveness";
+/// The invariants that this name stands for.
+pub const LIVENESS_CHECKS: [&str; 6] = ["L1", "L2", "L3", "L4", "L5", "L6"];
 
 type Checker = fn(&TestRun<'_>) -> Verdict;
 
@@ -210,7 +220,7 @@ const INVARIANTS: &[(&str, &str, Checker)] = &[
     (
         "L1",
         "a lost leader is replaced within the time limit",
-        failover::l1,
+        failover_limit::l1,
     ),
     ("L2", "every run ends after the faults end", liveness::l2),
     ("L3", "every node keeps applying the log", liveness::l3),
@@ -232,6 +242,15 @@ const INVARIANTS: &[(&str, &str, Checker)] = &[
         not_recorded,
     ),
 ];
+
+/// The invariants that a name in a requirement stands for; none if it is the name of something else.
+pub fn invariants_named(name: &str) -> Vec<&'static str> {
+    if name == LIVENESS {
+        return LIVENESS_CHECKS.to_vec();
+    }
+    let ids = INVARIANTS.iter().map(|(id, ..)| *id);
+    ids.filter(|id| *id == name).collect()
+}
 
 /// The verdict on a whole test run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -342,6 +361,7 @@ pub fn check(recorded: &Records) -> Report {
     reasons.extend(errors.map(|error| format!("harness: {error}")));
     let has_gaps = !reasons.is_empty();
     reasons.extend(missing_coverage(&test));
+    reasons.extend(too_few_judged(recorded, &invariants));
     for invariant in &invariants {
         if let Verdict::Unknown { why } = &invariant.verdict {
             reasons.push(format!("{}: {why}", invariant.id));
@@ -373,6 +393,25 @@ pub fn check(recorded: &Records) -> Report {
     }
 }
 
+/// The required invariants of which too few cases were judged.
+fn too_few_judged(recorded: &Records, invariants: &[InvariantResult]) -> Vec<String> {
+    let mut reasons = Vec::new();
+    for (name, required) in &recorded.setup.require {
+        let ids = invariants_named(name);
+        for invariant in invariants.iter().filter(|i| ids.contains(&i.id.as_str())) {
+            if let Some(cases) = invariant.verdict.cases()
+                && cases.judged < u64::from(*required)
+            {
+                reasons.push(format!(
+                    "{} was judged in {} cases and excused in {}, but {required} judged cases are required",
+                    invariant.id, cases.judged, cases.excused
+                ));
+            }
+        }
+    }
+    reasons
+}
+
 /// Why too little happened for a verdict.
 pub fn missing_coverage(test: &TestRun<'_>) -> Vec<String> {
     let recorded = test.recorded;
@@ -383,7 +422,8 @@ pub fn missing_coverage(test: &TestRun<'_>) -> Vec<String> {
     if served * 2 < ops || ops == 0 {
         reasons.push(format!("only {served} of {ops} operations were answered"));
     }
-    for (name, required) in &recorded.setup.require {
+    let requirements = recorded.setup.require.iter();
+    for (name, required) in requirements.filter(|(name, _)| invariants_named(name).is_empty()) {
         let faults = recorded.faults.iter().filter(|fault| fault.fault == *name);
         let active = faults.filter(|fault| fault.status == FaultStatus::Installed);
         let active = active.count();
@@ -461,7 +501,7 @@ fn totals(test: &TestRun<'_>) -> Totals {
         match fault.status {
             FaultStatus::Installed => *active += 1,
             FaultStatus::Skipped => *skipped += 1,
-            FaultStatus::Healed | FaultStatus::Indeterminate => {}
+            FaultStatus::Healed | FaultStatus::Unrepaired | FaultStatus::Indeterminate => {}
         }
     }
     Totals {

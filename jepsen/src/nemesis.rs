@@ -1,8 +1,8 @@
 //! Faults: which kinds there are, when they strike, and a watch for nodes that end by themselves.
 //!
-//! A fault counts as installed only once its effect was observed. Each kind has its own timer and its own random
-//! choices, so kinds overlap without influencing each other. Every fault repairs what it broke, and does so early when
-//! the fault phase ends.
+//! A fault counts as installed only once its effect was observed. Each kind has its own random choices. It also has
+//! its own timer, so kinds overlap without influencing each other, unless faults are sparse. Every fault repairs what it
+//! broke, and does so early when the fault phase ends.
 //!
 //! `docs/fault-tests.md` explains how to add a fault.
 
@@ -26,6 +26,7 @@ mod released;
 mod restore;
 mod rolled_back_worker;
 mod schedules;
+mod sparse;
 mod targets;
 mod wrong_payload;
 
@@ -37,14 +38,19 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 
+use self::hosts::kill_random_half;
 pub(crate) use self::hosts::{Half, kill_half, repair_half};
+use self::interrupted_batch::interrupt;
 pub(crate) use self::mixed_cluster::{complete_upgrade, first_program};
+use self::network::{Direction, cut_off};
+use self::operator::remove_while_down;
 pub(crate) use self::process::restore_settings;
+use self::rolled_back_worker::connect_old_worker;
 use crate::dice::Dice;
 use crate::load::Clients;
 use crate::network::{NetworkKind, missing_for_namespaces};
 use crate::records::FaultStatus;
-use crate::run::Testbed;
+use crate::run::{FaultSchedule, Testbed};
 
 /// How often the watch looks for nodes that have ended.
 const WATCH_INTERVAL: Duration = Duration::from_millis(200);
@@ -221,6 +227,12 @@ impl FaultKind {
         )
     }
 
+    /// Whether packets get lost on their way, if the network has real packets.
+    pub fn drops_packets(self) -> bool {
+        let is_lossy = matches!(self, Self::Loss | Self::HalfOpen | Self::Vanish);
+        is_lossy || (self.is_link_fault() && self != Self::Reset)
+    }
+
     /// Whether it needs the workflows of the harness, which a user's workers do not have.
     fn needs_own_workers(self) -> bool {
         matches!(
@@ -349,92 +361,110 @@ impl RunningFaults {
 
 /// Starts all faults of the test run. `clients` records the calls that some faults make themselves.
 pub fn start(testbed: &Arc<Testbed>, clients: &Arc<Clients>, dice: &Dice) -> RunningFaults {
-    let mut faults = JoinSet::new();
+    let mut kinds = Vec::new();
     for &kind in &testbed.options.faults {
         if let Some(requirement) = kind.missing_in(testbed) {
-            testbed.record(kind.name(), &[], FaultStatus::Skipped, requirement);
-            continue;
+            let fault = testbed.injection(kind.name());
+            fault.record(&[], FaultStatus::Skipped, requirement);
+        } else {
+            kinds.push((kind, dice.stream(kind.name())));
         }
-        let (testbed, clients) = (Arc::clone(testbed), Arc::clone(clients));
-        let mut dice = dice.stream(kind.name());
-        faults.spawn(async move {
-            let interval = testbed.options.fault_interval;
-            let mut pause = time_to_first_fault(&mut dice, interval);
-            loop {
-                testbed.sleep_in_fault_phase(pause).await;
-                if !testbed.is_fault_phase() {
-                    return;
-                }
-                inject(kind, &testbed, &clients, &mut dice).await;
-                pause = time_to_next_fault(&mut dice, interval);
+    }
+    let mut faults = JoinSet::new();
+    match testbed.options.fault_schedule {
+        FaultSchedule::Overlapping => {
+            for (kind, dice) in kinds {
+                let (testbed, clients) = (Arc::clone(testbed), Arc::clone(clients));
+                faults.spawn(inject_at_random_times(kind, testbed, clients, dice));
             }
-        });
+        }
+        FaultSchedule::Sparse => {
+            let (testbed, clients) = (Arc::clone(testbed), Arc::clone(clients));
+            faults.spawn(sparse::inject_in_turn(kinds, testbed, clients));
+        }
     }
     let mut watch = JoinSet::new();
     watch.spawn(watch_nodes(Arc::clone(testbed)));
     RunningFaults { faults, watch }
 }
 
+async fn inject_at_random_times(
+    kind: FaultKind,
+    testbed: Arc<Testbed>,
+    clients: Arc<Clients>,
+    mut dice: Dice,
+) {
+    let interval = testbed.options.fault_interval;
+    let mut pause = time_to_first_fault(&mut dice, interval);
+    loop {
+        testbed.sleep_in_fault_phase(pause).await;
+        if !testbed.is_fault_phase() {
+            return;
+        }
+        inject(kind, &testbed, &clients, &mut dice).await;
+        pause = time_to_next_fault(&mut dice, interval);
+    }
+}
+
 /// Injects one fault, and returns when it is repaired.
 async fn inject(kind: FaultKind, testbed: &Arc<Testbed>, clients: &Arc<Clients>, dice: &mut Dice) {
+    let fault = &testbed.injection(kind.name());
     match kind {
-        FaultKind::KillLeader => process::kill_leader(testbed, dice).await,
-        FaultKind::KillQuick => process::kill_leader_briefly(testbed, dice).await,
-        FaultKind::Kill => process::kill_follower(testbed, dice).await,
-        FaultKind::KillAll => process::kill_all(testbed, dice).await,
-        FaultKind::Majority => process::kill_majority(testbed, dice).await,
-        FaultKind::KillWorker => process::kill_worker(testbed, dice).await,
-        FaultKind::KillHost => hosts::kill_random_half(testbed, dice, Half::Host).await,
-        FaultKind::KillGuest => hosts::kill_random_half(testbed, dice, Half::Guest).await,
-        FaultKind::Stop => process::restart_in_turn(testbed).await,
-        FaultKind::Storm => process::storm(testbed, dice).await,
-        FaultKind::Herd => herd::kill_leader_of_herd(testbed, dice).await,
-        FaultKind::Pause => process::pause_node(testbed, dice).await,
-        FaultKind::PauseWorker => process::pause_worker(testbed, dice).await,
+        FaultKind::KillLeader => process::kill_leader(testbed, fault, dice).await,
+        FaultKind::KillQuick => process::kill_leader_briefly(testbed, fault, dice).await,
+        FaultKind::Kill => process::kill_follower(testbed, fault, dice).await,
+        FaultKind::KillAll => process::kill_all(testbed, fault, dice).await,
+        FaultKind::Majority => process::kill_majority(testbed, fault, dice).await,
+        FaultKind::KillWorker => process::kill_worker(testbed, fault, dice).await,
+        FaultKind::KillHost => kill_random_half(testbed, fault, dice, Half::Host).await,
+        FaultKind::KillGuest => kill_random_half(testbed, fault, dice, Half::Guest).await,
+        FaultKind::Stop => process::restart_in_turn(testbed, fault).await,
+        FaultKind::Storm => process::storm(testbed, fault, dice).await,
+        FaultKind::Herd => herd::kill_leader_of_herd(testbed, fault, dice).await,
+        FaultKind::Pause => process::pause_node(testbed, fault, dice).await,
+        FaultKind::PauseWorker => process::pause_worker(testbed, fault, dice).await,
         FaultKind::Clock if !testbed.failpoints.is_empty() && dice.chance(60) => {
-            failpoints::change_clock(testbed, dice).await;
+            failpoints::change_clock(testbed, fault, dice).await;
         }
-        FaultKind::Clock => process::restart_with_clock_ahead(testbed, dice).await,
-        FaultKind::Clocks => failpoints::set_most_clocks_ahead(testbed, dice).await,
-        FaultKind::Failpoint => failpoints::kill_at_failpoint(testbed, dice).await,
-        FaultKind::Partition => network::partition(testbed, dice).await,
-        FaultKind::OneWay => network::one_way(testbed, dice).await,
-        FaultKind::Deaf => network::deaf(testbed, dice).await,
-        FaultKind::Ring => network::ring(testbed, dice).await,
-        FaultKind::Flap => network::flap(testbed, dice).await,
-        FaultKind::CutClients => network::cut_clients(testbed, dice).await,
-        FaultKind::CutWorkers => network::cut_workers(testbed, dice).await,
-        FaultKind::SlowNet => network::slow_down(testbed, dice).await,
-        FaultKind::Reset => network::reset_connections(testbed, dice).await,
-        FaultKind::Truncate => network::truncate(testbed, dice).await,
-        FaultKind::Loss => packets::lose(testbed, dice).await,
-        FaultKind::Duplicate => packets::duplicate(testbed, dice).await,
-        FaultKind::HalfOpen => packets::half_open(testbed, dice).await,
-        FaultKind::Vanish => packets::vanish(testbed, dice).await,
-        FaultKind::Membership => membership::change(testbed, dice).await,
-        FaultKind::Transfer => membership::transfer_leadership(testbed, dice).await,
-        FaultKind::Wipe => membership::wipe(testbed, dice).await,
-        FaultKind::Bitrot => membership::damage_files(testbed, dice).await,
-        FaultKind::Cpu => cgroup::limit_cpu(testbed, dice).await,
-        FaultKind::Oom => cgroup::limit_memory(testbed, dice).await,
-        FaultKind::DiskFull => disk::fill(testbed, dice).await,
-        FaultKind::FsyncError => disk::fail_sync(testbed, dice).await,
-        FaultKind::SlowDisk => disk::slow_down(testbed, dice).await,
-        FaultKind::RestoredCopy => operator::restore_copy(testbed, dice).await,
-        FaultKind::NeedlessRecovery => operator::recover_needlessly(testbed, dice).await,
-        FaultKind::RemoveWhileDown => operator::remove_while_down(testbed, clients, dice).await,
-        FaultKind::ChangedSetting => operator::change_setting(testbed, dice).await,
-        FaultKind::InterruptedBatch => interrupted_batch::interrupt(testbed, clients, dice).await,
-        FaultKind::MixedCluster => mixed_cluster::return_to_release(testbed, dice).await,
-        FaultKind::MixedWorkers => mixed_workers::serve_together(testbed, clients).await,
-        FaultKind::RolledBackWorker => {
-            rolled_back_worker::connect(testbed, clients, dice).await;
-        }
-        FaultKind::UnsharedFolder => operator::back_up_to_own_folders(testbed).await,
-        FaultKind::WrongPayload => wrong_payload::send(testbed, clients).await,
-        FaultKind::Restore => restore::drill(testbed).await,
-        FaultKind::Deploy => deploys::move_runs(testbed, clients).await,
-        FaultKind::Schedule => schedules::run_every_second(testbed, clients).await,
+        FaultKind::Clock => process::restart_with_clock_ahead(testbed, fault, dice).await,
+        FaultKind::Clocks => failpoints::set_most_clocks_ahead(testbed, fault, dice).await,
+        FaultKind::Failpoint => failpoints::kill_at_failpoint(testbed, fault, dice).await,
+        FaultKind::Partition => cut_off(testbed, fault, dice, Direction::Both).await,
+        FaultKind::OneWay => cut_off(testbed, fault, dice, Direction::Outgoing).await,
+        FaultKind::Deaf => cut_off(testbed, fault, dice, Direction::Incoming).await,
+        FaultKind::Ring => network::ring(testbed, fault, dice).await,
+        FaultKind::Flap => network::flap(testbed, fault, dice).await,
+        FaultKind::CutClients => network::cut_clients(testbed, fault, dice).await,
+        FaultKind::CutWorkers => network::cut_workers(testbed, fault, dice).await,
+        FaultKind::SlowNet => network::slow_down(testbed, fault, dice).await,
+        FaultKind::Reset => network::reset_connections(testbed, fault, dice).await,
+        FaultKind::Truncate => network::truncate(testbed, fault, dice).await,
+        FaultKind::Loss => packets::lose(testbed, fault, dice).await,
+        FaultKind::Duplicate => packets::duplicate(testbed, fault, dice).await,
+        FaultKind::HalfOpen => packets::half_open(testbed, fault, dice).await,
+        FaultKind::Vanish => packets::vanish(testbed, fault, dice).await,
+        FaultKind::Membership => membership::change(testbed, fault, dice).await,
+        FaultKind::Transfer => membership::transfer_leadership(testbed, fault, dice).await,
+        FaultKind::Wipe => membership::wipe(testbed, fault, dice).await,
+        FaultKind::Bitrot => membership::damage_files(testbed, fault, dice).await,
+        FaultKind::Cpu => cgroup::limit_cpu(testbed, fault, dice).await,
+        FaultKind::Oom => cgroup::limit_memory(testbed, fault, dice).await,
+        FaultKind::DiskFull => disk::fill(testbed, fault, dice).await,
+        FaultKind::FsyncError => disk::fail_sync(testbed, fault, dice).await,
+        FaultKind::SlowDisk => disk::slow_down(testbed, fault, dice).await,
+        FaultKind::RestoredCopy => operator::restore_copy(testbed, fault, dice).await,
+        FaultKind::NeedlessRecovery => operator::recover_needlessly(testbed, fault, dice).await,
+        FaultKind::RemoveWhileDown => remove_while_down(testbed, fault, clients, dice).await,
+        FaultKind::ChangedSetting => operator::change_setting(testbed, fault, dice).await,
+        FaultKind::InterruptedBatch => interrupt(testbed, fault, clients, dice).await,
+        FaultKind::MixedCluster => mixed_cluster::return_to_release(testbed, fault, dice).await,
+        FaultKind::MixedWorkers => mixed_workers::serve_together(testbed, fault, clients).await,
+        FaultKind::RolledBackWorker => connect_old_worker(testbed, fault, clients, dice).await,
+        FaultKind::UnsharedFolder => operator::back_up_to_own_folders(testbed, fault).await,
+        FaultKind::WrongPayload => wrong_payload::send(testbed, fault, clients).await,
+        FaultKind::Restore => restore::drill(testbed, fault).await,
+        FaultKind::Deploy => deploys::move_runs(testbed, fault, clients).await,
+        FaultKind::Schedule => schedules::run_every_second(testbed, fault, clients).await,
     }
 }
 
@@ -447,10 +477,11 @@ async fn watch_nodes(testbed: Arc<Testbed>) {
                 continue;
             }
             let log = member.process.log_tail(6);
-            testbed.record("crash", &[&member.name], FaultStatus::Indeterminate, &log);
+            let crash = testbed.injection("crash");
+            crash.record(&[&member.name], FaultStatus::Indeterminate, &log);
             testbed.report_violation(&format!("{} ended by itself:\n{log}", member.name));
             if let Err(cause) = testbed.restart_member(&member).await {
-                testbed.log(&format!("{} cannot be restarted: {cause}", member.name));
+                crash.record(&[&member.name], FaultStatus::Unrepaired, &cause.to_string());
                 return;
             }
         }

@@ -287,6 +287,8 @@ pub enum FaultStatus {
     Installed,
     /// The fault ended, or the harness has requested its end.
     Healed,
+    /// The harness could not end the fault, so it lasts until everything is repaired after the last fault.
+    Unrepaired,
     /// The fault is impossible on this machine, or there was no suitable target. It does not count.
     Skipped,
     /// It is unknown whether the fault took effect.
@@ -296,6 +298,9 @@ pub enum FaultStatus {
 /// The beginning or the end of a fault.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fault {
+    /// All records of one fault have the same ID. Skipped faults have none, nor have those of releases up to 0.2.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<u64>,
     pub t: u64,
     /// The name of the fault, for example `kill-leader`.
     pub fault: String,
@@ -422,8 +427,10 @@ pub struct Setup {
     pub term_ms: u64,
     /// The longest that an election takes with the settings of the nodes.
     pub election_ms: u64,
-    /// Faults with the number of times that they have to take effect; otherwise the verdict is
-    /// "unknown".
+    /// The setting `raft.profile` of the nodes, if the test run has changed it.
+    pub raft_profile: Option<String>,
+    /// Faults with the number of times that they have to take effect, and invariants with the number of cases that have
+    /// to be judged; otherwise the verdict is "unknown".
     pub require: Vec<(String, u32)>,
     /// When the load began, the faults began, the faults had ended, and the test run was over.
     pub phases: [u64; 4],
@@ -434,6 +441,8 @@ pub struct Setup {
     /// When the harness itself did not run, although it had work, as pairs of start and end. A busy machine causes
     /// this.
     pub stalls: Vec<(u64, u64)>,
+    /// The seconds in which a healthy node waited long for a processor, as pairs of start and end.
+    pub starvation: Vec<(u64, u64)>,
     /// Errors of the harness itself. With any of them the verdict is "unknown".
     #[serde(rename = "troubles")]
     pub harness_errors: Vec<String>,
@@ -474,8 +483,15 @@ pub struct ProofPlan {
 #[serde(tag = "verdict", rename_all = "kebab-case")]
 pub enum Verdict {
     Valid {
-        /// In how many cases the invariant was checked.
+        /// In how many cases the invariant was checked; at least one.
         judged: u64,
+        /// Further cases, in which a fault or a stalled machine would have explained a violation.
+        #[serde(default)]
+        excused: u64,
+    },
+    /// All cases were excused.
+    NotJudged {
+        excused: u64,
     },
     Violated {
         /// A description of each violation, the shortest first.
@@ -487,4 +503,29 @@ pub enum Verdict {
     },
     /// Nothing in the records bears on the invariant.
     NotExercised,
+}
+
+impl Verdict {
+    /// How many cases were judged and how many were excused. `None` if the invariant is violated or unknown.
+    pub fn cases(&self) -> Option<Cases> {
+        let (judged, excused) = match *self {
+            Self::Valid { judged, excused } => (judged, excused),
+            Self::NotJudged { excused } => (0, excused),
+            Self::NotExercised => (0, 0),
+            Self::Violated { .. } | Self::Unknown { .. } => return None,
+        };
+        Some(Cases { judged, excused })
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cases {
+    pub judged: u64,
+    pub excused: u64,
+}
+
+impl std::fmt::Display for Cases {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} judged · {} excused", self.judged, self.excused)
+    }
 }

@@ -6,17 +6,20 @@
 mod children;
 mod conduct;
 mod heal;
+mod injection;
 mod journals;
 mod member;
 mod options;
 mod prove;
 mod samples;
 mod served;
+mod starvation;
 mod testbed;
 
 pub use self::children::{CHILD_ROLE_VARIABLE, ChildCommand, ChildRole};
 pub use self::conduct::{FinishedTestRun, conduct, conduct_in};
+pub use self::injection::Injection;
 pub use self::member::{Leader, Member};
-pub use self::options::{Options, ProgressFn, Requirement};
+pub use self::options::{FaultSchedule, Options, ProgressFn, Requirement};
 pub use self::prove::{ProofOptions, prove};
 pub use self::testbed::{Reservation, SetupError, Testbed};

@@ -75,15 +75,22 @@ fn was_frozen(test: &TestRun<'_>, worker: &str, from: u64, to: u64) -> bool {
 pub fn s5c(test: &TestRun<'_>) -> Verdict {
     let mut findings = Findings::default();
     for ((run, step), attempts) in attempts(test) {
-        findings.checked();
+        let is_frozen = |attempt: &Attempt<'_>| {
+            was_frozen(test, &attempt.began.worker, attempt.from, attempt.to)
+        };
+        if attempts.iter().any(is_frozen) {
+            findings.excused();
+        } else {
+            findings.checked();
+        }
         // If the next attempt overlaps any earlier one, it overlaps the one that ended last.
         let mut last_to_end: Option<&Attempt<'_>> = None;
         for attempt in &attempts {
             if let Some(earlier) = last_to_end
                 && attempt.from < earlier.to
                 && attempt.began.fence != earlier.began.fence
-                && !was_frozen(test, &earlier.began.worker, earlier.from, earlier.to)
-                && !was_frozen(test, &attempt.began.worker, attempt.from, attempt.to)
+                && !is_frozen(earlier)
+                && !is_frozen(attempt)
             {
                 let headline = format!(
                     "S5c: two attempts at step {step} of {run} ran at the same time: {} ran one under fence {} until {}, and {} began another under fence {} at {}",
@@ -121,9 +128,12 @@ fn check_late_calls(test: &TestRun<'_>, findings: &mut Findings) {
         let Some(completion) = completions.get(&(lease.work, lease.generation)) else {
             continue;
         };
+        if was_frozen(test, &effect.worker, lease.granted.applied_at, effect.t) {
+            findings.excused();
+            continue;
+        }
         findings.checked();
-        let is_late = effect.t > completion.applied_at;
-        if is_late && !was_frozen(test, &effect.worker, lease.granted.applied_at, effect.t) {
+        if effect.t > completion.applied_at {
             let headline = format!(
                 "S5c: {} was recorded as completed at {}, but {} still called the sink for it at {} under fence {}",
                 describe_work(lease.work),

@@ -8,12 +8,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use crate::checker::evidence;
 use crate::checker::findings::Findings;
 use crate::checker::linearize::{Linearized, linearize};
 use crate::checker::log::is_final;
 use crate::checker::model::{Model, RunModel, VersionModel};
+use crate::checker::spans::Spans;
 use crate::checker::test_run::TestRun;
+use crate::checker::{evidence, excuses};
 use crate::records::{Answer, AppliedCommand, Call, Op, Outcome, Position, Verdict};
 
 /// The time limit of the search for one key.
@@ -131,7 +132,7 @@ fn check_requested_freshness(test: &TestRun<'_>, findings: &mut Findings) {
     }
 }
 
-/// Stale reads on one node never go back in time while its process lives.
+/// Stale reads on one node never go back in time, except while it recovers from a restart.
 fn check_stale_reads(test: &TestRun<'_>, findings: &mut Findings) {
     let ops = test.successful_ops();
     let mut reads: Vec<(&Op, Position)> = ops
@@ -147,17 +148,22 @@ fn check_stale_reads(test: &TestRun<'_>, findings: &mut Findings) {
         let previous = answers.last().map_or(0, |(_, index)| *index);
         answers.push((op.t_ret, previous.max(position.index)));
     }
+    let mut restarts_by_node: BTreeMap<&str, Spans> = BTreeMap::new();
     for (op, position) in &reads {
         let answers = &newest[&(op.node.as_str(), position.group)];
         let earlier = answers.partition_point(|(t_ret, _)| *t_ret < op.t_inv);
         let Some((answered_at, index)) = earlier.checked_sub(1).map(|last| answers[last]) else {
             continue;
         };
+        // After a restart a node may have applied less than before, until it has caught up.
+        let restarts = restarts_by_node.entry(&op.node);
+        let restarts = restarts.or_insert_with(|| excuses::of_restarts(test, &op.node));
+        if restarts.overlaps(op.t_inv, op.t_ret) {
+            findings.excused();
+            continue;
+        }
         findings.checked();
-        // After a restart a node may have applied less than before.
-        let mut windows = test.fault_windows.iter();
-        let had_fault = windows.any(|window| window.hits(&op.node) && window.overlaps(0, op.t_ret));
-        if position.index < index && !had_fault {
+        if position.index < index {
             let headline = format!(
                 "S11: {} had answered a stale read from log index {index} at {}, but answered op {} later from the older index {}",
                 op.node,

@@ -299,6 +299,7 @@ fn describe_fault(fault: &Fault) -> String {
     let status = match fault.status {
         FaultStatus::Installed => "began",
         FaultStatus::Healed => "ended",
+        FaultStatus::Unrepaired => "could not be ended",
         FaultStatus::Skipped => "skipped",
         FaultStatus::Indeterminate => "may be active",
     };

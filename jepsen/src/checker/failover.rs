@@ -1,38 +1,23 @@
-//! Measures every failover and checks that it takes at most 5 s (L1).
+//! Finds the leaders that faults have taken, and measures each failover.
 //!
 //! A leader may keep working during a fault, for example if only one follower stops hearing it. It
-//! counts as lost from the last step that it completed. If no new leader followed a fault, there
-//! was no failover.
+//! counts as lost from the last step that it completed. If no new leader followed a fault, and none
+//! had to, there was no failover.
 
 use serde::{Deserialize, Serialize};
 
-use crate::checker::findings::Findings;
+use crate::checker::fault_windows::FaultWindow;
+use crate::checker::impact::{Process, Reach};
 use crate::checker::log::{Leader, index_of_grant};
-use crate::checker::test_run::{FaultWindow, MS, TestRun};
-use crate::records::{AppliedEntry, Verdict};
+use crate::checker::test_run::{MS, TestRun};
+use crate::records::AppliedEntry;
 
 /// The longest that a failover may take if only one leader was lost.
-const FAILOVER_MAX_MS: u64 = 5_000;
+pub(super) const FAILOVER_MAX_NS: u64 = 5_000 * MS;
 /// If a cut or a pause ended longer ago than this, a new leader is not a consequence of it.
-const CONSEQUENCE_NS: u64 = 2_000 * MS;
+pub(super) const CONSEQUENCE_NS: u64 = 2_000 * MS;
 /// Fewer samples have no meaningful 99th percentile.
 pub const P99_SAMPLES: usize = 1_000;
-/// Faults that end a process, besides all whose names begin with `kill`.
-const FAULTS_THAT_END_PROCESSES: [&str; 13] = [
-    "majority",
-    "stop",
-    "storm",
-    "failpoint",
-    "fsync-error",
-    "wipe",
-    "vanish",
-    "herd",
-    "restored-copy",
-    "needless-recovery",
-    "remove-while-down",
-    "changed-setting",
-    "mixed-cluster",
-];
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failover {
@@ -82,57 +67,92 @@ impl Distribution {
     }
 }
 
-/// Every failover of the test run, in time order.
-pub fn failovers(test: &TestRun<'_>) -> Vec<Failover> {
-    let mut failovers = Vec::new();
-    for window in &test.fault_windows {
-        let hits_only_workers = window.targets.iter().all(|target| target.starts_with('w'));
-        if hits_only_workers {
-            continue;
-        }
-        for group in test.log.groups.keys() {
-            failovers.extend(failover(test, window, *group));
-        }
-    }
-    failovers.sort_by_key(|failover| (failover.t, failover.group));
-    failovers.dedup_by_key(|failover| (failover.t, failover.group));
-    failovers
+/// A leader that a fault has taken from its group.
+pub(super) struct LostLeader<'t> {
+    pub window: &'t FaultWindow<'t>,
+    pub group: u32,
+    pub leader: Leader,
+    pub lost_at: u64,
+    /// `None` if no node took over, although one had to.
+    pub next: Option<Leader>,
+    /// When the next leader began, the old one returned, or the records end.
+    pub leaderless_until: u64,
+    /// When the first step was completed that the next leader, or a later one, had granted.
+    pub first_step_at: Option<u64>,
 }
 
-fn failover(test: &TestRun<'_>, window: &FaultWindow<'_>, group: u32) -> Option<Failover> {
+/// Every failover of the test run, in time order.
+pub fn failovers(test: &TestRun<'_>) -> Vec<Failover> {
+    let failovers = lost_leaders(test).into_iter().filter_map(|lost| {
+        let us_until = |t: u64| t.saturating_sub(lost.lost_at) / 1000;
+        Some(Failover {
+            fault: lost.window.fault.to_owned(),
+            target: format!("n{}", lost.leader.node),
+            t: lost.window.from,
+            group: lost.group,
+            next: format!("n{}", lost.next?.node),
+            leader_us: us_until(lost.leaderless_until),
+            first_step_us: lost.first_step_at.map(us_until),
+        })
+    });
+    failovers.collect()
+}
+
+pub(super) fn lost_leaders<'t>(test: &'t TestRun<'_>) -> Vec<LostLeader<'t>> {
+    let mut lost = Vec::new();
+    for window in &test.fault_windows {
+        if window.impact.impairs_nodes() || window.impact.reach == Reach::Handover {
+            let groups = test.log.groups.keys();
+            lost.extend(groups.filter_map(|group| lost_leader(test, window, *group)));
+        }
+    }
+    lost
+}
+
+fn lost_leader<'t>(
+    test: &TestRun<'_>,
+    window: &'t FaultWindow<'t>,
+    group: u32,
+) -> Option<LostLeader<'t>> {
     let leader = test.log.leader_at(group, window.from)?;
-    let target = format!("n{}", leader.node);
-    if !window.hits(&target) {
+    if !window.hits_node(leader.node) {
         return None;
     }
-    let next = test.log.leader_after(group, window.from)?;
-    let ended_process =
-        window.fault.starts_with("kill") || FAULTS_THAT_END_PROCESSES.contains(&window.fault);
-    if !ended_process && next.began_at > window.to.saturating_add(CONSEQUENCE_NS) {
-        return None;
-    }
-    let lost_at = if ended_process {
+    let has_ended = window.is_confirmed && window.impact.process == Process::Ends;
+    let next = test.log.leader_after(group, window.from);
+    let next = next.filter(|l| has_ended || l.began_at <= window.to.saturating_add(CONSEQUENCE_NS));
+    let is_silent = window.is_confirmed && window.impact.reach == Reach::SilentNode;
+    let leaderless_until = match next {
+        Some(next) => next.began_at,
+        None if has_ended => test.recorded.setup.phases[3],
+        None if is_silent && window.to - window.from > FAILOVER_MAX_NS => window.to,
+        None => return None,
+    };
+    let lost_at = if has_ended || is_silent {
         window.from
     } else {
-        last_completion(test, &leader, group, next.began_at).max(window.from)
+        last_completion(test, &leader, group, leaderless_until).max(window.from)
     };
-    // A step that the old leader had granted may complete at any time, and says nothing about the
-    // new one.
+    Some(LostLeader {
+        window,
+        group,
+        leader,
+        lost_at,
+        next,
+        leaderless_until,
+        first_step_at: next.and_then(|next| first_step_under(test, group, &next)),
+    })
+}
+
+/// A step that the old leader had granted may complete at any time, and says nothing about the new one.
+fn first_step_under(test: &TestRun<'_>, group: u32, next: &Leader) -> Option<u64> {
     let mut entries = test.log.groups[&group].range(next.epoch..);
-    let first_step = entries.find(|(_, entry)| {
+    let (_, entry) = entries.find(|(_, entry)| {
         let commands = entry.record.commands.iter();
         let mut results = commands.flat_map(|command| &command.results);
         results.any(|result| result.outcome == "done" && index_of_grant(result.fence) >= next.epoch)
-    });
-    Some(Failover {
-        fault: window.fault.to_owned(),
-        target,
-        t: window.from,
-        group,
-        next: format!("n{}", next.node),
-        leader_us: next.began_at.saturating_sub(lost_at) / 1000,
-        first_step_us: first_step.map(|(_, entry)| entry.applied_at.saturating_sub(lost_at) / 1000),
-    })
+    })?;
+    Some(entry.applied_at)
 }
 
 /// When a leader itself last applied a completed step in its own epoch, before the next leader was
@@ -150,46 +170,4 @@ fn last_completion(test: &TestRun<'_>, leader: &Leader, group: u32, next_elected
         .map(|record| record.t)
         .max()
         .unwrap_or_default()
-}
-
-pub fn l1(test: &TestRun<'_>) -> Verdict {
-    let mut findings = Findings::default();
-    for failover in failovers(test) {
-        // The time limit holds for the loss of one leader, with no other fault near.
-        let deadline = failover.t + FAILOVER_MAX_MS * MS;
-        let mut windows = test.fault_windows.iter();
-        let has_other_fault = windows.any(|window| {
-            window.overlaps(failover.t, deadline)
-                && (window.from != failover.t || takes_quorum(test, window))
-        });
-        if has_other_fault {
-            continue;
-        }
-        findings.checked();
-        let Some(first_step_us) = failover.first_step_us else {
-            continue;
-        };
-        if first_step_us > FAILOVER_MAX_MS * 1000 {
-            findings.violation(|| {
-                format!(
-                    "L1: fault {} hit {}, the leader of group {}, at {}; {} became leader after {} ms, but the first step completed only after {} ms (limit {FAILOVER_MAX_MS} ms)",
-                    failover.fault,
-                    failover.target,
-                    failover.group,
-                    test.time(failover.t),
-                    failover.next,
-                    failover.leader_us / 1000,
-                    first_step_us / 1000
-                )
-            });
-        }
-    }
-    findings.verdict()
-}
-
-/// Whether a fault hit at least half of the nodes.
-fn takes_quorum(test: &TestRun<'_>, window: &FaultWindow<'_>) -> bool {
-    let targets = window.targets.iter();
-    let nodes = targets.filter(|target| target.starts_with('n') && !target.contains('>'));
-    2 * nodes.count() >= usize::from(test.recorded.setup.nodes).max(1)
 }

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::checker::evidence::{self, describe_fence, describe_work};
 use crate::checker::findings::Findings;
-use crate::checker::log::{EventKind, Timeline, index_of_grant, new_leader};
+use crate::checker::impact::Reach;
+use crate::checker::log::{EventKind, LogEntry, Timeline, index_of_grant, new_leader};
 use crate::checker::test_run::{MS, TestRun};
 use crate::records::{SinkResponse, TapEvent, Verdict, Work};
 
@@ -111,8 +112,28 @@ pub fn s6(test: &TestRun<'_>) -> Verdict {
     findings.verdict()
 }
 
-/// A new leader has to give every worker a full lease term, and without any fault no worker falls
-/// silent.
+/// Whether a fault may have silenced a worker whose session expired in this entry.
+fn may_have_silenced_worker(test: &TestRun<'_>, entry: &LogEntry<'_>) -> bool {
+    let setup = &test.recorded.setup;
+    // A session expires within two terms, unless a new leader begins to count again.
+    let expiry_ns = 2 * setup.term_ms * MS;
+    let mut silent_since = entry.applied_at.saturating_sub(expiry_ns);
+    let leaders = test.log.leaders[&entry.record.group].iter().rev();
+    for leader in leaders.filter(|leader| leader.began_at <= entry.applied_at) {
+        if leader.began_at >= silent_since {
+            silent_since = leader.began_at.saturating_sub(expiry_ns);
+        }
+    }
+    let mut windows = test.fault_windows.iter();
+    setup.stalled_ns(silent_since, entry.applied_at) > setup.term_ms * MS / 2
+        || windows.any(|window| {
+            !matches!(window.impact.reach, Reach::Nothing | Reach::Clients)
+                && window.from <= entry.applied_at
+                && silent_since <= window.recovered_at
+        })
+}
+
+/// A new leader has to give every worker a full lease term, and no worker falls silent without a fault.
 fn check_session_expiries(test: &TestRun<'_>, findings: &mut Findings) {
     let term_ms = test.recorded.setup.term_ms;
     let commands = test.log.commands();
@@ -150,8 +171,8 @@ fn check_session_expiries(test: &TestRun<'_>, findings: &mut Findings) {
                 )
             });
         }
-        if test.fault_windows.is_empty() && entry.applied_at < test.healed_at() {
-            findings.violation(|| format!("{}, although there had been no fault", expired()));
+        if entry.applied_at < test.healed_at() && !may_have_silenced_worker(test, entry) {
+            findings.violation(|| format!("{}, and no fault explains that", expired()));
         }
     }
 }

@@ -2,21 +2,40 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::checker::failover::P99_SAMPLES;
+use crate::checker::failover::{CONSEQUENCE_NS, P99_SAMPLES};
+use crate::checker::fault_windows::{FaultWindow, SETTLE_NS};
 use crate::checker::findings::Findings;
+use crate::checker::impact::Reach;
 use crate::checker::log::is_final;
-use crate::checker::test_run::{FaultWindow, MS, TestRun};
-use crate::checker::{evidence, status};
-use crate::records::{FinalRun, Op, Outcome, Verdict, Work};
+use crate::checker::spans::{Spans, Timing, Wait};
+use crate::checker::test_run::{MS, TestRun};
+use crate::checker::{evidence, excuses, status};
+use crate::nemesis::FaultKind;
+use crate::records::{AppliedEntry, FinalRun, Op, Outcome, Setup, Verdict, Work};
 
 /// How long after the first node another one may apply an entry.
 const LAG_MAX_NS: u64 = 5_000 * MS;
-/// A fault may affect operations for this long after it ended.
-const AFTERMATH_NS: u64 = 10_000 * MS;
 /// How many of the last operations on each node must succeed.
 const LAST_OPS: usize = 5;
 /// How long a client may take after the deadline of an operation.
 const GRACE_MS: u64 = 2_000;
+/// A node gives up a little before the deadline, so that its answer arrives in time.
+const EARLY_MS: u64 = 500;
+/// If one of these faults hits a follower, the other nodes have to work as if nothing had happened.
+const FAULTS_OF_FOLLOWERS: [FaultKind; 12] = [
+    FaultKind::Kill,
+    FaultKind::Stop,
+    FaultKind::Pause,
+    FaultKind::Partition,
+    FaultKind::OneWay,
+    FaultKind::Deaf,
+    FaultKind::Flap,
+    FaultKind::Vanish,
+    FaultKind::Wipe,
+    FaultKind::Bitrot,
+    FaultKind::RestoredCopy,
+    FaultKind::NeedlessRecovery,
+];
 
 /// Whether a run is paused because of a step that must not simply be repeated. A step that has ended is no reason, and
 /// neither is one that has failed too often.
@@ -52,8 +71,11 @@ fn has_failed(test: &TestRun<'_>, run: &FinalRun, entry: u32) -> bool {
 pub fn l2(test: &TestRun<'_>) -> Verdict {
     let mut findings = Findings::default();
     for (node, run) in test.final_runs() {
-        findings.checked();
-        if !is_final(&run.status) && !waits_for_person(test, run) {
+        if is_final(&run.status) {
+            findings.checked();
+        } else if waits_for_person(test, run) {
+            findings.excused();
+        } else {
             let headline = format!(
                 "L2: {} is still {} on {node} after the faults ended",
                 run.run, run.status
@@ -81,69 +103,67 @@ pub fn l2(test: &TestRun<'_>) -> Verdict {
     findings.verdict()
 }
 
-/// L3: while there is no fault, each node applies an entry at most 5 s after the first node did.
+/// L3: each node applies an entry at most 5 s after the first node did, unless a fault keeps it from that.
 pub fn l3(test: &TestRun<'_>) -> Verdict {
     let mut findings = Findings::default();
     for (node, records) in &test.recorded.taps {
-        let mut last_applied: BTreeMap<u32, u64> = BTreeMap::new();
-        let joined_at = records.first().map_or(0, |record| record.t);
-        for record in records {
-            let last = last_applied.entry(record.group).or_default();
-            if record.index <= *last {
-                continue; // applied again after a restart
-            }
-            *last = record.index;
-            let entry = test.log.groups[&record.group][&record.index];
-            if entry.applied_at < joined_at {
-                continue; // a new member begins with the existing entries
-            }
-            findings.checked();
-            let lag = record.t.saturating_sub(entry.applied_at);
-            if lag > LAG_MAX_NS && !test.is_disturbed(entry.applied_at, record.t) {
-                findings.violation(|| {
-                    format!(
-                        "L3: {node} applied log entry {} of group {} {} ms after the first node did, at {}, without any fault",
-                        record.index,
-                        record.group,
-                        lag / MS,
-                        test.time(record.t)
-                    )
-                });
-            }
-        }
-        // A node that was removed from the cluster stops applying and has no journals.
-        if test.recorded.journals.contains_key(node) {
-            check_node_kept_applying(test, node, &last_applied, &mut findings);
+        for group in test.log.groups.keys() {
+            check_replica(test, node, *group, records, &mut findings);
         }
     }
     status::check_committed_is_applied(test, &mut findings);
     findings.verdict()
 }
 
-/// Finds a node that stopped applying entries for good while the others went on.
-fn check_node_kept_applying(
+fn check_replica(
     test: &TestRun<'_>,
     node: &str,
-    last_applied: &BTreeMap<u32, u64>,
+    group: u32,
+    records: &[AppliedEntry],
     findings: &mut Findings,
 ) {
-    for (group, entries) in &test.log.groups {
-        let Some((_, newest)) = entries.last_key_value() else {
-            continue;
+    let entries = &test.log.groups[&group];
+    let excuses = excuses::of_replica(test, node, group);
+    let judge = |from: u64, until: u64| {
+        let wait = Wait {
+            from,
+            until,
+            limit_ns: LAG_MAX_NS,
         };
-        let last = last_applied.get(group).copied().unwrap_or(0);
-        let Some((index, missed)) = entries.range(last + 1..).next() else {
-            continue;
-        };
-        let (from, to) = (missed.applied_at, newest.applied_at);
-        if to > from + LAG_MAX_NS && !test.is_disturbed(from, to) {
-            findings.violation(|| {
-                format!(
-                    "L3: {node} never applied log entry {index} of group {group}, which others applied at {}",
-                    test.time(from)
-                )
-            });
+        excuses.judge(wait, &test.recorded.setup)
+    };
+    let joined_at = records.first().map_or(0, |record| record.t);
+    let mut last = 0;
+    for record in records.iter().filter(|record| record.group == group) {
+        if record.index <= last {
+            continue; // applied again after a restart
         }
+        last = record.index;
+        let first = entries[&record.index];
+        // A new member begins with the existing entries, and the first node cannot lag behind itself.
+        if first.applied_at < joined_at || std::ptr::eq(first.record, record) {
+            continue;
+        }
+        findings.timed(judge(first.applied_at, record.t), || {
+            format!(
+                "L3: {node} applied log entry {last} of group {group} {} ms after the first node did, at {}, and no fault explains that",
+                (record.t - first.applied_at) / MS,
+                test.time(record.t)
+            )
+        });
+    }
+    // A node may have stopped for good while the others went on. One that was removed from the cluster has no journals.
+    if test.recorded.journals.contains_key(node)
+        && let Some((index, missed)) = entries.range(last + 1..).next()
+        && let Some((_, newest)) = entries.last_key_value()
+        && let Timing::Late { .. } = judge(missed.applied_at, newest.applied_at)
+    {
+        findings.violation(|| {
+            format!(
+                "L3: {node} never applied log entry {index} of group {group}, which others applied at {}",
+                test.time(missed.applied_at)
+            )
+        });
     }
 }
 
@@ -162,47 +182,53 @@ pub fn is_served(op: &Op) -> bool {
 
 /// Whether a fault stopped, or cut off, one node that led no group at the time.
 fn hits_one_follower(test: &TestRun<'_>, window: &FaultWindow<'_>) -> bool {
-    const KINDS: [&str; 4] = ["kill", "stop", "pause", "partition"];
-    let [target] = window.targets else {
-        return false;
+    let is_follower_in = |group: &u32| {
+        let leader = test.log.leader_at(*group, window.from);
+        // A node that was just elected leads before the log shows it.
+        let next = test.log.leader_after(*group, window.from);
+        let next = next.filter(|next| next.began_at <= window.from + CONSEQUENCE_NS);
+        leader.is_some_and(|leader| !window.hits_node(leader.node))
+            && next.is_none_or(|next| !window.hits_node(next.node))
     };
-    let node = target.strip_prefix('n');
-    let Some(node) = node.and_then(|number| number.parse::<u64>().ok()) else {
-        return false;
-    };
-    let mut groups = test.log.groups.keys();
-    KINDS.iter().any(|kind| window.fault.starts_with(kind))
-        && groups.all(|group| {
-            let leader = test.log.leader_at(*group, window.from);
-            // A node that was just elected leads before the log shows it.
-            let next = test.log.leader_after(*group, window.from);
-            let until = window.to.saturating_add(AFTERMATH_NS);
-            let has_changed = next.is_some_and(|next| next.began_at <= until);
-            !has_changed && leader.is_some_and(|leader| leader.node != node)
-        })
+    let mut kinds = FAULTS_OF_FOLLOWERS.iter();
+    kinds.any(|kind| window.kind == Some(*kind)) && test.log.groups.keys().all(is_follower_in)
+}
+
+/// The times in which other faults than this one may have affected requests.
+fn other_faults(test: &TestRun<'_>, except: Option<&FaultWindow<'_>>) -> Spans {
+    let others = test.fault_windows.iter().filter(|other| {
+        !except.is_some_and(|window| std::ptr::addr_eq(window, *other))
+            && !matches!(other.impact.reach, Reach::Nothing | Reach::Workers)
+    });
+    let without_majority = excuses::of_lost_majority(test);
+    let others = others.map(FaultWindow::span);
+    others.chain(without_majority.iter()).collect()
+}
+
+/// Without one follower, a leader gives up as soon as the machine does not run it or the other follower in time. The
+/// timeouts of the profile `wan` are longer than a starved node waits.
+fn times_of_overload(setup: &Setup) -> Spans {
+    let has_short_timeouts = setup.raft_profile.as_deref() != Some("wan");
+    let starvation = setup.starvation.iter().filter(|_| has_short_timeouts);
+    let spans = setup.stalls.iter().chain(starvation);
+    spans.map(|(from, to)| (*from, to + SETTLE_NS)).collect()
 }
 
 /// L4: while only a follower has a fault, the other nodes serve every request. If there are enough
 /// samples, their 99th percentile at most doubles.
 pub fn l4(test: &TestRun<'_>) -> Verdict {
     let mut findings = Findings::default();
-    let has_other_fault = |window: &FaultWindow<'_>, op: &Op| {
-        let mut others = test.fault_windows.iter();
-        others.any(|other| {
-            !std::ptr::eq(other, window)
-                && other.overlaps(op.t_inv.saturating_sub(AFTERMATH_NS), op.t_ret)
-        })
-    };
+    let history = &test.recorded.history;
+    let overload = times_of_overload(&test.recorded.setup);
     let mut during_fault: Vec<u64> = Vec::new();
     let windows = test.fault_windows.iter();
     for window in windows.filter(|window| hits_one_follower(test, window)) {
-        let history = &test.recorded.history;
-        let first = history.partition_point(|op| op.t_inv < window.from);
-        let sent = history[first..].iter();
-        for op in sent.take_while(|op| op.t_inv <= window.to) {
-            let is_within = op.t_ret <= window.to;
-            let is_elsewhere = !op.node.is_empty() && !window.hits(&op.node);
-            if !is_within || !is_elsewhere || has_other_fault(window, op) {
+        let excuses = other_faults(test, Some(window));
+        let sent = history[history.partition_point(|op| op.t_inv < window.from)..].iter();
+        let sent = sent.take_while(|op| op.t_inv <= window.to);
+        for op in sent.filter(|op| !op.node.is_empty() && !window.hits(&op.node)) {
+            if excuses.overlaps(op.t_inv, op.t_ret) || overload.overlaps(op.t_inv, op.t_ret) {
+                findings.excused();
                 continue;
             }
             findings.checked();
@@ -218,9 +244,10 @@ pub fn l4(test: &TestRun<'_>) -> Verdict {
             }
         }
     }
-    let history = test.recorded.history.iter();
+    let any_fault = other_faults(test, None);
     let mut without_fault: Vec<u64> = history
-        .filter(|op| !test.is_disturbed(op.t_inv, op.t_ret) && is_served(op))
+        .iter()
+        .filter(|op| !any_fault.overlaps(op.t_inv, op.t_ret) && is_served(op))
         .map(|op| op.t_ret.saturating_sub(op.t_inv))
         .collect();
     if let (Some(during), Some(without)) = (p99(&mut during_fault), p99(&mut without_fault))
@@ -265,23 +292,47 @@ pub fn l5(test: &TestRun<'_>) -> Verdict {
     findings.verdict()
 }
 
-/// L6: no operation takes longer than its deadline. The time in which the harness itself did not run does not count.
+/// L6: a node answers each request before its deadline, unless a fault keeps it from that. Even then, the client gives
+/// up in time. The time in which the harness itself did not run does not count.
 pub fn l6(test: &TestRun<'_>) -> Verdict {
-    let deadline_ms = test.recorded.setup.deadline_ms;
+    let setup = &test.recorded.setup;
+    let deadline_ms = setup.deadline_ms;
     if deadline_ms == 0 {
         return Verdict::NotExercised;
     }
     let mut findings = Findings::default();
+    let mut excuses_by_node: BTreeMap<&str, Spans> = BTreeMap::new();
     for op in &test.recorded.history {
-        findings.checked();
         let took_ms = op.t_ret.saturating_sub(op.t_inv) / MS;
-        let stalled_ms = test.recorded.setup.stalled_ns(op.t_inv, op.t_ret) / MS;
+        let stalled_ms = setup.stalled_ns(op.t_inv, op.t_ret) / MS;
         if took_ms > deadline_ms + stalled_ms + GRACE_MS {
             let headline = format!(
                 "L6: an operation took {took_ms} ms although its deadline was {deadline_ms} ms"
             );
             findings.violation(|| evidence::about_ops(test, &headline, &[op]));
+            continue;
         }
+        if op.node.is_empty() {
+            continue; // a command of a fault has made the request, with a deadline of its own
+        }
+        let excuses = excuses_by_node.entry(&op.node);
+        let excuses = excuses.or_insert_with(|| excuses::of_requests(test, &op.node));
+        let wait = Wait {
+            from: op.t_inv,
+            until: op.t_ret,
+            limit_ns: deadline_ms.saturating_sub(EARLY_MS) * MS,
+        };
+        let timing = match excuses.judge(wait, setup) {
+            Timing::Late { .. } if is_served(op) => Timing::InTime,
+            timing => timing,
+        };
+        findings.timed(timing, || {
+            let node = &op.node;
+            let headline = format!(
+                "L6: {node} did not serve a request in {took_ms} ms, and no fault explains that"
+            );
+            evidence::about_ops(test, &headline, &[op])
+        });
     }
     findings.verdict()
 }

@@ -8,7 +8,7 @@
 //!   of that.
 //! - The first `KNOWN_WITHIN_MS`, both on the group clock and in real time. The clock does not include the time until
 //!   the entries of a dead leader are applied, and real time does not include the time until the wait was committed.
-//! - Waits during a fault that may stop the whole group. The leader may then decide by what it knew before.
+//! - Waits during a fault that may stall the leader. The leader may then decide by what it knew before.
 //! - Waits for a worker without other work.
 //!
 //! The order at limits is not checked, nor is that between the API keys of workers, which test runs do not have.
@@ -16,8 +16,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::checker::evidence::{self, describe_work};
+use crate::checker::excuses;
 use crate::checker::findings::Findings;
 use crate::checker::log::{LogEntry, new_leader, run_of};
+use crate::checker::spans::Spans;
 use crate::checker::test_run::{MS, TestRun};
 use crate::records::{TapEvent, Verdict, Work};
 
@@ -45,13 +47,14 @@ pub fn priorities(test: &TestRun<'_>) -> Verdict {
         return Verdict::NotExercised;
     }
     let mut findings = Findings::default();
-    for log in test.log.groups.values() {
+    for (group, log) in &test.log.groups {
+        let stalls = excuses::of_stalled_leader(test, *group);
         let mut waiting = WaitingWork::default();
         for entry in log.values() {
             waiting.restart_waits(*entry);
             for event in &entry.record.events {
                 if let Some(granted) = waiting.apply(event, *entry) {
-                    waiting.check_grant(test, granted, *entry, &mut findings);
+                    waiting.check_grant(test, &stalls, granted, *entry, &mut findings);
                 }
             }
         }
@@ -113,6 +116,7 @@ impl<'a> WaitingWork<'a> {
     fn check_grant(
         &self,
         test: &TestRun<'_>,
+        stalls: &Spans,
         granted: Waiting<'_>,
         entry: LogEntry<'_>,
         findings: &mut Findings,
@@ -124,6 +128,12 @@ impl<'a> WaitingWork<'a> {
         let others: Vec<&Waiting<'_>> = others.collect();
         if others.is_empty() {
             return;
+        }
+        let is_certain =
+            |other: &&Waiting<'_>| !stalls.overlaps(other.since.applied_at, entry.applied_at);
+        let others: Vec<&Waiting<'_>> = others.into_iter().filter(is_certain).collect();
+        if others.is_empty() {
+            return findings.excused();
         }
         findings.checked();
         let overtaken = others
@@ -154,8 +164,7 @@ impl Waiting<'_> {
         let clock_ms = entry.record.now.saturating_sub(self.since.record.now);
         let waited_ms = real_ms.min(clock_ms);
         let stalled_ms = test.recorded.setup.stalled_ns(from, to) / MS;
-        let is_certain = waited_ms > KNOWN_WITHIN_MS + stalled_ms && !test.is_stalled(from, to);
-        is_certain.then_some(waited_ms)
+        (waited_ms > KNOWN_WITHIN_MS + stalled_ms).then_some(waited_ms)
     }
 }
 
@@ -222,7 +231,10 @@ mod tests {
         priorities(&TestRun::new(&records(entries)))
     }
 
-    const VALID: Verdict = Verdict::Valid { judged: 1 };
+    const VALID: Verdict = Verdict::Valid {
+        judged: 1,
+        excused: 0,
+    };
 
     #[test]
     fn the_higher_priority_comes_first_unless_its_wait_may_be_news_to_the_leader() {
@@ -266,19 +278,33 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_that_may_stop_the_whole_group_explains_a_wrong_order() {
-        let mut recorded = records([urgent_and_other(), grants(3_000, &["other"])]);
-        for (fault, is_violated) in [("kill-leader", true), ("slow-disk", false)] {
+    fn only_a_fault_that_may_stall_the_leader_explains_a_wrong_order() {
+        let election = AppliedEntry {
+            commands: vec![AppliedCommand {
+                kind: "become-leader".to_owned(),
+                number: Some(1),
+                ..AppliedCommand::default()
+            }],
+            ..entry(0, Vec::new())
+        };
+        let mut recorded = records([election, urgent_and_other(), grants(3_000, &["other"])]);
+        recorded.setup.nodes = 3;
+        for (fault, node, is_violated) in [
+            ("kill-leader", "n1", true),
+            ("slow-disk", "n2", true),
+            ("slow-disk", "n1", false),
+        ] {
             recorded.faults = vec![Fault {
+                id: Some(1),
                 t: 1_000 * MS,
                 fault: fault.to_owned(),
-                targets: vec!["n1".to_owned()],
+                targets: vec![node.to_owned()],
                 status: FaultStatus::Installed,
                 note: String::new(),
             }];
             let verdict = priorities(&TestRun::new(&recorded));
             let was_violated = matches!(verdict, Verdict::Violated { .. });
-            assert_eq!(was_violated, is_violated, "{fault}: {verdict:?}");
+            assert_eq!(was_violated, is_violated, "{fault} on {node}: {verdict:?}");
         }
     }
 }

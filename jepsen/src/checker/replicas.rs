@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use crate::checker::excuses;
 use crate::checker::findings::Findings;
 use crate::checker::log::{LogEntry, new_leader};
 use crate::checker::status;
@@ -265,12 +266,12 @@ fn check_epochs(group: u32, entries: &BTreeMap<u64, LogEntry<'_>>, findings: &mu
 pub fn s26(test: &TestRun<'_>) -> Verdict {
     let mut findings = Findings::default();
     for (group, entries) in &test.log.groups {
+        let stalls = excuses::of_stalled_leader(test, *group);
         let mut last: Option<(u64, u64)> = None;
         // Epoch, real time and group clock at the first undisturbed entry of the current epoch.
         let mut reference: Option<(u64, u64, u64)> = None;
         for (index, entry) in entries {
             let record = entry.record;
-            findings.checked();
             let clock_ms = record.now;
             if let Some((last_index, last_ms)) = last
                 && clock_ms < last_ms
@@ -285,7 +286,12 @@ pub fn s26(test: &TestRun<'_>) -> Verdict {
             // Only commands of the leader move the clock.
             let moves_clock =
                 record.epoch == record.in_force && record.commands.iter().any(is_leader_command);
-            if !moves_clock || test.is_stalled(entry.applied_at, entry.applied_at) {
+            if moves_clock && stalls.overlaps(entry.applied_at, entry.applied_at) {
+                findings.excused();
+                continue;
+            }
+            findings.checked();
+            if !moves_clock {
                 continue;
             }
             let in_epoch = reference.filter(|(epoch, ..)| *epoch == record.in_force);

@@ -5,7 +5,9 @@
 
 use std::collections::BTreeMap;
 
+use crate::checker::excuses;
 use crate::checker::findings::Findings;
+use crate::checker::spans::{Timing, Wait};
 use crate::checker::test_run::{MS, TestRun};
 use crate::records::Verdict;
 
@@ -95,16 +97,19 @@ fn statuses<'t>(test: &'t TestRun<'_>) -> BTreeMap<(u64, u64), Vec<&'t GroupStat
 }
 
 /// Part of S19: the term of a node never falls, and its committed and applied index fall only if a
-/// fault hit it.
+/// fault may have restarted it.
 pub fn check_nothing_falls(test: &TestRun<'_>, findings: &mut Findings) {
     for ((node, group), statuses) in statuses(test) {
         let node = format!("n{node}");
+        let restarts = excuses::of_restarts(test, &node);
         for pair in statuses.windows(2) {
             let (before, after) = (pair[0], pair[1]);
-            findings.checked();
-            let mut windows = test.fault_windows.iter();
-            let had_fault =
-                windows.any(|window| window.hits(&node) && window.overlaps(before.t, after.t));
+            let may_have_restarted = restarts.overlaps(before.t, after.t);
+            if may_have_restarted {
+                findings.excused();
+            } else {
+                findings.checked();
+            }
             let mut report = |what: &str, from: u64, to: u64| {
                 findings.violation(|| {
                     format!(
@@ -117,40 +122,45 @@ pub fn check_nothing_falls(test: &TestRun<'_>, findings: &mut Findings) {
                 report("term", before.term, after.term);
             }
             // A new leader reports 0 until it knows what is committed.
-            if !had_fault && after.committed > 0 && after.committed < before.committed {
+            if !may_have_restarted && after.committed > 0 && after.committed < before.committed {
                 report("committed index", before.committed, after.committed);
             }
-            if !had_fault && after.applied < before.applied {
+            if !may_have_restarted && after.applied < before.applied {
                 report("applied index", before.applied, after.applied);
             }
         }
     }
 }
 
-/// Part of L3: while there is no fault, a node applies what is committed.
+/// Part of L3: a node applies what is committed, unless a fault keeps it from that.
 pub fn check_committed_is_applied(test: &TestRun<'_>, findings: &mut Findings) {
     for ((node, group), statuses) in statuses(test) {
+        let number = u32::try_from(group).unwrap_or(u32::MAX);
+        let excuses = excuses::of_replica(test, &format!("n{node}"), number);
         // The first report in which the node had applied as much as now, but not everything.
         let mut behind_since: Option<&GroupStatus> = None;
         for status in statuses {
-            findings.checked();
             let is_behind = status.applied < status.committed;
             behind_since = match behind_since {
                 Some(first) if is_behind && first.applied == status.applied => Some(first),
                 _ => is_behind.then_some(status),
             };
-            let Some(first) = behind_since else { continue };
-            let is_stuck = status.t > first.t + APPLY_LAG_MAX_NS;
-            if is_stuck && !test.is_disturbed(first.t, status.t) {
-                findings.violation(|| {
-                    format!(
-                        "L3: at {}, n{node} had stopped applying entries of group {group} at index {} for {} ms, although entries up to {} were committed",
-                        test.time(status.t),
-                        status.applied,
-                        (status.t - first.t) / MS,
-                        status.committed
-                    )
-                });
+            let wait = Wait {
+                from: behind_since.unwrap_or(status).t,
+                until: status.t,
+                limit_ns: APPLY_LAG_MAX_NS,
+            };
+            let timing = excuses.judge(wait, &test.recorded.setup);
+            findings.timed(timing, || {
+                format!(
+                    "L3: at {}, n{node} had stopped applying entries of group {group} at index {} for {} ms, although entries up to {} were committed",
+                    test.time(status.t),
+                    status.applied,
+                    (status.t - wait.from) / MS,
+                    status.committed
+                )
+            });
+            if let Timing::Late { .. } = timing {
                 behind_since = Some(status);
             }
         }

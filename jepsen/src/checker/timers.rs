@@ -3,10 +3,13 @@
 //! Early is decided on the group clock, by the times in the journal, and in real time, by the times
 //! at which nodes applied the same entries. Timeouts of waits and retry delays are not checked.
 
-use crate::checker::evidence;
+use std::collections::BTreeMap;
+
 use crate::checker::findings::Findings;
 use crate::checker::log::EventKind;
+use crate::checker::spans::{Spans, Timing, Wait};
 use crate::checker::test_run::{MS, TestRun};
+use crate::checker::{evidence, excuses};
 use crate::records::{FinalRun, JournalLine, Position, TapEvent, Verdict};
 
 /// How late a timer may fire without any fault: the machine may be busy, and the leader looks for
@@ -27,8 +30,21 @@ struct Timer<'a> {
     fired: &'a JournalLine,
 }
 
+/// The times in which faults explain the timers of one group.
+struct Excuses {
+    /// The entry that set a timer may have been applied long after it was proposed.
+    early: Spans,
+    late: Spans,
+}
+
 pub fn s13(test: &TestRun<'_>) -> Verdict {
     let mut findings = Findings::default();
+    let excuses = test.log.groups.keys().map(|&group| {
+        let early = excuses::of_stalled_leader(test, group);
+        let late = excuses::of_timers(test, group);
+        (group, Excuses { early, late })
+    });
+    let excuses: BTreeMap<u32, Excuses> = excuses.collect();
     for run in test.runs().into_values() {
         for row in &run.journal {
             for detail in &row.details {
@@ -47,7 +63,6 @@ pub fn s13(test: &TestRun<'_>) -> Verdict {
                     set: row,
                     fired: first,
                 };
-                findings.checked();
                 if fired.len() > 1 {
                     let problem = format!("fired {} times", fired.len());
                     findings.violation(|| timer.describe(test, &problem));
@@ -57,8 +72,9 @@ pub fn s13(test: &TestRun<'_>) -> Verdict {
                     let problem = format!("fired {early_ms} ms too early on the group clock");
                     findings.violation(|| timer.describe(test, &problem));
                 }
-                if let Some(delay_ms) = detail.delay_ms {
-                    timer.check_real_time(test, delay_ms, &mut findings);
+                match detail.delay_ms {
+                    Some(ms) => timer.check_real_time(test, ms, &excuses, &mut findings),
+                    None => findings.checked(),
                 }
             }
         }
@@ -82,7 +98,13 @@ impl Timer<'_> {
         evidence::about_run(test, &headline, run)
     }
 
-    fn check_real_time(&self, test: &TestRun<'_>, delay_ms: u64, findings: &mut Findings) {
+    fn check_real_time(
+        &self,
+        test: &TestRun<'_>,
+        delay_ms: u64,
+        excuses: &BTreeMap<u32, Excuses>,
+        findings: &mut Findings,
+    ) {
         let key = (self.run.run.clone(), self.run.generation);
         let Some(timeline) = test.timelines.get(&key) else {
             return;
@@ -95,11 +117,12 @@ impl Timer<'_> {
         let (Some(set), Some(fired)) = (entry_of(self.set), entry_of(self.fired)) else {
             return;
         };
+        let excuses = &excuses[&timeline.group];
         let took_ms = fired.applied_at.saturating_sub(set.applied_at) / MS;
         let slew_ms = delay_ms * CLOCK_SLEW_PERCENT / 100;
         // A new epoch may begin with a clock that is ahead of the last one.
         let has_steady_clock = set.record.in_force == fired.record.in_force
-            && !test.is_stalled(set.applied_at, fired.applied_at);
+            && !excuses.early.overlaps(set.applied_at, fired.applied_at);
         if has_steady_clock && took_ms + COMMIT_MAX_MS < delay_ms - slew_ms {
             let problem =
                 format!("was set for {delay_ms} ms but fired after {took_ms} ms of real time");
@@ -111,10 +134,19 @@ impl Timer<'_> {
             };
             matches!(status.as_str(), "PAUSED" | "QUARANTINED")
         });
-        let is_excused = was_paused || test.is_disturbed(set.applied_at, fired.applied_at);
-        if !is_excused && took_ms > delay_ms + slew_ms + LATE_MAX_MS {
+        let wait = Wait {
+            from: set.applied_at,
+            until: fired.applied_at,
+            limit_ns: (delay_ms + slew_ms + LATE_MAX_MS) * MS,
+        };
+        let timing = if was_paused {
+            Timing::Excused
+        } else {
+            excuses.late.judge(wait, &test.recorded.setup)
+        };
+        findings.timed(timing, || {
             let problem = format!("was set for {delay_ms} ms but fired only after {took_ms} ms");
-            findings.violation(|| self.describe(test, &problem));
-        }
+            self.describe(test, &problem)
+        });
     }
 }

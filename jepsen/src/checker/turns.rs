@@ -170,7 +170,13 @@ mod tests {
             ("b", GetsWorker),
             ("b", Ends),
         ];
-        assert_eq!(verdict(&in_turn), Verdict::Valid { judged: 1 });
+        assert_eq!(
+            verdict(&in_turn),
+            Verdict::Valid {
+                judged: 1,
+                excused: 0
+            }
+        );
         let overlapping = [
             ("a", Starts),
             ("b", Starts),

@@ -15,8 +15,8 @@ use super::process::{ExitPermission, restart};
 use super::targets::{LEADER_PERCENT, reserve_node};
 use crate::clock::monotonic_ns;
 use crate::dice::Dice;
-use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped};
-use crate::run::{Member, Testbed};
+use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped, Unrepaired};
+use crate::run::{Injection, Member, Testbed};
 
 /// 5 % of a processor: CPU time per period, in microseconds.
 const PERIOD_US: u32 = 100_000;
@@ -263,14 +263,13 @@ fn counter_in(text: &str, name: &str) -> u64 {
         .unwrap_or(0)
 }
 
-pub(super) async fn limit_cpu(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "cpu";
+pub(super) async fn limit_cpu(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
     let time = Duration::from_millis(dice.between(CPU_LIMITED_MS.0, CPU_LIMITED_MS.1));
     let Ok(parent) = cpu_parent() else {
-        testbed.record(FAULT, &[], Skipped, "there are no control groups");
+        fault.record(&[], Skipped, "there are no control groups");
         return;
     };
-    let node = reserve_node(testbed, dice, FAULT, LEADER_PERCENT).await;
+    let node = reserve_node(testbed, dice, fault, LEADER_PERCENT).await;
     let Some((member, leader, _reservation)) = node else {
         return;
     };
@@ -279,7 +278,7 @@ pub(super) async fn limit_cpu(testbed: &Arc<Testbed>, dice: &mut Dice) {
     let group = match group_with(parent, &member, Group::limit_cpu) {
         Ok(group) => group,
         Err(cause) => {
-            testbed.record_at(t, FAULT, &targets, Indeterminate, &cause.to_string());
+            fault.record_at(t, &targets, Indeterminate, &cause.to_string());
             return;
         }
     };
@@ -292,7 +291,7 @@ pub(super) async fn limit_cpu(testbed: &Arc<Testbed>, dice: &mut Dice) {
     } else {
         (Indeterminate, "it was never throttled")
     };
-    testbed.record_at(t, FAULT, &targets, status, note);
+    fault.record_at(t, &targets, status, note);
     testbed.sleep_in_fault_phase(time).await;
     let throttled = group.throttled();
     match group.remove() {
@@ -302,19 +301,18 @@ pub(super) async fn limit_cpu(testbed: &Arc<Testbed>, dice: &mut Dice) {
                 let fate = fate_of_leader(testbed, leader.as_ref()).await;
                 note = format!("{note}; {fate}");
             }
-            testbed.record(FAULT, &targets, Healed, &note);
+            fault.record(&targets, Healed, &note);
         }
-        Err(cause) => testbed.record(FAULT, &targets, Indeterminate, &cause.to_string()),
+        Err(cause) => fault.record(&targets, Unrepaired, &cause.to_string()),
     }
 }
 
-pub(super) async fn limit_memory(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "oom";
+pub(super) async fn limit_memory(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
     let Ok(parent) = memory_parent() else {
-        testbed.record(FAULT, &[], Skipped, "there are no control groups");
+        fault.record(&[], Skipped, "there are no control groups");
         return;
     };
-    let node = reserve_node(testbed, dice, FAULT, LEADER_PERCENT).await;
+    let node = reserve_node(testbed, dice, fault, LEADER_PERCENT).await;
     let Some((member, _, _reservation)) = node else {
         return;
     };
@@ -324,7 +322,7 @@ pub(super) async fn limit_memory(testbed: &Arc<Testbed>, dice: &mut Dice) {
     let group = match group_with(parent, &member, Group::limit_memory) {
         Ok(group) => group,
         Err(cause) => {
-            testbed.record(FAULT, &targets, Indeterminate, &cause.to_string());
+            fault.record(&targets, Indeterminate, &cause.to_string());
             return;
         }
     };
@@ -342,9 +340,9 @@ pub(super) async fn limit_memory(testbed: &Arc<Testbed>, dice: &mut Dice) {
         (true, 0) => (Indeterminate, "it ended for another reason".to_string()),
         (false, _) => (Indeterminate, "it needed no more memory".to_string()),
     };
-    testbed.record_at(began, FAULT, &targets, status, &note);
+    fault.record_at(began, &targets, status, &note);
     drop(group);
-    restart(testbed, FAULT, &member).await;
+    restart(testbed, fault, &member).await;
 }
 
 /// Moves a node into a new group with a limit.

@@ -18,7 +18,7 @@ use crate::load::{
     Action, CALL_TIMEOUT, Certainty, Clients, MOVED, StepAction, UNUSED, with_timeout,
 };
 use crate::records::FaultStatus::{Healed, Indeterminate, Installed};
-use crate::run::Testbed;
+use crate::run::{Injection, Testbed};
 
 const FAULT: &str = "deploy";
 const RUNS: usize = 12;
@@ -38,10 +38,10 @@ const RUN_TIMEOUT: Duration = Duration::from_secs(40);
 /// A worker first has to replay all runs.
 const MOVE_TIMEOUT: Duration = Duration::from_secs(20);
 
-pub(super) async fn move_runs(testbed: &Arc<Testbed>, clients: &Arc<Clients>) {
+pub(super) async fn move_runs(testbed: &Arc<Testbed>, fault: &Injection, clients: &Arc<Clients>) {
     let t = monotonic_ns();
     if let Err(error) = share_new_runs(testbed).await {
-        testbed.record_at(t, FAULT, &[], Indeterminate, &error);
+        fault.record_at(t, &[], Indeterminate, &error);
         return;
     }
     let mut run_clients = FaultClient::start_programs(clients, MOVED.name(), RUNS, actions).await;
@@ -63,9 +63,9 @@ pub(super) async fn move_runs(testbed: &Arc<Testbed>, clients: &Arc<Clients>) {
         0 => (Indeterminate, format!("no run has moved: {last_error}")),
         moved => (Installed, format!("{moved} moves of {RUNS} runs")),
     };
-    testbed.record_at(t, FAULT, &[], status, &note);
+    fault.record_at(t, &[], status, &note);
     if let Err(error) = deploy_change(testbed, t).await {
-        testbed.record(FAULT, &[], Healed, &format!("no run restarted: {error}"));
+        fault.record(&[], Healed, &format!("no run restarted: {error}"));
         return;
     }
     let restarts = run_clients
@@ -73,7 +73,7 @@ pub(super) async fn move_runs(testbed: &Arc<Testbed>, clients: &Arc<Clients>) {
         .map(|client| restart_once(testbed, client));
     let restarted = join_all(restarts).await;
     let count = restarted.into_iter().filter(|restarted| *restarted).count();
-    testbed.record(FAULT, &[], Healed, &format!("{count} runs restarted"));
+    fault.record(&[], Healed, &format!("{count} runs restarted"));
 }
 
 /// Waits for the end of a run, and repeats it from its second step. Returns whether a new generation began.

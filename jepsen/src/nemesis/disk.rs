@@ -14,9 +14,10 @@ use rustix::fs::statvfs;
 
 use super::process::{ExitPermission, restart};
 use super::targets::{reserve, reserve_node};
+use crate::clock::monotonic_ns;
 use crate::dice::Dice;
-use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped};
-use crate::run::{Member, Testbed};
+use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped, Unrepaired};
+use crate::run::{Injection, Member, Testbed};
 use holdfast_local::cluster::{Process, ProcessSpec};
 
 /// How often a node whose disk fails is a leader.
@@ -43,38 +44,38 @@ fn random_time(dice: &mut Dice) -> Duration {
     Duration::from_millis(dice.between(FAULT_TIME_MS.0, FAULT_TIME_MS.1))
 }
 
-pub(super) async fn fill(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "disk-full";
+pub(super) async fn fill(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
     let mut members = testbed.members();
     members.retain(|member| member.has_small_disk);
     if members.is_empty() {
-        testbed.record(FAULT, &[], Skipped, "no node has a small disk of its own");
+        fault.record(&[], Skipped, "no node has a small disk of its own");
         return;
     }
     let member = dice.pick(&members);
-    let Some(_reservation) = reserve(testbed, FAULT, member) else {
+    let Some(_reservation) = reserve(testbed, fault, member) else {
         return;
     };
     let targets = [member.name.as_str()];
     let _permission = ExitPermission::grant(member);
     let filler = member.data.join("filler");
     let (disk, file) = (member.data.clone(), filler.clone());
+    let t = monotonic_ns();
     // Writing may take seconds, and must not block the clients of this test run.
     let filled = tokio::task::spawn_blocking(move || fill_disk(&disk, &file)).await;
     match filled.unwrap_or_else(|panic| Err(panic.into())) {
-        Ok(free) => testbed.record(FAULT, &targets, Installed, &format!("{free} % free")),
-        Err(cause) => testbed.record(FAULT, &targets, Indeterminate, &cause.to_string()),
+        Ok(free) => fault.record_at(t, &targets, Installed, &format!("{free} % free")),
+        Err(cause) => fault.record_at(t, &targets, Indeterminate, &cause.to_string()),
     }
     let time = random_time(dice);
     testbed.sleep_in_fault_phase(time).await;
     let removed = fs::remove_file(&filler);
     if !member.process.is_running() {
-        restart(testbed, FAULT, member).await;
+        restart(testbed, fault, member).await;
         return;
     }
     match removed {
-        Ok(()) => testbed.record(FAULT, &targets, Healed, "space freed"),
-        Err(cause) => testbed.record(FAULT, &targets, Indeterminate, &cause.to_string()),
+        Ok(()) => fault.record(&targets, Healed, "space freed"),
+        Err(cause) => fault.record(&targets, Unrepaired, &cause.to_string()),
     }
 }
 
@@ -131,9 +132,8 @@ async fn detach(strace: &Process) {
     let _ = strace.stop(DETACH_TIMEOUT).await;
 }
 
-pub(super) async fn fail_sync(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "fsync-error";
-    let node = reserve_node(testbed, dice, FAULT, LEADER_PERCENT).await;
+pub(super) async fn fail_sync(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
+    let node = reserve_node(testbed, dice, fault, LEADER_PERCENT).await;
     let Some((member, _, _reservation)) = node else {
         return;
     };
@@ -141,12 +141,13 @@ pub(super) async fn fail_sync(testbed: &Arc<Testbed>, dice: &mut Dice) {
     let _permission = ExitPermission::grant(&member);
     // strace counts calls per thread. All calls but the first fail, so that no thread can continue to sync.
     let injection = "inject=fsync,fdatasync:error=EIO:when=2+";
+    let t = monotonic_ns();
     let strace = match inject(testbed, &member, injection).await {
         Ok(strace) => Some(strace),
         // The node may have ended before strace was seen attached.
         Err(_) if member.process.wait_exit(EXIT_TIME).await.is_ok() => None,
         Err(error) => {
-            testbed.record(FAULT, &targets, Skipped, &error);
+            fault.record(&targets, Skipped, &error);
             return;
         }
     };
@@ -157,38 +158,38 @@ pub(super) async fn fail_sync(testbed: &Arc<Testbed>, dice: &mut Dice) {
     match ended {
         Ok(status) => {
             let note = format!("a sync failed with EIO, and the node ended with {status}");
-            testbed.record(FAULT, &targets, Installed, &note);
+            fault.record_at(t, &targets, Installed, &note);
         }
         Err(cause) => {
-            testbed.record(FAULT, &targets, Indeterminate, &cause.to_string());
+            fault.record_at(t, &targets, Indeterminate, &cause.to_string());
             // A sync may have failed without ending the node, so its answers would prove nothing.
             let _ = member.process.kill9();
         }
     }
-    restart(testbed, FAULT, &member).await;
+    restart(testbed, fault, &member).await;
 }
 
-pub(super) async fn slow_down(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "slow-disk";
-    let node = reserve_node(testbed, dice, FAULT, LEADER_PERCENT).await;
+pub(super) async fn slow_down(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
+    let node = reserve_node(testbed, dice, fault, LEADER_PERCENT).await;
     let Some((member, _, _reservation)) = node else {
         return;
     };
     let targets = [member.name.as_str()];
     let time = random_time(dice);
     let injection = "inject=fsync,fdatasync:delay_enter=150000";
+    let t = monotonic_ns();
     let strace = match inject(testbed, &member, injection).await {
         Ok(strace) => strace,
         Err(error) => {
-            testbed.record(FAULT, &targets, Skipped, &error);
+            fault.record(&targets, Skipped, &error);
             return;
         }
     };
     let note = "each sync takes 150 ms longer";
-    testbed.record(FAULT, &targets, Installed, note);
+    fault.record_at(t, &targets, Installed, note);
     testbed.sleep_in_fault_phase(time).await;
     detach(&strace).await;
     let is_traced = member.process.pid().is_some_and(is_traced);
-    let status = if is_traced { Indeterminate } else { Healed };
-    testbed.record(FAULT, &targets, status, "");
+    let status = if is_traced { Unrepaired } else { Healed };
+    fault.record(&targets, status, "");
 }

@@ -9,8 +9,8 @@ use std::time::Duration;
 use super::process::{ExitPermission, restart};
 use super::targets::{reserve, reserve_node};
 use crate::dice::Dice;
-use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped};
-use crate::run::{Member, Testbed};
+use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped, Unrepaired};
+use crate::run::{Injection, Member, Testbed};
 
 /// A node that needs longer to reach a failpoint probably never reaches it.
 const REACH_TIMEOUT: Duration = Duration::from_secs(8);
@@ -32,8 +32,7 @@ const CLOCK_CHANGES: [&str; 7] = [
     "mono_rate=0.5",
 ];
 
-pub(super) async fn kill_at_failpoint(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "failpoint";
+pub(super) async fn kill_at_failpoint(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
     let failpoint = random_failpoint(&testbed.failpoints, dice);
     let hits = dice.between(1, HITS_MAX);
     let has_error = WITH_ERROR.contains(&failpoint) && dice.chance(50);
@@ -42,7 +41,7 @@ pub(super) async fn kill_at_failpoint(testbed: &Arc<Testbed>, dice: &mut Dice) {
         "append" => 0,                     // only followers reach these
         _ => 60,
     };
-    let node = reserve_node(testbed, dice, FAULT, leader_percent).await;
+    let node = reserve_node(testbed, dice, fault, leader_percent).await;
     let Some((member, _, _reservation)) = node else {
         return;
     };
@@ -50,7 +49,7 @@ pub(super) async fn kill_at_failpoint(testbed: &Arc<Testbed>, dice: &mut Dice) {
     let _permission = ExitPermission::grant(&member);
     let effect = if has_error { "error" } else { "kill" };
     if let Err(cause) = member.set_failpoints(&format!("{failpoint}={effect}@{hits}")) {
-        testbed.record(FAULT, &targets, Skipped, &cause.to_string());
+        fault.record(&targets, Skipped, &cause.to_string());
         return;
     }
     let ended = member.process.wait_exit(REACH_TIMEOUT).await;
@@ -59,12 +58,12 @@ pub(super) async fn kill_at_failpoint(testbed: &Arc<Testbed>, dice: &mut Dice) {
     }
     let note = format!("{effect} at {failpoint}, hit {hits}");
     if ended.is_ok() {
-        testbed.record(FAULT, &targets, Installed, &note);
+        fault.record(&targets, Installed, &note);
     } else {
-        testbed.record(FAULT, &targets, Skipped, &format!("{note}: not reached"));
+        fault.record(&targets, Skipped, &format!("{note}: not reached"));
     }
     if !member.process.is_running() {
-        restart(testbed, FAULT, &member).await;
+        restart(testbed, fault, &member).await;
     }
 }
 
@@ -88,36 +87,38 @@ fn random_failpoint<'a>(failpoints: &'a [String], dice: &mut Dice) -> &'a str {
     dice.pick(&common).as_str()
 }
 
-pub(super) async fn change_clock(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "clock";
+pub(super) async fn change_clock(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
     let members = testbed.members();
     let member = dice.pick(&members);
-    let Some(_reservation) = reserve(testbed, FAULT, member) else {
+    let Some(_reservation) = reserve(testbed, fault, member) else {
         return;
     };
     let change = *dice.pick(&CLOCK_CHANGES);
     let time = Duration::from_millis(dice.between(CLOCK_TIME_MS.0, CLOCK_TIME_MS.1));
-    change_clocks(testbed, FAULT, &[Arc::clone(member)], change, time).await;
+    change_clocks(testbed, fault, &[Arc::clone(member)], change, time).await;
 }
 
 /// Sets the clocks of most nodes hours ahead, as after a power failure. The group clock has to ignore them, however long
 /// that takes.
-pub(super) async fn set_most_clocks_ahead(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "clocks";
+pub(super) async fn set_most_clocks_ahead(
+    testbed: &Arc<Testbed>,
+    fault: &Injection,
+    dice: &mut Dice,
+) {
     let mut members = testbed.members();
     members.truncate(members.len() / 2 + 1);
     let ids: Vec<u16> = members.iter().map(|member| member.id).collect();
     let Some(_reservation) = testbed.reserve_alone(&ids) else {
-        testbed.record(FAULT, &[], Skipped, "another fault is active");
+        fault.record(&[], Skipped, "another fault is active");
         return;
     };
     let time = Duration::from_millis(dice.between(MOST_CLOCKS_TIME_MS.0, MOST_CLOCKS_TIME_MS.1));
-    change_clocks(testbed, FAULT, &members, "wall_offset_ms=32400000", time).await;
+    change_clocks(testbed, fault, &members, "wall_offset_ms=32400000", time).await;
 }
 
 async fn change_clocks(
     testbed: &Arc<Testbed>,
-    fault: &str,
+    fault: &Injection,
     members: &[Arc<Member>],
     change: &str,
     time: Duration,
@@ -125,13 +126,13 @@ async fn change_clocks(
     let targets: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
     let set_all = |text: &str| members.iter().try_for_each(|member| member.set_clock(text));
     match set_all(change) {
-        Ok(()) => testbed.record(fault, &targets, Installed, change),
-        Err(cause) => testbed.record(fault, &targets, Indeterminate, &cause.to_string()),
+        Ok(()) => fault.record(&targets, Installed, change),
+        Err(cause) => fault.record(&targets, Indeterminate, &cause.to_string()),
     }
     testbed.sleep_in_fault_phase(time).await;
     match set_all("") {
-        Ok(()) => testbed.record(fault, &targets, Healed, ""),
-        Err(cause) => testbed.record(fault, &targets, Indeterminate, &cause.to_string()),
+        Ok(()) => fault.record(&targets, Healed, ""),
+        Err(cause) => fault.record(&targets, Unrepaired, &cause.to_string()),
     }
 }
 

@@ -10,13 +10,13 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::process::{is_gone, restart};
+use super::process::is_gone;
 use super::targets::random_leader;
 use crate::clock::monotonic_ns;
 use crate::dice::Dice;
-use crate::records::FaultStatus::{Indeterminate, Installed, Skipped};
+use crate::records::FaultStatus::{Indeterminate, Installed, Skipped, Unrepaired};
 use crate::records::{AppliedEntry, TapEvent};
-use crate::run::{Leader, Member, Reservation, Testbed};
+use crate::run::{Injection, Leader, Member, Reservation, Testbed};
 use crate::store::read_complete_lines;
 use holdfast_local::cluster::Process;
 
@@ -113,18 +113,22 @@ impl Checkpoint {
     }
 }
 
-pub(super) async fn kill_leader_of_herd(testbed: &Arc<Testbed>, dice: &mut Dice) {
+pub(super) async fn kill_leader_of_herd(
+    testbed: &Arc<Testbed>,
+    fault: &Injection,
+    dice: &mut Dice,
+) {
     let start = Checkpoint::now(testbed);
     let herd = match testbed.start_herd(FAULT, WORKERS) {
         Ok(herd) => herd,
         Err(cause) => {
-            testbed.record(FAULT, &[], Indeterminate, &cause.to_string());
+            fault.record(&[], Indeterminate, &cause.to_string());
             return;
         }
     };
     match wait_until_attached(testbed, &herd, &start).await {
-        Ok(()) => kill_leader(testbed, dice).await,
-        Err(error) => testbed.record(FAULT, &[], Indeterminate, &error),
+        Ok(()) => kill_leader(testbed, fault, dice).await,
+        Err(error) => fault.record_at(start.t, &[], Indeterminate, &error),
     }
     // Nothing depends on how the workers end. Their sessions are closed or expire.
     let _ = herd.stop(STOP_TIMEOUT).await;
@@ -159,10 +163,10 @@ async fn wait_until_attached(
     }
 }
 
-async fn kill_leader(testbed: &Arc<Testbed>, dice: &mut Dice) {
+async fn kill_leader(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
     let Some((leader, _reservation)) = wait_for_leader(testbed, dice).await else {
         let reason = "there is no leader, or too few other nodes are healthy";
-        testbed.record(FAULT, &[], Skipped, reason);
+        fault.record(&[], Skipped, reason);
         return;
     };
     let member = &leader.member;
@@ -170,13 +174,16 @@ async fn kill_leader(testbed: &Arc<Testbed>, dice: &mut Dice) {
     let pid = member.process.pid();
     let killed_at = Checkpoint::now(testbed);
     if member.process.kill9().is_err() || !is_gone(pid) {
-        testbed.record(FAULT, &targets, Indeterminate, "its process still exists");
+        fault.record(&targets, Indeterminate, "its process still exists");
         return;
     }
     let note = format!("kill -9 of the leader of {WORKERS} more workers");
-    testbed.record_at(killed_at.t, FAULT, &targets, Installed, &note);
+    fault.record_at(killed_at.t, &targets, Installed, &note);
     let bytes = bytes_in_busiest_second(testbed).await;
-    restart(testbed, FAULT, member).await;
+    // The fault lasts until the herd has stopped.
+    if let Err(cause) = testbed.restart_member(member).await {
+        fault.record(&targets, Unrepaired, &cause.to_string());
+    }
     check_limits(testbed, &killed_at, member.id, bytes).await;
 }
 

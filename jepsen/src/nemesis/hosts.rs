@@ -11,8 +11,8 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::process::{random_down_time, random_worker};
 use crate::dice::Dice;
-use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped};
-use crate::run::Testbed;
+use crate::records::FaultStatus::{Healed, Installed, Skipped, Unrepaired};
+use crate::run::{Injection, Testbed};
 
 const HOST_PROGRAM: &str = "holdfast-host";
 /// How long one half may take to react to the death of the other. It is longer than any pause of a worker.
@@ -78,7 +78,13 @@ async fn wait_until(condition: impl Fn() -> bool) -> bool {
 }
 
 /// Kills this half of a worker, and waits until its hosts have ended. Returns false if the worker has no host.
-pub(crate) async fn kill_half(testbed: &Testbed, worker: &Process, half: Half, note: &str) -> bool {
+pub(crate) async fn kill_half(
+    testbed: &Testbed,
+    fault: &Injection,
+    worker: &Process,
+    half: Half,
+    note: &str,
+) -> bool {
     let pairs = pairs_of(worker);
     if pairs.is_empty() {
         return false;
@@ -97,7 +103,7 @@ pub(crate) async fn kill_half(testbed: &Testbed, worker: &Process, half: Half, n
         }
     }
     let name = worker.name();
-    testbed.record(half.fault(), &[name], Installed, note);
+    fault.record(&[name], Installed, note);
     if !wait_until(|| pairs.iter().all(|pair| living(pair.host).is_none())).await {
         testbed.report_violation(&format!("a host of {name} outlived {}", half.fault()));
     }
@@ -105,35 +111,41 @@ pub(crate) async fn kill_half(testbed: &Testbed, worker: &Process, half: Half, n
 }
 
 /// Waits until a worker has a host again after `kill_half`. Starts the worker if it has ended, as a supervisor does.
-pub(crate) async fn repair_half(testbed: &Testbed, worker: &Process, half: Half) {
-    let (fault, name) = (half.fault(), worker.name());
+pub(crate) async fn repair_half(testbed: &Testbed, fault: &Injection, worker: &Process) {
+    let name = worker.name();
     let has_host = || !pairs_of(worker).is_empty();
     if !wait_until(|| has_host() || !worker.is_running()).await {
         testbed.report_violation(&format!(
-            "{name} neither ended nor started another host after {fault}"
+            "{name} neither ended nor started another host after {}",
+            fault.name()
         ));
     }
     match worker.restart() {
-        Ok(()) => testbed.record(fault, &[name], Healed, "restarted"),
+        Ok(()) => fault.record(&[name], Healed, "restarted"),
         Err(ProcessError::StillRunning { .. }) => {
-            testbed.record(fault, &[name], Healed, "it has another host");
+            fault.record(&[name], Healed, "it has another host");
         }
-        Err(cause) => testbed.record(fault, &[name], Indeterminate, &cause.to_string()),
+        Err(cause) => fault.record(&[name], Unrepaired, &cause.to_string()),
     }
 }
 
-pub(super) async fn kill_random_half(testbed: &Arc<Testbed>, dice: &mut Dice, half: Half) {
+pub(super) async fn kill_random_half(
+    testbed: &Arc<Testbed>,
+    fault: &Injection,
+    dice: &mut Dice,
+    half: Half,
+) {
     let down_time = random_down_time(testbed, dice);
-    let Some(worker) = random_worker(testbed, dice, half.fault()) else {
+    let Some(worker) = random_worker(testbed, dice, fault) else {
         return;
     };
-    if !kill_half(testbed, &worker, half, "kill -9").await {
+    if !kill_half(testbed, fault, &worker, half, "kill -9").await {
         let reason = format!("it has no process {HOST_PROGRAM}");
-        testbed.record(half.fault(), &[worker.name()], Skipped, &reason);
+        fault.record(&[worker.name()], Skipped, &reason);
         return;
     }
     if half == Half::Guest {
         testbed.sleep_in_fault_phase(down_time).await;
     }
-    repair_half(testbed, &worker, half).await;
+    repair_half(testbed, fault, &worker).await;
 }

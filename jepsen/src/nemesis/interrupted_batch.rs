@@ -21,7 +21,7 @@ use crate::load::{
 };
 use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped};
 use crate::records::{Answer, Call};
-use crate::run::Testbed;
+use crate::run::{Injection, Testbed};
 use holdfast_local::cluster::{Process, ProcessSpec};
 
 const FAULT: &str = "interrupted-batch";
@@ -106,10 +106,15 @@ fn output_of(command: &Process) -> String {
     std::fs::read_to_string(command.log_path()).unwrap_or_default()
 }
 
-pub(super) async fn interrupt(testbed: &Arc<Testbed>, clients: &Arc<Clients>, dice: &mut Dice) {
+pub(super) async fn interrupt(
+    testbed: &Arc<Testbed>,
+    fault: &Injection,
+    clients: &Arc<Clients>,
+    dice: &mut Dice,
+) {
     if has_open_runs(testbed).await != Some(false) {
         let reason = "runs of the previous batch may still be open";
-        testbed.record(FAULT, &[], Skipped, reason);
+        fault.record(&[], Skipped, reason);
         return;
     }
     let mut run_clients = start_runs(clients).await;
@@ -127,12 +132,12 @@ pub(super) async fn interrupt(testbed: &Arc<Testbed>, clients: &Arc<Clients>, di
         runs: run_clients.iter().map(|c| c.run.clone()).collect(),
         client,
     };
-    if let Err(error) = kill_halfway(testbed, clients, &batch).await {
-        testbed.record(FAULT, &[], Indeterminate, &error);
+    if let Err(error) = kill_halfway(testbed, fault, clients, &batch).await {
+        fault.record(&[], Indeterminate, &error);
     }
     match repeat(testbed, clients, &batch).await {
-        Ok(note) => testbed.record(FAULT, &[], Healed, &note),
-        Err(error) => testbed.record(FAULT, &[], Indeterminate, &error),
+        Ok(note) => fault.record(&[], Healed, &note),
+        Err(error) => fault.record(&[], Indeterminate, &error),
     }
     let ends = run_clients.iter_mut().map(|c| c.wait_for_end(RUN_TIMEOUT));
     join_all(ends).await;
@@ -171,7 +176,12 @@ async fn has_open_runs(testbed: &Testbed) -> Option<bool> {
 }
 
 /// Starts the command, and kills it once it has changed a run.
-async fn kill_halfway(testbed: &Testbed, clients: &Clients, batch: &Batch) -> Result<(), String> {
+async fn kill_halfway(
+    testbed: &Testbed,
+    fault: &Injection,
+    clients: &Clients,
+    batch: &Batch,
+) -> Result<(), String> {
     let t = monotonic_ns();
     let command = batch.start(testbed, 0)?;
     let deadline = Instant::now() + CALL_TIMEOUT;
@@ -196,7 +206,7 @@ async fn kill_halfway(testbed: &Testbed, clients: &Clients, batch: &Batch) -> Re
         return Err(format!("the command ended after {done} of {all} runs"));
     }
     let note = format!("{:?}: killed after {done} of {all} runs", batch.change);
-    testbed.record_at(t, FAULT, &[], Installed, &note);
+    fault.record_at(t, &[], Installed, &note);
     Ok(())
 }
 

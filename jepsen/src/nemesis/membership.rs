@@ -12,10 +12,11 @@ use holdfast::wire as v1;
 
 use super::process::{ENDED_BEFORE, ExitPermission, restart};
 use super::targets::{find_leader, random_follower, reserve_follower};
+use crate::clock::monotonic_ns;
 use crate::dice::Dice;
 use crate::load::with_timeout;
-use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped};
-use crate::run::{Leader, Member, Testbed};
+use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped, Unrepaired};
+use crate::run::{Injection, Leader, Member, Testbed};
 
 /// A change of members copies data, and waits for a majority.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -31,32 +32,36 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 pub(super) const NO_LEADER: &str = "there is no leader";
 
-pub(super) async fn transfer_leadership(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "transfer";
-    let Some(leader) = find_leader(testbed, dice, FAULT).await else {
+pub(super) async fn transfer_leadership(
+    testbed: &Arc<Testbed>,
+    fault: &Injection,
+    dice: &mut Dice,
+) {
+    let Some(leader) = find_leader(testbed, dice, fault).await else {
         return;
     };
     let from = &leader.member;
     let mut others = testbed.members();
     others.retain(|member| member.id != from.id && member.process.is_running());
     if others.is_empty() {
-        testbed.record(FAULT, &[&from.name], Skipped, "there is no other node");
+        fault.record(&[&from.name], Skipped, "there is no other node");
         return;
     }
     let to = dice.pick(&others);
     let targets = [from.name.as_str(), to.name.as_str()];
+    let t = monotonic_ns();
     if let Err(error) = request_transfer(&leader, to.id, TRANSFER_TIMEOUT).await {
-        testbed.record(FAULT, &targets, Indeterminate, &error);
+        fault.record_at(t, &targets, Indeterminate, &error);
         return;
     }
     let group = leader.group;
     match wait_for_other_leader(testbed, group, from.id).await {
         Some(name) => {
             let note = format!("{name} leads group {group}");
-            testbed.record(FAULT, &targets, Installed, &note);
-            testbed.record(FAULT, &targets, Healed, "");
+            fault.record_at(t, &targets, Installed, &note);
+            fault.record(&targets, Healed, "");
         }
-        None => testbed.record(FAULT, &targets, Indeterminate, "it is still the leader"),
+        None => fault.record_at(t, &targets, Indeterminate, "it is still the leader"),
     }
 }
 
@@ -91,20 +96,20 @@ async fn wait_for_other_leader(testbed: &Testbed, group: u32, than: u16) -> Opti
 }
 
 /// Adds a node, and then removes another one.
-pub(super) async fn change(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "membership";
-    let Some(leader) = find_leader(testbed, dice, FAULT).await else {
+pub(super) async fn change(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
+    let Some(leader) = find_leader(testbed, dice, fault).await else {
         return;
     };
     let new = match start_new_member(testbed).await {
         Ok(new) => new,
         Err(error) => {
-            testbed.record(FAULT, &[], Skipped, &error);
+            fault.record(&[], Skipped, &error);
             return;
         }
     };
+    let t = monotonic_ns();
     if let Err(error) = add(&leader, &new).await {
-        testbed.record(FAULT, &[&new.name], Indeterminate, &error);
+        fault.record_at(t, &[&new.name], Indeterminate, &error);
         // The node may have been added although the request failed.
         tokio::time::sleep(ADDITION_TIME).await;
         if is_member(testbed, new.id).await {
@@ -115,15 +120,15 @@ pub(super) async fn change(testbed: &Arc<Testbed>, dice: &mut Dice) {
         return;
     }
     testbed.add_member(Arc::clone(&new));
-    testbed.record(FAULT, &[&new.name], Installed, "added");
+    fault.record_at(t, &[&new.name], Installed, "added");
     let Some(old) = old_follower(testbed, &new, dice).await else {
-        testbed.record(FAULT, &[&new.name], Indeterminate, NO_LEADER);
+        fault.record(&[&new.name], Indeterminate, NO_LEADER);
         return;
     };
     let targets = [new.name.as_str(), old.name.as_str()];
     match remove(testbed, &old).await {
-        Ok(()) => testbed.record(FAULT, &targets, Healed, "the old node was removed"),
-        Err(error) => testbed.record(FAULT, &targets, Indeterminate, &error),
+        Ok(()) => fault.record(&targets, Healed, "the old node was removed"),
+        Err(error) => fault.record(&targets, Indeterminate, &error),
     }
 }
 
@@ -201,13 +206,13 @@ async fn start_new_member(testbed: &Testbed) -> Result<Arc<Member>, String> {
 }
 
 /// Replaces a node that must not serve again, and records that the fault is repaired.
-pub(super) async fn replace(testbed: &Testbed, fault: &str, old: &Arc<Member>) {
+pub(super) async fn replace(testbed: &Testbed, fault: &Injection, old: &Arc<Member>) {
     match replace_with_new_member(testbed, old).await {
         Ok(new) => {
             let targets = [old.name.as_str(), new.name.as_str()];
-            testbed.record(fault, &targets, Healed, "replaced by a node with a new id");
+            fault.record(&targets, Healed, "replaced by a node with a new id");
         }
-        Err(error) => testbed.record(fault, &[&old.name], Indeterminate, &error),
+        Err(error) => fault.record(&[&old.name], Unrepaired, &error),
     }
 }
 
@@ -250,28 +255,28 @@ fn message(status: tonic::Status) -> String {
 }
 
 /// Restarts a node under its old id but without its data. The cluster must not accept it.
-pub(super) async fn wipe(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "wipe";
-    let Some((member, _reservation)) = reserve_follower(testbed, dice, FAULT).await else {
+pub(super) async fn wipe(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
+    let Some((member, _reservation)) = reserve_follower(testbed, dice, fault).await else {
         return;
     };
     let targets = [member.name.as_str()];
     let _permission = ExitPermission::grant(&member);
+    let t = monotonic_ns();
     if member.process.kill9().is_err() {
-        testbed.record(FAULT, &targets, Skipped, ENDED_BEFORE);
+        fault.record(&targets, Skipped, ENDED_BEFORE);
         return;
     }
     if let Err(cause) = remove_contents(&member.data) {
-        testbed.record(FAULT, &targets, Indeterminate, &cause.to_string());
-        restart(testbed, FAULT, &member).await;
+        fault.record_at(t, &targets, Indeterminate, &cause.to_string());
+        restart(testbed, fault, &member).await;
         return;
     }
     if let Err(cause) = member.restart() {
-        testbed.record(FAULT, &targets, Indeterminate, &cause.to_string());
-        return;
+        fault.record_at(t, &targets, Indeterminate, &cause.to_string());
+        return replace(testbed, fault, &member).await;
     }
     let note = "restarted under its old id without data";
-    testbed.record(FAULT, &targets, Installed, note);
+    fault.record_at(t, &targets, Installed, note);
     if becomes_ready(&member, REFUSAL_TIME).await {
         testbed.report_violation(&format!(
             "the cluster accepted {} under its old id without its data",
@@ -279,7 +284,7 @@ pub(super) async fn wipe(testbed: &Arc<Testbed>, dice: &mut Dice) {
         ));
     }
     let _ = member.process.kill9();
-    replace(testbed, FAULT, &member).await;
+    replace(testbed, fault, &member).await;
 }
 
 /// Whether a node becomes ready within this time. Returns early if its process ends.
@@ -308,21 +313,21 @@ pub(super) fn remove_contents(folder: &Path) -> io::Result<()> {
 }
 
 /// Damages a file of a stopped node, and starts the node. It must refuse to start if it reads the damaged part.
-pub(super) async fn damage_files(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "bitrot";
-    let Some((member, _reservation)) = reserve_follower(testbed, dice, FAULT).await else {
+pub(super) async fn damage_files(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
+    let Some((member, _reservation)) = reserve_follower(testbed, dice, fault).await else {
         return;
     };
     let targets = [member.name.as_str()];
     let _permission = ExitPermission::grant(&member);
+    let t = monotonic_ns();
     if member.process.kill9().is_err() {
-        testbed.record(FAULT, &targets, Skipped, ENDED_BEFORE);
+        fault.record(&targets, Skipped, ENDED_BEFORE);
         return;
     }
     match damage_random_file(&member.data, dice) {
-        Ok(Some(damage)) => testbed.record(FAULT, &targets, Installed, &damage),
-        Ok(None) => testbed.record(FAULT, &targets, Skipped, "it has no files to damage"),
-        Err(cause) => testbed.record(FAULT, &targets, Indeterminate, &cause.to_string()),
+        Ok(Some(damage)) => fault.record_at(t, &targets, Installed, &damage),
+        Ok(None) => fault.record_at(t, &targets, Indeterminate, "it has no files to damage"),
+        Err(cause) => fault.record_at(t, &targets, Indeterminate, &cause.to_string()),
     }
     // A node that starts has not read the damaged part yet. The checkers judge what it answers until it is replaced.
     let _ = member.restart();
@@ -334,9 +339,9 @@ pub(super) async fn damage_files(testbed: &Arc<Testbed>, dice: &mut Dice) {
     } else {
         "it is running, but not ready".to_string()
     };
-    testbed.log(&format!("{FAULT} {}: {reaction}", member.name));
+    testbed.log(&format!("{} {}: {reaction}", fault.name(), member.name));
     let _ = member.process.kill9();
-    replace(testbed, FAULT, &member).await;
+    replace(testbed, fault, &member).await;
 }
 
 /// Flips one bit of a random file, or cuts off its end. Returns a description of the damage, or `None` if there are no

@@ -14,8 +14,8 @@ use super::released;
 use super::targets::reserve;
 use crate::clock::monotonic_ns;
 use crate::dice::Dice;
-use crate::records::FaultStatus::{Healed, Indeterminate, Installed};
-use crate::run::{Member, Testbed};
+use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Unrepaired};
+use crate::run::{Injection, Member, Testbed};
 
 /// How long a node runs the released program, in milliseconds.
 const RELEASED_TIME_MS: (u64, u64) = (2_000, 10_000);
@@ -51,7 +51,7 @@ pub(crate) fn first_program(testbed: &Testbed, id: u16) -> PathBuf {
 
 /// Runs a node with the released program for a while. Other faults may hit it in that time, and it may lead the
 /// cluster.
-pub(super) async fn return_to_release(testbed: &Arc<Testbed>, dice: &mut Dice) {
+pub(super) async fn return_to_release(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
     let Some(released) = released::program() else {
         return; // `missing_in` has found it before, so it was deleted a moment ago
     };
@@ -61,11 +61,11 @@ pub(super) async fn return_to_release(testbed: &Arc<Testbed>, dice: &mut Dice) {
     let member = dice.pick(&members);
     let is_to_lead = dice.chance(50);
     let time = Duration::from_millis(dice.between(RELEASED_TIME_MS.0, RELEASED_TIME_MS.1));
-    let Some(reservation) = reserve(testbed, FaultKind::MixedCluster.name(), member) else {
+    let Some(reservation) = reserve(testbed, fault, member) else {
         return;
     };
     let program = format!("release {}", released::newest());
-    replace_program(testbed, member, &released, &program, is_to_lead).await;
+    replace_program(testbed, fault, member, &released, &program, is_to_lead).await;
     drop(reservation);
     testbed.sleep_in_fault_phase(time).await;
     // Every other fault ends, even after the fault phase.
@@ -76,7 +76,7 @@ pub(super) async fn return_to_release(testbed: &Arc<Testbed>, dice: &mut Dice) {
         tokio::time::sleep(RESERVE_INTERVAL).await;
     };
     let current = &testbed.options.holdfast;
-    replace_program(testbed, member, current, CURRENT, false).await;
+    replace_program(testbed, fault, member, current, CURRENT, false).await;
 }
 
 /// Gives the last node the current program, when all faults are over.
@@ -85,7 +85,8 @@ pub(crate) async fn complete_upgrade(testbed: &Testbed) {
     for member in testbed.members() {
         if Some(member.id) == last {
             let current = &testbed.options.holdfast;
-            replace_program(testbed, &member, current, CURRENT, false).await;
+            let fault = testbed.injection(FaultKind::MixedCluster.name());
+            replace_program(testbed, &fault, &member, current, CURRENT, false).await;
         }
     }
 }
@@ -93,19 +94,19 @@ pub(crate) async fn complete_upgrade(testbed: &Testbed) {
 /// Restarts a node with another program, and waits until it serves. It then becomes the leader, if that is wanted.
 async fn replace_program(
     testbed: &Testbed,
+    fault: &Injection,
     member: &Member,
     program: &Path,
     name: &str,
     is_to_lead: bool,
 ) {
-    let fault = FaultKind::MixedCluster.name();
     let targets = [member.name.as_str()];
     let t = monotonic_ns();
     let (status, note) = match stop(&member.process).await {
         Ok(()) => (Installed, format!("stopped with SIGTERM, to run {name}")),
         Err(error) => (Indeterminate, error),
     };
-    testbed.record_at(t, fault, &targets, status, &note);
+    fault.record_at(t, &targets, status, &note);
     member.process.set_program(program);
     let started = async {
         testbed.restart_member(member).await?;
@@ -114,7 +115,7 @@ async fn replace_program(
             .await
     };
     if let Err(cause) = started.await {
-        testbed.record(fault, &targets, Indeterminate, &cause.to_string());
+        fault.record(&targets, Unrepaired, &cause.to_string());
         return;
     }
     let role = if is_to_lead && make_leader(testbed, member).await {
@@ -122,5 +123,5 @@ async fn replace_program(
     } else {
         ""
     };
-    testbed.record(fault, &targets, Healed, &format!("runs {name}{role}"));
+    fault.record(&targets, Healed, &format!("runs {name}{role}"));
 }

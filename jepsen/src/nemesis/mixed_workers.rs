@@ -17,8 +17,8 @@ use crate::checker::log::is_final;
 use crate::clock::monotonic_ns;
 use crate::load::{ApiClient, CALL_TIMEOUT, Clients, with_timeout};
 use crate::records::Call;
-use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped};
-use crate::run::Testbed;
+use crate::records::FaultStatus::{Indeterminate, Installed, Skipped};
+use crate::run::{Injection, Testbed};
 use holdfast_local::cluster::{Process, ProcessSpec, free_port};
 
 const FAULT: &str = "mixed-workers";
@@ -34,16 +34,20 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub(super) async fn serve_together(testbed: &Arc<Testbed>, clients: &Arc<Clients>) {
+pub(super) async fn serve_together(
+    testbed: &Arc<Testbed>,
+    fault: &Injection,
+    clients: &Arc<Clients>,
+) {
     let Some(released) = released::program() else {
-        testbed.record(FAULT, &[], Skipped, "the released program is missing");
+        fault.record(&[], Skipped, "the released program is missing");
         return;
     };
     let t = monotonic_ns();
     let (shop, workers) = match start_processes(testbed, released) {
         Ok(processes) => processes,
         Err(error) => {
-            testbed.record(FAULT, &[], Indeterminate, &error);
+            fault.record(&[], Indeterminate, &error);
             return;
         }
     };
@@ -52,11 +56,9 @@ pub(super) async fn serve_together(testbed: &Arc<Testbed>, clients: &Arc<Clients
             "workers of {} and of the current version serve the same runs",
             released::newest()
         );
-        testbed.record_at(t, FAULT, &[], Installed, &note);
+        fault.record_at(t, &[], Installed, &note);
         let (open_orders, ()) = tokio::join!(process_orders(clients), kill_in_turn(&workers));
-        if open_orders == 0 {
-            testbed.record(FAULT, &[], Healed, "all orders have ended");
-        } else {
+        if open_orders > 0 {
             testbed.report_violation(&format!(
                 "{FAULT}: {open_orders} orders had not ended after {ORDER_TIMEOUT:?}"
             ));
@@ -64,7 +66,7 @@ pub(super) async fn serve_together(testbed: &Arc<Testbed>, clients: &Arc<Clients
     } else {
         let log = workers[0].log_tail(2);
         let error = format!("the workers did not connect: {log}");
-        testbed.record_at(t, FAULT, &[], Indeterminate, &error);
+        fault.record_at(t, &[], Indeterminate, &error);
     }
     for process in workers.iter().chain([&shop]) {
         // Nothing depends on how they end.

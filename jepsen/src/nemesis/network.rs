@@ -13,9 +13,9 @@ use super::targets::{LEADER_PERCENT, find_leader, find_node, reserve, reserve_no
 use crate::clock::monotonic_ns;
 use crate::dice::Dice;
 use crate::network::{CLIENTS, ConnectOutcome, Link, LinkFault};
-use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped};
+use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped, Unrepaired};
 use crate::records::SUSPECTED;
-use crate::run::{Leader, Member, Testbed};
+use crate::run::{Injection, Leader, Member, Testbed};
 
 /// The durations of cuts, from a fraction of an election to more than a session's term.
 const CUT_TIMES_MS: [u64; 5] = [300, 1000, 2500, 5000, 8000];
@@ -82,7 +82,7 @@ pub(super) fn links_to_everyone(testbed: &Testbed, member: &Member) -> Vec<Link>
 /// Sets a fault on these links, confirms that it works, and records it with the time at which it was set.
 pub(super) async fn install(
     testbed: &Testbed,
-    fault: &str,
+    fault: &Injection,
     targets: &[&str],
     links: &[Link],
     link_fault: LinkFault,
@@ -92,7 +92,7 @@ pub(super) async fn install(
         Ok(()) => (Installed, names_of(links)),
         Err(error) => (Indeterminate, error),
     };
-    testbed.record_at(t, fault, targets, status, &note);
+    fault.record_at(t, targets, status, &note);
 }
 
 pub(super) async fn set_and_confirm(
@@ -143,21 +143,21 @@ fn names_of(links: &[Link]) -> String {
 /// Removes the faults of these links, and records the result.
 pub(super) async fn repair(
     testbed: &Testbed,
-    fault: &str,
+    fault: &Injection,
     targets: &[&str],
     links: &[Link],
     note: &str,
 ) {
     match clear_and_confirm(testbed, links).await {
-        Ok(()) => testbed.record(fault, targets, Healed, note),
-        Err(error) => testbed.record(fault, targets, Indeterminate, &error),
+        Ok(()) => fault.record(targets, Healed, note),
+        Err(error) => fault.record(targets, Unrepaired, &error),
     }
 }
 
 /// Removes the faults of these links, and records whether the leader was replaced, which sometimes happens only now.
 pub(super) async fn repair_and_check_leader(
     testbed: &Testbed,
-    fault: &str,
+    fault: &Injection,
     targets: &[&str],
     links: &[Link],
     leader: Option<&Leader>,
@@ -170,9 +170,9 @@ pub(super) async fn repair_and_check_leader(
     match cleared {
         Ok(()) => {
             let note = fate_of_leader(testbed, leader).await;
-            testbed.record_at(t, fault, targets, Healed, &note);
+            fault.record_at(t, targets, Healed, &note);
         }
-        Err(error) => testbed.record_at(t, fault, targets, Indeterminate, &error),
+        Err(error) => fault.record_at(t, targets, Unrepaired, &error),
     }
 }
 
@@ -206,7 +206,7 @@ async fn is_broken(testbed: &Testbed, link: &Link) -> bool {
 /// Keeps a fault on these links for some time.
 async fn apply_for(
     testbed: &Testbed,
-    fault: &str,
+    fault: &Injection,
     targets: &[&str],
     links: &[Link],
     link_fault: LinkFault,
@@ -240,19 +240,13 @@ pub(super) async fn fate_of_leader(testbed: &Testbed, leader: Option<&Leader>) -
     }
 }
 
-pub(super) async fn partition(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    cut_off(testbed, dice, "partition", Direction::Both).await;
-}
-
-pub(super) async fn one_way(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    cut_off(testbed, dice, "one-way", Direction::Outgoing).await;
-}
-
-pub(super) async fn deaf(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    cut_off(testbed, dice, "deaf", Direction::Incoming).await;
-}
-
-async fn cut_off(testbed: &Arc<Testbed>, dice: &mut Dice, fault: &str, direction: Direction) {
+/// Cuts the links between a node and the other nodes.
+pub(super) async fn cut_off(
+    testbed: &Arc<Testbed>,
+    fault: &Injection,
+    dice: &mut Dice,
+    direction: Direction,
+) {
     let time = random_cut_time(dice);
     let node = reserve_node(testbed, dice, fault, LEADER_PERCENT).await;
     let Some((member, leader, _reservation)) = node else {
@@ -265,12 +259,11 @@ async fn cut_off(testbed: &Arc<Testbed>, dice: &mut Dice, fault: &str, direction
     repair_and_check_leader(testbed, fault, &targets, &links, leader.as_ref()).await;
 }
 
-pub(super) async fn ring(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "ring";
+pub(super) async fn ring(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
     let time = random_cut_time(dice);
     let members = testbed.members();
     if members.len() < 3 {
-        testbed.record(FAULT, &[], Skipped, "needs three nodes");
+        fault.record(&[], Skipped, "needs three nodes");
         return;
     }
     let first = Arc::clone(dice.pick(&members));
@@ -280,23 +273,22 @@ pub(super) async fn ring(testbed: &Arc<Testbed>, dice: &mut Dice) {
         .collect();
     let second = dice.pick(&others);
     // Both nodes still reach a majority. The reservation only prevents a second cut of this kind.
-    let Some(_reservation) = reserve(testbed, FAULT, &first) else {
+    let Some(_reservation) = reserve(testbed, fault, &first) else {
         return;
     };
     let targets = [first.name.as_str(), second.name.as_str()];
     let links = both_ways(&first.name, &second.name);
-    apply_for(testbed, FAULT, &targets, &links, LinkFault::Cut, time).await;
+    apply_for(testbed, fault, &targets, &links, LinkFault::Cut, time).await;
 }
 
-pub(super) async fn flap(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "flap";
-    let node = reserve_node(testbed, dice, FAULT, LEADER_PERCENT).await;
+pub(super) async fn flap(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
+    let node = reserve_node(testbed, dice, fault, LEADER_PERCENT).await;
     let Some((member, _, _reservation)) = node else {
         return;
     };
     let targets = [member.name.as_str()];
     let links = links_to_nodes(testbed, &member, Direction::Both);
-    install(testbed, FAULT, &targets, &links, LinkFault::Cut).await;
+    install(testbed, fault, &targets, &links, LinkFault::Cut).await;
     let (shortest, longest) = FLAP_INTERVAL_MS;
     let end = Instant::now() + FLAP_TIME;
     while Instant::now() < end && testbed.is_fault_phase() {
@@ -308,23 +300,21 @@ pub(super) async fn flap(testbed: &Arc<Testbed>, dice: &mut Dice) {
         testbed.sleep_in_fault_phase(connected_time).await;
         let _ = testbed.network.set_fault(&links, LinkFault::Cut).await;
     }
-    repair(testbed, FAULT, &targets, &links, "").await;
+    repair(testbed, fault, &targets, &links, "").await;
 }
 
-pub(super) async fn cut_clients(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "cut-clients";
-    let Some(member) = find_node(testbed, dice, FAULT, LEADER_PERCENT).await else {
+pub(super) async fn cut_clients(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
+    let Some(member) = find_node(testbed, dice, fault, LEADER_PERCENT).await else {
         return;
     };
     let time = random_cut_time(dice);
     let targets = [CLIENTS, member.name.as_str()];
     let links = both_ways(CLIENTS, &member.name);
-    apply_for(testbed, FAULT, &targets, &links, LinkFault::Cut, time).await;
+    apply_for(testbed, fault, &targets, &links, LinkFault::Cut, time).await;
 }
 
-pub(super) async fn cut_workers(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "cut-workers";
-    let Some(leader) = find_leader(testbed, dice, FAULT).await else {
+pub(super) async fn cut_workers(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
+    let Some(leader) = find_leader(testbed, dice, fault).await else {
         return;
     };
     let time = random_cut_time(dice);
@@ -335,12 +325,11 @@ pub(super) async fn cut_workers(testbed: &Arc<Testbed>, dice: &mut Dice) {
         .flat_map(|worker| both_ways(worker.name(), name));
     let links: Vec<Link> = links.collect();
     let targets = ["workers", name];
-    apply_for(testbed, FAULT, &targets, &links, LinkFault::Cut, time).await;
+    apply_for(testbed, fault, &targets, &links, LinkFault::Cut, time).await;
 }
 
-pub(super) async fn slow_down(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "slow-net";
-    let node = reserve_node(testbed, dice, FAULT, LEADER_PERCENT).await;
+pub(super) async fn slow_down(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
+    let node = reserve_node(testbed, dice, fault, LEADER_PERCENT).await;
     let Some((member, _, _reservation)) = node else {
         return;
     };
@@ -350,25 +339,24 @@ pub(super) async fn slow_down(testbed: &Arc<Testbed>, dice: &mut Dice) {
     };
     let time = random_cut_time(dice);
     let links = links_to_nodes(testbed, &member, Direction::Both);
-    apply_for(testbed, FAULT, &[&member.name], &links, slow, time).await;
+    apply_for(testbed, fault, &[&member.name], &links, slow, time).await;
 }
 
-pub(super) async fn reset_connections(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "reset";
-    let Some(member) = find_node(testbed, dice, FAULT, LEADER_PERCENT).await else {
+pub(super) async fn reset_connections(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
+    let Some(member) = find_node(testbed, dice, fault, LEADER_PERCENT).await else {
         return;
     };
+    let t = monotonic_ns();
     let count = testbed.network.reset_connections(&member.name).await;
     let status = if count > 0 { Installed } else { Indeterminate };
     let note = format!("{count} connections reset");
-    testbed.record(FAULT, &[&member.name], status, &note);
+    fault.record_at(t, &[&member.name], status, &note);
     // New connections work at once, so there is nothing to repair.
-    testbed.record(FAULT, &[&member.name], Healed, "");
+    fault.record(&[&member.name], Healed, "");
 }
 
-pub(super) async fn truncate(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "truncate";
-    let node = reserve_node(testbed, dice, FAULT, LEADER_PERCENT).await;
+pub(super) async fn truncate(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
+    let node = reserve_node(testbed, dice, fault, LEADER_PERCENT).await;
     let Some((member, _, _reservation)) = node else {
         return;
     };
@@ -377,5 +365,5 @@ pub(super) async fn truncate(testbed: &Arc<Testbed>, dice: &mut Dice) {
     let bytes = dice.between(1, 20_000);
     let time = Duration::from_millis(dice.between(TRUNCATE_TIME_MS.0, TRUNCATE_TIME_MS.1));
     let truncated = LinkFault::BreakAfter { bytes };
-    apply_for(testbed, FAULT, &[&member.name], &links, truncated, time).await;
+    apply_for(testbed, fault, &[&member.name], &links, truncated, time).await;
 }

@@ -24,7 +24,7 @@ use crate::clock::monotonic_ns;
 use crate::dice::Dice;
 use crate::load::{ApiClient, Clients, PLAY, with_timeout};
 use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped};
-use crate::run::{Leader, Member, Reservation, Testbed};
+use crate::run::{Injection, Leader, Member, Reservation, Testbed};
 
 const RESERVE_INTERVAL: Duration = Duration::from_millis(250);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -49,7 +49,7 @@ const SHORT_RETENTION: &str = "1s";
 async fn wait_for_follower(
     testbed: &Arc<Testbed>,
     dice: &mut Dice,
-    fault: &str,
+    fault: &Injection,
 ) -> Option<(Arc<Member>, Reservation)> {
     let has_majority_without_one = testbed.members().len() > 2;
     while has_majority_without_one && testbed.is_fault_phase() {
@@ -60,15 +60,14 @@ async fn wait_for_follower(
         }
         testbed.sleep_in_fault_phase(RESERVE_INTERVAL).await;
     }
-    testbed.record(fault, &[], Skipped, "too few other nodes are healthy");
+    fault.record(&[], Skipped, "too few other nodes are healthy");
     None
 }
 
 /// Copies the data of a node, lets the node acknowledge more entries, and then starts it with the copy. It must refuse
 /// to start.
-pub(super) async fn restore_copy(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "restored-copy";
-    let Some((member, _reservation)) = wait_for_follower(testbed, dice, FAULT).await else {
+pub(super) async fn restore_copy(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
+    let Some((member, _reservation)) = wait_for_follower(testbed, dice, fault).await else {
         return;
     };
     let targets = [member.name.as_str()];
@@ -85,9 +84,9 @@ pub(super) async fn restore_copy(testbed: &Arc<Testbed>, dice: &mut Dice) {
     let leader = match prepared.await {
         Ok(leader) => leader,
         Err(error) => {
-            testbed.record_at(t, FAULT, &targets, Indeterminate, &error);
+            fault.record_at(t, &targets, Indeterminate, &error);
             drop(fs::remove_dir_all(&copy)); // it may not exist
-            restart(testbed, FAULT, &member).await;
+            restart(testbed, fault, &member).await;
             return;
         }
     };
@@ -95,24 +94,23 @@ pub(super) async fn restore_copy(testbed: &Arc<Testbed>, dice: &mut Dice) {
         Ok(note) => (Installed, note),
         Err(error) => (Indeterminate, error),
     };
-    testbed.record_at(t, FAULT, &targets, status, &note);
+    fault.record_at(t, &targets, status, &note);
     let _ = member.process.kill9(); // it has ended already if it refused
     if let Err(cause) = remove_contents(&member.data) {
         testbed.log(&format!("{}: {cause}", member.name));
     }
-    replace(testbed, FAULT, &member).await;
+    replace(testbed, fault, &member).await;
 }
 
 /// Lets the cluster make backups in a folder that each node has for itself. They would be lost with their machine.
-pub(super) async fn back_up_to_own_folders(testbed: &Arc<Testbed>) {
-    const FAULT: &str = "unshared-folder";
+pub(super) async fn back_up_to_own_folders(testbed: &Arc<Testbed>, fault: &Injection) {
     let members = testbed.members();
     let ids: Vec<u16> = members.iter().map(|member| member.id).collect();
     // Nodes that do not answer are asked later, so the setting may be accepted without them.
     let reservation = testbed.reserve_alone(&ids).filter(|_| members.len() > 1);
     let Some(_reservation) = reservation else {
         let reason = "another fault is active, or there is only one node";
-        return testbed.record(FAULT, &[], Skipped, reason);
+        return fault.record(&[], Skipped, reason);
     };
     let endpoints: Vec<String> = members.iter().map(|member| member.direct_api()).collect();
     let endpoints = endpoints.join(",");
@@ -129,29 +127,28 @@ pub(super) async fn back_up_to_own_folders(testbed: &Arc<Testbed>) {
             .map_err(|cause| cause.to_string())
             .and(created.map_err(|cause| cause.to_string()))
         {
-            return testbed.record(FAULT, &[], Indeterminate, &error);
+            return fault.record(&[], Indeterminate, &error);
         }
     }
     match set("backup.to=/proc/self/cwd/backups").await {
         Err(error) if error.contains("a folder of its own there") => {
-            testbed.record(FAULT, &[], Installed, "refused");
-            testbed.record(FAULT, &[], Healed, "");
+            fault.record(&[], Installed, "refused");
+            fault.record(&[], Healed, "");
         }
-        Err(error) => testbed.record(FAULT, &[], Indeterminate, &error),
+        Err(error) => fault.record(&[], Indeterminate, &error),
         Ok(_) => {
             testbed.report_violation("backups go to folders that the nodes do not share");
             let reset = set("backup.to=").await;
             let (status, note) =
                 reset.map_or_else(|error| (Indeterminate, error), |_| (Healed, String::new()));
-            testbed.record(FAULT, &[], status, &note);
+            fault.record(&[], status, &note);
         }
     }
 }
 
 /// Lets a node continue alone although the others work. It must not serve, because they continue the cluster.
-pub(super) async fn recover_needlessly(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "needless-recovery";
-    let Some((member, _reservation)) = wait_for_follower(testbed, dice, FAULT).await else {
+pub(super) async fn recover_needlessly(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
+    let Some((member, _reservation)) = wait_for_follower(testbed, dice, fault).await else {
         return;
     };
     let targets = [member.name.as_str()];
@@ -174,7 +171,7 @@ pub(super) async fn recover_needlessly(testbed: &Arc<Testbed>, dice: &mut Dice) 
         Ok(()) if !is_stable => (Indeterminate, "the leader changed meanwhile".to_owned()),
         Ok(()) => (Installed, "recovered while the others worked".to_owned()),
     };
-    testbed.record_at(t, FAULT, &targets, status, &note);
+    fault.record_at(t, &targets, status, &note);
     if is_ready && is_stable {
         testbed.report_violation(&format!(
             "{} serves as a second cluster beside the others",
@@ -185,7 +182,7 @@ pub(super) async fn recover_needlessly(testbed: &Arc<Testbed>, dice: &mut Dice) 
     if let Err(cause) = remove_contents(&member.data) {
         testbed.log(&format!("{}: {cause}", member.name));
     }
-    replace(testbed, FAULT, &member).await;
+    replace(testbed, fault, &member).await;
 }
 
 /// Calls `holdfast recover` for a stopped node, and names the addresses at which the others accept connections.
@@ -298,28 +295,28 @@ fn copy_contents(from: &Path, to: &Path) -> io::Result<()> {
 /// Kills a node and requests the removal of a live one. The cluster must refuse that, or continue to accept writes.
 pub(super) async fn remove_while_down(
     testbed: &Arc<Testbed>,
+    fault: &Injection,
     clients: &Arc<Clients>,
     dice: &mut Dice,
 ) {
-    const FAULT: &str = "remove-while-down";
-    let Some((dead, _reservation)) = wait_for_follower(testbed, dice, FAULT).await else {
+    let Some((dead, _reservation)) = wait_for_follower(testbed, dice, fault).await else {
         return;
     };
     let Some(leader) = testbed.leader(1).await else {
-        testbed.record(FAULT, &[], Skipped, NO_LEADER);
+        fault.record(&[], Skipped, NO_LEADER);
         return;
     };
     let mut others = testbed.members();
     others.retain(|member| member.id != dead.id && member.id != leader.member.id);
     if others.is_empty() {
-        testbed.record(FAULT, &[], Skipped, "there is no other node to remove");
+        fault.record(&[], Skipped, "there is no other node to remove");
         return;
     }
     let live = dice.pick(&others);
     let targets = [dead.name.as_str()];
     let t = monotonic_ns();
     if dead.process.kill9().is_err() {
-        testbed.record(FAULT, &targets, Skipped, ENDED_BEFORE);
+        fault.record(&targets, Skipped, ENDED_BEFORE);
         return;
     }
     let refusal = request_removal(&leader, live).await.err();
@@ -331,7 +328,7 @@ pub(super) async fn remove_while_down(
         _ => (Installed, "accepted".to_owned()),
     };
     let note = format!("kill -9; removal of {}: {result}", live.name);
-    testbed.record_at(t, FAULT, &targets, status, &note);
+    fault.record_at(t, &targets, status, &note);
     if is_removed {
         stop_and_forget(testbed, live, None).await;
     }
@@ -341,7 +338,7 @@ pub(super) async fn remove_while_down(
             live.name, dead.name
         ));
     }
-    restart(testbed, FAULT, &dead).await;
+    restart(testbed, fault, &dead).await;
 }
 
 async fn request_removal(leader: &Leader, live: &Member) -> Result<(), String> {
@@ -373,9 +370,8 @@ async fn accepts_writes(testbed: &Testbed, clients: &Arc<Clients>) -> bool {
 }
 
 /// Restarts a node with a short retention, and makes it the leader. No run that was acknowledged may disappear.
-pub(super) async fn change_setting(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "changed-setting";
-    let Some((member, _reservation)) = wait_for_follower(testbed, dice, FAULT).await else {
+pub(super) async fn change_setting(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
+    let Some((member, _reservation)) = wait_for_follower(testbed, dice, fault).await else {
         return;
     };
     let targets = [member.name.as_str()];
@@ -401,9 +397,9 @@ pub(super) async fn change_setting(testbed: &Arc<Testbed>, dice: &mut Dice) {
         Ok(()) => (Indeterminate, "the process lacks the setting".to_owned()),
         Err(cause) => (Indeterminate, cause.to_string()),
     };
-    testbed.record_at(t, FAULT, &targets, status, &note);
+    fault.record_at(t, &targets, status, &note);
     testbed.sleep_in_fault_phase(LEADER_TIME).await;
-    restart_with_original_settings(testbed, FAULT, &member).await;
+    restart_with_original_settings(testbed, fault, &member).await;
 }
 
 /// Hands leadership of the first group to a node. Returns whether that succeeded.

@@ -11,8 +11,8 @@ use tokio::time::Instant;
 use super::targets::{random_leader, reserve, reserve_follower, reserve_leader, reserve_node};
 use crate::clock::monotonic_ns;
 use crate::dice::Dice;
-use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped};
-use crate::run::{Member, Testbed};
+use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped, Unrepaired};
+use crate::run::{Injection, Member, Testbed};
 use holdfast_local::cluster::{Process, ProcessError};
 use holdfast_local::procfs::Stat;
 
@@ -50,33 +50,37 @@ pub(super) fn random_down_time(testbed: &Testbed, dice: &mut Dice) -> Duration {
     Duration::from_millis(dice.between(0, longest_ms))
 }
 
-pub(super) async fn kill_leader(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "kill-leader";
+pub(super) async fn kill_leader(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
     let down_time = random_down_time(testbed, dice);
-    let Some((leader, _reservation)) = reserve_leader(testbed, dice, FAULT).await else {
+    let Some((leader, _reservation)) = reserve_leader(testbed, dice, fault).await else {
         return;
     };
     let member = &leader.member;
     let pid = member.process.pid();
+    let t = monotonic_ns();
     if member.process.kill9().is_err() {
-        testbed.record(FAULT, &[&member.name], Skipped, ENDED_BEFORE);
+        fault.record(&[&member.name], Skipped, ENDED_BEFORE);
         return;
     }
     let (group, term) = (leader.group, leader.term);
     let note = format!("kill -9 (leader of group {group}, term {term})");
-    if !is_gone(pid) {
-        testbed.record(FAULT, &[&member.name], Indeterminate, &note);
-        return;
-    }
-    testbed.record(FAULT, &[&member.name], Installed, &note);
+    let status = if is_gone(pid) {
+        Installed
+    } else {
+        Indeterminate
+    };
+    fault.record_at(t, &[&member.name], status, &note);
     testbed.sleep_in_fault_phase(down_time).await;
-    restart(testbed, FAULT, member).await;
+    restart(testbed, fault, member).await;
 }
 
 /// Restarts the leader before the others can elect a new one, while its old connections are still being reset.
-pub(super) async fn kill_leader_briefly(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "kill-quick";
-    let Some((leader, _reservation)) = reserve_leader(testbed, dice, FAULT).await else {
+pub(super) async fn kill_leader_briefly(
+    testbed: &Arc<Testbed>,
+    fault: &Injection,
+    dice: &mut Dice,
+) {
+    let Some((leader, _reservation)) = reserve_leader(testbed, dice, fault).await else {
         return;
     };
     let member = &leader.member;
@@ -84,7 +88,7 @@ pub(super) async fn kill_leader_briefly(testbed: &Arc<Testbed>, dice: &mut Dice)
     let pid = member.process.pid();
     let t = monotonic_ns();
     if member.process.kill9().is_err() {
-        testbed.record(FAULT, &targets, Skipped, ENDED_BEFORE);
+        fault.record(&targets, Skipped, ENDED_BEFORE);
         return;
     }
     let is_gone = is_gone(pid);
@@ -95,29 +99,29 @@ pub(super) async fn kill_leader_briefly(testbed: &Arc<Testbed>, dice: &mut Dice)
         Ok(()) => (Indeterminate, STILL_EXISTS.to_string()),
         Err(cause) => (Indeterminate, cause.to_string()),
     };
-    testbed.record_at(t, FAULT, &targets, status, &note);
-    restart(testbed, FAULT, member).await;
+    fault.record_at(t, &targets, status, &note);
+    restart(testbed, fault, member).await;
 }
 
-pub(super) async fn kill_follower(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "kill";
+pub(super) async fn kill_follower(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
     let down_time = random_down_time(testbed, dice);
-    let Some((member, _reservation)) = reserve_follower(testbed, dice, FAULT).await else {
+    let Some((member, _reservation)) = reserve_follower(testbed, dice, fault).await else {
         return;
     };
-    kill(testbed, FAULT, &member.process);
+    kill(fault, &member.process);
     testbed.sleep_in_fault_phase(down_time).await;
-    restart(testbed, FAULT, &member).await;
+    restart(testbed, fault, &member).await;
 }
 
 /// Kills a process and records whether it has ended.
-fn kill(testbed: &Testbed, fault: &str, process: &Process) {
+fn kill(fault: &Injection, process: &Process) {
     let targets = [process.name()];
     let pid = process.pid();
+    let t = monotonic_ns();
     match process.kill9() {
-        Ok(()) if is_gone(pid) => testbed.record(fault, &targets, Installed, "kill -9"),
-        Ok(()) => testbed.record(fault, &targets, Indeterminate, STILL_EXISTS),
-        Err(cause) => testbed.record(fault, &targets, Skipped, &cause.to_string()),
+        Ok(()) if is_gone(pid) => fault.record_at(t, &targets, Installed, "kill -9"),
+        Ok(()) => fault.record_at(t, &targets, Indeterminate, STILL_EXISTS),
+        Err(cause) => fault.record(&targets, Skipped, &cause.to_string()),
     }
 }
 
@@ -126,40 +130,40 @@ pub(super) fn is_gone(pid: Option<u32>) -> bool {
 }
 
 /// Starts a node if it is not running, waits until it is live, and records that the fault is repaired.
-pub(super) async fn restart(testbed: &Testbed, fault: &str, member: &Member) {
+pub(super) async fn restart(testbed: &Testbed, fault: &Injection, member: &Member) {
     match testbed.restart_member(member).await {
-        Ok(()) => testbed.record(fault, &[&member.name], Healed, "restarted"),
-        Err(cause) => testbed.record(fault, &[&member.name], Indeterminate, &cause.to_string()),
+        Ok(()) => fault.record(&[&member.name], Healed, "restarted"),
+        Err(cause) => fault.record(&[&member.name], Unrepaired, &cause.to_string()),
     }
 }
 
-pub(super) async fn kill_all(testbed: &Arc<Testbed>, dice: &mut Dice) {
+pub(super) async fn kill_all(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
     let down_time = random_down_time(testbed, dice);
-    kill_several(testbed, "kill-all", testbed.members(), down_time).await;
+    kill_several(testbed, fault, testbed.members(), down_time).await;
 }
 
-pub(super) async fn kill_majority(testbed: &Arc<Testbed>, dice: &mut Dice) {
+pub(super) async fn kill_majority(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
     let down_time = random_down_time(testbed, dice);
     let leader = random_leader(testbed, dice).await;
     let mut members = testbed.members();
     let leader_id = leader.as_ref().map(|leader| leader.member.id);
     members.sort_by_key(|member| (Some(member.id) != leader_id, member.id));
     members.truncate(members.len() / 2 + 1);
-    kill_several(testbed, "majority", members, down_time).await;
+    kill_several(testbed, fault, members, down_time).await;
 }
 
 async fn kill_several(
     testbed: &Arc<Testbed>,
-    fault: &str,
+    fault: &Injection,
     members: Vec<Arc<Member>>,
     down_time: Duration,
 ) {
     let ids: Vec<u16> = members.iter().map(|member| member.id).collect();
     let Some(_reservation) = testbed.reserve_alone(&ids) else {
-        testbed.record(fault, &[], Skipped, "another fault is active");
+        fault.record(&[], Skipped, "another fault is active");
         return;
     };
-    kill_together(testbed, fault, &members);
+    kill_together(fault, &members);
     testbed.sleep_in_fault_phase(down_time).await;
     restart_together(testbed, fault, &members).await;
 }
@@ -168,7 +172,8 @@ fn names_of(members: &[Arc<Member>]) -> Vec<&str> {
     members.iter().map(|member| member.name.as_str()).collect()
 }
 
-fn kill_together(testbed: &Testbed, fault: &str, members: &[Arc<Member>]) {
+fn kill_together(fault: &Injection, members: &[Arc<Member>]) {
+    let t = monotonic_ns();
     let mut killed = 0;
     for member in members {
         let pid = member.process.pid();
@@ -180,10 +185,10 @@ fn kill_together(testbed: &Testbed, fault: &str, members: &[Arc<Member>]) {
         Indeterminate
     };
     let note = format!("kill -9, {killed} of {}", members.len());
-    testbed.record(fault, &names_of(members), status, &note);
+    fault.record_at(t, &names_of(members), status, &note);
 }
 
-async fn restart_together(testbed: &Testbed, fault: &str, members: &[Arc<Member>]) {
+async fn restart_together(testbed: &Testbed, fault: &Injection, members: &[Arc<Member>]) {
     for member in members {
         // All are started before any is waited for, since they need each other. An error shows below.
         let _ = member.restart();
@@ -192,27 +197,27 @@ async fn restart_together(testbed: &Testbed, fault: &str, members: &[Arc<Member>
     let mut note = "restarted".to_string();
     for member in members {
         if let Err(cause) = testbed.restart_member(member).await {
-            (status, note) = (Indeterminate, cause.to_string());
+            (status, note) = (Unrepaired, cause.to_string());
         }
     }
-    testbed.record(fault, &names_of(members), status, &note);
+    fault.record(&names_of(members), status, &note);
 }
 
-pub(super) async fn restart_in_turn(testbed: &Arc<Testbed>) {
-    const FAULT: &str = "stop";
+pub(super) async fn restart_in_turn(testbed: &Arc<Testbed>, fault: &Injection) {
     for member in testbed.members() {
         if !testbed.is_fault_phase() {
             return;
         }
-        let Some(_reservation) = reserve(testbed, FAULT, &member) else {
+        let Some(_reservation) = reserve(testbed, fault, &member) else {
             continue;
         };
         let targets = [member.name.as_str()];
+        let t = monotonic_ns();
         match stop(&member.process).await {
-            Ok(()) => testbed.record(FAULT, &targets, Installed, "stopped with SIGTERM"),
-            Err(error) => testbed.record(FAULT, &targets, Indeterminate, &error),
+            Ok(()) => fault.record_at(t, &targets, Installed, "stopped with SIGTERM"),
+            Err(error) => fault.record_at(t, &targets, Indeterminate, &error),
         }
-        restart(testbed, FAULT, &member).await;
+        restart(testbed, fault, &member).await;
         let ready = testbed.wait_until_ok(&member, "/readyz", STOP_TIMEOUT);
         if let Err(cause) = ready.await {
             testbed.log(&cause.to_string());
@@ -233,17 +238,16 @@ pub(super) async fn stop(process: &Process) -> Result<(), String> {
     }
 }
 
-pub(super) async fn storm(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "storm";
+pub(super) async fn storm(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
     let members = testbed.members();
     let ids: Vec<u16> = members.iter().map(|member| member.id).collect();
     let Some(_reservation) = testbed.reserve_alone(&ids) else {
-        testbed.record(FAULT, &[], Skipped, "another fault is active");
+        fault.record(&[], Skipped, "another fault is active");
         return;
     };
     let end = Instant::now() + STORM_TIME;
     while Instant::now() < end && testbed.is_fault_phase() {
-        kill_together(testbed, FAULT, &members);
+        kill_together(fault, &members);
         for member in &members {
             let _ = member.restart();
             // The nodes return at different times, and in different intervals each time.
@@ -251,13 +255,12 @@ pub(super) async fn storm(testbed: &Arc<Testbed>, dice: &mut Dice) {
         }
         testbed.sleep_in_fault_phase(STORM_INTERVAL).await;
     }
-    restart_together(testbed, FAULT, &members).await;
+    restart_together(testbed, fault, &members).await;
 }
 
-pub(super) async fn pause_node(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "pause";
+pub(super) async fn pause_node(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
     let time = Duration::from_millis(*dice.pick(&PAUSES_MS));
-    let Some((member, leader, _reservation)) = reserve_node(testbed, dice, FAULT, 70).await else {
+    let Some((member, leader, _reservation)) = reserve_node(testbed, dice, fault, 70).await else {
         return;
     };
     let role = if leader.is_some() {
@@ -266,39 +269,42 @@ pub(super) async fn pause_node(testbed: &Arc<Testbed>, dice: &mut Dice) {
         "follower"
     };
     let note = format!("SIGSTOP, {role} for {time:?}");
-    if !pause(testbed, FAULT, &member.process, &note).await {
+    if !pause(fault, &member.process, &note).await {
         return;
     }
     testbed.sleep_in_fault_phase(time).await;
-    resume(testbed, FAULT, &member.process);
+    resume(fault, &member.process);
 }
 
 /// Pauses a process. Returns whether it was seen stopped.
-async fn pause(testbed: &Testbed, fault: &str, process: &Process, note: &str) -> bool {
+async fn pause(fault: &Injection, process: &Process, note: &str) -> bool {
     let targets = [process.name()];
+    let t = monotonic_ns();
     if let Err(cause) = process.pause() {
-        testbed.record(fault, &targets, Skipped, &cause.to_string());
+        fault.record(&targets, Skipped, &cause.to_string());
         return false;
     }
     let deadline = Instant::now() + PAUSE_TIMEOUT;
     while Instant::now() < deadline {
         let stat = process.pid().and_then(Stat::of);
         if stat.is_some_and(|stat| stat.state == 'T') {
-            testbed.record(fault, &targets, Installed, note);
+            fault.record_at(t, &targets, Installed, note);
             return true;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    testbed.record(fault, &targets, Indeterminate, "it was not seen stopped");
-    resume(testbed, fault, process);
+    fault.record_at(t, &targets, Indeterminate, "it was not seen stopped");
+    resume(fault, process);
     false
 }
 
-fn resume(testbed: &Testbed, fault: &str, process: &Process) {
+fn resume(fault: &Injection, process: &Process) {
     let targets = [process.name()];
     match process.resume() {
-        Ok(()) => testbed.record(fault, &targets, Healed, "SIGCONT"),
-        Err(cause) => testbed.record(fault, &targets, Indeterminate, &cause.to_string()),
+        Ok(()) => fault.record(&targets, Healed, "SIGCONT"),
+        // A process that has ended is not paused any more.
+        Err(_) if !process.is_running() => fault.record(&targets, Healed, ENDED_BEFORE),
+        Err(cause) => fault.record(&targets, Unrepaired, &cause.to_string()),
     }
 }
 
@@ -306,59 +312,61 @@ fn resume(testbed: &Testbed, fault: &str, process: &Process) {
 pub(super) fn random_worker(
     testbed: &Testbed,
     dice: &mut Dice,
-    fault: &str,
+    fault: &Injection,
 ) -> Option<Arc<Process>> {
     let workers = testbed.workers();
     if workers.is_empty() {
-        testbed.record(fault, &[], Skipped, "there are no workers");
+        fault.record(&[], Skipped, "there are no workers");
         return None;
     }
     Some(Arc::clone(dice.pick(&workers)))
 }
 
-pub(super) async fn kill_worker(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "kill-worker";
+pub(super) async fn kill_worker(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
     let down_time = random_down_time(testbed, dice);
-    let Some(worker) = random_worker(testbed, dice, FAULT) else {
+    let Some(worker) = random_worker(testbed, dice, fault) else {
         return;
     };
     // The worker may have ended: it does so itself if a step runs longer than its lease.
-    kill(testbed, FAULT, &worker);
+    kill(fault, &worker);
     testbed.sleep_in_fault_phase(down_time).await;
     let targets = [worker.name()];
     match worker.restart() {
         // Another fault on this worker may have started it.
         Ok(()) | Err(ProcessError::StillRunning { .. }) => {
-            testbed.record(FAULT, &targets, Healed, "restarted");
+            fault.record(&targets, Healed, "restarted");
         }
-        Err(cause) => testbed.record(FAULT, &targets, Indeterminate, &cause.to_string()),
+        Err(cause) => fault.record(&targets, Unrepaired, &cause.to_string()),
     }
 }
 
-pub(super) async fn pause_worker(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "pause-worker";
+pub(super) async fn pause_worker(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
     let time = Duration::from_millis(*dice.pick(&PAUSES_MS));
-    let Some(worker) = random_worker(testbed, dice, FAULT) else {
+    let Some(worker) = random_worker(testbed, dice, fault) else {
         return;
     };
-    if pause(testbed, FAULT, &worker, &format!("SIGSTOP for {time:?}")).await {
+    if pause(fault, &worker, &format!("SIGSTOP for {time:?}")).await {
         testbed.sleep_in_fault_phase(time).await;
-        resume(testbed, FAULT, &worker);
+        resume(fault, &worker);
     }
 }
 
-pub(super) async fn restart_with_clock_ahead(testbed: &Arc<Testbed>, dice: &mut Dice) {
-    const FAULT: &str = "clock";
+pub(super) async fn restart_with_clock_ahead(
+    testbed: &Arc<Testbed>,
+    fault: &Injection,
+    dice: &mut Dice,
+) {
     let ahead = *dice.pick(&["200ms", "1h", "24h"]);
     let time = Duration::from_millis(dice.between(CLOCK_TIME_MS.0, CLOCK_TIME_MS.1));
     let members = testbed.members();
     let member = dice.pick(&members);
-    let Some(_reservation) = reserve(testbed, FAULT, member) else {
+    let Some(_reservation) = reserve(testbed, fault, member) else {
         return;
     };
     let targets = [member.name.as_str()];
+    let t = monotonic_ns();
     if member.process.kill9().is_err() {
-        testbed.record(FAULT, &targets, Skipped, ENDED_BEFORE);
+        fault.record(&targets, Skipped, ENDED_BEFORE);
         return;
     }
     member.process.set_env(CLOCK, Some(ahead));
@@ -369,14 +377,14 @@ pub(super) async fn restart_with_clock_ahead(testbed: &Arc<Testbed>, dice: &mut 
         Ok(()) => (Indeterminate, "the process lacks the setting".to_string()),
         Err(cause) => (Indeterminate, cause.to_string()),
     };
-    testbed.record(FAULT, &targets, status, &note);
+    fault.record_at(t, &targets, status, &note);
     testbed.sleep_in_fault_phase(time).await;
-    restart_with_original_settings(testbed, FAULT, member).await;
+    restart_with_original_settings(testbed, fault, member).await;
 }
 
 pub(super) async fn restart_with_original_settings(
     testbed: &Testbed,
-    fault: &str,
+    fault: &Injection,
     member: &Member,
 ) {
     restore_settings(testbed, member);

@@ -17,9 +17,8 @@ use crate::clock::monotonic_ns;
 use crate::load::{NodeClient, status_name, with_timeout};
 use crate::records::FaultStatus::{Healed, Indeterminate, Installed};
 use crate::records::{RESTORED, RestoredBackup, Work};
-use crate::run::Testbed;
+use crate::run::{Injection, Testbed};
 
-const FAULT: &str = "restore";
 /// A backup waits for a quorum, which other faults may prevent.
 const BACKUP_TIMEOUT: Duration = Duration::from_secs(60);
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -27,14 +26,14 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 const PAGE_SIZE: u32 = 500;
 
-pub(super) async fn drill(testbed: &Arc<Testbed>) {
+pub(super) async fn drill(testbed: &Arc<Testbed>, fault: &Injection) {
     let t = monotonic_ns();
     let place = testbed.store.path("backups");
     let made = match back_up(testbed, &place).await {
         Ok(made) => made,
-        Err(error) => return testbed.record_at(t, FAULT, &[], Indeterminate, &error),
+        Err(error) => return fault.record_at(t, &[], Indeterminate, &error),
     };
-    testbed.record_at(t, FAULT, &[], Installed, &format!("backup {}", made.backup));
+    fault.record_at(t, &[], Installed, &format!("backup {}", made.backup));
     let folder = testbed.store.path(&format!("restored-{}", made.backup));
     let restored = restore(testbed, &place, &folder, &made.backup).await;
     let _ = std::fs::remove_dir_all(&folder); // a later drill has a folder of its own
@@ -51,14 +50,14 @@ pub(super) async fn drill(testbed: &Arc<Testbed>) {
             if let Err(cause) = file.and_then(|file| file.append(&line)) {
                 testbed.log(&format!("{RESTORED} cannot be written: {cause}"));
             }
-            testbed.record(FAULT, &[], Healed, &note);
+            fault.record(&[], Healed, &note);
         }
         Err(error) => {
             testbed.report_violation(&format!(
                 "backup {} cannot be restored: {error}",
                 made.backup
             ));
-            testbed.record(FAULT, &[], Indeterminate, &error);
+            fault.record(&[], Indeterminate, &error);
         }
     }
 }

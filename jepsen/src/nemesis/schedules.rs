@@ -14,7 +14,7 @@ use crate::clock::monotonic_ns;
 use crate::load::{Action, CALL_TIMEOUT, Clients, Program, TIMED, first_serial, with_timeout};
 use crate::records::Call;
 use crate::records::FaultStatus::{Healed, Indeterminate, Installed};
-use crate::run::Testbed;
+use crate::run::{Injection, Testbed};
 
 const FAULT: &str = "schedule";
 /// How long the schedule exists.
@@ -24,16 +24,20 @@ const SLEEP_MS: u64 = 1_500;
 /// More than the runs of several schedules.
 const PAGE_SIZE: u32 = 500;
 
-pub(super) async fn run_every_second(testbed: &Arc<Testbed>, clients: &Arc<Clients>) {
+pub(super) async fn run_every_second(
+    testbed: &Arc<Testbed>,
+    fault: &Injection,
+    clients: &Arc<Clients>,
+) {
     let client = clients.new_client();
     let (name, serial) = (format!("second-{client}"), first_serial(client));
     let overlap = overlap_of(client);
     let t = monotonic_ns();
     let created = create(testbed, &name, serial, overlap).await;
     if let Err(error) = &created {
-        testbed.record_at(t, FAULT, &[], Indeterminate, error);
+        fault.record_at(t, &[], Indeterminate, error);
     } else {
-        testbed.record_at(t, FAULT, &[], Installed, &name);
+        fault.record_at(t, &[], Installed, &name);
         testbed.sleep_in_fault_phase(TIME).await;
     }
     // Without an answer, the schedule may exist, and it would continue to start runs.
@@ -43,7 +47,7 @@ pub(super) async fn run_every_second(testbed: &Arc<Testbed>, clients: &Arc<Clien
     };
     let runs = match ended {
         Ok(runs) => runs,
-        Err(error) => return testbed.record(FAULT, &[], Indeterminate, &error),
+        Err(error) => return fault.record(&[], Indeterminate, &error),
     };
     for run in &runs {
         let call = Call::Start {
@@ -59,7 +63,7 @@ pub(super) async fn run_every_second(testbed: &Arc<Testbed>, clients: &Arc<Clien
     }
     if created.is_ok() {
         let note = format!("{name} has started {} runs", runs.len());
-        testbed.record(FAULT, &[], Healed, &note);
+        fault.record(&[], Healed, &note);
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::dice::Dice;
 use crate::records::FaultStatus::Skipped;
-use crate::run::{Leader, Member, Reservation, Testbed};
+use crate::run::{Injection, Leader, Member, Reservation, Testbed};
 
 /// How often a fault on any node hits a leader, in percent. Leaders are the more interesting targets.
 pub(super) const LEADER_PERCENT: u64 = 65;
@@ -47,26 +47,30 @@ async fn random_node(
 }
 
 /// A random leader, without a reservation.
-pub(super) async fn find_leader(testbed: &Testbed, dice: &mut Dice, fault: &str) -> Option<Leader> {
-    or_skip(testbed, fault, random_leader(testbed, dice).await)
+pub(super) async fn find_leader(
+    testbed: &Testbed,
+    dice: &mut Dice,
+    fault: &Injection,
+) -> Option<Leader> {
+    or_skip(fault, random_leader(testbed, dice).await)
 }
 
 /// A random node, without a reservation.
 pub(super) async fn find_node(
     testbed: &Testbed,
     dice: &mut Dice,
-    fault: &str,
+    fault: &Injection,
     leader_percent: u64,
 ) -> Option<Arc<Member>> {
     let node = random_node(testbed, dice, leader_percent).await;
-    or_skip(testbed, fault, node).map(|(member, _)| member)
+    or_skip(fault, node).map(|(member, _)| member)
 }
 
 /// Reserves the leader of a random group.
 pub(super) async fn reserve_leader(
     testbed: &Arc<Testbed>,
     dice: &mut Dice,
-    fault: &str,
+    fault: &Injection,
 ) -> Option<(Leader, Reservation)> {
     let leader = find_leader(testbed, dice, fault).await?;
     let reservation = reserve(testbed, fault, &leader.member)?;
@@ -77,9 +81,9 @@ pub(super) async fn reserve_leader(
 pub(super) async fn reserve_follower(
     testbed: &Arc<Testbed>,
     dice: &mut Dice,
-    fault: &str,
+    fault: &Injection,
 ) -> Option<(Arc<Member>, Reservation)> {
-    let member = or_skip(testbed, fault, random_follower(testbed, dice).await)?;
+    let member = or_skip(fault, random_follower(testbed, dice).await)?;
     let reservation = reserve(testbed, fault, &member)?;
     Some((member, reservation))
 }
@@ -88,28 +92,32 @@ pub(super) async fn reserve_follower(
 pub(super) async fn reserve_node(
     testbed: &Arc<Testbed>,
     dice: &mut Dice,
-    fault: &str,
+    fault: &Injection,
     leader_percent: u64,
 ) -> Option<(Arc<Member>, Option<Leader>, Reservation)> {
     let node = random_node(testbed, dice, leader_percent).await;
-    let (member, leader) = or_skip(testbed, fault, node)?;
+    let (member, leader) = or_skip(fault, node)?;
     let reservation = reserve(testbed, fault, &member)?;
     Some((member, leader, reservation))
 }
 
 /// Reserves this node for a fault, which is recorded as skipped if too few other nodes are healthy.
-pub(super) fn reserve(testbed: &Arc<Testbed>, fault: &str, member: &Member) -> Option<Reservation> {
+pub(super) fn reserve(
+    testbed: &Arc<Testbed>,
+    fault: &Injection,
+    member: &Member,
+) -> Option<Reservation> {
     let reservation = testbed.reserve(&[member.id]);
     if reservation.is_none() {
         let reason = "too few other nodes are healthy";
-        testbed.record(fault, &[&member.name], Skipped, reason);
+        fault.record(&[&member.name], Skipped, reason);
     }
     reservation
 }
 
-fn or_skip<T>(testbed: &Testbed, fault: &str, target: Option<T>) -> Option<T> {
+fn or_skip<T>(fault: &Injection, target: Option<T>) -> Option<T> {
     if target.is_none() {
-        testbed.record(fault, &[], Skipped, "there is no leader");
+        fault.record(&[], Skipped, "there is no leader");
     }
     target
 }

@@ -17,9 +17,8 @@ use crate::load::{
 };
 use crate::records::FaultStatus::{Healed, Indeterminate, Installed};
 use crate::records::{Call, Outcome};
-use crate::run::Testbed;
+use crate::run::{Injection, Testbed};
 
-const FAULT: &str = "wrong-payload";
 const RUNS: usize = 6;
 /// Programs are objects, and signals are numbers.
 const WRONG: &str = "\"neither a program nor a number\"";
@@ -48,7 +47,7 @@ impl WrongValues {
     }
 }
 
-pub(super) async fn send(testbed: &Arc<Testbed>, clients: &Arc<Clients>) {
+pub(super) async fn send(testbed: &Arc<Testbed>, fault: &Injection, clients: &Arc<Clients>) {
     let t = monotonic_ns();
     let api = Arc::new(ApiClient::default());
     let runs = (0..RUNS).map(|_| {
@@ -67,12 +66,12 @@ pub(super) async fn send(testbed: &Arc<Testbed>, clients: &Arc<Clients>) {
         }
     }
     if total == WrongValues::default() {
-        testbed.record_at(t, FAULT, &[], Indeterminate, &last_error);
+        fault.record_at(t, &[], Indeterminate, &last_error);
         return;
     }
     let note = format!("{} refused, {} ignored", total.refused, total.ignored);
-    testbed.record_at(t, FAULT, &[], Installed, &note);
-    testbed.record(FAULT, &[], Healed, &last_error);
+    fault.record_at(t, &[], Installed, &note);
+    fault.record(&[], Healed, &last_error);
 }
 
 /// Sends a wrong and then a correct input, signal and answer. An error says which call was not answered.

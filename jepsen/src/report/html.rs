@@ -60,17 +60,21 @@ fn write_violations(report: &Report, page: &mut String) {
 }
 
 fn write_verdicts(report: &Report, page: &mut String) {
-    page.push_str("<h2>Verdicts</h2><table><tr><th></th><th>Invariant</th><th>Verdict</th></tr>");
+    page.push_str("<h2>Verdicts</h2><table><tr><th></th><th>Invariant</th><th>Verdict</th><th>Judged</th><th>Excused</th></tr>");
     for invariant in &report.invariants {
         let (class, verdict) = match &invariant.verdict {
-            Verdict::Valid { judged } => ("valid", format!("valid ({judged} checks)")),
+            Verdict::Valid { .. } => ("valid", "valid".to_owned()),
+            Verdict::NotJudged { .. } => ("unknown", "not judged".to_owned()),
             Verdict::Violated { .. } => ("violated", "violated".to_owned()),
             Verdict::Unknown { why } => ("unknown", format!("unknown: {why}")),
             Verdict::NotExercised => ("idle", "not exercised".to_owned()),
         };
+        let cases = invariant.verdict.cases();
+        let counts = cases.map(|cases| (cases.judged.to_string(), cases.excused.to_string()));
+        let (judged, excused) = counts.unwrap_or_default();
         let _ = write!(
             page,
-            "<tr><td>{}</td><td>{}</td><td class=\"{class}\">{}</td></tr>",
+            "<tr><td>{}</td><td>{}</td><td class=\"{class}\">{}</td><td>{judged}</td><td>{excused}</td></tr>",
             invariant.id,
             escape(&invariant.meaning),
             escape(&verdict)

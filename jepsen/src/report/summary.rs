@@ -3,10 +3,10 @@
 use std::fmt::Write as _;
 
 use super::timeline::{describe_latencies, gaps, longest_ms};
-use crate::checker::Report;
 use crate::checker::failover::Failover;
 use crate::checker::recorded::Records;
 use crate::checker::test_run::{MS, TestRun};
+use crate::checker::{LIVENESS_CHECKS, Report};
 use crate::records::{FaultStatus, Verdict};
 
 /// Faults that the summary lists.
@@ -18,6 +18,8 @@ pub fn summary(recorded: &Records, report: &Report) -> String {
     write_setup(&test, &mut text);
     write_faults(&test, report, &mut text);
     write_totals(&test, report, &mut text);
+    write_overload(&test, &mut text);
+    write_cases(report, &mut text);
     write_verdicts(report, &mut text);
     text
 }
@@ -116,6 +118,32 @@ fn write_totals(test: &TestRun<'_>, report: &Report, text: &mut String) {
     );
 }
 
+/// Helps to tell a slow cluster from an overloaded machine.
+fn write_overload(test: &TestRun<'_>, text: &mut String) {
+    let setup = &test.recorded.setup;
+    if !setup.starvation.is_empty() {
+        let starved_ns: u64 = setup.starvation.iter().map(|(from, to)| to - from).sum();
+        let all_ns = setup.phases[3].saturating_sub(setup.phases[0]);
+        let [starved, all] = [starved_ns, all_ns].map(|ns| ns / (1000 * MS));
+        let _ = writeln!(
+            text,
+            "OVERLOAD a healthy node waited long for a processor in {starved} of {all} s"
+        );
+    }
+}
+
+/// The numbers of cases of each liveness check, and of each other invariant that has excused some.
+fn write_cases(report: &Report, text: &mut String) {
+    text.push_str("CASES\n");
+    for invariant in &report.invariants {
+        if let Some(cases) = invariant.verdict.cases()
+            && (cases.excused > 0 || LIVENESS_CHECKS.contains(&invariant.id.as_str()))
+        {
+            let _ = writeln!(text, "  {:<4} {cases}", invariant.id);
+        }
+    }
+}
+
 fn write_verdicts(report: &Report, text: &mut String) {
     let ids = |is_wanted: fn(&Verdict) -> bool| -> Vec<&str> {
         let invariants = report.invariants.iter();
@@ -125,6 +153,14 @@ fn write_verdicts(report: &Report, text: &mut String) {
     let valid = ids(|verdict| matches!(verdict, Verdict::Valid { .. }));
     if !valid.is_empty() {
         let _ = writeln!(text, "valid: {}", valid.join(" "));
+    }
+    let not_judged = ids(|verdict| matches!(verdict, Verdict::NotJudged { .. }));
+    if !not_judged.is_empty() {
+        let _ = writeln!(
+            text,
+            "not judged, all cases excused: {}",
+            not_judged.join(" ")
+        );
     }
     let not_exercised = ids(|verdict| matches!(verdict, Verdict::NotExercised));
     if !not_exercised.is_empty() {

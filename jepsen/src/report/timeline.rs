@@ -56,7 +56,7 @@ pub fn rows(test: &TestRun<'_>) -> Vec<[String; COLUMNS.len()]> {
 fn faults_in(test: &TestRun<'_>, span: &Range<u64>) -> String {
     let windows = test.fault_windows.iter();
     let active = windows.filter(|window| window.overlaps(span.start, span.end - 1));
-    let faults = active.map(|window| match window.targets {
+    let faults = active.map(|window| match window.targets.as_slice() {
         [] => window.fault.to_owned(),
         targets => format!("{} on {}", window.fault, targets.join(", ")),
     });

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::testbed::{SetupError, Testbed, system_error};
-use super::{Options, heal, journals, samples};
+use super::{Options, heal, journals, samples, starvation};
 use crate::clock::monotonic_ns;
 use crate::dice::Dice;
 use crate::load::{CALL_TIMEOUT, Clients, Generator};
@@ -86,6 +86,7 @@ async fn go_through_phases(
     let mut sampling = JoinSet::new();
     sampling.spawn(samples::sample(Arc::clone(&testbed)));
     sampling.spawn(samples::record_stalls(Arc::clone(&testbed)));
+    sampling.spawn(starvation::record_starvation(Arc::clone(&testbed)));
     let (stop_load, load_stopped) = watch::channel(false);
     let load = {
         let (clients, rate) = (Arc::clone(&clients), options.rate);
@@ -145,6 +146,7 @@ pub(super) async fn finish(
     setup.harness_errors.clone_from(&harness_errors);
     setup.observed_violations.clone_from(&violations);
     setup.stalls.clone_from(&testbed.stalls.lock());
+    setup.starvation.clone_from(&testbed.starvation.lock());
     write_setup(&testbed.store, &setup)?;
     Ok(FinishedTestRun {
         store: testbed.store.clone(),
@@ -181,6 +183,8 @@ async fn sleep_unless(interrupted: &mut watch::Receiver<bool>, time: Duration) {
 pub(super) fn setup_of(options: &Options) -> Setup {
     let faults = options.faults.iter();
     let requirements = options.requirements.iter();
+    let mut node_env = options.node_env.iter();
+    let raft_profile = node_env.rfind(|(name, _)| name == "HOLDFAST_RAFT__PROFILE");
     Setup {
         command: options.command.clone(),
         seed: options.seed,
@@ -194,13 +198,15 @@ pub(super) fn setup_of(options: &Options) -> Setup {
         sink: options.sink.name().to_string(),
         term_ms: SESSION_TERM_MS,
         election_ms: ELECTION_MS,
+        raft_profile: raft_profile.map(|(_, profile)| profile.clone()),
         require: requirements
-            .map(|requirement| (requirement.fault.clone(), requirement.count))
+            .map(|requirement| (requirement.name.clone(), requirement.count))
             .collect(),
         phases: [0; 4],
         build: version_of(options),
         deadline_ms: u64::try_from(CALL_TIMEOUT.as_millis()).unwrap_or_default(),
         stalls: Vec::new(),
+        starvation: Vec::new(),
         harness_errors: Vec::new(),
         observed_violations: Vec::new(),
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::ChildCommand;
+use crate::checker::{LIVENESS, invariants_named};
 use crate::load::Workload;
 use crate::nemesis::FaultKind;
 use crate::network::NetworkKind;
@@ -14,23 +15,41 @@ use crate::sink::SinkMode;
 /// Receives progress messages, one line each.
 pub type ProgressFn = Arc<dyn Fn(&str) + Send + Sync>;
 
-/// A fault that must have been installed at least this often, written as `kill-leader>=5`.
+/// A fault that must have been installed at least this often, or an invariant of which at least this many cases must
+/// have been judged. It is written as `kill-leader>=5` or `L1>=2`; a name alone means once.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Requirement {
-    pub fault: String,
+    pub name: String,
     pub count: u32,
 }
 
 impl FromStr for Requirement {
     type Err = String;
     fn from_str(text: &str) -> Result<Self, String> {
-        let invalid = || format!("invalid requirement {text}; expected for example kill-leader>=5");
-        let (fault, count) = text.split_once(">=").ok_or_else(invalid)?;
+        let invalid = || {
+            format!(
+                "invalid requirement {text}; expected a fault or an invariant, for example kill-leader>=5, L1>=2 or {LIVENESS}"
+            )
+        };
+        let (name, count) = text.split_once(">=").unwrap_or((text, "1"));
+        let name = name.trim();
+        if name.parse::<FaultKind>().is_err() && invariants_named(name).is_empty() {
+            return Err(invalid());
+        }
         Ok(Self {
-            fault: fault.trim().to_string(),
+            name: name.to_string(),
             count: count.trim().parse().map_err(|_| invalid())?,
         })
     }
+}
+
+/// When faults strike.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FaultSchedule {
+    /// Each kind strikes at its own random times.
+    Overlapping,
+    /// The kinds take turns, and the cluster recovers in between. So no fault excuses the consequences of another.
+    Sparse,
 }
 
 #[derive(Clone)]
@@ -50,7 +69,8 @@ pub struct Options {
     pub workload: &'static Workload,
     pub network: NetworkKind,
     pub faults: Vec<FaultKind>,
-    /// The average time between two faults of a kind.
+    pub fault_schedule: FaultSchedule,
+    /// The average time between two faults of a kind, or the time between two sparse faults.
     pub fault_interval: Duration,
     /// The time with load before faults begin.
     pub lead_in: Duration,
@@ -61,7 +81,7 @@ pub struct Options {
     /// The seed of all random choices.
     pub seed: u64,
     pub sink: SinkMode,
-    /// Faults that must have occurred, or the result is unknown.
+    /// Faults that must have occurred and invariants that must have been judged, or the result is unknown.
     pub requirements: Vec<Requirement>,
     /// A shell command that starts a user's own worker, instead of the harness's worker.
     pub worker_command: Option<String>,
@@ -103,6 +123,7 @@ impl Options {
             workload,
             network: NetworkKind::Proxy,
             faults: Vec::new(),
+            fault_schedule: FaultSchedule::Overlapping,
             fault_interval: Duration::from_secs(10),
             lead_in: Duration::from_secs(5),
             duration: Duration::from_secs(30),
@@ -125,9 +146,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_requirement_names_a_fault_and_a_count() {
-        let Requirement { fault, count } = "kill>=2".parse().unwrap();
-        assert_eq!((fault.as_str(), count), ("kill", 2));
-        assert!("kill=2".parse::<Requirement>().is_err());
+    fn a_requirement_names_a_fault_or_an_invariant_and_a_count() {
+        for (text, expected) in [
+            ("kill>=2", ("kill", 2)),
+            ("L1>=3", ("L1", 3)),
+            ("liveness", ("liveness", 1)),
+        ] {
+            let Requirement { name, count } = text.parse().unwrap();
+            assert_eq!((name.as_str(), count), expected);
+        }
+        for invalid in ["kill=2", "kil>=2", "L9", "L1>=many", ""] {
+            assert!(invalid.parse::<Requirement>().is_err(), "{invalid}");
+        }
     }
 }

@@ -13,13 +13,12 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
+use super::injection::{FaultLog, Injection};
 use super::member::{Leader, Member, unmount};
-use super::options::Options;
-use crate::clock::monotonic_ns;
+use super::options::{Options, ProgressFn};
 use crate::load::NodeAddresses;
 use crate::network::Network;
-use crate::records::{Fault, FaultStatus};
-use crate::store::{JsonLines, RunStore};
+use crate::store::RunStore;
 use holdfast_local::cluster::{Process, ProcessError};
 
 /// Long enough for a node of a debug build on a busy machine.
@@ -63,14 +62,16 @@ pub struct Testbed {
     pub violations: Mutex<Vec<String>>,
     /// When the harness itself did not run, although it had work.
     pub stalls: Mutex<Vec<(u64, u64)>>,
+    /// When a healthy node waited long for a processor.
+    pub starvation: Mutex<Vec<(u64, u64)>>,
     members: Arc<RwLock<Vec<Arc<Member>>>>,
     workers: Arc<RwLock<Vec<Arc<Process>>>>,
     /// Former members. They are kept so that `tear_down` can end them, should anything start them again.
     removed: Mutex<Vec<Arc<Member>>>,
     sink: Process,
     sink_address: SocketAddr,
-    fault_log: JsonLines,
-    began: Instant,
+    fault_log: Arc<FaultLog>,
+    on_progress: ProgressFn,
     has_tap: bool,
     next_id: AtomicU16,
     /// The ids of nodes that faults have reserved.
@@ -184,6 +185,10 @@ impl Testbed {
         Some(self.reservation(ids))
     }
 
+    pub(super) fn is_reserved(&self, id: u16) -> bool {
+        self.reserved.lock().contains(&id)
+    }
+
     fn reservation(self: &Arc<Self>, ids: &[u16]) -> Reservation {
         Reservation {
             testbed: Arc::clone(self),
@@ -243,38 +248,9 @@ impl Testbed {
         !*self.fault_phase_over.borrow()
     }
 
-    /// Records and logs what happened to a fault.
-    pub fn record(&self, fault: &str, targets: &[&str], status: FaultStatus, note: &str) {
-        self.record_at(monotonic_ns(), fault, targets, status, note);
-    }
-
-    /// Like `record`, for a fault that took some time to confirm.
-    pub fn record_at(
-        &self,
-        t: u64,
-        fault: &str,
-        targets: &[&str],
-        status: FaultStatus,
-        note: &str,
-    ) {
-        let line = Fault {
-            t,
-            fault: fault.to_string(),
-            targets: targets.iter().map(ToString::to_string).collect(),
-            status,
-            note: note.to_string(),
-        };
-        let written = self.fault_log.append(&line);
-        let prefix = match status {
-            FaultStatus::Installed => "",
-            FaultStatus::Healed => "repaired  ",
-            FaultStatus::Skipped => "skipped  ",
-            FaultStatus::Indeterminate => "unclear  ",
-        };
-        self.log(&format!("{prefix}{fault} {}  {note}", targets.join(",")));
-        if let Err(cause) = written {
-            self.log(&format!("nemesis.jsonl cannot be written: {cause}"));
-        }
+    /// Begins a turn of the kind of fault with this name.
+    pub fn injection(&self, name: &'static str) -> Injection {
+        Injection::new(&self.fault_log, name)
     }
 
     /// Records that a node did something that no node may do. The same text is recorded once.
@@ -287,8 +263,7 @@ impl Testbed {
 
     /// Prints a progress message with the time since the start.
     pub fn log(&self, text: &str) {
-        let seconds = self.began.elapsed().as_secs_f64();
-        (self.options.on_progress)(&format!("{seconds:6.1}s  {text}"));
+        (self.on_progress)(text);
     }
 
     /// Ends every process, whatever state it is in.

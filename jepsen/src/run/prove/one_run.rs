@@ -12,7 +12,7 @@ use crate::checker::log::is_final;
 use crate::clock::monotonic_ns;
 use crate::nemesis::{Half, kill_half, repair_half};
 use crate::proxy::{Direction, HeldMessage, Moment, Trap};
-use crate::records::FaultStatus::{Healed, Indeterminate, Installed};
+use crate::records::FaultStatus::{Healed, Installed, Unrepaired};
 use crate::records::{Answer, Call};
 
 /// Stands for the id of the run in its input and its signals.
@@ -174,9 +174,10 @@ impl Prover {
         let Some(worker) = workers.iter().find(|worker| worker.name() == held.worker) else {
             return false;
         };
-        if kill_half(testbed, worker, half, moment).await {
+        let fault = testbed.injection(half.fault());
+        if kill_half(testbed, &fault, worker, half, moment).await {
             drop(held);
-            repair_half(testbed, worker, half).await;
+            repair_half(testbed, &fault, worker).await;
             return true;
         }
         // A worker can end by itself at any time.
@@ -185,11 +186,12 @@ impl Prover {
         }
         drop(held);
         let targets = [worker.name()];
-        testbed.record(KILL_WORKER, &targets, Installed, moment);
+        let fault = testbed.injection(KILL_WORKER);
+        fault.record(&targets, Installed, moment);
         match worker.restart() {
-            Ok(()) => testbed.record(KILL_WORKER, &targets, Healed, "restarted"),
+            Ok(()) => fault.record(&targets, Healed, "restarted"),
             Err(cause) => {
-                testbed.record(KILL_WORKER, &targets, Indeterminate, &cause.to_string());
+                fault.record(&targets, Unrepaired, &cause.to_string());
             }
         }
         true
@@ -211,11 +213,12 @@ impl Prover {
         }
         drop(held);
         let targets = [member.name.as_str()];
-        testbed.record(KILL_LEADER, &targets, Installed, moment);
+        let fault = testbed.injection(KILL_LEADER);
+        fault.record(&targets, Installed, moment);
         match testbed.restart_member(member).await {
-            Ok(()) => testbed.record(KILL_LEADER, &targets, Healed, "restarted"),
+            Ok(()) => fault.record(&targets, Healed, "restarted"),
             Err(cause) => {
-                testbed.record(KILL_LEADER, &targets, Indeterminate, &cause.to_string());
+                fault.record(&targets, Unrepaired, &cause.to_string());
             }
         }
         true

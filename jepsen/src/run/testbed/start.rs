@@ -16,8 +16,9 @@ use crate::network::Network;
 use crate::proxy::KnownProcesses;
 use crate::records::{EFFECTS, NEMESIS};
 use crate::run::children::ChildRole;
+use crate::run::injection::FaultLog;
 use crate::run::member::{Member, MemberSpec, failpoints_of, supports_tap};
-use crate::run::options::Options;
+use crate::run::options::{Options, ProgressFn};
 use crate::run::served::wait_until_served;
 use crate::sink::SinkMode;
 use crate::store::RunStore;
@@ -53,19 +54,21 @@ impl Testbed {
         let fault_log = store
             .json_lines(NEMESIS)
             .map_err(system_error("nemesis.jsonl cannot be opened"))?;
+        let on_progress = with_elapsed_time(Arc::clone(&options.on_progress));
         Ok(Self {
             has_tap: supports_tap(&options),
             failpoints: failpoints_of(&options),
             network,
             violations: Mutex::default(),
             stalls: Mutex::default(),
+            starvation: Mutex::default(),
             members,
             workers,
             removed: Mutex::default(),
             sink: Process::start(sink)?,
             sink_address,
-            fault_log,
-            began: Instant::now(),
+            fault_log: FaultLog::new(fault_log, Arc::clone(&on_progress)),
+            on_progress,
             next_id: AtomicU16::new(1),
             reserved: Mutex::default(),
             fault_phase_over: watch::Sender::new(false),
@@ -214,6 +217,15 @@ impl Testbed {
         }
         Ok(())
     }
+}
+
+/// Puts the time since now in front of each progress message.
+fn with_elapsed_time(on_progress: ProgressFn) -> ProgressFn {
+    let began = Instant::now();
+    Arc::new(move |text| {
+        let seconds = began.elapsed().as_secs_f64();
+        on_progress(&format!("{seconds:6.1}s  {text}"));
+    })
 }
 
 /// A function that lists the nodes and workers that are running.

@@ -114,13 +114,35 @@ fn an_interrupted_test_run_makes_the_verdict_unknown() {
 }
 
 #[test]
-fn a_violation_that_the_harness_observed_violates_h1() {
+fn a_required_invariant_with_too_few_judged_cases_makes_the_verdict_unknown() {
+    let with_requirement = |name: &str, count| {
+        let mut recorded = correct_test_run(4, "idempotent");
+        // The loss of both workers would excuse the failover.
+        recorded.faults.retain(|fault| fault.fault == "kill");
+        recorded.setup.require.clear();
+        recorded.setup.require.push((name.into(), count));
+        check(&recorded)
+    };
+    assert_eq!(with_requirement("L1", 1).overall, Overall::Valid);
+    assert_unknown(&with_requirement("L1", 2), "L1 was judged in 1 cases");
+    assert_unknown(&with_requirement("liveness", 1), "L4 was judged in 0 cases");
+}
+
+#[test]
+fn every_report_shows_judged_and_excused_cases_apart() {
     let mut recorded = correct_test_run(4, "idempotent");
-    let observed = "n2 served after its disk was wiped";
-    recorded.setup.observed_violations.push(observed.into());
-    let report = check(&recorded);
-    assert_eq!(report.overall, Overall::Violated);
-    assert_eq!(violated_invariants(&report), ["H1"]);
+    for fault in recorded.faults.iter_mut().filter(|f| f.fault == "kill") {
+        fault.fault = "kill-all".into();
+    }
+    let folder = folder_with(&recorded);
+    let (_, text) = jepsen("report", folder.path());
+    assert!(text.contains("\n  L1   0 judged · 1 excused\n"), "{text}");
+    assert!(text.contains("all cases excused: L1"), "{text}");
+    let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap();
+    let row = "in the time limit</td><td class=\"unknown\">not judged</td><td>0</td><td>1</td>";
+    assert!(read("report.html").contains(row));
+    let results: String = read("results.json").split_whitespace().collect();
+    assert!(results.contains(r#"{"verdict":"not-judged","excused":1}"#));
 }
 
 #[test]

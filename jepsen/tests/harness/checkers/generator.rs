@@ -278,7 +278,10 @@ impl Cluster {
     }
 
     pub(super) fn record_fault(&mut self, fault: &str, target: &str, status: FaultStatus) {
+        // Each fault ends before the next one begins.
+        let id = self.recorded.faults.len() as u64 / 2;
         self.recorded.faults.push(Fault {
+            id: Some(id),
             t: self.t,
             fault: fault.into(),
             targets: vec![target.into()],

@@ -1,6 +1,9 @@
 //! Tests that the checkers accept correct test runs and find every violation.
 
 mod builders;
+mod completeness;
+mod excuses;
+mod fault_windows;
 mod folders;
 mod generated_runs;
 mod generator;
@@ -11,9 +14,9 @@ mod mutations_of_runs;
 mod mutations_of_work;
 mod proof;
 mod restores;
+mod steady_cluster;
 
 use holdfast_jepsen::checker::{InvariantResult, Overall, check};
-use holdfast_jepsen::records::Verdict;
 
 #[test]
 fn a_correct_test_run_is_valid_with_every_seed_and_sink() {
@@ -22,7 +25,7 @@ fn a_correct_test_run_is_valid_with_every_seed_and_sink() {
             let report = check(&generator::correct_test_run(seed, sink));
             let is_bad = |invariant: &&InvariantResult| {
                 let verdict = &invariant.verdict;
-                !matches!(verdict, Verdict::Valid { .. } | Verdict::NotExercised)
+                verdict.cases().is_none()
             };
             let bad: Vec<_> = report.invariants.iter().filter(is_bad).collect();
             assert_eq!(

@@ -4,13 +4,17 @@ use holdfast_jepsen::checker::recorded::Records;
 use holdfast_jepsen::checker::status::GroupStatus;
 use holdfast_jepsen::checker::{Overall, check};
 use holdfast_jepsen::dice::Dice;
-use holdfast_jepsen::records::{AppliedEntry, Fault, FaultStatus, Op, Outcome, Verdict};
+use holdfast_jepsen::records::{
+    AppliedEntry, Fault, FaultStatus, Op, Outcome, TapEvent, Verdict, Work,
+};
 
+use super::builders::lease_began;
 use super::generator::{MS, correct_test_run};
 use super::mutations::{
     any, change_entry, change_run, entries_with_command, grants_step, last_index, ops, runs,
     violates,
 };
+use super::steady_cluster::SteadyCluster;
 
 fn elections(recorded: &Records) -> Vec<u64> {
     entries_with_command(recorded, |command| command.kind == "become-leader")
@@ -19,6 +23,7 @@ fn elections(recorded: &Records) -> Vec<u64> {
 /// The beginning and the end of a fault on one node.
 fn fault_on(node: &str, fault: &str, from: u64, to: u64) -> [Fault; 2] {
     [(from, FaultStatus::Installed), (to, FaultStatus::Healed)].map(|(t, status)| Fault {
+        id: Some(1),
         t,
         fault: fault.into(),
         targets: vec![node.into()],
@@ -315,4 +320,29 @@ fn an_operation_that_exceeds_its_deadline_violates_l6() {
         recorded.history[op].t_ret += 9_000 * MS;
         Some(())
     });
+}
+
+#[test]
+fn a_violation_that_the_harness_observed_violates_h1() {
+    violates("H1", "idempotent", |recorded, _| {
+        let observed = "n2 served after its disk was wiped";
+        recorded.setup.observed_violations.push(observed.into());
+        Some(())
+    });
+}
+
+#[test]
+fn urgent_work_that_is_overtaken_violates_priorities() {
+    let work = |run: &str| Work::Drive { run: run.into() };
+    let ready = |run, priority| TapEvent::Ready {
+        work: work(run),
+        needs: "play".into(),
+        priority,
+        exclusive: false,
+    };
+    SteadyCluster::new()
+        .with_event(1_000, &ready("urgent", 50))
+        .with_event(1_000, &ready("other", 0))
+        .with_event(4_000, &lease_began(work("other"), 40 << 16, None, 1))
+        .assert_violates("priorities", "had waited for a worker for 3000 ms");
 }
