@@ -6,6 +6,7 @@ pub mod fuzz;
 pub mod images;
 mod list;
 mod part;
+mod player;
 mod profiles;
 mod prove;
 mod run;

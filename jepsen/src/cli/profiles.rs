@@ -10,13 +10,15 @@ use holdfast_jepsen::network::NetworkKind;
 use holdfast_jepsen::records::{Fault, FaultStatus};
 use serde_json::Value;
 
-/// The runs for every commit: some five minutes on two cores.
-const CI: [&str; 5] = [
+/// The runs for every commit: some six minutes on two cores. The last one judges every liveness check. Its
+/// long election timeouts keep a busy machine from deposing a leader, and do not delay the takeover from a killed one.
+const CI: [&str; 6] = [
     "--workload mix --nemesis none --duration 5s",
     "--workload mix --nemesis kill-leader,partition --nemesis-interval 4s --duration 45s --partitions 3 --require kill-leader>=2,partition>=2",
     "--workload mix --nemesis kill-all,kill-worker,pause-worker --sink fenced --nodes 1 --nemesis-interval 5s --duration 25s",
     "--workload mix --nemesis half-open,loss --net netns --nemesis-interval 5s --duration 25s --rate 25",
     "--workload mix --nemesis restored-copy,remove-while-down,changed-setting,interrupted-batch,mixed-workers,wrong-payload,deploy,schedule --nemesis-interval 4s --duration 45s --rate 25 --require restored-copy>=1,wrong-payload>=1",
+    "--workload mix --nemesis kill-leader,kill --sparse --nemesis-interval 3s --duration 30s --rate 15 --workers 2 --require liveness --node-env HOLDFAST_RAFT__PROFILE=wan",
 ];
 
 /// More than a thousand killed leaders, over several workloads and partition counts. Frequent snapshots make restarts
@@ -58,6 +60,23 @@ fn line(kinds: &[FaultKind], interval_s: u32, duration_s: u32, network: NetworkK
     )
 }
 
+/// A test run with one kind of fault, from which the cluster recovers each time, so that liveness has to be judged.
+fn sparse_line(kind: FaultKind, network: NetworkKind) -> String {
+    // L1 has cases only if a fault takes a leader, and L4 only if it hits a follower. Most kinds choose at random.
+    let of_role = match kind {
+        FaultKind::KillLeader | FaultKind::KillQuick | FaultKind::Transfer => "--require L1 ",
+        // With short election timeouts, a busy machine may excuse every case of L4.
+        FaultKind::Kill
+        | FaultKind::Wipe
+        | FaultKind::Bitrot
+        | FaultKind::RestoredCopy
+        | FaultKind::NeedlessRecovery => "--require L4 --node-env HOLDFAST_RAFT__PROFILE=wan ",
+        _ => "",
+    };
+    let line = line(&[kind], 5, 30, network);
+    format!("--sparse --require L2,L3,L5,L6 {of_role}{line}")
+}
+
 /// The network that these faults need: proxies, which need no root, if possible.
 fn network_for(kinds: &[FaultKind]) -> NetworkKind {
     let needs_namespaces = kinds
@@ -88,11 +107,11 @@ fn all_kinds() -> impl Iterator<Item = FaultKind> {
 }
 
 fn all_faults_and_pairs() -> Vec<String> {
-    let single = all_kinds().map(|kind| line(&[kind], 7, 30, network_for(&[kind])));
+    let single = all_kinds().map(|kind| sparse_line(kind, network_for(&[kind])));
     // Connections react differently to a proxy and to packet rules, so faults on links are tried with both.
     let link_faults = all_kinds()
         .filter(|kind| kind.is_link_fault())
-        .map(|kind| line(&[kind], 7, 30, NetworkKind::Namespaces));
+        .map(|kind| sparse_line(kind, NetworkKind::Namespaces));
     let groups = groups_with_all_pairs(KINDS_PER_RUN, |_, _| false);
     let groups = groups
         .iter()
@@ -270,6 +289,17 @@ mod tests {
             }
         }
         assert!(groups.len() < 160, "{} runs", groups.len());
+    }
+
+    #[test]
+    fn the_night_requires_liveness_to_be_judged_under_each_kind_of_fault() {
+        let night = lines("night", Path::new("store")).unwrap();
+        for kind in all_kinds() {
+            let option = format!("--nemesis {} ", kind.name());
+            let is_sparse = |line: &&String| line.starts_with("--sparse --require ");
+            let mut sparse = night.iter().filter(is_sparse);
+            assert!(sparse.any(|line| line.contains(&option)), "{option}");
+        }
     }
 
     #[test]

@@ -13,17 +13,23 @@ use holdfast_jepsen::load::Workload;
 use holdfast_jepsen::nemesis::FaultKind;
 use holdfast_jepsen::network::{self, NetworkKind};
 use holdfast_jepsen::report;
-use holdfast_jepsen::run::{ChildCommand, FinishedTestRun, Options, Requirement, conduct_in};
+use holdfast_jepsen::run::{
+    ChildCommand, FaultSchedule, FinishedTestRun, Options, Requirement, conduct_in,
+};
 use holdfast_jepsen::sink::SinkMode;
 use holdfast_jepsen::store::RunStore;
 use tokio::sync::watch;
 
+use super::player::{Player, ProfileLine};
 use super::summary::{JudgedRun, Summary};
 use super::verdict::{TestRunVerdict, print_verdict};
 use super::{
     BAD_ARGUMENTS, HARNESS_FAILED, VALID, VIOLATED, parse_named_json, parse_time, print_error,
     print_line, profiles,
 };
+
+/// Each test run needs one of 30 blocks of ports, and other tests may need some as well.
+const JOBS_MAX: i64 = 16;
 
 /// Run real processes under load and faults, and judge the results
 #[derive(clap::Args)]
@@ -49,7 +55,10 @@ pub struct Run {
     /// Network between the processes: proxy, or netns (packet rules in network namespaces; needs root)
     #[arg(long, default_value = "proxy")]
     net: NetworkKind,
-    /// Average time between two faults of the same kind
+    /// Inject one fault at a time: the kinds take turns, and the cluster recovers in between
+    #[arg(long)]
+    sparse: bool,
+    /// Average time between two faults of the same kind; with --sparse, the time without faults between two of them
     #[arg(long, default_value = "10s", value_parser = parse_time)]
     nemesis_interval: Duration,
     /// Time from the start of the load to the end of the faults
@@ -64,7 +73,8 @@ pub struct Run {
     /// Calls that the sink refuses: idempotent (old fences and repeated keys), fenced (old fences) or naive (none)
     #[arg(long, default_value = "idempotent")]
     sink: SinkMode,
-    /// Number of times that a fault must occur, e.g. kill-leader>=5; with fewer the result is unknown (repeatable)
+    /// Number of times that a fault must occur or an invariant must be judged, e.g. kill-leader>=5, L1>=2 or liveness
+    /// (L1 to L6); with fewer the result is unknown (repeatable)
     #[arg(long, value_delimiter = ',')]
     require: Vec<Requirement>,
     /// Number of test runs; each uses the next seed
@@ -101,12 +111,12 @@ pub struct Run {
     /// Only these lines of the profile, counted from 0: FIRST.. or FIRST..END
     #[arg(long, requires = "profile", value_parser = parse_range)]
     lines: Option<Range<usize>>,
-    /// The line of the profile that this test run was made from.
-    #[arg(skip)]
-    profile_line: Option<String>,
-    /// The number of that line.
-    #[arg(skip)]
-    profile_number: Option<usize>,
+    /// Number of lines of the profile that run at the same time
+    #[arg(long, requires = "profile", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=JOBS_MAX))]
+    jobs: u8,
+    /// File for the summary as JSON, which is then not printed. A profile reads the results of each line from it.
+    #[arg(long, hide = true, conflicts_with = "profile")]
+    summary_to: Option<PathBuf>,
 }
 
 /// Parses a line of a profile.
@@ -125,32 +135,20 @@ impl Line {
 }
 
 impl Run {
-    /// Moves this program into a network namespace if any of its runs needs one. Must be called before the program has threads.
+    /// Moves this program into a network namespace if its runs need one. Must be called before the program has threads.
     /// An error is the exit code; its reason has been printed.
     pub fn enter_network(&self) -> Result<(), u8> {
-        let missing = network::missing_for_namespaces();
-        if self.net == NetworkKind::Namespaces {
-            if let Some(requirement) = missing {
-                print_error(&format!("--net netns is unavailable: it {requirement}"));
-                return Err(BAD_ARGUMENTS);
-            }
-        } else if missing.is_some() || !self.has_line_with_namespaces() {
+        if self.net != NetworkKind::Namespaces {
             return Ok(());
+        }
+        if let Some(requirement) = network::missing_for_namespaces() {
+            print_error(&format!("--net netns is unavailable: it {requirement}"));
+            return Err(BAD_ARGUMENTS);
         }
         network::enter_own_namespace().map_err(|cause| {
             print_error(&format!("cannot enter a network namespace: {cause}"));
             HARNESS_FAILED
         })
-    }
-
-    fn has_line_with_namespaces(&self) -> bool {
-        let profile = self.profile.as_deref();
-        let lines = profile.and_then(|profile| profiles::lines(profile, &self.store));
-        let mut runs = lines
-            .iter()
-            .flatten()
-            .filter_map(|line| self.for_line(line).ok());
-        runs.any(|run| run.net == NetworkKind::Namespaces)
     }
 
     /// Makes all runs. Returns the exit code.
@@ -162,81 +160,73 @@ impl Run {
                 return HARNESS_FAILED;
             }
         };
-        let mut summary = Summary::default();
         if let Some(profile) = &self.profile {
-            return self.run_profile(profile, &interrupted, &mut summary).await;
+            return self.run_profile(profile, interrupted).await;
         }
+        let mut summary = Summary::default();
         let code = self.run_all_seeds(&interrupted, &mut summary).await;
-        if self.test_count > 1 {
+        if let Some(path) = &self.summary_to {
+            if let Err(cause) = summary.write(path) {
+                print_error(&format!("cannot write {}: {cause}", path.display()));
+                return HARNESS_FAILED;
+            }
+        } else if self.test_count > 1 {
             print_line(&summary.text());
         }
         code
     }
 
-    async fn run_profile(
-        &self,
-        profile: &str,
-        interrupted: &watch::Receiver<bool>,
-        summary: &mut Summary,
-    ) -> u8 {
+    async fn run_profile(&self, profile: &str, interrupted: watch::Receiver<bool>) -> u8 {
         let Some(lines) = profiles::lines(profile, &self.store) else {
             print_error(&format!(
                 "unknown profile {profile}; expected ci, night, rest or release"
             ));
             return BAD_ARGUMENTS;
         };
+        let program = match std::env::current_exe() {
+            Ok(program) => program,
+            Err(cause) => {
+                print_error(&format!("cannot find this program: {cause}"));
+                return HARNESS_FAILED;
+            }
+        };
         let selected = self.lines.clone().unwrap_or(0..lines.len());
-        let mut worst = VALID;
-        for (number, line) in lines.iter().enumerate() {
-            if !selected.contains(&number) {
-                continue;
-            }
-            print_line(&format!("line {number} of profile {profile}"));
-            let run = match self.for_line(line) {
-                Ok(run) => Self {
-                    profile_number: Some(number),
-                    ..run
-                },
-                Err(message) => {
-                    print_error(&message);
-                    return BAD_ARGUMENTS;
-                }
-            };
-            if run.net == NetworkKind::Namespaces
-                && let Some(requirement) = network::missing_for_namespaces()
-            {
-                print_line(&format!("skipped: --net netns {requirement}"));
-                summary.add_unsupported_line(line);
-                continue;
-            }
-            let code = run.run_all_seeds(interrupted, summary).await;
-            summary.add_line(code, line);
-            worst = worse(worst, code);
-            if *interrupted.borrow() || (self.until_fail && code != VALID) {
-                break;
-            }
-        }
+        let lines = lines.iter().enumerate();
+        let lines = lines.filter(|(number, _)| selected.contains(number));
+        let lines = lines.map(|(number, line)| ProfileLine {
+            number,
+            args: self.args_of_line(line),
+        });
+        let player = Player {
+            profile: profile.to_owned(),
+            child: ChildCommand {
+                program,
+                args: vec![OsString::from("run")],
+            },
+            store: self.store.clone(),
+            jobs: usize::from(self.jobs),
+            stops_at_failure: self.until_fail,
+            interrupted,
+        };
+        let (code, summary) = player.play(lines.collect()).await;
         print_line(&summary.text());
-        worst
+        code
     }
 
-    /// The run of a profile's line, with the seed, binary and folder of this command line.
-    fn for_line(&self, line: &str) -> Result<Self, String> {
-        let run = Line::parse_run(line)?;
-        let net = if self.net == NetworkKind::Namespaces {
-            self.net
-        } else {
-            run.net
-        };
-        Ok(Self {
-            seed: self.seed,
-            bin: self.bin.clone(),
-            store: self.store.clone(),
-            no_report: self.no_report,
-            net,
-            profile_line: Some(line.to_string()),
-            ..run
-        })
+    /// The arguments of `jepsen run` for a line of a profile, with the seed, binary and folder of this command line.
+    fn args_of_line(&self, line: &str) -> Vec<String> {
+        let mut args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
+        let mut add = |name: &str, value: String| args.extend([name.to_owned(), value]);
+        if self.net == NetworkKind::Namespaces && !line.contains("--net ") {
+            add("--net", self.net.name().to_owned());
+        }
+        if let Some(bin) = &self.bin {
+            add("--bin", bin.display().to_string());
+        }
+        add("--store", self.store.display().to_string());
+        add("--seed", self.seed.to_string());
+        args.extend(self.no_report.then(|| "--no-report".to_owned()));
+        args
     }
 
     /// The options of a test run that is written as arguments of `jepsen run`.
@@ -288,7 +278,7 @@ impl Run {
     ) -> u8 {
         print_line(&headline(&options));
         let mut until_interrupt = interrupted.clone();
-        let (line, command) = (self.profile_number, options.command.clone());
+        let command = options.command.clone();
         let (folder, result) = conduct_in_new_folder(options, interrupted).await;
         let verdict = match &result {
             Ok(finished) => self.judge(finished, summary),
@@ -300,7 +290,7 @@ impl Run {
         };
         let code = verdict.code;
         summary.add_verdict(JudgedRun {
-            line,
+            line: None,
             command,
             folder,
             verdict,
@@ -335,6 +325,7 @@ impl Run {
         let verdict = print_verdict(finished, &recorded, &report);
         if let Ok(report) = &report {
             summary.add_run(verdict.code, &recorded.faults, &report.failovers);
+            summary.add_cases(&report.invariants);
         }
         verdict
     }
@@ -362,6 +353,9 @@ impl Run {
         options.rate = self.rate.max(1);
         options.faults = FaultKind::parse_list(&self.nemesis)?;
         options.network = self.net;
+        if self.sparse {
+            options.fault_schedule = FaultSchedule::Sparse;
+        }
         options.fault_interval = self.nemesis_interval;
         options.duration = self.duration;
         options.lead_in = options.lead_in.min(self.duration);
@@ -378,22 +372,18 @@ impl Run {
             options.node_env.push((name.to_string(), value.to_string()));
         }
         options.leave_running = self.leave_running;
-        options.command = self.command(seed);
+        options.command = Self::command(seed);
         options.on_progress = Arc::new(print_line);
         Ok(options)
     }
 
     /// The command line that repeats this test run.
-    fn command(&self, seed: u64) -> String {
-        if let Some(line) = &self.profile_line {
-            let words: Vec<String> = line.split_whitespace().map(quote).collect();
-            return format!("jepsen run {} --seed {seed}", words.join(" "));
-        }
+    fn command(seed: u64) -> String {
         let mut words = vec!["jepsen".to_string()];
         let mut args = std::env::args().skip(1);
         while let Some(arg) = args.next() {
             match arg.as_str() {
-                "--seed" | "--test-count" => drop(args.next()),
+                "--seed" | "--test-count" | "--summary-to" => drop(args.next()),
                 arg if arg.starts_with("--seed=") || arg.starts_with("--test-count=") => {}
                 arg => words.push(quote(arg)),
             }
@@ -437,7 +427,7 @@ fn headline(options: &Options) -> String {
 }
 
 /// The worse of two exit codes: a violation is worse than an unknown result, in whichever order they come.
-fn worse(one: u8, other: u8) -> u8 {
+pub(super) fn worse(one: u8, other: u8) -> u8 {
     if one == VALID || other == VIOLATED {
         other
     } else {
@@ -525,10 +515,8 @@ mod tests {
         let store = tempfile::tempdir().unwrap();
         for profile in ["ci", "night", "rest", "release"] {
             for line in profiles::lines(profile, store.path()).unwrap() {
-                let run = run.for_line(&line).unwrap();
-                let options = run.options(run.seed).unwrap();
-                assert_eq!(options.seed, 7);
-                assert!(options.command.ends_with("--seed 7"), "{}", options.command);
+                let run = Line::parse_run(&run.args_of_line(&line).join(" ")).unwrap();
+                assert_eq!(run.options(run.seed).unwrap().seed, 7);
             }
         }
         assert!(profiles::lines("noon", store.path()).is_none());

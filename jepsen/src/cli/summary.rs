@@ -1,11 +1,14 @@
 //! The summary of several runs: exit codes, faults that occurred in pairs, failover times, and what went wrong.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::io;
+use std::path::{Path, PathBuf};
 
 use holdfast_jepsen::checker::failover::{Distribution, Failover};
+use holdfast_jepsen::checker::{InvariantResult, LIVENESS_CHECKS};
 use holdfast_jepsen::nemesis::FAULTS;
-use holdfast_jepsen::records::{Fault, FaultStatus, SUSPECTED};
+use holdfast_jepsen::records::{Cases, Fault, FaultStatus, SUSPECTED};
+use serde::{Deserialize, Serialize};
 
 use super::verdict::TestRunVerdict;
 use super::{VALID, VIOLATED};
@@ -13,10 +16,12 @@ use super::{VALID, VIOLATED};
 /// Pairs that did not occur are listed by name if there are at most this many.
 const LISTED_PAIRS_MAX: usize = 40;
 
-#[derive(Default)]
+#[derive(Default, Serialize, Deserialize)]
 pub struct Summary {
-    /// Exit code and arguments of each line of a profile.
-    lines: Vec<(String, String)>,
+    /// Exit code and command of each line of a profile, by its number.
+    lines: BTreeMap<usize, (String, String)>,
+    /// The cases of each liveness check, in all test runs together.
+    cases: BTreeMap<String, Cases>,
     /// Pairs of faults that occurred in the same run, in both orders. Only runs that were judged valid count.
     pairs: BTreeSet<(String, String)>,
     installed: BTreeMap<String, u64>,
@@ -26,6 +31,7 @@ pub struct Summary {
 }
 
 /// A test run with its verdict.
+#[derive(Serialize, Deserialize)]
 pub struct JudgedRun {
     /// The number of its line in the profile.
     pub line: Option<usize>,
@@ -37,14 +43,64 @@ pub struct JudgedRun {
 }
 
 impl Summary {
-    /// Adds the result of a line of a profile.
-    pub fn add_line(&mut self, code: u8, line: &str) {
-        self.lines.push((code.to_string(), line.to_string()));
+    pub fn write(&self, path: &Path) -> io::Result<()> {
+        std::fs::write(path, serde_json::to_vec(self)?)
+    }
+
+    pub fn read(path: &Path) -> io::Result<Self> {
+        Ok(serde_json::from_slice(&std::fs::read(path)?)?)
+    }
+
+    /// Adds a line of a profile with the summary of its test runs.
+    pub fn add_line(&mut self, number: usize, code: u8, command: &str, of_line: Self) {
+        self.lines
+            .insert(number, (code.to_string(), command.to_owned()));
+        self.pairs.extend(of_line.pairs);
+        for (id, cases) in of_line.cases {
+            self.add_cases_of(id, cases);
+        }
+        for (fault, count) in of_line.installed {
+            *self.installed.entry(fault).or_default() += count;
+        }
+        for (fault, count) in of_line.false_suspicions {
+            *self.false_suspicions.entry(fault).or_default() += count;
+        }
+        for (fault, times) in of_line.failovers_us {
+            self.failovers_us.entry(fault).or_default().extend(times);
+        }
+        let line = Some(number);
+        let runs = of_line.judged.into_iter();
+        self.judged
+            .extend(runs.map(|run| JudgedRun { line, ..run }));
+        self.judged.sort_by_key(|run| run.line);
     }
 
     /// Adds a line that this machine cannot run.
-    pub fn add_unsupported_line(&mut self, line: &str) {
-        self.lines.push(("-".to_owned(), line.to_string()));
+    pub fn add_unsupported_line(&mut self, number: usize, command: &str) {
+        self.lines
+            .insert(number, ("-".to_owned(), command.to_owned()));
+    }
+
+    /// Whether some test run was not valid.
+    pub fn has_failure(&self) -> bool {
+        self.judged.iter().any(|run| run.verdict.code != VALID)
+    }
+
+    /// Adds the cases of the liveness checks of one test run.
+    pub fn add_cases(&mut self, invariants: &[InvariantResult]) {
+        for invariant in invariants {
+            if let Some(cases) = invariant.verdict.cases()
+                && LIVENESS_CHECKS.contains(&invariant.id.as_str())
+            {
+                self.add_cases_of(invariant.id.clone(), cases);
+            }
+        }
+    }
+
+    fn add_cases_of(&mut self, id: String, cases: Cases) {
+        let total = self.cases.entry(id).or_default();
+        total.judged += cases.judged;
+        total.excused += cases.excused;
     }
 
     pub fn add_run(&mut self, code: u8, faults: &[Fault], failovers: &[Failover]) {
@@ -85,7 +141,9 @@ impl Summary {
             );
         }
         let lines = self.lines.iter();
-        text.extend(lines.map(|(code, line)| format!("{code}  jepsen run {line}")));
+        text.extend(
+            lines.map(|(number, (code, command))| format!("{code}  line {number}: {command}")),
+        );
         text.push("FAULTS INSTALLED".to_owned());
         text.extend(count_rows(&self.installed));
 
@@ -112,6 +170,9 @@ impl Summary {
         text.extend(
             failovers.map(|(fault, times)| format!("  {fault:<13} {}", percentiles(times))),
         );
+        text.push("CASES OF THE LIVENESS CHECKS".to_owned());
+        let cases = self.cases.iter();
+        text.extend(cases.map(|(id, cases)| format!("  {id:<13} {cases}")));
         text.extend(self.invalid_runs());
         text.join("\n")
     }
@@ -216,6 +277,7 @@ line 1, violated: jepsen run --nemesis kill --seed 1
 
     fn fault(name: &str, status: FaultStatus, note: &str) -> Fault {
         Fault {
+            id: None,
             t: 0,
             fault: name.to_owned(),
             targets: Vec::new(),

@@ -6,11 +6,12 @@ use holdfast_jepsen::checker::recorded::Records;
 use holdfast_jepsen::checker::{Report, Totals};
 use holdfast_jepsen::report;
 use holdfast_jepsen::run::FinishedTestRun;
+use serde::{Deserialize, Serialize};
 
 use super::{UNKNOWN, VALID, VIOLATED, print_error, print_line};
 
 /// The exit code of a test run, and why it is not `VALID`.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TestRunVerdict {
     pub code: u8,
     /// A line for each violated or unknown invariant, with the first line of its evidence.
