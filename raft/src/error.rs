@@ -67,7 +67,9 @@ pub enum StorageFault {
         what: String,
         cause: String,
     },
-    #[error("{what} is damaged: {cause}; replace this node under a new id")]
+    #[error(
+        "{what} is damaged: {cause}; replace this node under a new id with `holdfast cluster replace`"
+    )]
     Corrupt { what: String, cause: String },
     #[error(
         "this release does not know the format of {what}, because a newer release wrote it; start the newer release again"

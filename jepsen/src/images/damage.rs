@@ -73,10 +73,7 @@ pub enum DamageOutcome {
     Harmless,
     /// The log is unchanged, and the node rebuilds the state from an earlier one.
     Replayed,
-    /// The node never finishes starting: it serves nothing and loses nothing, but it does not say
-    /// why.
-    Hangs,
-    /// The node did not notice the damage, or it crashed.
+    /// The node did not notice the damage, or it crashed, or it never finished starting.
     Unnoticed,
 }
 
@@ -92,7 +89,10 @@ pub fn outcome(undamaged: &DiskContent, result: &OpenResult) -> (DamageOutcome, 
             let problem = format!("the node crashed ({status})");
             (DamageOutcome::Unnoticed, problem)
         }
-        OpenResult::TimedOut => (DamageOutcome::Hangs, "the disk did not open in time".into()),
+        OpenResult::TimedOut => (
+            DamageOutcome::Unnoticed,
+            "the disk did not open in time".into(),
+        ),
         OpenResult::Opened(content) => match compare(undamaged, content) {
             Ok(Change::None) => (DamageOutcome::Harmless, String::new()),
             Ok(Change::EarlierState) => (DamageOutcome::Replayed, String::new()),

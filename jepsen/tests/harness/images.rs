@@ -352,7 +352,7 @@ fn damage_is_harmless_only_if_the_log_is_unchanged_and_gives_the_same_state() {
     };
     assert_eq!(outcome(&refused("log")), DamageOutcome::Refused);
     assert_eq!(outcome(&refused("reading")), DamageOutcome::ShownByReading);
-    assert_eq!(outcome(&OpenResult::TimedOut), DamageOutcome::Hangs);
+    assert_eq!(outcome(&OpenResult::TimedOut), DamageOutcome::Unnoticed);
     let crashed = OpenResult::Crashed("signal".into());
     assert_eq!(outcome(&crashed), DamageOutcome::Unnoticed);
 }

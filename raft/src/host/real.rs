@@ -2,6 +2,7 @@
 
 mod accept;
 mod heap;
+mod record_files;
 
 use std::collections::VecDeque;
 use std::io;
@@ -25,6 +26,7 @@ pub(crate) use std::sync::mpsc::{Sender, SyncSender};
 
 pub(crate) use ::rocksdb;
 pub(crate) use heap::{return_large_blocks, trim_heap};
+pub(crate) use record_files::verify_records;
 
 use super::Worker;
 

@@ -129,6 +129,7 @@ impl RocksLog {
         on_failure: OnFailure,
     ) -> Result<Arc<Self>, StorageFault> {
         let path = folder.join("log");
+        host::verify_records(&path)?;
         let db = DB::open(&options(), &path).map_err(|cause| open_error(&path, &cause))?;
         owner::sync_names(folder)?;
         let verified = owner::verify(&db, folder, node, Access::Write)?;
@@ -142,6 +143,7 @@ impl RocksLog {
         on_failure: OnFailure,
     ) -> Result<Arc<Self>, StorageFault> {
         let path = folder.join("log");
+        host::verify_records(&path)?;
         let opened = host::open_read_only(&options(), &path);
         let db = opened.map_err(|cause| open_error(&path, &cause))?;
         // With a node, this would create a missing log.

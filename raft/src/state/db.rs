@@ -64,6 +64,7 @@ impl StateDb {
         incarnation: Uuid,
     ) -> Result<Arc<Self>, StorageFault> {
         let path = folder.join("state");
+        crate::host::verify_records(&path)?;
         let opened = crate::host::open_read_only(&options_with_threads()?, &path);
         let rocks = opened.map_err(|cause| StorageFault::opening(&path, cause.to_string()))?;
         has_ident(&rocks, &path, &ident(node, incarnation))?; // a new database may have none
@@ -72,6 +73,7 @@ impl StateDb {
 
     pub(super) fn open_with(options: &Options, folder: &Path) -> Result<Self, StorageFault> {
         let path = folder.join("state");
+        crate::host::verify_records(&path)?;
         let rocks = DB::open(options, &path)
             .map_err(|cause| StorageFault::opening(&path, cause.to_string()))?;
         // A state whose name is lost with the power cannot be rebuilt once the log is purged.

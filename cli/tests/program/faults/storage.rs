@@ -145,6 +145,28 @@ async fn a_node_repairs_an_incomplete_write_but_refuses_a_log_that_lost_acknowle
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_and_the_doctor_name_the_folder_with_a_damaged_manifest_and_the_way_to_replace_it() {
+    let test = TestCluster::one_node().await;
+    test.cluster.node(1).kill9().unwrap();
+    let data = test.cluster.data(1);
+    for database in ["state", "log"] {
+        let folder = data.join(database);
+        let current = std::fs::read_to_string(folder.join("CURRENT")).unwrap();
+        let manifest = folder.join(current.trim_end());
+        let mut bytes = std::fs::read(&manifest).unwrap();
+        // A header has seven bytes, and ends with the length and the type. RocksDB would read this record for ever.
+        let second_record = 7 + usize::from(u16::from_le_bytes([bytes[4], bytes[5]]));
+        bytes[second_record + 6] ^= 4;
+        std::fs::write(manifest, bytes).unwrap();
+        let damaged = format!("{} is damaged", folder.display());
+        let texts = [damaged.as_str(), "MANIFEST-", "holdfast cluster replace"];
+        serve(&data, &[("node.id", "1")]).exits_with(1, &texts);
+        test.call(&format!("doctor disk --node-id 1 {}", data.display()))
+            .exits_with(1, &texts);
+    }
+}
+
 /// The last log entry that a node has applied.
 async fn applied(test: &TestCluster, node: u16) -> Option<u64> {
     let page = test.cluster.text(node, "/metrics").await.ok()?;

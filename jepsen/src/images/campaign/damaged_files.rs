@@ -111,7 +111,7 @@ fn damage_all(
             let (outcome, what) = damage::outcome(undamaged, &result);
             let (results, opened) = &mut *results.lock();
             let count = results.count(path, damage, outcome, &what);
-            let opens = !matches!(outcome, DamageOutcome::Refused | DamageOutcome::Hangs);
+            let opens = outcome != DamageOutcome::Refused && result != OpenResult::TimedOut;
             if opens && count <= scope.served {
                 opened.push((path.clone(), damage.clone()));
             }

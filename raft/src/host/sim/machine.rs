@@ -16,7 +16,8 @@ pub(crate) use super::disk as fs;
 pub(crate) use super::disk::FileExt;
 pub(crate) use super::rocksdb;
 
-use super::{Host, current, net};
+use super::{Host, Work, current, net, wait_while_hanging};
+use crate::error::StorageFault;
 use crate::host::Worker;
 use crate::peer::credentials::Credentials;
 
@@ -51,6 +52,12 @@ pub(crate) fn trim_heap() -> std::future::Ready<()> {
 
 pub(crate) fn abort() -> ! {
     super::end("it gave up")
+}
+
+/// The simulated database has no files with records.
+#[expect(clippy::unnecessary_wraps, reason = "real files may be damaged")]
+pub(crate) fn verify_records(_: &Path) -> Result<(), StorageFault> {
+    Ok(())
 }
 
 /// The simulated database changes nothing when it is opened.
@@ -131,6 +138,9 @@ pub(crate) fn start_worker<W: Worker>(
             let continues = match next {
                 Some(Some(job)) => {
                     pause(disk_time_ms(&current(), is_log)).await;
+                    if is_log {
+                        wait_while_hanging(Work::WritingLog).await;
+                    }
                     worker.run(job, &mut queue)
                 }
                 Some(None) => worker.on_idle(),

@@ -11,7 +11,9 @@ pub mod rocksdb;
 mod store;
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
@@ -56,11 +58,20 @@ impl DiskBehaviour {
     };
 }
 
+/// Work with a disk that a scenario can make hang.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Work {
+    WritingLog,
+    /// What follows the switch to the rows of a snapshot, such as reading all of them.
+    EndOfInstall,
+}
+
 /// One process of the simulation, from its start to its end.
 pub struct Host {
     pub node: u64,
     rng: Mutex<Dice>,
     disk: Mutex<DiskBehaviour>,
+    hangs_until_ms: Mutex<BTreeMap<Work, u64>>,
     ended: Mutex<Option<&'static str>>,
 }
 
@@ -70,6 +81,7 @@ impl Host {
             node,
             rng: Mutex::new(Dice::new(seed)),
             disk: Mutex::new(disk),
+            hangs_until_ms: Mutex::default(),
             ended: Mutex::new(None),
         })
     }
@@ -81,6 +93,11 @@ impl Host {
 
     pub fn set_disk(&self, disk: DiskBehaviour) {
         *self.disk.lock() = disk;
+    }
+
+    /// This work makes no progress for some time, from now on.
+    pub fn hang(&self, work: Work, for_ms: u64) {
+        self.hangs_until_ms.lock().insert(work, now_ms() + for_ms);
     }
 
     pub(crate) fn disk(&self) -> DiskBehaviour {
@@ -118,6 +135,13 @@ pub fn run_as<T>(host: &Arc<Host>, code: impl FnOnce() -> T) -> T {
 pub(crate) fn current() -> Arc<Host> {
     let current = CURRENT.with_borrow(Option::clone);
     current.expect("code of a node runs inside `run_as`")
+}
+
+pub(crate) async fn wait_while_hanging(work: Work) {
+    let until_ms = current().hangs_until_ms.lock().get(&work).copied();
+    if let Some(until_ms) = until_ms.filter(|until_ms| *until_ms > now_ms()) {
+        tokio::time::sleep(Duration::from_millis(until_ms - now_ms())).await;
+    }
 }
 
 /// Ends this process: unwinds its current task; the test then drops the others.
