@@ -36,7 +36,7 @@ use std::io;
 use jiff::Timestamp;
 
 pub use copies::{Copies, NewRun, add_copies};
-pub use create::Progress;
+pub use create::{Occasion, Progress};
 pub use error::BackupError;
 pub use manifest::{Manifest, list};
 pub(crate) use place::backups_around;

@@ -2,7 +2,7 @@
 
 use std::{
     fs,
-    os::unix::fs::PermissionsExt,
+    os::unix::fs::{FileExt, PermissionsExt},
     path::{Path, PathBuf},
     process::Command,
     time::Duration,
@@ -450,7 +450,7 @@ async fn one_changed_byte_in_any_kind_of_file_is_found_and_nothing_is_restored_f
         fs::write(path, damaged).unwrap();
         let is_listed = kind != "manifest";
         let remedy = if is_listed {
-            "delete this file and make a backup"
+            "`holdfast backup create` stores this file again"
         } else {
             "holdfast backup list"
         };
@@ -463,7 +463,7 @@ async fn one_changed_byte_in_any_kind_of_file_is_found_and_nothing_is_restored_f
         fs::write(path, intact).unwrap();
     }
     call(&test, &verify).exits_with(0, &["is intact"]);
-    // Later backups share a damaged file, until an operator deletes it.
+    // The next backup stores a missing file again.
     let shared = files.iter().find(|(name, _)| name.contains(".sst"));
     fs::remove_file(&shared.unwrap().1).unwrap();
     let next = back_up(&test, &to);
@@ -471,8 +471,62 @@ async fn one_changed_byte_in_any_kind_of_file_is_found_and_nothing_is_restored_f
     call(&test, &format!("{verify} --backup {id}")).exits_with(0, &["is intact"]);
 }
 
+/// Flips a bit in the rows of a table, and returns its content before.
+fn damage_table(table: &Path) -> Vec<u8> {
+    let intact = fs::read(table).unwrap();
+    let mut damaged = intact.clone();
+    damaged[0] ^= 1;
+    fs::write(table, damaged).unwrap();
+    intact
+}
+
+/// A table of the only backup in this place.
+fn stored_table(place: &Path) -> PathBuf {
+    let mut files = stored_files(place).into_iter();
+    files.find(|(name, _)| name.contains(".sst")).unwrap().1
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn a_damaged_file_that_backups_share_is_written_again_within_a_day() {
+async fn a_requested_backup_can_be_restored_although_a_file_that_it_shares_was_damaged() {
+    let test = TestCluster::one_node().await;
+    let to = test.folder().join("backups");
+    let first = back_up(&test, &to);
+    damage_table(&stored_table(&to));
+    let second = back_up(&test, &to);
+    for backup in [second, first] {
+        let (id, data) = (backup["id"].as_str().unwrap(), tempfile::tempdir().unwrap());
+        restore(&to, data.path(), &["--backup", id]).exits_with(0, &["Restored backup"]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_with_a_damaged_table_refuses_a_requested_backup() {
+    let test = TestCluster::one_node().await;
+    let _orders = orders(&test).await;
+    // The rows of these runs fill many blocks, and a backup needs only the first and the last to describe itself.
+    for number in 0..200 {
+        let id = format!("order-{number}");
+        test.client.start(ORDER, id.as_str(), 1).await.unwrap();
+    }
+    back_up(&test, &test.folder().join("first")); // writes the rows to a table
+    let files = fs::read_dir(test.cluster.data(1).join("state")).unwrap();
+    let files = files.map(|file| file.unwrap().path());
+    let tables = files.filter(|path| path.extension().is_some_and(|end| end == "sst"));
+    let table = tables
+        .max_by_key(|path| path.metadata().unwrap().len())
+        .unwrap();
+    let file = fs::File::options().write(true).open(&table).unwrap();
+    file.write_all_at(b"damage", file.metadata().unwrap().len() / 3)
+        .unwrap();
+    let create = format!(
+        "backup create --to {}",
+        test.folder().join("second").display()
+    );
+    call(&test, &create).exits_with(1, &["the state of this node is damaged"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn scheduled_backups_write_a_damaged_file_that_they_share_again_within_a_day() {
     let folder = tempfile::tempdir().unwrap();
     let (clocks, to) = (folder.path().join("clocks"), folder.path().join("backups"));
     let test = TestCluster::start(ClusterOptions {
@@ -483,21 +537,14 @@ async fn a_damaged_file_that_backups_share_is_written_again_within_a_day() {
     .await;
     test.wait_newest_level().await;
     let first = back_up(&test, &to);
-    let files = stored_files(&to);
-    let (_, shared) = files
-        .iter()
-        .find(|(name, _)| name.contains(".sst"))
-        .unwrap();
-    let intact = fs::read(shared).unwrap();
-    let mut damaged = intact.clone();
-    damaged[0] ^= 1;
-    fs::write(shared, damaged).unwrap();
+    let shared = stored_table(&to);
+    let intact = damage_table(&shared);
+    call(&test, &format!("cluster set backup.to={}", to.display())).exits_with(0, &[]);
 
     fs::write(&clocks, "wall_offset_ms=90000000").unwrap(); // 25 hours
     accept_clocks(&test).await;
-    test.wait_until("the file is written again", async |test| {
-        back_up(test, &to);
-        (fs::read(shared).unwrap() == intact).then_some(())
+    test.wait_until("the file is written again", async |_| {
+        (fs::read(&shared).unwrap() == intact).then_some(())
     })
     .await;
     let id = first["id"].as_str().unwrap();

@@ -29,7 +29,7 @@ use super::{
 };
 use crate::{
     backup::{
-        BackupError, Place,
+        BackupError, Occasion, Place,
         jobs::{Backups, Job},
         schedule::{self, LastBackup},
         trial,
@@ -128,7 +128,8 @@ impl BackupsApi {
     /// requests for longer.
     async fn start(&self, request: &str, to: &Place) -> Result<Arc<Job>, Status> {
         let tried = trial::new_place(&self.0, to).await;
-        let started = tried.and_then(|()| Backups::start(&self.0, request, to));
+        let started =
+            tried.and_then(|()| Backups::start(&self.0, request, to, Occasion::Requested));
         started.map_err(|error| backup_error(&error))
     }
 

@@ -45,11 +45,21 @@ pub struct Progress {
     pub total_bytes: AtomicU64,
 }
 
+/// Why a backup is made.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Occasion {
+    /// It reads only some of the files that it shares with earlier backups.
+    Scheduled,
+    /// Somebody relies on this very backup, for example before an upgrade. It reads everything that it consists of.
+    Requested,
+}
+
 /// Uploads all files of a checkpoint that the place does not have yet, and then the manifest.
 pub(super) async fn create(
     groups: &Groups<Engine>,
     partitions: &[Arc<Partition>],
     repository: &Repository,
+    occasion: Occasion,
     progress: &Progress,
 ) -> Result<Manifest, BackupError> {
     let reservation = groups.reservation().filter(|_| !partitions.is_empty());
@@ -57,13 +67,16 @@ pub(super) async fn create(
     let previous = verify_place(repository, &reservation).await?;
     confirm_quorum(partitions).await?;
     find_archived(groups, repository, &reservation, previous.as_ref()).await?;
-    let checkpoint = groups.checkpoint().await?;
+    let mut checkpoint = groups.checkpoint().await?;
+    if occasion == Occasion::Requested {
+        checkpoint = blocking(move || checkpoint.verify_tables().map(|()| checkpoint)).await??;
+    }
     let mut manifest = describe(&checkpoint, groups.this(), &reservation)?;
     let known = known_files(previous.as_ref(), &manifest);
     let total_bytes = checkpoint.files().iter().map(|file| file.bytes).sum();
     progress.total_bytes.store(total_bytes, Ordering::Relaxed);
     let present = repository.stored_files().await?;
-    let inspection = Inspection::new(previous.as_ref(), &manifest);
+    let inspection = Inspection::new(occasion, previous.as_ref(), &manifest);
     let pace = Pace::default();
     for file in checkpoint.files() {
         let stored = describe_file(file, &known).await?;
@@ -255,30 +268,41 @@ async fn verify_own_file(file: &CheckpointFile, known: &StoredFile) -> Result<()
 
 /// Chooses the stored files that a backup reads again. All backups share them, so that a damaged one would make all of
 /// them useless.
-///
-/// The checksum of a file determines a time of the day. The first backup after this time reads the file. So each is read
-/// once a day, and a backup never reads much more than the others.
-struct Inspection {
-    since_unix_ms: u64,
-    until_unix_ms: u64,
+enum Inspection {
+    All,
+    /// The checksum of a file determines a time of the day. The first backup after this time reads the file. So each is
+    /// read once a day, and a backup never reads much more than the others.
+    Due {
+        since_unix_ms: u64,
+        until_unix_ms: u64,
+    },
 }
 
 impl Inspection {
-    /// Without an earlier backup, all stored files are those of an interrupted one, and new.
-    fn new(previous: Option<&Manifest>, current: &Manifest) -> Self {
-        let until_unix_ms = current.made_unix_ms;
-        Self {
-            since_unix_ms: previous.map_or(until_unix_ms, |previous| previous.made_unix_ms),
-            until_unix_ms,
+    fn new(occasion: Occasion, previous: Option<&Manifest>, current: &Manifest) -> Self {
+        match (occasion, previous) {
+            (Occasion::Scheduled, Some(previous)) => Self::Due {
+                since_unix_ms: previous.made_unix_ms,
+                until_unix_ms: current.made_unix_ms,
+            },
+            // Without an earlier backup, the stored files are those of an interrupted one, and their age is unknown.
+            (Occasion::Scheduled, None) | (Occasion::Requested, _) => Self::All,
         }
     }
 
     fn includes(&self, sha256: &str) -> bool {
+        let Self::Due {
+            since_unix_ms,
+            until_unix_ms,
+        } = *self
+        else {
+            return true;
+        };
         let start = sha256.get(..8).unwrap_or_default();
         let time = u64::from_str_radix(start, 16).unwrap_or_default() % DAY_MS;
         // The number of times until a moment that were this time of the day.
         let count = |until_unix_ms: u64| (until_unix_ms + DAY_MS - time) / DAY_MS;
-        count(self.until_unix_ms) > count(self.since_unix_ms)
+        count(until_unix_ms) > count(since_unix_ms)
     }
 
     /// Reads a stored file again if it is its turn. Returns whether it has to be written again.
@@ -356,7 +380,7 @@ mod tests {
         let times = (0..=48).map(|half_hours| 1_700_000_000_000 + half_hours * DAY_MS / 48);
         let times: Vec<u64> = times.collect();
         for interval in times.windows(2) {
-            let inspection = Inspection {
+            let inspection = Inspection::Due {
                 since_unix_ms: interval[0],
                 until_unix_ms: interval[1],
             };

@@ -9,7 +9,7 @@ use tokio::{sync::watch, time::timeout};
 use holdfast_scheduler::time::Timestamp;
 
 use super::{
-    BackupError, Manifest, Place, Progress, S3Settings, blocking,
+    BackupError, Manifest, Occasion, Place, Progress, S3Settings, blocking,
     create::create,
     prune::delete_partial_files,
     schedule::{self, LastBackup},
@@ -34,6 +34,7 @@ pub struct Backups {
 pub struct Job {
     request: String,
     pub to: Place,
+    occasion: Occasion,
     /// The group clock, as far as this node knows it.
     pub begun: Timestamp,
     pub progress: Progress,
@@ -73,7 +74,12 @@ impl Backups {
     }
 
     /// Starts a backup, or finds the one that the same request has started.
-    pub fn start(api: &Arc<Api>, request: &str, to: &Place) -> Result<Arc<Job>, BackupError> {
+    pub fn start(
+        api: &Arc<Api>,
+        request: &str,
+        to: &Place,
+        occasion: Occasion,
+    ) -> Result<Arc<Job>, BackupError> {
         let mut newest = api.backups.newest.lock();
         match &*newest {
             Some(job) if job.request == request => return Ok(Arc::clone(job)),
@@ -90,6 +96,7 @@ impl Backups {
         let job = Arc::new(Job {
             request: request.to_owned(),
             to: to.clone(),
+            occasion,
             begun: begun.unwrap_or_default(),
             progress: Progress::default(),
             outcome: watch::Sender::new(None),
@@ -137,7 +144,14 @@ async fn make(api: &Arc<Api>, job: &Job) -> Result<Manifest, BackupError> {
     let repository = repository.await??;
     delete_partial_files(&job.to, job.begun).await;
     let partitions = api.partitions.all();
-    let manifest = create(&api.groups, &partitions, &repository, &job.progress).await?;
+    let manifest = create(
+        &api.groups,
+        &partitions,
+        &repository,
+        job.occasion,
+        &job.progress,
+    )
+    .await?;
     schedule::record(api, &LastBackup::new(&manifest, &job.to, job.begun)).await;
     Ok(manifest)
 }

@@ -253,7 +253,7 @@ async fn download(
                 let other = newest_without(repository, file, wanted).await;
                 let other = other.unwrap_or_else(|cause| format!("no other was found: {cause}"));
                 return Err(BackupError::Refused(format!(
-                    "{what} is damaged: {cause}; {other}. If the cluster still works, delete this file and make a backup, which stores it again"
+                    "{what} is damaged: {cause}; {other}. If the cluster still works, `holdfast backup create` stores this file again"
                 )));
             }
             read => read?,

@@ -15,7 +15,7 @@ use holdfast_scheduler::{
 };
 
 use super::{
-    BackupError, Manifest, Place, S3Settings,
+    BackupError, Manifest, Occasion, Place, S3Settings,
     archive::Archive,
     blocking,
     jobs::{Backups, Job, Outcome},
@@ -257,7 +257,7 @@ impl Scheduler {
         }
         let request = format!("schedule-{}", uuid::Uuid::new_v4());
         // An error means that another backup is in progress. The next check tries again.
-        if let Ok(job) = Backups::start(&self.api, &request, &schedule.to) {
+        if let Ok(job) = Backups::start(&self.api, &request, &schedule.to, Occasion::Scheduled) {
             self.job = Some(job);
             self.needs_backup = false;
         }

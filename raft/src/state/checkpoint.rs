@@ -12,7 +12,7 @@ use super::options::options_with_threads;
 use super::pointer::{self, Pointer};
 use super::snapshot_staging::TemporaryFolder;
 use crate::error::StorageFault;
-use crate::host::rocksdb::{DB, checkpoint};
+use crate::host::rocksdb::{DB, ErrorKind, ReadOptions, checkpoint};
 use crate::host::{self, fs};
 use crate::types::GroupId;
 
@@ -44,6 +44,7 @@ impl StateDb {
         made.map_err(|cause| failed(cause.to_string()))?;
         // Before the database is opened, which adds files of its own.
         let files = list_files(&folder.0).map_err(|cause| failed(cause.to_string()))?;
+        host::verify_records(&folder.0)?;
         let db = DB::open_for_read_only(&options_with_threads()?, &folder.0, false)
             .map_err(|cause| failed(cause.to_string()))?;
         Ok(Checkpoint {
@@ -77,6 +78,21 @@ impl Checkpoint {
     pub fn position(&self, group: GroupId) -> Result<(u64, u128), StorageFault> {
         let pointer = self.pointer(group)?;
         Ok((pointer.last.map_or(0, |id| id.index), pointer.digest))
+    }
+
+    /// Reads all rows, so that RocksDB compares the checksums of its tables. Blocking.
+    pub fn verify_tables(&self) -> Result<(), StorageFault> {
+        let mut options = ReadOptions::default();
+        options.fill_cache(false);
+        let mut rows = self.db.raw_iterator_opt(options);
+        rows.seek_to_first();
+        while rows.valid() {
+            rows.next();
+        }
+        rows.status().map_err(|cause| match cause.kind() {
+            ErrorKind::Corruption => StorageFault::corrupt("the state of this node", cause),
+            _ => StorageFault::io("reading a checkpoint", cause),
+        })
     }
 
     /// Reads a row of a group.
