@@ -9,6 +9,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::{StreamExt, stream::FuturesUnordered};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -27,9 +28,9 @@ use crate::types::{GroupId, NodeId};
 /// How often a node sends its clock to the nodes that watch it.
 pub(crate) const PULSE_EVERY: Duration = Duration::from_millis(500);
 
-/// A dying process can accept another connection before its listener is closed, so this node tries a few times.
-const CONNECT_TRIES: u32 = 6;
-const CONNECT_AGAIN_AFTER: Duration = Duration::from_millis(8);
+/// When this node tries to connect after a connection has broken. Until the listener of a dying process is closed, an
+/// attempt can succeed, be reset, or get no answer. So none of these ends the attempts, or delays the next one.
+const CONNECT_AFTER_MS: [u64; 8] = [0, 4, 8, 16, 32, 64, 128, 256];
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The time between two `Watch` calls to a peer that does not respond.
@@ -89,6 +90,8 @@ async fn watch_one(peer: Arc<Peer>, clock: Arc<dyn Clock>, deaths: mpsc::Sender<
     let node = peer.node.id;
     let mut retry_after = RETRY_MIN;
     let mut refusals = Refusals::default();
+    // They run beside this task, so that a peer which is alive is soon watched again.
+    let mut checks = JoinSet::new();
     loop {
         match watch_until_end(&peer, clock.as_ref()).await {
             WatchEnd::NotConnected(status) => {
@@ -112,11 +115,8 @@ async fn watch_one(peer: Arc<Peer>, clock: Arc<dyn Clock>, deaths: mpsc::Sender<
             WatchEnd::Broken(at) => {
                 refusals = Refusals::default();
                 retry_after = RETRY_MIN;
-                if is_refused(&peer.member.peer_address).await {
-                    info!(node = node.0, "the process of a peer has died");
-                    // Fails only while this node shuts down.
-                    let _ = deaths.send(PeerDied { node, at }).await;
-                }
+                while checks.try_join_next().is_some() {} // forgets the ones that have ended
+                checks.spawn(report_if_dead(Arc::clone(&peer), at, deaths.clone()));
             }
         }
         tokio::time::sleep(retry_after).await;
@@ -181,13 +181,31 @@ async fn watch_until_end(peer: &Peer, clock: &dyn Clock) -> WatchEnd {
     }
 }
 
-/// Whether the host at `address` responds, but no process listens there.
-async fn is_refused(address: &str) -> bool {
-    for _ in 0..CONNECT_TRIES {
-        match tokio::time::timeout(CONNECT_TIMEOUT, host::connect(address)).await {
-            Ok(Err(cause)) if cause.kind() == io::ErrorKind::ConnectionRefused => return true,
-            Ok(Ok(())) => tokio::time::sleep(CONNECT_AGAIN_AFTER).await,
-            Ok(Err(_)) | Err(_) => return false,
+async fn report_if_dead(peer: Arc<Peer>, at: Instant, deaths: mpsc::Sender<PeerDied>) {
+    if is_refused(|| host::connect(&peer.member.peer_address)).await {
+        let node = peer.node.id;
+        info!(node = node.0, "the process of a peer has died");
+        // Fails only while this node shuts down.
+        let _ = deaths.send(PeerDied { node, at }).await;
+    }
+}
+
+/// Whether the host responds to `connect`, but no process listens there.
+async fn is_refused<F: Future<Output = io::Result<()>>>(connect: impl Fn() -> F) -> bool {
+    let attempt = |after_ms: u64| {
+        let connecting = connect();
+        async move {
+            // Even a sleep without a duration waits for the next tick of the timer.
+            if after_ms > 0 {
+                tokio::time::sleep(Duration::from_millis(after_ms)).await;
+            }
+            tokio::time::timeout(CONNECT_TIMEOUT, connecting).await
+        }
+    };
+    let mut attempts: FuturesUnordered<_> = CONNECT_AFTER_MS.into_iter().map(attempt).collect();
+    while let Some(outcome) = attempts.next().await {
+        if matches!(outcome, Ok(Err(cause)) if cause.kind() == io::ErrorKind::ConnectionRefused) {
+            return true;
         }
     }
     false
@@ -209,8 +227,34 @@ mod tests {
     async fn a_connection_is_refused_only_where_no_process_listens() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        assert!(!is_refused(&address).await);
+        assert!(!is_refused(|| host::connect(&address)).await);
         drop(listener);
-        assert!(is_refused(&address).await);
+        assert!(is_refused(|| host::connect(&address)).await);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_death_is_noticed_whether_the_closing_listener_accepts_resets_or_ignores_a_connection()
+     {
+        for while_closing in [
+            Some(Ok(())),
+            Some(Err(io::ErrorKind::ConnectionReset)),
+            None,
+        ] {
+            let closed_at = Instant::now() + Duration::from_millis(100);
+            let connect = || async move {
+                match while_closing {
+                    _ if Instant::now() >= closed_at => {
+                        Err(io::ErrorKind::ConnectionRefused.into())
+                    }
+                    Some(outcome) => outcome.map_err(io::Error::from),
+                    None => std::future::pending().await,
+                }
+            };
+            assert!(is_refused(connect).await, "{while_closing:?}");
+            assert!(
+                closed_at.elapsed() < CONNECT_TIMEOUT / 10,
+                "{while_closing:?}"
+            );
+        }
     }
 }
