@@ -2,6 +2,8 @@
 //!
 //! Every write ends with exactly one [`WriteOutcome`], whatever happens to openraft.
 
+mod install;
+mod late_transfer;
 mod lost_entries;
 mod membership;
 mod takeover;
@@ -27,7 +29,7 @@ use crate::{
         log_storage::LogStorage,
         network::Network,
         pulse::Pulses,
-        settings::Profile,
+        settings::{Profile, Timings},
         snapshot_transfer::Transfers,
         stages::Stages,
         state_machine::{AnyState, StateMachine},
@@ -38,7 +40,7 @@ use crate::{
     error::{StorageFault, where_to_send},
     log::LogBackend,
     peer::{connections::Peers, identity::Member},
-    types::{GroupId, NodeId, Vote},
+    types::{GroupId, NodeId},
 };
 
 /// What happened to an entry.
@@ -141,6 +143,8 @@ pub(crate) struct Consensus {
     /// Changes when a follower asks for a read index, so that it gets its entries without delay (`pacing`).
     pub(super) follower_reads: watch::Sender<()>,
     lease: Duration,
+    timings: Timings,
+    pub(super) log: Arc<dyn LogBackend>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) state: Arc<dyn AnyState>,
     pub(crate) transfers: Arc<Transfers>,
@@ -153,8 +157,8 @@ pub(crate) struct Consensus {
     term_at_start: u64,
     /// The newest entry that this node has known as committed. openraft forgets it when the leader changes.
     committed: parking_lot::Mutex<Option<u64>>,
-    /// The vote of the last leader that this node has tried to take over from. It tries once in each term.
-    taken_over_from: parking_lot::Mutex<Option<Vote>>,
+    /// Held while openraft installs a snapshot.
+    installing: Arc<tokio::sync::Mutex<()>>,
     /// Why this replica has to stop, although its disk works.
     fault: watch::Sender<Option<StorageFault>>,
 }
@@ -206,6 +210,8 @@ impl Consensus {
             acks,
             follower_reads,
             lease: parts.profile.lease(),
+            timings: parts.profile.timings(),
+            log: parts.log,
             peers: parts.peers,
             state: parts.state,
             transfers: parts.transfers,
@@ -213,7 +219,7 @@ impl Consensus {
             running_since: OnceLock::new(),
             term_at_start,
             committed: parking_lot::Mutex::default(),
-            taken_over_from: parking_lot::Mutex::default(),
+            installing: Arc::default(),
             fault: watch::Sender::new(None),
         }))
     }

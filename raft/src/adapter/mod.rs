@@ -13,6 +13,8 @@ pub(crate) mod pulse;
 pub(crate) mod runtime;
 pub(crate) mod service;
 pub(crate) mod settings;
+#[cfg(holdfast_sim)]
+mod sim_appends;
 pub(crate) mod snapshot_transfer;
 pub(crate) mod stages;
 pub(crate) mod state_machine;

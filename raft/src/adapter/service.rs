@@ -79,6 +79,7 @@ impl GroupService for Arc<Consensus> {
 
     async fn vote(&self, request: wire::VoteRequest) -> Result<wire::VoteReply, Status> {
         let request = self.receive_vote_request(request)?;
+        let request = self.without_late_transfer(request).await;
         let reply = self.raft.vote(request).await.map_err(ended)?;
         Ok(codec::vote_reply_to_wire(&reply, self.pulses.own()))
     }
@@ -122,11 +123,7 @@ impl GroupService for Arc<Consensus> {
         self.verify_running()?;
         let receiving = self.transfers.receive(self.group, &self.state, frames);
         let (vote, snapshot) = receiving.await?;
-        let reply = self
-            .raft
-            .install_full_snapshot(vote, snapshot)
-            .await
-            .map_err(ended)?;
+        let reply = self.install_snapshot(vote, snapshot).await.map_err(ended)?;
         Ok(wire::SnapshotReply {
             vote: Some(codec::vote_to_wire(&reply.vote)),
         })

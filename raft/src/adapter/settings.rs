@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use openraft::{Config, SnapshotPolicy};
 
+/// More than the timer of openraft sends in a hundred years.
+const NOTIFICATIONS_MAX: u64 = 1 << 42;
+
 /// Timings that do not work together.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
@@ -116,6 +119,9 @@ impl Profile {
             max_append_entries: Some(1024),
             // openraft stops while this channel is full. The proposer refuses commands long before.
             state_machine_channel_size: Some(16_384),
+            // openraft sends to this channel in the task that empties it, so it never continues once the channel is full.
+            // Its timer adds a message several times per heartbeat, also while a disk hangs. Unused room takes no memory.
+            notification_channel_size: Some(NOTIFICATIONS_MAX),
             // Covers the install after the last block. `snapshot_transfer::Transfers` limits the transfer.
             install_snapshot_timeout: 600_000,
             snapshot_policy: SnapshotPolicy::Never,

@@ -20,7 +20,7 @@ use crate::adapter::types::{
     core_log_id, membership_bytes, membership_from_bytes, our_log_id, stored_entry,
 };
 use crate::error::StorageFault;
-use crate::log::{LogBackend, LogOp};
+use crate::log::{LogBackend, wait_for_sync};
 use crate::machine::Machine;
 use crate::state::{
     self, GroupState, PartStaging, SnapshotData, SnapshotId, SnapshotMeta, Staged, Staging,
@@ -218,16 +218,12 @@ impl RaftStateMachine<Types> for StateMachine {
         };
         let (log, group) = (Arc::clone(&self.log), self.group);
         // Waits until earlier truncations of the log are durable.
-        let barrier = async move {
-            let (tx, rx) = tokio::sync::oneshot::channel();
-            let done = Box::new(move |result| drop(tx.send(result)));
-            log.submit(group, LogOp::Barrier, done).await;
-            rx.await
-                .map_err(|_| io::Error::other("the log ended before its barrier"))?
-        };
+        let barrier = async move { wait_for_sync(log.as_ref(), group).await };
         self.state
             .install(our_meta(meta), staged, barrier.boxed())
             .await?;
+        #[cfg(holdfast_sim)]
+        crate::host::sim::wait_while_hanging(crate::host::sim::Work::EndOfInstall).await;
         let label = group.0.to_string();
         metrics::counter!("holdfast_raft_snapshots_installed_total", "group" => label).increment(1);
         self.has_snapshot.store(true, Ordering::Release);

@@ -42,8 +42,6 @@ pub(super) async fn take_over<M: Machine>(
     groups: Arc<Groups<M>>,
     mut deaths: mpsc::Receiver<PeerDied>,
 ) {
-    // Each follower waits longer than the one before, and does nothing if that one has won by then.
-    let stagger = groups.settings.profile.timings().heartbeat / 2;
     while let Some(died) = deaths.recv().await {
         if !groups.settings.takeover {
             continue;
@@ -54,10 +52,7 @@ pub(super) async fn take_over<M: Machine>(
                 continue;
             }
             let consensus = Arc::clone(&replica.consensus);
-            groups.spawn(async move {
-                tokio::time::sleep(stagger * consensus.takeover_rank(died.node)).await;
-                consensus.take_over(died.node, died.at).await;
-            });
+            groups.spawn(async move { consensus.take_over(died.node, died.at).await });
         }
     }
 }

@@ -98,6 +98,15 @@ pub trait LogBackend: Send + Sync + 'static {
     fn close(&self);
 }
 
+/// Waits until all operations that were submitted before are durable.
+pub(crate) async fn wait_for_sync(log: &dyn LogBackend, group: GroupId) -> io::Result<()> {
+    let (sender, synced) = tokio::sync::oneshot::channel();
+    let done = Box::new(move |result| drop(sender.send(result)));
+    log.submit(group, LogOp::Barrier, done).await;
+    let synced = synced.await;
+    synced.map_err(|_| io::Error::other("the log ended before its barrier"))?
+}
+
 /// Whether an operation completes only after a sync.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Durability {

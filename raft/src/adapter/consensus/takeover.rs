@@ -1,101 +1,165 @@
 //! Starts an election at once after the process of the leader has died.
+//!
+//! The follower that notices the death asks the other voters how long their logs are, and tells the one with the longest
+//! to start an election. Both are calls that every release answers: a pre-vote, and a transfer of the leadership.
 
-use openraft::{async_runtime::watch::WatchReceiver, raft::TransferLeaderRequest};
-use tokio::time::Instant;
+mod choice;
 
+use std::time::Duration;
+
+use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
+use openraft::raft::{TransferLeaderRequest, VoteRequest};
+use tokio::time::{Instant, timeout, timeout_at};
+
+use self::choice::{Choice, Voter, choose, is_quorum};
 use super::Consensus;
 use crate::{
-    adapter::types::{CoreVote, LeaderId, core_vote, our_vote},
+    adapter::{
+        codec,
+        types::{CoreVote, Types},
+    },
+    peer::identity::addressed,
     types::NodeId,
 };
 
-/// A new leader applies this many entries without a noticeable delay.
-const BACKLOG_MAX: u64 = 64;
-
 impl Consensus {
-    /// Starts an election at once after the process of the leader has died, as if that
-    /// leader had transferred its leadership: without a pre-vote and without waiting for
-    /// its lease. `broken_at` is when the connection to it broke.
-    pub(crate) async fn take_over(&self, dead: NodeId, broken_at: Instant) -> bool {
+    /// Gets another leader elected after the process of `dead` has died, as if that one had transferred its leadership:
+    /// without waiting for its lease. `broken_at` is when the connection to it broke.
+    pub(crate) async fn take_over(&self, dead: NodeId, broken_at: Instant) {
         if self.pulses.is_leader_alive(dead, broken_at).await {
-            return false;
+            return;
         }
-        let Some((vote, last)) = self.vote_and_last().await else {
-            return false;
+        let own = self.own_state().await;
+        let follows_dead = |vote: &CoreVote| vote.committed && vote.leader_id.node_id == dead.0;
+        let Some(dead_vote) = own.map(|own| own.vote).filter(follows_dead) else {
+            return;
         };
-        let vote = our_vote(&vote);
-        if vote.node != dead || !vote.committed || !self.is_voter() {
-            return false;
-        }
-        if self.taken_over_from.lock().replace(vote) == Some(vote) {
-            return false;
-        }
-        let request = TransferLeaderRequest::new(core_vote(vote), self.this.0, last);
-        match self.raft.handle_transfer_leader(request).await {
-            Ok(Ok(())) => {
-                tracing::info!(
-                    group = self.group.0,
-                    term = vote.term,
-                    node = dead.0,
-                    "the process of the leader has died; this node starts an election"
-                );
-                true
+        // Afterwards, the ordinary election timeouts have passed.
+        let end = Instant::now() + self.cut_off_after;
+        let mut last_choice = None;
+        while Instant::now() < end {
+            let Some(voters) = self.ask_voters(dead).await else {
+                return;
+            };
+            let choice = choose(dead_vote, &voters, &self.voters());
+            match choice {
+                Choice::Replaced => return,
+                // The same choice means that the call is still on its way.
+                Choice::Elect { candidate, vote } if last_choice != Some(choice) => {
+                    last_choice = self.start_election(candidate, vote).await.then_some(choice);
+                }
+                Choice::Elect { .. } | Choice::Wait => {}
             }
-            Ok(Err(refused)) => {
-                tracing::debug!(group = self.group.0, %refused, "no takeover");
-                false
+            let is_replaced = self.wait_until(self.patience(), |status| {
+                status.leader.is_some() && status.term > dead_vote.leader_id.term
+            });
+            if is_replaced.await {
+                return;
             }
-            Err(_) => false,
         }
     }
 
-    async fn vote_and_last(&self) -> Option<(CoreVote, Option<openraft::LogId<LeaderId>>)> {
+    /// How long a takeover waits for a voter that a majority does not need, and before it looks at an election again.
+    fn patience(&self) -> Duration {
+        self.timings.heartbeat / 2
+    }
+
+    /// The voters that answer in time, with this node. `None` if this node does not vote, or its replica has stopped.
+    async fn ask_voters(&self, dead: NodeId) -> Option<Vec<Voter>> {
+        let sets = self.voters();
+        let mut others: Vec<NodeId> = sets.iter().flatten().copied().collect();
+        if !others.contains(&self.this) {
+            return None;
+        }
+        others.sort_unstable();
+        others.dedup();
+        others.retain(|node| *node != dead && *node != self.this);
+        let own = self.own_state().await?;
+        let asking = others.into_iter().map(|node| self.ask(node, own));
+        let mut asking: FuturesUnordered<_> = asking.collect();
+        let (began, mut voters) = (Instant::now(), vec![own]);
+        loop {
+            let wait = if is_quorum(&sets, &voters) {
+                self.patience()
+            } else {
+                self.timings.election_max
+            };
+            match timeout_at(began + wait, asking.next()).await {
+                Ok(Some(answer)) => voters.extend(answer),
+                Ok(None) | Err(_) => break,
+            }
+        }
+        // Meanwhile, this node may have voted, or have read the last messages of the dead leader.
+        voters[0] = self.own_state().await?;
+        Some(voters)
+    }
+
+    async fn own_state(&self) -> Option<Voter> {
         let read = self
             .raft
             .with_raft_state(|state| (*state.vote_ref(), state.log_ids.last().copied()));
-        read.await.ok()
+        let (vote, last) = read.await.ok()?;
+        Some(Voter {
+            node: self.this,
+            vote,
+            last,
+            applied: self.state.applied().0.map_or(0, |id| id.index),
+        })
     }
 
-    fn is_voter(&self) -> bool {
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let mut voters = metrics.membership_config.voter_ids();
-        voters.any(|id| id == self.this.0)
+    /// A pre-vote changes nothing, and its reply has the vote and the log of the receiver even if it is refused.
+    async fn ask(&self, node: NodeId, own: Voter) -> Option<Voter> {
+        self.peers.verify_may_vote_with(node).ok()?;
+        let peer = self.peers.find(node)?;
+        let address = peer.address(self.group).ok()?;
+        let next = CoreVote::new(own.vote.leader_id.term + 1, self.this.0);
+        let request = VoteRequest::new(next, own.last);
+        let request = codec::vote_request_to_wire(&request, self.pulses.own());
+        let reply = peer.consensus().pre_vote(addressed(request, address)).await;
+        let reply = reply.ok()?.into_inner();
+        let applied = reply.pulse.as_ref().map_or(0, |pulse| pulse.applied);
+        let reply = codec::vote_reply_from_wire(reply).ok()?;
+        Some(Voter {
+            node,
+            vote: reply.vote,
+            last: reply.last_log_id,
+            applied,
+        })
     }
 
-    /// The place of this node in the order in which the followers of `dead` try to take over, from 0.
-    pub(crate) fn takeover_rank(&self, dead: NodeId) -> u32 {
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let voters = metrics.membership_config.voter_ids();
-        let others: Vec<u64> = voters.filter(|id| *id != dead.0).collect();
-        let applied = metrics.last_applied.map_or(0, |id| id.index);
-        let last = metrics.last_log_index.unwrap_or(0);
-        rank(&others, self.this.0, last.saturating_sub(applied))
+    /// Makes `candidate` start an election, unless it has another vote than `vote` by now. So several followers can
+    /// do this at the same time, and cause only one election. Returns whether the candidate has accepted.
+    async fn start_election(&self, candidate: NodeId, vote: CoreVote) -> bool {
+        let request = TransferLeaderRequest::new(vote, candidate.0, None);
+        let accepted = if candidate == self.this {
+            let reply = self.raft.handle_transfer_leader(request);
+            reply.map(|reply| matches!(reply, Ok(Ok(())))).await
+        } else {
+            let sending = self.send_transfer(candidate, &request);
+            let sent = timeout(self.timings.election_max, sending).await;
+            sent.is_ok_and(|accepted| accepted.is_some())
+        };
+        tracing::info!(
+            group = self.group.0,
+            term = vote.leader_id.term,
+            node = candidate.0,
+            accepted,
+            "the process of the leader has died; the follower with the longest log is asked to start an election"
+        );
+        accepted
     }
-}
 
-/// Followers are ordered by id. One that still has much to apply comes after all others,
-/// since it could not lead before that is done.
-fn rank(followers: &[u64], this: u64, backlog: u64) -> u32 {
-    let before = followers.iter().filter(|id| **id < this).count();
-    let behind = if backlog > BACKLOG_MAX {
-        followers.len()
-    } else {
-        0
-    };
-    u32::try_from(before + behind).unwrap_or(u32::MAX)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{BACKLOG_MAX, rank};
-
-    #[test]
-    fn a_follower_with_many_unapplied_entries_takes_over_last() {
-        let followers = [1, 3];
-        assert_eq!([1, 3].map(|id| rank(&followers, id, BACKLOG_MAX)), [0, 1]);
-        assert_eq!(rank(&followers, 1, BACKLOG_MAX + 1), 2);
-        assert_eq!(rank(&followers, 3, BACKLOG_MAX + 1), 3);
+    /// `None` unless the receiver accepts.
+    async fn send_transfer(
+        &self,
+        to: NodeId,
+        request: &TransferLeaderRequest<Types>,
+    ) -> Option<()> {
+        let peer = self.peers.find(to)?;
+        let address = peer.address(self.group).ok()?;
+        let request = addressed(codec::transfer_to_wire(request), address);
+        let reply = peer.consensus().transfer(request).await.ok()?;
+        let reply = codec::transfer_reply_from_wire(reply.into_inner());
+        reply.ok()?.ok()
     }
 }
