@@ -67,6 +67,25 @@ mod simulations {
     }
 
     #[test]
+    fn each_check_for_liveness_finds_a_cluster_that_violates_it() {
+        for (bug, violation) in [
+            ("no-majority", "L1: a group has no leader"),
+            (
+                "follower-stays-behind",
+                "0 runs have not ended; nodes: Some",
+            ),
+            ("workers-stall", "runs have not ended; nodes: None"),
+            ("slow-log", "L3: the start of run"),
+            ("answer-lost", "never answered request 1"),
+        ] {
+            let output = jepsen_sim(&["--scenario", "calm", "--bug", bug]);
+            let text = String::from_utf8_lossy(&output.stdout);
+            assert_eq!(output.status.code(), Some(1), "{bug}: {text}");
+            assert!(text.contains(violation), "{bug}: {text}");
+        }
+    }
+
+    #[test]
     fn every_scenario_has_the_expected_result() {
         let output = jepsen_sim(&["--scenario", "all"]);
         let text = String::from_utf8_lossy(&output.stdout);

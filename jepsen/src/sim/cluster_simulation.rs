@@ -10,6 +10,9 @@
 
 use std::path::PathBuf;
 
+pub use bug::Bug;
+
+mod bug;
 pub mod command;
 
 #[cfg(all(feature = "sim-cluster", holdfast_sim))]
@@ -20,6 +23,8 @@ mod clients;
 mod disk_faults;
 #[cfg(all(feature = "sim-cluster", holdfast_sim))]
 mod faults;
+#[cfg(all(feature = "sim-cluster", holdfast_sim))]
+mod liveness;
 #[cfg(all(feature = "sim-cluster", holdfast_sim))]
 mod node;
 #[cfg(all(feature = "sim-cluster", holdfast_sim))]
@@ -36,8 +41,7 @@ pub struct SeedOptions {
     pub seed: u64,
     /// A scenario in place of the random faults.
     pub scenario: Option<String>,
-    /// A bug of the simulated disks.
-    pub bug: Option<String>,
+    pub bug: Option<Bug>,
     /// Where the trace is written; `-` is standard output.
     pub trace: Option<PathBuf>,
 }
@@ -64,10 +68,21 @@ pub struct SeedResult {
     pub installed: u64,
     /// Nodes that found damage on their disk and never started again.
     pub out: u64,
+    pub judged: Judged,
 }
 
-/// A bug of the simulated disks: syncing a folder has no effect.
-pub const FOLDER_SYNC_LIES: &str = "folder-sync-lies";
+/// How many cases each check for liveness has judged.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Judged {
+    /// L1: groups that had to have a leader.
+    pub leaders: u64,
+    /// L2: runs that had to end.
+    pub runs: u64,
+    /// L3: starts that had to be acknowledged quickly.
+    pub starts: u64,
+    /// L6: requests that had to be answered.
+    pub requests: u64,
+}
 
 pub const NOT_AVAILABLE: &str = "this program was built without simulated disks and networks; \
 run `make sim`, which builds `jepsen-sim` with them";
@@ -81,7 +96,7 @@ pub fn scenarios() -> &'static [&'static str] {
 
 /// Simulates one seed in this process.
 ///
-/// Returns an error for an unknown scenario or bug, for a trace that cannot be written, and in a
+/// Returns an error for an unknown scenario, for a trace that cannot be written, and in a
 /// program that was not built for this.
 pub fn run(options: &SeedOptions) -> Result<SeedResult, String> {
     #[cfg(all(feature = "sim-cluster", holdfast_sim))]

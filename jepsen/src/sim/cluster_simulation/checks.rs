@@ -3,6 +3,7 @@
 //! The checks never change the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_node::machine::{Engine, SnapshotRows};
@@ -15,6 +16,9 @@ use super::node::Node;
 
 /// One bug causes many violations, and the first ones say most about it.
 const VIOLATIONS_MAX: usize = 20;
+
+/// Longer than the time between two heartbeats in any plan.
+const QUORUM_ACK_AGE_MAX: Duration = Duration::from_secs(1);
 
 /// A log entry as the first node has applied it.
 #[derive(Debug, Clone, Copy)]
@@ -72,6 +76,11 @@ impl Checks {
     /// The number of terms that had a leader, in all groups together.
     pub fn leaders(&self) -> u64 {
         self.leaders.len() as u64
+    }
+
+    /// The entry with this index, once a node has applied it.
+    pub fn applied_entry(&self, group: u32, index: u64) -> Option<LogId> {
+        self.entries.get(&(group, index)).map(|first| first.id)
     }
 
     /// The checks after each millisecond.
@@ -242,6 +251,9 @@ pub fn have_converged(nodes: &[Node]) -> Result<(), String> {
     for node in nodes.iter().filter(|node| !node.is_out) {
         let groups = node.groups().ok_or(format!("n{} is not open", node.id))?;
         let replicas = groups.replicas().borrow().clone();
+        if replicas.is_empty() {
+            return Err(format!("n{} has no group", node.id));
+        }
         for replica in replicas {
             let group = replica.group().0;
             let members = members(nodes, replica.group());
@@ -318,7 +330,7 @@ pub fn is_leader(node: &Node, group: u32) -> bool {
 }
 
 /// Whether each group has a leader that accepts commands. A leader that was just elected still
-/// refuses them.
+/// refuses them, and one that is cut off cannot commit them.
 pub fn have_active_leaders(nodes: &[Node], partitions: u32) -> bool {
     let is_active = |node: &Node, group: u32| {
         let process = node.process.as_ref();
@@ -326,7 +338,9 @@ pub fn have_active_leaders(nodes: &[Node], partitions: u32) -> bool {
         let mut partitions = partitions.into_iter().flatten();
         partitions.any(|partition| {
             let leads = partition.replica.watch_leader().borrow().is_self;
-            partition.number == group && leads && partition.clock.epoch().is_some()
+            let ack_age = partition.replica.status().quorum_ack_age;
+            let is_followed = ack_age.is_some_and(|age| age < QUORUM_ACK_AGE_MAX);
+            partition.number == group && leads && is_followed && partition.clock.epoch().is_some()
         })
     };
     (1..=partitions).all(|group| nodes.iter().any(|node| is_active(node, group)))

@@ -30,6 +30,7 @@ use holdfast_scheduler::{
 };
 
 use super::{
+    Bug,
     checks::{Checks, is_leader, members},
     node::Node,
     workers::run_worker,
@@ -90,6 +91,8 @@ pub struct Clients {
     /// Worker, group and epoch. For a while, a group may have two leaders with their own workers.
     workers: BTreeSet<(u64, u32, u64)>,
     processes: u64,
+    bug: Option<Bug>,
+    pub answered: u64,
     pub acknowledged: u64,
     pub unknown: u64,
 }
@@ -103,7 +106,7 @@ fn group_of(run: u64, partitions: u32) -> u32 {
 }
 
 impl Clients {
-    pub fn new(seed: u64, partitions: u32) -> Self {
+    pub fn new(seed: u64, partitions: u32, bug: Option<Bug>) -> Self {
         Self {
             rng: Dice::new(seed),
             partitions,
@@ -116,6 +119,8 @@ impl Clients {
             next_at_ms: 0,
             workers: BTreeSet::new(),
             processes: 0,
+            bug,
+            answered: 0,
             acknowledged: 0,
             unknown: 0,
         }
@@ -136,6 +141,10 @@ impl Clients {
     pub fn handle_answers(&mut self, checks: &mut Checks) {
         let answers = std::mem::take(&mut *self.answers.lock());
         for (number, answer) in answers {
+            if self.bug == Some(Bug::AnswerLost) && number == 1 {
+                continue;
+            }
+            self.answered += 1;
             self.timed_out.remove(&number);
             let Some(open) = self.open.remove(&number) else {
                 continue; // the answer came too late
@@ -260,7 +269,7 @@ impl Clients {
                     let partition = Arc::clone(&partition);
                     process
                         .runtime
-                        .spawn(run_worker(partition, epoch, name, disk));
+                        .spawn(run_worker(partition, epoch, name, disk, self.bug));
                 }
             }
         }

@@ -7,9 +7,10 @@ use std::process::{Child, Command, ExitCode, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use clap::ValueEnum;
 use parking_lot::Mutex;
 
-use super::{NOT_AVAILABLE, SeedOptions, SeedResult, run as run_seed, scenarios};
+use super::{Bug, NOT_AVAILABLE, SeedOptions, SeedResult, run as run_seed, scenarios};
 
 /// A seed takes seconds. A process that takes this long will never end.
 const SEED_TIME_LIMIT: Duration = Duration::from_mins(5);
@@ -36,9 +37,9 @@ pub struct Args {
     /// Play a scenario in place of random faults; `all` plays each scenario once
     #[arg(long)]
     pub scenario: Option<String>,
-    /// Give the simulated disks a bug; with `folder-sync-lies`, syncing a folder has no effect
+    /// Give the simulated world a bug, which the checks have to find
     #[arg(long)]
-    pub bug: Option<String>,
+    pub bug: Option<Bug>,
     /// Write the trace of the seed to this file; `-` is standard output
     #[arg(long, requires = "seed")]
     pub trace: Option<PathBuf>,
@@ -69,7 +70,7 @@ fn parse_range(text: &str) -> Result<Range<u64>, String> {
 struct Job {
     seed: u64,
     scenario: Option<String>,
-    bug: Option<String>,
+    bug: Option<Bug>,
 }
 
 /// Exit codes: 0 valid, 1 violated, 254 invalid arguments or not built for this, 255 the simulation
@@ -82,7 +83,7 @@ fn exit_code(args: &Args) -> u8 {
     let job = |seed, scenario: Option<&str>| Job {
         seed,
         scenario: scenario.map(str::to_owned),
-        bug: args.bug.clone(),
+        bug: args.bug,
     };
     let jobs: Vec<Job> = match (args.seed, &args.seeds, args.scenario.as_deref()) {
         (Some(seed), _, scenario) => return run_here(&job(seed, scenario), args.trace.clone()),
@@ -126,7 +127,7 @@ fn run_here(job: &Job, trace: Option<PathBuf>) -> u8 {
     let options = SeedOptions {
         seed: job.seed,
         scenario: job.scenario.clone(),
-        bug: job.bug.clone(),
+        bug: job.bug,
         trace,
     };
     let began = Instant::now();
@@ -154,7 +155,7 @@ fn print_result(job: &Job, result: &SeedResult, elapsed: Duration) {
         "VIOLATED"
     };
     print_line(&format!(
-        "seed {} {}{verdict} simulated_ms {} real_ms {} applied {} acknowledged {} unknown {} finished {} leaders {} ends {} installed {} out {}",
+        "seed {} {}{verdict} simulated_ms {} real_ms {} applied {} acknowledged {} unknown {} finished {} leaders {} ends {} installed {} out {} judged_l1 {} judged_l2 {} judged_l3 {} judged_l6 {}",
         job.seed,
         scenario.unwrap_or_default(),
         result.simulated_ms,
@@ -166,7 +167,11 @@ fn print_result(job: &Job, result: &SeedResult, elapsed: Duration) {
         result.leaders,
         result.ends,
         result.installed,
-        result.out
+        result.out,
+        result.judged.leaders,
+        result.judged.runs,
+        result.judged.starts,
+        result.judged.requests
     ));
     if !result.violations.is_empty() {
         print_line(&format!("  {}", result.plan));
@@ -247,8 +252,8 @@ fn run_in_process(job: &Job) -> FinishedProcess {
     if let Some(scenario) = &job.scenario {
         command.args(["--scenario", scenario]);
     }
-    if let Some(bug) = &job.bug {
-        command.args(["--bug", bug]);
+    if let Some(bug) = job.bug.and_then(|bug| bug.to_possible_value()) {
+        command.args(["--bug", bug.get_name()]);
     }
     command.stdin(Stdio::null()).stdout(Stdio::piped());
     match command.spawn() {

@@ -3,15 +3,19 @@
 //! The numbers refer to `docs/catalogue.md`. Each scenario checks its result, and also that its own
 //! fault took effect.
 
+mod guards;
+mod takeover;
+
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use holdfast_node::machine::Engine;
 use holdfast_raft::host::sim::disk::{self, End};
 use holdfast_raft::host::sim::net::{self, Link};
 use holdfast_raft::host::sim::{self, DiskBehaviour};
-use holdfast_raft::{GroupId, LogRetention, NodeId};
+use holdfast_raft::{GroupId, LogRetention, NodeId, Replica, Status};
 
-use super::checks::{is_leader, members};
+use super::checks::{have_converged, is_leader, members};
 use super::faults::{change_membership, restore_membership, transfer_leadership};
 use super::node::Node;
 use super::plan::Plan;
@@ -33,12 +37,18 @@ pub const NAMES: &[&str] = &[
     "leader-removed-with-open-requests",
     "a-new-node-dies",
     "clock-changes-while-cut-off",
+    "takeover-with-a-slow-disk",
+    "death-noticed-by-one",
+    "snapshot-of-unsynced-entries",
+    "second-snapshot-during-an-install",
+    "disk-hangs-during-a-vote",
+    "late-transfer",
 ];
 
 #[derive(Debug, Clone, Copy)]
 pub struct Scenario(&'static str);
 
-const CUT: Link = Link {
+pub const CUT: Link = Link {
     is_cut: true,
     ..Link::GOOD
 };
@@ -56,7 +66,17 @@ impl Scenario {
         let mut plan = Plan::without_faults();
         match self.0 {
             "bridge-of-five" => plan.voters = 5,
-            "completions-late-on-one-node" => plan.voters = 1,
+            "completions-late-on-one-node" | "disk-hangs-during-a-vote" => plan.voters = 1,
+            "snapshot-of-unsynced-entries" | "second-snapshot-during-an-install" => {
+                plan.keep = LogRetention {
+                    snapshot_entries: 1,
+                    entries: 0,
+                    every: Duration::from_millis(500),
+                };
+            }
+            "takeover-with-a-slow-disk" | "death-noticed-by-one" | "late-transfer" => {
+                plan.keep = LogRetention::default();
+            }
             "install-during-membership-change" => {
                 plan.keep = LogRetention {
                     snapshot_entries: 5,
@@ -94,6 +114,14 @@ impl Scenario {
             "leader-removed-with-open-requests" => leader_removed_with_open_requests(world),
             "a-new-node-dies" => a_new_node_dies(world),
             "clock-changes-while-cut-off" => clock_changes_while_cut_off(world),
+            "takeover-with-a-slow-disk" => play(world, takeover::with_a_slow_disk),
+            "death-noticed-by-one" => play(world, takeover::noticed_by_one),
+            "snapshot-of-unsynced-entries" => play(world, guards::snapshot_of_unsynced_entries),
+            "second-snapshot-during-an-install" => {
+                play(world, guards::second_snapshot_during_an_install)
+            }
+            "disk-hangs-during-a-vote" => play(world, guards::disk_hangs_during_a_vote),
+            "late-transfer" => play(world, guards::late_transfer),
             _ => world.run_for(5_000),
         }
     }
@@ -104,8 +132,48 @@ fn fail(world: &mut World, description: &str) {
     world.checks.add_violation(description);
 }
 
+/// Why a scenario has failed.
+type Outcome<T = ()> = Result<T, String>;
+
+fn play(world: &mut World, scenario: fn(&mut World) -> Outcome) {
+    if let Err(description) = scenario(world) {
+        fail(world, &description);
+    }
+}
+
+fn ensure(condition: bool, otherwise: &str) -> Outcome {
+    condition.then_some(()).ok_or_else(|| otherwise.to_owned())
+}
+
+fn leader(world: &World) -> Outcome<usize> {
+    Ok(world.leader().ok_or("there is no leader")?)
+}
+
+/// The two other nodes of a cluster of three.
+fn others(world: &World, at: usize) -> [usize; 2] {
+    [1, 2].map(|distance| (at + distance) % world.nodes.len())
+}
+
+/// The replica of the first group on a node.
+fn replica(world: &World, at: usize) -> Outcome<Replica<Engine>> {
+    let groups = world.nodes[at].groups().ok_or("a node is down")?;
+    let first = groups.replicas().borrow().first().cloned();
+    Ok(first.ok_or("a node has no group")?)
+}
+
+fn status(world: &World, at: usize) -> Outcome<Status> {
+    Ok(replica(world, at)?.status())
+}
+
+/// Stops the requests of clients, and waits until all nodes have the same log.
+fn pause_load(world: &mut World) -> Outcome {
+    world.has_load = false;
+    world.run_for(1_000);
+    have_converged(&world.nodes)
+}
+
 /// Sets all links of a node, in both directions.
-fn set_links(world: &World, at: usize, link: Option<Link>) {
+pub fn set_links(world: &World, at: usize, link: Option<Link>) {
     let id = world.nodes[at].id;
     for other in world.nodes.iter().filter(|node| node.id != id) {
         set_both_ways(id, other.id, link);
@@ -240,9 +308,9 @@ fn apply_stalls(world: &mut World) {
 /// it had granted before.
 fn leader_back_in_its_own_term(world: &mut World) {
     for round in 0..30 {
+        world.run_until(8_000, |world| world.leader().is_some());
         let Some(leader) = world.leader() else {
-            world.run_for(1_000);
-            continue;
+            return fail(world, "L1: three running nodes elect no leader for 8 s");
         };
         let how = if round % 3 == 0 {
             End::PowerLost

@@ -22,7 +22,7 @@ use holdfast_scheduler::{
     rows::TypedRows,
 };
 
-use super::clients::WORKFLOW;
+use super::{Bug, clients::WORKFLOW};
 
 /// The number of runs that a worker drives at the same time.
 const DRIVES_MAX: u64 = 8;
@@ -37,19 +37,25 @@ pub async fn run_worker(
     epoch: u64,
     name: String,
     disk: Option<Arc<Disk>>,
+    bug: Option<Bug>,
 ) {
     let mut process = 0;
     while partition.clock.epoch() == Some(epoch) {
         process += 1;
         wait_for_disk(disk.as_deref()).await;
         let name = format!("{name}-{process}");
-        run_worker_process(&partition, &name, disk.as_deref()).await;
+        run_worker_process(&partition, &name, disk.as_deref(), bug).await;
         tokio::time::sleep(HEARTBEAT_INTERVAL).await;
     }
 }
 
 /// Connects, sends heartbeats, and completes each run that it gets with a single Advance.
-async fn run_worker_process(partition: &Partition, name: &str, disk: Option<&Disk>) {
+async fn run_worker_process(
+    partition: &Partition,
+    name: &str,
+    disk: Option<&Disk>,
+    bug: Option<Bug>,
+) {
     let attach = ClientCommand::Attach(Attach {
         session: None,
         process: ProcessId::new(name).expect("the process id is valid"),
@@ -92,6 +98,7 @@ async fn run_worker_process(partition: &Partition, name: &str, disk: Option<&Dis
             }
             message = queue.recv() => match message {
                 None | Some(Outgoing::End(_)) => return,
+                Some(Outgoing::DriverLease(..)) if bug == Some(Bug::WorkersStall) => {}
                 Some(Outgoing::DriverLease(_, drive)) => {
                     wait_for_disk(disk).await;
                     // Without an answer the worker ends. Its runs are free again when its session

@@ -13,25 +13,17 @@ use holdfast_raft::groups::InitMember;
 use holdfast_raft::host::sim::disk::{self, End};
 use holdfast_raft::host::sim::{self, Dice, net};
 
-use super::checks::{Checks, compare_rows, have_active_leaders, have_converged};
+use super::checks::Checks;
 use super::clients::Clients;
 use super::disk_faults::{self, DiskNemesis};
 use super::faults::Nemesis;
 use super::node::{Node, peer_address};
 use super::plan::Plan;
 use super::scenarios::Scenario;
-use super::{FOLDER_SYNC_LIES, SeedOptions, SeedResult};
+use super::{Bug, Judged, SeedOptions, SeedResult};
 
 /// A new cluster has a leader within this time.
 const FORM_TIME_LIMIT_MS: u64 = 15_000;
-/// L2: After the faults, all nodes have the same log and all runs have ended within this time.
-const HEAL_TIME_LIMIT_MS: u64 = 30_000;
-/// L1: Without the damaged node, there is a leader within this time.
-const LEADER_TIME_LIMIT_MS: u64 = 10_000;
-/// L3: At the end, this many runs are started one after the other.
-const LAST_RUNS: u64 = 70;
-/// L3: Each of them is acknowledged within this time.
-const LAST_RUN_TIME_LIMIT_MS: u64 = 1_000;
 const STATE_CHECK_INTERVAL_MS: u64 = 500;
 
 pub struct World {
@@ -42,16 +34,15 @@ pub struct World {
     pub disk_nemesis: DiskNemesis,
     pub checks: Checks,
     pub rng: Dice,
-    has_load: bool,
+    pub bug: Option<Bug>,
+    pub judged: Judged,
+    /// Whether clients send requests by themselves.
+    pub has_load: bool,
 }
 
 pub fn run(options: &SeedOptions) -> Result<SeedResult, String> {
-    match options.bug.as_deref() {
-        None => {}
-        Some(FOLDER_SYNC_LIES) => disk::ignore_folder_syncs(),
-        Some(bug) => {
-            return Err(format!("unknown bug {bug:?}; expected {FOLDER_SYNC_LIES}"));
-        }
+    if options.bug == Some(Bug::FolderSyncLies) {
+        disk::ignore_folder_syncs();
     }
     start_trace(options)?;
     let mut rng = Dice::new(options.seed ^ 0x0068_6f6c_6466_6173);
@@ -65,7 +56,7 @@ pub fn run(options: &SeedOptions) -> Result<SeedResult, String> {
     };
     record_panics();
     sim::trace(&format!("seed {} {}", options.seed, plan.describe()));
-    let mut world = World::new(plan, rng);
+    let mut world = World::new(plan, rng, options.bug);
     world.play(scenario);
     let result = world.finish();
     sim::trace(&format!("end {result:?}"));
@@ -103,7 +94,7 @@ fn record_panics() {
 }
 
 impl World {
-    fn new(plan: Plan, mut rng: Dice) -> Self {
+    fn new(plan: Plan, mut rng: Dice, bug: Option<Bug>) -> Self {
         net::reset(rng.next_u64(), plan.link);
         sim::set_now_ms(0);
         let offset_max = plan.clock_offset_ms_max;
@@ -116,12 +107,14 @@ impl World {
         let checks = Checks::new(!plan.faults.membership_change);
         Self {
             nodes,
-            clients: Clients::new(rng.next_u64(), plan.partitions),
+            clients: Clients::new(rng.next_u64(), plan.partitions, bug),
             nemesis: Nemesis::new(rng.next_u64()),
             disk_nemesis: DiskNemesis::new(plan.disk_faults),
             checks,
             rng,
             plan,
+            bug,
+            judged: Judged::default(),
             has_load: false,
         }
     }
@@ -148,7 +141,7 @@ impl World {
     }
 
     /// The simulation ends with the first violation.
-    fn is_valid(&self) -> bool {
+    pub fn is_valid(&self) -> bool {
         self.checks.violations.is_empty()
     }
 
@@ -171,8 +164,17 @@ impl World {
         condition(self)
     }
 
+    /// Lets a long time pass in steps of a second. Messages between nodes would take as long, so this
+    /// is for a single node.
+    pub fn skip_to(&mut self, end_ms: u64) {
+        while sim::now_ms() + 1_000 <= end_ms && self.is_valid() {
+            sim::set_now_ms(sim::now_ms() + 1_000);
+            (0..self.nodes.len()).for_each(|at| self.run_node(at));
+        }
+    }
+
     /// Simulates the next millisecond.
-    fn tick(&mut self) {
+    pub fn tick(&mut self) {
         for node in &mut self.nodes {
             if node.back_at_ms.is_some_and(|at| at <= sim::now_ms()) {
                 node.start(&self.plan, &mut self.rng);
@@ -308,104 +310,6 @@ impl World {
         self.is_valid()
     }
 
-    /// Ends all faults, and makes the checks at the end.
-    fn heal(&mut self) {
-        if !self.is_valid() {
-            return;
-        }
-        sim::trace("heal");
-        self.plan.disk_behaviour = sim::DiskBehaviour::GOOD;
-        self.plan.link = net::Link::GOOD;
-        self.nemesis.heal(&mut self.nodes);
-        self.disk_nemesis.heal(&self.nodes);
-        self.run_for(3_000);
-        self.has_load = false;
-        self.wait_until_all_runs_end();
-        self.remove_damaged_node();
-        self.start_last_runs();
-        let mut problems = self.clients.find_lost_runs(&self.nodes);
-        problems.extend(self.clients.find_unanswered(&self.nodes));
-        problems.extend(compare_rows(&self.nodes));
-        for problem in problems {
-            self.checks.add_violation(problem);
-        }
-    }
-
-    /// L2: All runs end, all requests get an answer, and all nodes have the same log.
-    fn wait_until_all_runs_end(&mut self) {
-        let end_ms = sim::now_ms() + HEAL_TIME_LIMIT_MS;
-        while sim::now_ms() < end_ms && self.is_valid() {
-            for _ in 0..50 {
-                self.tick();
-            }
-            self.clients.handle_answers(&mut self.checks);
-            self.clients.resume_quarantined_runs(&self.nodes);
-            if !self.clients.has_open_requests()
-                && self.clients.find_runs(&self.nodes).open.is_empty()
-                && have_converged(&self.nodes).is_ok()
-            {
-                return;
-            }
-        }
-        if self.is_valid() {
-            let open = self.clients.find_runs(&self.nodes).open;
-            let (count, difference) = (open.len(), have_converged(&self.nodes).err());
-            let first = open.first().map(|run| (&run.id, &run.mode));
-            self.checks.add_violation(format!(
-                "L2: {HEAL_TIME_LIMIT_MS} ms after the faults, {count} runs have not ended; nodes: {difference:?}, first run: {first:?}"
-            ));
-        }
-    }
-
-    /// Ends the node with a damaged log for good, because it may find the damage at any time. The
-    /// other nodes need a leader.
-    fn remove_damaged_node(&mut self) {
-        let damaged = self.disk_nemesis.damaged_node();
-        let mut nodes = self.nodes.iter_mut();
-        let Some(node) = nodes.find(|node| Some(node.id) == damaged) else {
-            return;
-        };
-        node.end(End::Killed, &mut self.rng);
-        node.is_out = true;
-        node.back_at_ms = None;
-        let have_leaders = |world: &Self| have_active_leaders(&world.nodes, world.plan.partitions);
-        if !self.run_until(LEADER_TIME_LIMIT_MS, have_leaders) && self.is_valid() {
-            let description = "L1: there is no leader without the damaged node";
-            self.checks.add_violation(description.to_owned());
-        }
-    }
-
-    /// L3: Without faults, each start is acknowledged quickly, although no further request follows.
-    fn start_last_runs(&mut self) {
-        for _ in 0..LAST_RUNS {
-            if !self.is_valid() {
-                return;
-            }
-            let Some(run) = self.clients.start_run(&self.nodes) else {
-                let description = "L1: a group has no leader";
-                self.checks.add_violation(description.to_owned());
-                return;
-            };
-            let end_ms = sim::now_ms() + LAST_RUN_TIME_LIMIT_MS;
-            while !self.clients.is_acknowledged(run) && self.is_valid() {
-                if sim::now_ms() >= end_ms {
-                    self.checks.add_violation(format!(
-                        "L3: the start of run r{run} is not acknowledged within {LAST_RUN_TIME_LIMIT_MS} ms, although there are no faults"
-                    ));
-                    return;
-                }
-                self.tick();
-                self.clients.handle_answers(&mut self.checks);
-            }
-        }
-        let have_same_log = |world: &Self| have_converged(&world.nodes).is_ok();
-        if !self.run_until(HEAL_TIME_LIMIT_MS, have_same_log) && self.is_valid() {
-            let difference = have_converged(&self.nodes).err();
-            self.checks
-                .add_violation(format!("L2: the nodes differ: {difference:?}"));
-        }
-    }
-
     /// Ends all processes and returns the result.
     fn finish(&mut self) -> SeedResult {
         let result = SeedResult {
@@ -420,6 +324,7 @@ impl World {
             ends: self.nemesis.ends,
             installed: self.checks.installed,
             out: self.disk_nemesis.out,
+            judged: self.judged,
         };
         for node in &mut self.nodes {
             node.end(End::Killed, &mut self.rng);
