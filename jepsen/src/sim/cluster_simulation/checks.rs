@@ -333,10 +333,12 @@ pub fn is_leader(node: &Node, group: u32) -> bool {
 /// refuses them, and one that is cut off cannot commit them.
 pub fn have_active_leaders(nodes: &[Node], partitions: u32) -> bool {
     let is_active = |node: &Node, group: u32| {
-        let process = node.process.as_ref();
-        let partitions = process.map(|process| process.parts.partitions.all());
-        let mut partitions = partitions.into_iter().flatten();
-        partitions.any(|partition| {
+        let Some(process) = &node.process else {
+            return false;
+        };
+        // Outside of its runtime, a node would measure ages with the real clock.
+        let _clock = process.runtime.enter();
+        process.parts.partitions.all().iter().any(|partition| {
             let leads = partition.replica.watch_leader().borrow().is_self;
             let ack_age = partition.replica.status().quorum_ack_age;
             let is_followed = ack_age.is_some_and(|age| age < QUORUM_ACK_AGE_MAX);

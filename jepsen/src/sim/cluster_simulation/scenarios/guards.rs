@@ -118,7 +118,7 @@ pub(super) fn disk_hangs_during_a_vote(world: &mut World) -> Outcome {
 /// leads, whose follower has no entry of that leader yet. The follower has to stay with its leader.
 pub(super) fn late_transfer(world: &mut World) -> Outcome {
     // In a long log, a new leader needs several requests to find the end of the follower's.
-    world.run_for(10_000);
+    world.run_for(4_000);
     // In the same term, the candidate with the highest id wins.
     let (old, new, target) = (0, 1, 2);
     let [old_id, new_id, target_id] = [old, new, target].map(|at| world.nodes[at].id);
@@ -142,7 +142,8 @@ pub(super) fn late_transfer(world: &mut World) -> Outcome {
     ensure(world.run_until(1_500, follows), "no other node is elected")?;
     net::set_link(new_id, old_id, Some(CUT));
     net::set_link(target_id, old_id, None);
-    let has_left = world.run_until(100, |world| !follows(world));
+    // Held packets arrive within 200 ms, and the lease of the new leader lasts 400 ms.
+    let has_left = world.run_until(300, |world| !follows(world));
     ensure(!has_left, "L6: a late transfer has deposed a newer leader")?;
     let after = status(world, old)?;
     let could_win = after.term == before.term + 1 && after.last_log == before.last_log;

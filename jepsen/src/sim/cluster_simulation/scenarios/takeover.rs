@@ -60,7 +60,7 @@ fn each_takeover(world: &mut World, hinder: impl Fn(&World, Roles)) -> Outcome {
 fn let_one_lag(world: &mut World, roles: Roles) -> Outcome {
     let (dead, shorter) = (world.nodes[roles.dead].id, world.nodes[roles.shorter].id);
     transfer_leadership(&world.nodes, NodeId(dead));
-    world.run_for(1_000);
+    world.run_for(500);
     ensure(
         leader(world)? == roles.dead,
         "the leadership is not transferred",
@@ -84,7 +84,7 @@ fn let_one_lag(world: &mut World, roles: Roles) -> Outcome {
 
 fn kill_leader(world: &mut World, roles: Roles) -> Outcome {
     let (term, killed_ms) = (status(world, roles.dead)?.term, sim::now_ms());
-    stop(world, roles.dead, End::Killed, 2_000);
+    stop(world, roles.dead, End::Killed, 500);
     world.run_until(2_000, |world| world.leader().is_some());
     let (waited_ms, id) = (sim::now_ms() - killed_ms, world.nodes[roles.dead].id);
     let slow = format!("L1: there was no leader for {waited_ms} ms after n{id} had died");
@@ -93,6 +93,6 @@ fn kill_leader(world: &mut World, roles: Roles) -> Outcome {
     let is_first = status(world, roles.longer)?.term == term + 1;
     ensure(is_first, "the takeover has needed several elections")?;
     set_links(world, roles.dead, None);
-    world.run_for(3_500);
+    world.run_for(1_000);
     Ok(())
 }
