@@ -237,6 +237,9 @@ fn main() -> ExitCode {
     let matches = command_line().try_get_matches();
     let matches = matches.unwrap_or_else(|error| usage_error(error).exit());
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    for warning in parse::unit_warnings(&matches) {
+        output::eprint(format_args!("holdfast: warning: {warning}"));
+    }
     match panic::catch_unwind(AssertUnwindSafe(|| call(cli, &matches))) {
         Ok(Ok(())) => Exit::Done.into(),
         Ok(Err(failure)) => {

@@ -9,7 +9,7 @@ use std::{
 };
 
 use clap::{
-    Command,
+    ArgMatches, Command, Id,
     builder::{PathBufValueParser, TypedValueParser},
 };
 use holdfast::{Attribute, Status};
@@ -168,6 +168,25 @@ pub fn with_paths(command: Command) -> Command {
         }
     });
     command.mut_subcommands(with_paths)
+}
+
+/// Warns about each option whose duration or rate has a number without a unit.
+pub fn unit_warnings(matches: &ArgMatches) -> Vec<String> {
+    let has_duration = |name: &&str| {
+        matches.try_get_one::<Duration>(name).is_ok()
+            || matches.try_get_one::<(u32, Duration)>(name).is_ok()
+    };
+    let warning = |name: &str| {
+        let typed = matches.get_raw(name)?.next()?.to_str()?;
+        let warning = forms::unit_warning(typed)?;
+        Some(format!("--{} {warning}", name.replace('_', "-")))
+    };
+    let names = matches.ids().map(Id::as_str).filter(has_duration);
+    let mut warnings: Vec<String> = names.filter_map(warning).collect();
+    if let Some((_, subcommand)) = matches.subcommand() {
+        warnings.extend(unit_warnings(subcommand));
+    }
+    warnings
 }
 
 /// The longest time that something may take; 0 for no limit.

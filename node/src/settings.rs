@@ -132,6 +132,8 @@ pub struct Settings {
     sources: Sources,
     /// Describes the values that can be read in several ways. They have to be corrected, but a node starts with them.
     pub unclear: Vec<String>,
+    /// The warnings about numbers that are read as seconds.
+    without_unit: Vec<String>,
 }
 
 /// Each value as text, with its source.
@@ -273,6 +275,7 @@ impl Settings {
         let without_sources = |settings: &Self| Self {
             sources: BTreeMap::new(),
             unclear: Vec::new(),
+            without_unit: Vec::new(),
             ..settings.clone()
         };
         without_sources(self) == without_sources(other)
@@ -298,6 +301,7 @@ impl Settings {
         advertised
             .chain(self.useless_seeds())
             .chain(self.unclear.clone())
+            .chain(self.without_unit.clone())
             .chain(self.useless_tls_settings())
             .chain(self.useless_log_filter())
             .chain(self.settings_for_tests())

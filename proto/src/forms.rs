@@ -41,8 +41,8 @@ pub fn duration(text: &str) -> Result<Duration, String> {
     Ok(duration)
 }
 
-/// As [`duration`], but a number without a unit is in seconds. Released programs and scripts rely on this for time limits
-/// and in requests over HTTP.
+/// As [`duration`], but a number without a unit is in seconds, as release 0.1.1 has documented. Show users the
+/// [`unit_warning`]. Points in time, and times after which data is deleted, need their unit.
 pub fn duration_or_seconds(text: &str) -> Result<Duration, String> {
     if is_number(text) {
         lenient_duration(text)
@@ -68,11 +68,23 @@ pub fn is_number(text: &str) -> bool {
     decimal_times(text.trim(), 1).is_some()
 }
 
-/// Refuses a duration whose unit is missing or has two meanings. 0 is the same in all units.
+/// The warning about a duration or a rate whose number is read as seconds, such as `30` or `5/30`.
+pub fn unit_warning(text: &str) -> Option<String> {
+    let text = text.trim();
+    let duration = text.split_once('/').map_or(text, |(_, per)| per);
+    lacks_unit(duration)
+        .then(|| format!("{text} has no unit, and is read as seconds; write {text}s"))
+}
+
+/// 0 needs no unit, because it is the same in all of them.
+fn lacks_unit(text: &str) -> bool {
+    is_number(text) && text.contains(|c: char| ('1'..='9').contains(&c))
+}
+
+/// Refuses a duration whose unit is missing or has two meanings.
 fn verify_units(text: &str) -> Result<(), String> {
     let text = text.trim();
-    let has_letters = text.contains(char::is_alphabetic);
-    if !has_letters && text.contains(|c: char| ('1'..='9').contains(&c)) {
+    if lacks_unit(text) {
         return Err(format!(
             "{text:?} has no unit; add one, as in {text}s, {text}m, {text}h or {text}d"
         ));
@@ -178,7 +190,8 @@ fn decimal_times(number: &str, unit: u64) -> Option<u64> {
     unit.checked_mul(whole.parse().ok()?)?.checked_add(part)
 }
 
-/// Parses `10/s`, `600/m` or `5/250ms` into the count, which is above 0, and the duration.
+/// Parses `10/s`, `600/m` or `5/250ms` into the count, which is above 0, and the duration. A duration without
+/// a unit is in seconds, as in [`duration_or_seconds`].
 pub fn rate(text: &str) -> Result<(u32, Duration), String> {
     let invalid = || format!("{text:?} is not a rate; use a form like 10/s, 600/m or 5/250ms");
     let (count, per) = text.split_once('/').ok_or_else(invalid)?;
@@ -200,7 +213,9 @@ pub fn rate(text: &str) -> Result<(u32, Duration), String> {
     if count == 0 || per.is_empty() || period < MILLISECOND {
         return Err(invalid());
     }
-    verify_units(per).map_err(|why| format!("{text:?} is not a rate: {why}"))?;
+    if !is_number(per) {
+        verify_units(per).map_err(|why| format!("{text:?} is not a rate: {why}"))?;
+    }
     Ok((count, period))
 }
 
@@ -314,14 +329,30 @@ mod tests {
     }
 
     #[test]
-    fn a_number_without_a_unit_and_a_capital_m_are_refused_in_durations_and_rates() {
-        for (per, cause) in [
-            ("30", "has no unit"),
-            (" 1.5 ", "has no unit"),
-            ("3M", "minutes or months"),
-            ("1d 3 M", "minutes or months"),
-        ] {
-            assert!(duration(per).unwrap_err().contains(cause), "{per}");
+    fn a_number_without_a_unit_is_in_seconds_and_its_warning_names_the_form_with_one() {
+        for (per, ms) in [("30", 30_000), (" 1.5 ", 1_500)] {
+            let meant = Duration::from_millis(ms);
+            assert_eq!(duration_or_seconds(per), Ok(meant));
+            assert_eq!(rate(&format!("5/{per}")), Ok((5, meant)));
+            assert!(duration(per).unwrap_err().contains("has no unit"), "{per}");
+        }
+        for (text, with_unit) in [("30", "30s"), (" 1.5 ", "1.5s"), ("5/30", "5/30s")] {
+            let warning = unit_warning(text).unwrap();
+            assert!(
+                warning.ends_with(&format!("write {with_unit}")),
+                "{warning}"
+            );
+        }
+        for text in ["0", "0.0", "30s", "PT5M", "10/s", "5/250ms", ""] {
+            assert_eq!(unit_warning(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_capital_m_is_refused_in_durations_and_rates() {
+        let cause = "minutes or months";
+        for per in ["3M", "1d 3 M"] {
+            assert!(duration_or_seconds(per).unwrap_err().contains(cause));
             assert!(rate(&format!("5/{per}")).unwrap_err().contains(cause));
             assert!(lenient_duration(per).is_ok(), "{per}");
         }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use holdfast_proto::{
     flag::flag,
-    forms::{duration, duration_in_words, format_duration},
+    forms::{duration, duration_in_words, duration_or_seconds, format_duration},
 };
 use holdfast_raft::Replica;
 use holdfast_scheduler::{
@@ -107,7 +107,7 @@ pub fn verify(name: &str, value: &str) -> Result<(), String> {
         name if SETTINGS.iter().any(|(known, _)| *known == name) => {
             lifetime_in_cluster(value).map(drop)
         }
-        _ => duration(value).map(drop),
+        _ => duration_or_seconds(value).map(drop),
     };
     checked.map_err(|why| format!("{name}: {why}"))
 }

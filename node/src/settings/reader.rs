@@ -60,6 +60,7 @@ pub(super) struct Reader {
     values: Sources,
     errors: Vec<String>,
     unclear: Vec<String>,
+    without_unit: Vec<String>,
     /// Whether the file could not be read. Settings that seem to be missing may be in it.
     lacks_file: bool,
 }
@@ -281,10 +282,12 @@ impl Reader {
         })
     }
 
-    /// Earlier releases have accepted `10` and `3M`, so these do not prevent a start.
+    /// `10` is in seconds. `3M` is unclear, but earlier releases have accepted it, so it does not prevent a start.
     fn duration(&mut self, name: &'static str) -> Duration {
         let duration = self.parse(name, Duration::from_secs(1), forms::lenient_duration);
-        if let Some(why) = self.doubt_about(name) {
+        if let Some(warning) = forms::unit_warning(&self.text(name)) {
+            self.without_unit.push(format!("{name}: {warning}"));
+        } else if let Some(why) = self.doubt_about(name) {
             let taken = forms::duration_in_words(duration);
             self.unclear.push(format!(
                 "{name}: {why}; until then, this node takes it for {taken}"
@@ -478,6 +481,7 @@ impl Reader {
             },
             sources: self.values.clone(),
             unclear: self.unclear.clone(),
+            without_unit: self.without_unit.clone(),
         }
     }
 

@@ -236,9 +236,9 @@ fn a_node_with_an_unclear_retention_starts_and_deletes_nothing_and_names_it() {
 
 #[test]
 fn another_unclear_duration_keeps_its_meaning_and_is_named() {
-    let settings = Settings::load(&flags().set("lease.term", "10")).unwrap();
-    assert_eq!(settings.lease.term, Duration::from_secs(10));
-    assert!(settings.warnings()[0].ends_with("takes it for 10 seconds"));
+    let settings = Settings::load(&flags().set("lease.term", "2M")).unwrap();
+    assert_eq!(settings.lease.term, Duration::from_mins(2));
+    assert!(settings.unclear[0].ends_with("takes it for 2 minutes"));
 }
 
 #[test]

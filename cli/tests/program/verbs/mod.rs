@@ -3,6 +3,7 @@
 mod changes;
 mod clusters;
 mod offline;
+mod plain_numbers;
 mod retention;
 mod runs;
 mod schedules;

@@ -125,11 +125,12 @@ async fn a_duration_means_the_same_on_every_way_in_or_is_refused_by_name() {
             if unit.is_empty() {
                 let seconds = Ok(json!(forms::format_duration(Duration::from_secs(number))));
                 assert_eq!([&typed, &sent], [&seconds; 2], "as in earlier releases");
+                set.exits_with(0, &[&format!("write {number}s")]);
             } else {
                 assert!(typed.unwrap_err().contains("--timeout"), "{text}");
                 assert!(sent.unwrap_err().starts_with("timeout: "), "{text}");
+                set.exits_with(2, &["backup.every: "]);
             }
-            set.exits_with(2, &["backup.every: "]);
             let named = in_file.map_or_else(|errors| errors.0, |settings| settings.unclear);
             assert!(named[0].starts_with("retention.completed"), "{text}");
             continue;

@@ -45,13 +45,24 @@ const REMOTE_HOLD_MAX: Duration = Duration::from_secs(2);
 /// How long a call waits until other nodes have looked for a file of this one.
 const FIND_MARK_MAX: Duration = Duration::from_secs(3);
 
+/// Whether a setting has a duration. A size, a level, a flag and a Unix time may look like one.
+fn is_duration(name: &str) -> bool {
+    ![SNAPSHOT_RATE, LOG_FILTER, LEVEL_HOLD, CLOCK_JUMP].contains(&name)
+}
+
+/// The warning about a value that is read as seconds.
+pub(super) fn unit_warning(name: &str, value: &str) -> Option<String> {
+    let is_seconds = is_duration(name) && forms::is_number(value);
+    forms::unit_warning(value).filter(|_| is_seconds)
+}
+
 /// The usual form of a duration or a flag, so that a repeated request is recognized however it is written.
 fn normalized(name: &str, value: &str) -> Option<String> {
     match name {
         _ if value.is_empty() => None,
-        SNAPSHOT_RATE | LOG_FILTER => None, // a size or a level, which may look like a duration
         LEVEL_HOLD => Some(cluster::is_level_held(value).to_string()),
-        _ => forms::duration(value).ok().map(format_duration),
+        _ if is_duration(name) => forms::duration_or_seconds(value).ok().map(format_duration),
+        _ => None,
     }
 }
 
@@ -110,7 +121,9 @@ impl ClusterApi {
         // The leader gets these from the node that makes the backups.
         let is_from_node =
             call.hop != Hop::First && backups::OF_NODES.contains(&message.name.as_str());
+        let mut warning = None;
         if !is_from_node {
+            warning = unit_warning(&message.name, &message.value);
             cluster::verify(&message.name, &message.value)
                 .map_err(|problem| status::with_code(codes::INVALID_INPUT, problem))?;
             if let Some(value) = normalized(&message.name, &message.value) {
@@ -141,6 +154,9 @@ impl ClusterApi {
                 .map_err(|error| status::partly_changed(reply.positions.len(), error))?;
             reply.positions.extend(part.positions);
             reply.done = part.done;
+        }
+        if let Some(warning) = warning {
+            reply.done = format!("{}; warning: {warning}", reply.done);
         }
         Ok(Response::new(reply))
     }

@@ -17,6 +17,7 @@ pub use holdfast_proto::resources::format::{
 };
 use holdfast_raft::Clock;
 
+use super::warnings;
 use crate::clock::{SystemClock, millis};
 
 /// A duration, a time or a setting in a request. Users often leave out the quotes of `30`, `0` and `true`, so these are accepted.
@@ -112,12 +113,15 @@ pub fn parse_start(text: &str) -> Result<u64, String> {
 
 /// Parses a duration to milliseconds. On the wire, 0 stands for no duration.
 pub fn parse_duration(text: &str) -> Result<u64, String> {
-    forms::duration_or_seconds(text).map(millis)
+    let duration = forms::duration_or_seconds(text)?;
+    warnings::add(forms::unit_warning(text));
+    Ok(millis(duration))
 }
 
 /// Parses a rate to its count and the milliseconds in which it applies.
 pub fn parse_rate(text: &str) -> Result<(u32, u64), String> {
     let (count, per) = forms::rate(text)?;
+    warnings::add(forms::unit_warning(text));
     Ok((count, millis(per)))
 }
 

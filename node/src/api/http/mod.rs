@@ -13,6 +13,7 @@ mod origin;
 pub(super) mod payload;
 mod query;
 pub(super) mod response;
+pub(super) mod warnings;
 
 use std::{sync::Arc, time::Duration};
 
@@ -260,7 +261,7 @@ async fn handle(State(http): State<Arc<Http>>, request: Request, next: Next) -> 
         // Before a page of another node sends a change, the browser asks whether it may. The headers
         // that `Sender` adds are the answer.
         Ok(()) if *request.method() == Method::OPTIONS => StatusCode::NO_CONTENT.into_response(),
-        Ok(()) => call_with_limits(&http, request, next).await,
+        Ok(()) => warnings::collect(call_with_limits(&http, request, next)).await,
         Err(problem) => problem.into_response(),
     };
     let status = response.status().as_u16().to_string();
