@@ -8,6 +8,7 @@
 
 mod offer;
 mod place;
+mod tag;
 
 use std::{
     any::TypeId,
@@ -26,7 +27,7 @@ use place::{Phase, Place, Reason, Refusal};
 /// The number of requests after which the search gives up. A type with a hundred fields makes about ten thousand.
 const REQUESTS_MAX: usize = 50_000;
 
-/// The shape of a type. A type that panics, or that reads no sample value, has a shape that accepts everything.
+/// The shape of a type. If the type panics or reads no sample value, only the tags of its enums are known.
 pub(crate) fn of<T: DeserializeOwned>() -> Shape {
     // A type may panic at a sample that it never gets from users. That must not end the process.
     if cfg!(panic = "abort") {
@@ -57,7 +58,9 @@ fn read<T: DeserializeOwned>(place: &mut Place, context: &Context<'_>) -> Result
 
 fn explore(read: Read<'_>) -> Option<Shape> {
     let (mut root, requests) = (Place::default(), Cell::new(0));
-    find_samples(read, &mut root, &requests)?;
+    if find_samples(read, &mut root, &requests).is_none() {
+        return (requests.get() <= REQUESTS_MAX).then(|| root.shape_of_tags());
+    }
     test_places(read, &mut root, &requests);
     (requests.get() <= REQUESTS_MAX).then(|| root.shape())
 }
@@ -114,7 +117,7 @@ fn test_variants(
         root.nth(nth)?.offered_name = None;
         refusal.map(|refusal| refusal.reason)
     };
-    offer("no such variant").filter(|reason| *reason == Reason::UnknownVariant)?;
+    offer(tag::UNKNOWN_WORD).filter(|reason| matches!(reason, Reason::UnknownVariant(_)))?;
     let is_clear =
         |reason: &Reason| matches!(reason, Reason::UnitVariant | Reason::VariantWithValue);
     let answers = names.iter().map(|name| offer(name).filter(is_clear));

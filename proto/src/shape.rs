@@ -75,6 +75,34 @@ pub struct Shape {
     pub words: Vec<String>,
     #[serde(rename = "x-variants", default, skip_serializing_if = "Vec::is_empty")]
     pub variants: Vec<String>,
+    /// The field that names the variant of an enum, as in `{"kind": "card", "number": "1"}`. It is not among the
+    /// `properties`, because a form with only this field could not hold the others. Older nodes ignore it.
+    #[serde(rename = "x-tag", default, skip_serializing_if = "Option::is_none")]
+    pub tag: Option<Box<Tag>>,
+}
+
+/// The field of an object that names the variant of an enum.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tag {
+    pub field: String,
+    /// The names of the variants. If it is empty, all names are allowed.
+    pub words: Vec<String>,
+}
+
+impl Tag {
+    /// The shape of an object of which only this field is known.
+    fn shape_of_object(&self) -> Shape {
+        let word = Shape {
+            words: self.words.clone(),
+            // Serde reads the tag beside a separate content also from an object such as `{"card": null}`.
+            ..Shape::of([Kind::String, Kind::Object])
+        };
+        Shape {
+            required: vec![self.field.clone()],
+            properties: BTreeMap::from([(self.field.clone(), word)]),
+            ..Shape::default()
+        }
+    }
 }
 
 /// The reason why a value does not fit a shape.
@@ -132,6 +160,7 @@ impl Shape {
     fn remove_details(&mut self) {
         (self.minimum, self.maximum) = (None, None);
         (self.words, self.variants) = (Vec::new(), Vec::new());
+        self.tag = None;
         self.properties.values_mut().for_each(Self::remove_details);
         if let Some(items) = &mut self.items {
             items.remove_details();
@@ -177,6 +206,11 @@ impl Shape {
         }
         if found != Kind::Null && self.is_enum() && !self.has_variant(value) {
             return Some(here(format!("expected {}", self.expected())));
+        }
+        if found == Kind::Object
+            && let Some(tag) = &self.tag
+        {
+            return tag.shape_of_object().mismatch_of_fields(value, path);
         }
         match found {
             Kind::Integer | Kind::Number if self.is_float() && is_too_large(value.get()) => Some(

@@ -10,7 +10,10 @@ use serde::{
     forward_to_deserialize_any,
 };
 
-use super::place::{LENGTHS, NUMBERS, Phase, Place, Reason, Refusal, Requested, TEXTS};
+use super::{
+    place::{LENGTHS, NUMBERS, Phase, Place, Reason, Refusal, Requested, TEXTS},
+    tag,
+};
 
 /// The depth of nested types below which nothing is described.
 const DEPTH_MAX: usize = 64;
@@ -128,6 +131,10 @@ impl<'de> Deserializer<'de> for Offer<'_> {
     texts!(deserialize_char deserialize_str deserialize_string deserialize_identifier);
 
     fn deserialize_any<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value, Refusal> {
+        if tag::is_internal::<V>() {
+            self.note(Requested::TaggedEnum)?;
+            return tag::offer(self.place, visitor);
+        }
         self.note(Requested::Anything)?;
         match self.place.sample {
             0 => visitor.visit_unit(),
@@ -217,6 +224,7 @@ impl<'de> Deserializer<'de> for Offer<'_> {
 
     fn deserialize_seq<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value, Refusal> {
         self.note(Requested::List)?;
+        self.place.is_plain_list = type_name::<V>().contains("::de::impls::");
         let left = LENGTHS.get(self.place.sample).copied().unwrap_or_default();
         let context = self.context.enter("", &[])?;
         visitor.visit_seq(Items {
@@ -266,11 +274,16 @@ impl<'de> Deserializer<'de> for Offer<'_> {
         visitor: V,
     ) -> Result<V::Value, Refusal> {
         let context = self.context.enter(name, fields)?;
-        self.note(if is_derived(&visitor) {
-            Requested::DerivedStruct
+        if is_derived(&visitor) {
+            self.note(Requested::DerivedStruct)?;
+        } else if tag::is_adjacent(&visitor) {
+            self.note(Requested::TaggedEnum)?;
+            if self.place.sample < tag::WHOLE_VALUE {
+                return tag::offer(self.place, visitor);
+            }
         } else {
-            Requested::CustomStruct
-        })?;
+            self.note(Requested::CustomStruct)?;
+        }
         offer_fields(self.place, &context, fields, visitor)
     }
 

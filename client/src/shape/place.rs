@@ -2,8 +2,10 @@
 
 use std::fmt::{self, Display};
 
-use holdfast_proto::shape::{Kind, Shape};
+use holdfast_proto::shape::{Kind, Shape, Tag};
 use serde::de::{self, Expected, Unexpected};
+
+use super::tag;
 
 pub(super) const NUMBERS: [u32; 5] = [1, 0, 12, 100, 2026];
 /// Types that are written as texts, such as dates and addresses, refuse most of these.
@@ -42,7 +44,8 @@ pub(super) enum Reason {
     /// The value was wrong on purpose.
     WrongValue,
     WrongType,
-    UnknownVariant,
+    /// With the names of the known ones.
+    UnknownVariant(&'static [&'static str]),
     /// The type has accepted the name of a variant, which has no value.
     UnitVariant,
     VariantWithValue,
@@ -91,8 +94,8 @@ impl de::Error for Refusal {
     fn invalid_type(_: Unexpected<'_>, _: &dyn Expected) -> Self {
         Reason::WrongType.into()
     }
-    fn unknown_variant(_: &str, _: &'static [&'static str]) -> Self {
-        Reason::UnknownVariant.into()
+    fn unknown_variant(_: &str, known: &'static [&'static str]) -> Self {
+        Reason::UnknownVariant(known).into()
     }
     fn missing_field(field: &'static str) -> Self {
         Reason::MissingField(field).into()
@@ -123,6 +126,8 @@ pub(super) enum Requested {
     CustomStruct,
     /// An enum with this number of variants.
     Enum(usize),
+    /// An enum whose variant is named by a field of an object. `tag` has its samples.
+    TaggedEnum,
 }
 
 #[derive(Debug, Default)]
@@ -142,6 +147,12 @@ pub(super) struct Place {
     pub(super) offered_name: Option<&'static str>,
     /// What the type has answered to each of `names`. Empty if it also accepts other names.
     pub(super) answers: Vec<Reason>,
+    /// What is known of the field that names the variant, if the type reads a tagged enum here.
+    pub(super) tag: Option<Tag>,
+    /// Whether the type reads a list of `serde` itself here. Other code may read another type for each item.
+    pub(super) is_plain_list: bool,
+    /// What is known of the items of a list or the value of an option, if no sample fits them.
+    tags_of_items: Shape,
 }
 
 /// A field, an item of a list, or the value of an option or an enum variant.
@@ -155,6 +166,25 @@ pub(super) struct Part {
     alias_of: Option<&'static str>,
 }
 
+impl Part {
+    fn shape(&self) -> Shape {
+        if self.is_skipped {
+            self.place.shape_of_tags()
+        } else {
+            self.place.shape()
+        }
+    }
+
+    /// Code above a part may ignore its refusals. It does not if they have changed the sample of the part.
+    fn shape_of_tags(&self) -> Shape {
+        if self.is_skipped || self.place.sample > 0 {
+            self.place.shape_of_tags()
+        } else {
+            Shape::default()
+        }
+    }
+}
+
 impl Place {
     fn sample_count(&self) -> usize {
         match self.requested {
@@ -164,6 +194,7 @@ impl Place {
             Some(Requested::Text) => TEXTS.len(),
             Some(Requested::List) => LENGTHS.len(),
             Some(Requested::Enum(variants)) => variants,
+            Some(Requested::TaggedEnum) => tag::SAMPLES,
             None
             | Some(
                 Requested::Bytes
@@ -181,6 +212,18 @@ impl Place {
         let has_another = self.sample + 1 < self.sample_count();
         if refusal.has_new_sample || phase == Phase::Testing || !has_another {
             return refusal;
+        }
+        let has_equal_items = self.requested == Some(Requested::Option) || self.is_plain_list;
+        let is_about_tag = matches!(
+            refusal.reason,
+            Reason::MissingField(_) | Reason::UnknownVariant(_)
+        );
+        if has_equal_items
+            && is_about_tag
+            && self.sample == 0
+            && let Some(item) = self.parts.first()
+        {
+            self.tags_of_items = item.place.shape_of_tags();
         }
         self.sample += 1;
         self.parts.clear();
@@ -301,7 +344,7 @@ impl Place {
             }
             Requested::Tuple => Shape::of([Kind::Array]),
             Requested::Map => Shape::of([Kind::Object]),
-            Requested::DerivedStruct => self.shape_of_fields(),
+            Requested::DerivedStruct => self.shape_with(Part::shape),
             // `serde` also reads a struct from an array of its fields.
             Requested::CustomStruct => Shape::of([Kind::Object, Kind::Array]),
             Requested::Enum(_) => Shape {
@@ -309,6 +352,29 @@ impl Place {
                 variants: self.names_with(Reason::VariantWithValue),
                 ..Shape::of([Kind::String, Kind::Object])
             },
+            Requested::TaggedEnum => Shape {
+                tag: self.tag.clone().map(Box::new),
+                ..Shape::of([Kind::Object, Kind::Array])
+            },
+        }
+    }
+
+    /// The shape of a place that no sample fits. It is not offered wrong values, so only its tagged enums are known:
+    /// their refusals have reached this place.
+    pub(super) fn shape_of_tags(&self) -> Shape {
+        match self.requested {
+            Some(Requested::TaggedEnum) => self.shape(),
+            Some(Requested::Option | Requested::List) if self.tags_of_items != Shape::default() => {
+                self.shape()
+            }
+            Some(Requested::DerivedStruct) if !self.accepts_anything => {
+                let shape = self.shape_with(Part::shape_of_tags);
+                if shape.properties.is_empty() {
+                    return Shape::default();
+                }
+                shape
+            }
+            _ => Shape::default(),
         }
     }
 
@@ -320,14 +386,15 @@ impl Place {
 
     fn shape_of_first_part(&self) -> Shape {
         let part = self.parts.first().filter(|_| self.describes_parts());
-        part.map(|part| part.place.shape()).unwrap_or_default()
+        part.map_or_else(|| self.tags_of_items.clone(), Part::shape)
     }
 
-    fn shape_of_fields(&self) -> Shape {
+    /// The shape of a struct, with these shapes of its fields.
+    fn shape_with(&self, shape_of: fn(&Part) -> Shape) -> Shape {
         let required = self.parts.iter().filter(|part| part.is_required);
         let required: Vec<&str> = required.map(|part| part.name).collect();
-        let offered = self.parts.iter().filter(|part| !part.is_skipped);
-        let properties = offered.map(|part| (part.name.to_owned(), part.place.shape()));
+        let properties = self.parts.iter();
+        let properties = properties.map(|part| (part.name.to_owned(), shape_of(part)));
         // A name that no sample fits may be an alias of a required field that no sample fits either.
         let is_alias = |part: &&Part| match part.alias_of {
             Some(name) => required.contains(&name),

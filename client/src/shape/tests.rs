@@ -130,12 +130,10 @@ fn the_shape_of_a_type_that_reads_anything_accepts_everything() {
         of::<Box<RawValue>>(),
         of::<Option<Value>>(),
         of::<Text>(),
-        of::<Tagged>(),
     ] {
         assert_eq!(shape, Shape::default());
     }
     accepts::<Text>(&["1", "\"1\""]);
-    accepts::<Tagged>(&[r#"{"kind":"card","number":"1"}"#]);
 }
 
 #[derive(Debug, Deserialize)]
@@ -148,7 +146,10 @@ enum Text {
 #[derive(Debug, Deserialize)]
 #[serde(tag = "kind", rename_all = "lowercase")]
 enum Tagged {
-    Card { number: String },
+    Card {
+        number: String,
+    },
+    #[serde(alias = "coins")]
     Cash,
 }
 
@@ -181,6 +182,88 @@ fn every_variant_of_an_enum_is_accepted_however_it_is_tagged() {
     ]);
     refuses::<Payment>(&["1", "null", "[]"]);
     accepts::<Adjacent>(&[r#"{"t":"Full","c":1}"#, r#"{"t":"Empty"}"#]);
+}
+
+#[test]
+fn a_tagged_enum_needs_its_tag_with_the_name_of_a_variant() {
+    accepts::<Tagged>(&[
+        r#"{"number":"1","kind":"card"}"#,
+        r#"{"kind":"cash","other":1}"#,
+        r#"{"kind":"coins"}"#,
+        r#"["card","1"]"#,
+    ]);
+    refuses::<Tagged>(&[
+        r#"{"kind":"crad","number":"1"}"#,
+        r#"{"knid":"cash"}"#,
+        r#"{"kind":null}"#,
+        r#"{"kind":1}"#,
+        "\"cash\"",
+        "null",
+    ]);
+    accepts::<Adjacent>(&[r#"{"c":1,"t":"Full"}"#, r#"{"t":{"Empty":null}}"#]);
+    refuses::<Adjacent>(&[r#"{"t":"full","c":1}"#, r#"{"c":1}"#, "\"Empty\""]);
+    let why = of::<Adjacent>().check(br#"{"t":"Ful"}"#).unwrap_err();
+    assert_eq!(why.to_string(), r#"t: expected "Full" or "Empty""#);
+}
+
+#[test]
+fn a_tag_is_checked_in_fields_lists_and_options() {
+    #[derive(Debug, Deserialize)]
+    struct Line {
+        #[serde(alias = "paid")]
+        payment: Tagged,
+        tip: Option<Tagged>,
+        stock: Adjacent,
+    }
+    #[derive(Debug, Deserialize)]
+    struct Bill {
+        first: Line,
+        others: Vec<Line>,
+    }
+    let line = r#"{"payment":{"kind":"cash"},"tip":{"kind":"coins"},"stock":{"t":"Empty"}}"#;
+    let bill = |first: &str, other: &str| format!(r#"{{"first":{first},"others":[{other}]}}"#);
+    let short = r#"{"paid":{"kind":"cash"},"tip":null,"stock":{"t":"Empty"}}"#;
+    accepts::<Bill>(&[&bill(line, short), &bill(short, "")]);
+    for word in ["cash", "coins", "Empty"] {
+        let wrong = line.replace(word, "cheque");
+        refuses::<Line>(&[&wrong]);
+        refuses::<Bill>(&[&bill(&wrong, line), &bill(line, &wrong)]);
+    }
+    accepts::<Vec<Option<Tagged>>>(&["[]", r#"[null,{"kind":"cash"}]"#]);
+    refuses::<Vec<Option<Tagged>>>(&[r#"[null,{"kind":"cheque"}]"#]);
+}
+
+#[test]
+fn a_tag_may_have_any_word_if_the_type_reads_unknown_ones() {
+    #[derive(Debug, Deserialize)]
+    #[serde(tag = "kind")]
+    enum Event {
+        Paid,
+        #[serde(other)]
+        Other,
+    }
+    #[derive(Debug, Deserialize)]
+    #[serde(tag = "kind")]
+    enum Mixed {
+        Paid,
+        #[serde(untagged)]
+        Other(Value),
+    }
+    #[derive(Debug, Deserialize)]
+    struct Lenient {
+        #[serde(deserialize_with = "or_none")]
+        tip: Option<Tagged>,
+        payment: Tagged,
+    }
+    fn or_none<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Tagged>, D::Error> {
+        Tagged::deserialize(deserializer).map(Some).or(Ok(None))
+    }
+    accepts::<Event>(&[r#"{"kind":"Refunded"}"#]);
+    refuses::<Event>(&["{}"]);
+    accepts::<Mixed>(&[r#"{"kind":"Refunded"}"#, "7"]);
+    let lenient = r#"{"tip":{"kind":"cheque"},"payment":{"kind":"cash"}}"#;
+    accepts::<Lenient>(&[lenient]);
+    accepts::<Vec<Lenient>>(&[&format!("[{lenient}]")]);
 }
 
 #[derive(Debug, Deserialize)]

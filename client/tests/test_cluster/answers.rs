@@ -56,6 +56,25 @@ fn refusal(result: Result<(), ClientError>) -> String {
 }
 
 #[tokio::test]
+async fn an_answer_with_a_misspelled_tag_is_refused_with_the_allowed_words() {
+    #[derive(Serialize, Deserialize)]
+    #[serde(tag = "decision", rename_all = "lowercase")]
+    enum Review {
+        Approve { cents: u64 },
+        Reject,
+    }
+    let (_cluster, client, token) = asking(ask::<Review>).await;
+    let misspelled = serde_json::json!({ "decision": "aprove", "cents": 500 });
+    let refused = refusal(client.resolve_json(&token, &misspelled).await);
+    let allowed = r#"decision: expected "approve" or "reject""#;
+    assert!(refused.contains(allowed), "{refused}");
+    let right = serde_json::json!({ "decision": "approve", "cents": 500 });
+    client.resolve_json(&token, &right).await.unwrap();
+    let answer = end(&client).await.unwrap();
+    assert_eq!(answer, r#"{"decision":"approve","cents":500}"#);
+}
+
+#[tokio::test]
 async fn a_misspelled_answer_is_refused_with_the_allowed_words() {
     #[derive(Serialize, Deserialize)]
     #[serde(rename_all = "lowercase")]
