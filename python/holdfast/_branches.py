@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Coroutine, Sequence
 from typing import Any, TypedDict
 
 from ._errors import Fail
-from ._loop import Loop
+from ._function import Function
 from ._values import T
 
 
@@ -20,7 +20,18 @@ def _failures_max(branches: int, rules: Rules) -> int:
     return min(spare, rules.get("tolerate", spare if "enough" in rules else 0))
 
 
-async def run_branches(loop: Loop, branches: Sequence[Awaitable[T]], rules: Rules) -> dict[int, asyncio.Future[T]]:
+def check_in_flight(function: Function, rules: Rules, count: int) -> None:
+    """Refuses a `max_in_flight` with which none of `count` items or branches could begin.
+
+    Release 0.2.0 has read 0 as 1, and so does a run that has passed this place already.
+    """
+    in_flight_max = rules.get("max_in_flight")
+    has_passed = function.recorded > 0
+    if in_flight_max is not None and in_flight_max < 1 and count > 0 and not has_passed:
+        raise ValueError(f"max_in_flight is {in_flight_max}, so nothing could begin; use at least 1")
+
+
+async def run_branches(loop: Function, branches: Sequence[Awaitable[T]], rules: Rules) -> dict[int, asyncio.Future[T]]:
     """Returns the branches that have ended by their positions, in the order of their ends. The others are cancelled."""
     if unknown := rules.keys() - Rules.__annotations__.keys():
         raise TypeError(f"branches have no rule {min(unknown)}")
@@ -30,6 +41,7 @@ async def run_branches(loop: Loop, branches: Sequence[Awaitable[T]], rules: Rule
     enough, failures_max = rules.get("enough", len(branches)), _failures_max(len(branches), rules)
     failed, in_flight_max = 0, max(rules.get("max_in_flight", len(branches)), 1)
     try:
+        check_in_flight(loop, rules, len(branches))
         while len(ended) < len(branches) and len(ended) - failed < enough and failed <= failures_max:
             if ends.empty() and len(begun) < len(branches) and len(begun) - len(ended) < in_flight_max:
                 task: asyncio.Future[T] = asyncio.ensure_future(branches[len(begun)])

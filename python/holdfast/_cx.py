@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 from typing import Any, Generic, NewType, NoReturn, TypedDict, Unpack, overload
 
 from . import _guard
-from ._branches import Rules, outputs_of, run_branches
+from ._branches import Rules, check_in_flight, outputs_of, run_branches
 from ._errors import Dropped, Fail, StepFailed
 from ._function import Function, Operation
 from ._names import Found, In, MapOptions, Out, Probe, Readable, Retry, Signal, Step, StepOptions, Undo, View, Workflow
@@ -100,6 +100,7 @@ class Cx:
 
     def _map(self, step: Step[Any, Any], items: Iterable[Any], options: Any) -> Op[Any]:
         inputs = [_encode(f"item {nth} of step {step.name}", item) for nth, item in enumerate(items)]
+        check_in_flight(self._function, options, len(inputs))
         request = {**_options({**step._options, **options}), "name": step.name, "items": inputs}
         return self._await({"map": request}, step.name, step._types[1])
 

@@ -97,9 +97,14 @@ impl Rules {
 }
 
 impl<'a, T, E> Branches<'a, T, E> {
-    /// Sets how many branches may be in progress at the same time. They begin in their order. 0 counts as 1.
+    /// Sets how many branches may be in progress at the same time. They begin in their order.
+    ///
+    /// # Panics
+    /// The number is 0, and there are branches. The run is then quarantined, and continues with mended code.
+    #[track_caller]
     pub fn max_in_flight(mut self, n: u32) -> Self {
-        self.rules.max_in_flight = Some(n.max(1));
+        let n = super::in_flight::checked(&self.state, n, self.set.branches.len());
+        self.rules.max_in_flight = Some(n);
         self
     }
 

@@ -10,6 +10,7 @@ mod child;
 #[cfg(feature = "host")]
 pub(crate) mod guest;
 mod horizon;
+mod in_flight;
 mod map;
 mod map_items;
 mod operation;

@@ -10,6 +10,7 @@ mod conformance;
 mod crashes;
 mod faults;
 mod folds;
+mod in_flight;
 mod logs;
 mod maps;
 mod payloads;
