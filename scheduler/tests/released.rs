@@ -3,7 +3,8 @@
 //! `released/` has the interfaces of each release. This test turns an interface into a list of
 //! facts, such as a route, a field with its type and number, or a flag with its default. Every
 //! released fact must still be true. If a release had a mistake, its `corrected.txt` has the facts
-//! that were corrected. `cli/tests/releases/` checks released programs and data.
+//! that were corrected. `cli/tests/releases/` checks released programs and data, and
+//! `python/tests/releases/` the Python package.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 #![allow(
@@ -177,7 +178,8 @@ fn lost_facts(released: &Facts, today: &Facts, corrected: &Facts) -> Vec<String>
 fn releases() -> Vec<PathBuf> {
     let released = root().join("released");
     let list = read(&released.join("list"));
-    list.lines().map(|release| released.join(release)).collect()
+    let numbers = list.lines().filter_map(|line| line.split(' ').next());
+    numbers.map(|release| released.join(release)).collect()
 }
 
 /// The names of the files and folders in a folder.
@@ -241,15 +243,28 @@ fn the_list_names_every_release() {
     let mut folders = names_in(&released);
     folders.retain(|name| released.join(name).is_dir());
     folders.sort();
-    let mut listed: Vec<_> = read(&released.join("list"))
-        .lines()
-        .map(str::to_owned)
-        .collect();
+    let mut listed = releases();
     listed.sort();
+    let folders: Vec<_> = folders.iter().map(|name| released.join(name)).collect();
     assert_eq!(folders, listed);
 }
 
-/// The first two releases are both called 0.1.0. Since then, a message can name a release by its version.
+#[test]
+fn every_released_program_is_compiled_unless_an_earlier_release_has_the_same() {
+    let manifest = read(&root().join("client/Cargo.toml"));
+    let mut seen = BTreeSet::new();
+    for release in releases() {
+        let number = release.file_name().unwrap().to_str().unwrap();
+        for name in names_in(&release.join("client")) {
+            let path = format!("../released/{number}/client/{name}");
+            let code = read(&release.join("client").join(&name));
+            let is_new = seen.insert((name, code));
+            assert_eq!(manifest.contains(&path), is_new, "{path}");
+        }
+    }
+}
+
+/// Release 0.1.1 prints the version 0.1.0. Since then, a message can name a release by its version.
 #[test]
 fn this_version_is_not_that_of_a_release() {
     for release in releases() {

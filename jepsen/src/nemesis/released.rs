@@ -2,10 +2,17 @@
 
 use std::path::PathBuf;
 
-/// The commit of the newest release.
+/// The number and the commit of the newest release.
+fn newest_in_list() -> (&'static str, &'static str) {
+    let newest = include_str!("../../../released/list").lines().next_back();
+    let fields = newest.and_then(|line| line.split_once(' '));
+    fields.unwrap_or_default()
+}
+
+/// The number of the newest release, such as `0.2.0`.
 pub(super) fn newest() -> &'static str {
-    let releases = include_str!("../../../released/list");
-    releases.lines().next_back().unwrap_or_default()
+    let (number, _) = newest_in_list();
+    number
 }
 
 /// The program of the release, if `scripts/released` has built it.
@@ -15,7 +22,8 @@ pub(super) fn program() -> Option<PathBuf> {
         Some(cache) => PathBuf::from(cache),
         None => PathBuf::from(folder("HOME")?).join(".cache"),
     };
-    let program = cache.join("holdfast/released").join(newest());
+    let (_, commit) = newest_in_list();
+    let program = cache.join("holdfast/released").join(commit);
     let program = program.join("holdfast");
     program.exists().then_some(program)
 }
