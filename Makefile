@@ -51,9 +51,10 @@ fix: ## formats the code and applies lints
 	cargo fmt --all
 	cargo clippy --workspace --all-targets --all-features --fix --allow-dirty --allow-staged
 released: ## tests programs, workers, nodes and data of earlier releases together with this one
-	@scripts/setup python3 faketime
+	@scripts/setup python3/ensurepip:python3-venv faketime
 	$(ready)
 	cargo build --workspace --all-features --example 'released-*'
+	scripts/pytest -m released python/tests/releases
 	cargo test --workspace --all-features --test releases -- --ignored --skip worker_process --test-threads=1
 openapi: ## validates docs/openapi.json, and starts a run with a Python client that is generated from it
 	@scripts/setup python3/ensurepip:python3-venv

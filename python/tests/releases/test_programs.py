@@ -1,0 +1,83 @@
+"""Programs of every release run unchanged with today's package, and the package of a release works with today's host.
+
+The tests with the mark `released` take long or need the commits of the releases, so only `make released` runs them.
+"""
+
+import subprocess
+import sys
+from typing import Any
+
+import pytest
+from released import RELEASES, TODAY, corrected, environment_with, folder_of, package_of, run_tests
+
+from support import PATIENCE_S, Node
+
+pytestmark = pytest.mark.parametrize("release", RELEASES)
+
+# A program, its workflow, an input, a signal that it waits for, and the output.
+WORKERS = [
+    ("hello.py", "hello", "world", None, "hello, world, ten seconds later"),
+    ("template/greeter.py", "greeter-hello", "world", None, "hello, world, a second later"),
+    ("order.py", "order", "7", {"by": "ada", "approved": True}, {"charge": "charge of order 7"}),
+    ("payments.py", "pay", "order-7", None, "order-7 is paid"),
+    ("shop.py", "purchase", "7", True, {"number": "receipt-7"}),
+    ("bench.py", "bench-steps", 4, None, 6),
+]
+# The tests of a release that use every call of the protocol. The others are about the package itself.
+TESTS_OF_PROTOCOL = ["tests/test_operations.py", "tests/test_client.py", "examples"]
+
+REPLAY = """
+import json, sys
+import office
+from holdfast.testing import replay
+
+with open(sys.argv[1]) as file:
+    runs = {id: run for id, run in json.load(file).items() if id.startswith(("python-", "child-"))}
+for id, run in runs.items():
+    try:
+        replay(json.dumps(run), *office.code())
+    except AssertionError as error:
+        print(id, error)
+print(len(runs) - 2 * len(office.CASES), "other run")
+"""
+
+
+def test_the_tests_of_the_examples_and_of_the_template_of_a_release_pass(release: str) -> None:
+    run_tests(TODAY, folder_of(release) / "python/examples")
+
+
+def test_the_journals_that_a_release_has_written_fit_its_code_for_a_value_of_every_type(release: str) -> None:
+    exports = folder_of(release) / "expected/exports.json"
+    replayed = subprocess.run(
+        [sys.executable, "-c", REPLAY, str(exports)],
+        env=environment_with(TODAY, folder_of(release) / "python"),
+        capture_output=True,
+        text=True,
+        timeout=5 * PATIENCE_S,
+        check=False,
+    )
+    assert replayed.stdout == "1 other run\n", replayed.stdout + replayed.stderr
+
+
+@pytest.mark.released
+def test_the_examples_and_the_template_of_a_release_run_unchanged(release: str, node: Node) -> None:
+    examples = folder_of(release) / "python/examples"
+    programs = {str(file.relative_to(examples)) for file in examples.rglob("*.py") if not file.name.startswith("test_")}
+    assert programs <= {program for program, *_ in WORKERS}, "add the new programs to WORKERS"
+    outputs: dict[str, Any] = {}
+    for program, workflow, input, approval, output in (row for row in WORKERS if row[0] in programs):
+        node.serve(examples / program)
+        run = node.run(workflow, workflow, input)
+        if approval is not None:
+            run.signal("approval", approval)
+        outputs[workflow] = output
+    client = node.start(examples / "shop.py", "1001")
+    assert (client.exit_code(), client.log()) == (0, "receipt-1001, last stage: shipping\n")
+    assert {id: node.client.run(id).result(PATIENCE_S) for id in outputs} == outputs
+
+
+@pytest.mark.released
+def test_the_package_of_a_release_passes_its_tests_of_the_protocol_with_todays_host(release: str) -> None:
+    package = package_of(release)
+    wrong = [f"--deselect={line}" for line in corrected(release) if ".py::test_" in line]
+    run_tests(package, package, "-o", "pythonpath=tests examples", *wrong, *TESTS_OF_PROTOCOL)
