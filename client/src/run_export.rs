@@ -262,7 +262,9 @@ fn bytes_of(payload: Payload) -> Bytes {
     let Some(payload) = payload else {
         return Bytes::from_static(b"null");
     };
-    let encoded: Option<Encoded> = serde_json::from_str(payload.get()).ok();
+    // Serde would also read a list with one text, such as `["test"]`, as this struct.
+    let object = Some(payload.get()).filter(|json| json.starts_with('{'));
+    let encoded = object.and_then(|json| serde_json::from_str::<Encoded>(json).ok());
     let decoded = encoded.and_then(|encoded| BASE64_STANDARD.decode(encoded.base64).ok());
     decoded.map_or_else(|| Bytes::from(payload.get().to_owned()), Bytes::from)
 }

@@ -70,6 +70,19 @@ fn a_run_that_has_sent_the_token_of_a_wait_can_be_replayed() {
 }
 
 #[test]
+fn a_list_with_one_text_is_not_taken_for_bytes_in_base64() {
+    const TAGS: Workflow<Vec<String>, ()> = Workflow::new("tags");
+    let tags = async |cx: Cx, tags: Vec<String>| Ok(cx.step(MAIL, tags.concat()).await?);
+    let mut run = exported("tags", &[intent(0, "step", "mail", "test")], &[]);
+    run["run"]["input"] = json!(["test"]);
+    let cluster = TestCluster::new();
+    let worker = Worker::new(&cluster.client(), "tags")
+        .workflow(TAGS, tags)
+        .step(MAIL, async |_, _| Ok(()));
+    replay(&worker, &run.to_string()).unwrap();
+}
+
+#[test]
 fn a_replay_finds_an_input_that_has_changed() {
     let error = replay_text(&offer_with_mail("ada: please call us").to_string());
     let Err(ReplayError::Diverged { expected, got }) = error else {
