@@ -223,8 +223,8 @@ impl<'de> Deserializer<'de> for Offer<'_> {
     }
 
     fn deserialize_seq<V: Visitor<'de>>(mut self, visitor: V) -> Result<V::Value, Refusal> {
-        self.note(Requested::List)?;
-        self.place.is_plain_list = type_name::<V>().contains("::de::impls::");
+        let is_plain = type_name::<V>().contains("::de::impls::");
+        self.note(Requested::List { is_plain })?;
         let left = LENGTHS.get(self.place.sample).copied().unwrap_or_default();
         let context = self.context.enter("", &[])?;
         visitor.visit_seq(Items {

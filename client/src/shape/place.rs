@@ -117,7 +117,10 @@ pub(super) enum Requested {
     Bytes,
     Null,
     Option,
-    List,
+    /// A plain list is read by `serde` itself. Other code may read another type for each item.
+    List {
+        is_plain: bool,
+    },
     Tuple,
     Map,
     /// A struct with derived code. The meaning of a missing field is known.
@@ -149,8 +152,6 @@ pub(super) struct Place {
     pub(super) answers: Vec<Reason>,
     /// What is known of the field that names the variant, if the type reads a tagged enum here.
     pub(super) tag: Option<Tag>,
-    /// Whether the type reads a list of `serde` itself here. Other code may read another type for each item.
-    pub(super) is_plain_list: bool,
     /// What is known of the items of a list or the value of an option, if no sample fits them.
     tags_of_items: Shape,
 }
@@ -192,7 +193,7 @@ impl Place {
             Some(Requested::Boolean | Requested::Option) => 2,
             Some(Requested::Integer(_) | Requested::Number) => NUMBERS.len(),
             Some(Requested::Text) => TEXTS.len(),
-            Some(Requested::List) => LENGTHS.len(),
+            Some(Requested::List { .. }) => LENGTHS.len(),
             Some(Requested::Enum(variants)) => variants,
             Some(Requested::TaggedEnum) => tag::SAMPLES,
             None
@@ -213,7 +214,10 @@ impl Place {
         if refusal.has_new_sample || phase == Phase::Testing || !has_another {
             return refusal;
         }
-        let has_equal_items = self.requested == Some(Requested::Option) || self.is_plain_list;
+        let has_equal_items = matches!(
+            self.requested,
+            Some(Requested::Option | Requested::List { is_plain: true })
+        );
         let is_about_tag = matches!(
             refusal.reason,
             Reason::MissingField(_) | Reason::UnknownVariant(_)
@@ -289,7 +293,9 @@ impl Place {
     fn describes_parts(&self) -> bool {
         match self.requested {
             Some(Requested::DerivedStruct) => !self.accepts_anything,
-            Some(Requested::Option | Requested::List) => !self.accepts_anything && self.sample == 0,
+            Some(Requested::Option | Requested::List { .. }) => {
+                !self.accepts_anything && self.sample == 0
+            }
             _ => false,
         }
     }
@@ -334,7 +340,7 @@ impl Place {
                 }
                 shape
             }
-            Requested::List => {
+            Requested::List { .. } => {
                 let items =
                     Some(self.shape_of_first_part()).filter(|items| *items != Shape::default());
                 Shape {
@@ -364,7 +370,9 @@ impl Place {
     pub(super) fn shape_of_tags(&self) -> Shape {
         match self.requested {
             Some(Requested::TaggedEnum) => self.shape(),
-            Some(Requested::Option | Requested::List) if self.tags_of_items != Shape::default() => {
+            Some(Requested::Option | Requested::List { .. })
+                if self.tags_of_items != Shape::default() =>
+            {
                 self.shape()
             }
             Some(Requested::DerivedStruct) if !self.accepts_anything => {
