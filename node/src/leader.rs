@@ -462,7 +462,7 @@ impl LeaderTask {
                 }
                 // A stop is sent after the offers before it. Otherwise it could overtake the work that it stops.
                 Output::News { .. } | Output::Stop { .. } | Output::ConfirmStop { .. } => {
-                    offers.push(Offer::Output(output))
+                    offers.push(Offer::Output(output));
                 }
                 Output::SessionEnded(session) => {
                     self.partition.drains.forget(session);

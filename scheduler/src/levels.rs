@@ -22,9 +22,9 @@
 
 use crate::ids::FeatureLevel;
 
-/// The level of 99a3716.
+/// The level of release 0.1.0.
 pub const FIRST: FeatureLevel = FeatureLevel(1);
-/// The level of 1bbe9e3. From this level on:
+/// The level of release 0.1.1. From this level on:
 /// - calls are remembered for a day by key, kind and run;
 /// - sessions record their worker protocol, and runs the protocol that their journal needs;
 /// - a wait opens again if the workflow cannot read its answer;

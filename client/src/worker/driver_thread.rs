@@ -277,7 +277,7 @@ impl DriverThread {
             ToDriver::Turned(key) => self.handle_turned(key),
             ToDriver::Stop(partition, stop) => self.stop(partition, &stop),
             ToDriver::ConfirmStop(partition, fence) => {
-                self.shared.executor.confirm_stop(partition, fence)
+                self.shared.executor.confirm_stop(partition, fence);
             }
             ToDriver::Resend(partition) => self.resend(partition),
             ToDriver::SessionEnded(partition) => self.end_session(partition),

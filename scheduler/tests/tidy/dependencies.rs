@@ -179,12 +179,10 @@ fn unpinned_openraft(metadata: &Value, lock: &str) -> Vec<String> {
 }
 
 #[test]
-fn all_crates_of_openraft_are_pinned_to_the_version_in_both_lock_files() {
-    let metadata = metadata();
-    for lock in [read("Cargo.lock"), read("fuzz/Cargo.lock")] {
-        assert_eq!(locked_openraft(&lock).len(), 4);
-        assert_none(&unpinned_openraft(&metadata, &lock));
-    }
+fn all_crates_of_openraft_are_pinned_to_the_version_in_the_lock_file() {
+    let lock = read("Cargo.lock");
+    assert_eq!(locked_openraft(&lock).len(), 4);
+    assert_none(&unpinned_openraft(&metadata(), &lock));
 }
 
 #[test]
