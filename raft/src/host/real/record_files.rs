@@ -30,13 +30,10 @@ enum FileKind {
 pub(crate) fn verify_records(folder: &Path) -> Result<(), StorageFault> {
     for (name, kind) in record_files(folder) {
         let path = folder.join(&name);
-        match File::open(&path).and_then(|file| find_damage(file, kind)) {
-            Ok(Some(position)) => {
-                let cause = format!("the record at byte {position} of {name} has a wrong header");
-                return Err(StorageFault::corrupt(folder.display().to_string(), cause));
-            }
-            // RocksDB cannot read such a file either, and its error says more.
-            Ok(None) | Err(_) => {}
+        // If the file cannot be read, RocksDB cannot read it either, and its error says more.
+        if let Ok(Some(position)) = File::open(&path).and_then(|file| find_damage(file, kind)) {
+            let cause = format!("the record at byte {position} of {name} has a wrong header");
+            return Err(StorageFault::corrupt(folder.display().to_string(), cause));
         }
     }
     Ok(())
