@@ -102,7 +102,7 @@ def test_a_run_that_times_out_warns_about_the_step_in_its_finally(node: Node, is
         until(lambda: "tidy" in node.command("deploy", "list").stdout)
         run = node.client.start(tidy, "run", timeout=3)
         [warning] = until(lambda: run.describe()["warnings"])
-        until(lambda: run.status() == "timed out")
+        until(lambda: run.status() == "timed_out")
     assert warning["left_out"] == "step echo"
     assert "timed out (run timeout)" in (journal := node.command("run", "show", "run", "--journal").stdout)
     assert "cancellation requested" not in journal
