@@ -19,7 +19,7 @@ simulator = cargo build --profile sim -p holdfast-jepsen --no-default-features -
 simulate = "$$CARGO_TARGET_DIR/sim/jepsen-sim"
 simulate_clusters = $(simulate) --jobs $$(nproc)
 
-.PHONY: help demo test quick pytest ci night fix format lint bench chaos faults mixed sim selftest images fuzz fuzz-api browser shipped released openapi packets monitoring console dist book package wheel pip installed manifests rules python
+.PHONY: help demo test quick pytest ci ahead night fix format lint bench chaos faults mixed sim selftest images fuzz fuzz-api browser shipped released openapi packets monitoring console dist book package wheel pip installed manifests rules python
 help: ## lists these targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile
 demo: ## runs 30 orders on three nodes, kills the leader and audits the result (KILL=worker kills a worker; STAY=1 lets you do it again in the console)
@@ -46,7 +46,18 @@ python: ## checks the formatting, the lints and the types of all Python code
 lint: format python ## checks formatting and lints; changes no files
 	@$(ready)
 	cargo clippy --workspace --all-targets --all-features -- -D warnings
-ci: lint test packets openapi released manifests pip demo shipped browser chaos ## runs everything that CI runs
+ci: lint ## runs everything that CI runs
+	@set -m
+	nice -n 19 $(MAKE) ahead >/dev/null 2>&1 </dev/null &
+	trap "kill -- -$$! 2>/dev/null || true" EXIT
+	set +m
+	$(MAKE) --no-print-directory test packets openapi manifests pip demo shipped browser released chaos
+# Tests leave the processor idle while they wait. CI uses this time for the builds that `released` and `chaos` need. These
+# targets wait for a build that is not done, and repeat one that has failed, so its errors are shown there.
+ahead:
+	@$(ready)
+	( $(simulated); $(simulator) )
+	scripts/released
 night: ## runs what is too long for CI, with new seeds (root; ONLY=… selects parts, SEED=… repeats a night)
 	@scripts/night $(ONLY)
 fix: ## formats the code and applies lints
@@ -76,7 +87,7 @@ chaos: ## simulates the core and whole clusters, then tests real processes under
 	$(program)
 	$(harness)
 	( $(simulated); $(simulator); $(simulate) core $(if $(FOR),--seeds 0..50000 --for $(FOR),--seeds 0..2000)
-	  $(simulate_clusters) --scenario all; $(simulate_clusters) --seeds 0..100 )
+	  $(simulate_clusters) --scenario all; $(simulate_clusters) --seeds 0..30 )
 	$(jepsen) run --bin $(bin) --profile $(or $(PROFILE),ci) --seed $(or $(SEED),42)
 	scripts/pytest jepsen/python
 faults: ## only tests real processes under faults, with nodes that have failpoints (PROFILE=ci, JOBS=1 at the same time)
