@@ -36,8 +36,8 @@ fn field(number: u32, body: &[u8]) -> Vec<u8> {
 pub fn check_message(kind: u8, bytes: &[u8]) {
     macro_rules! check {
         ($($message:ty => $translate:expr, $command:expr;)*) => {{
-            const KINDS: u8 = [$(stringify!($message)),*].len() as u8;
-            let mut kind = kind % KINDS;
+            const KINDS: usize = [$(stringify!($message)),*].len();
+            let mut kind = usize::from(kind) % KINDS;
             $(
                 if kind == 0 {
                     if let Ok(message) = <$message>::decode(bytes) && let Ok(command) = $translate(message) {

@@ -11,9 +11,8 @@ const GOLDEN_ROWS: &str = include_str!("../../codec/tests/golden/rows.txt");
 
 fn unhex(text: &str) -> Vec<u8> {
     let digit = |letter: u8| {
-        char::from(letter)
-            .to_digit(16)
-            .expect("golden files are hexadecimal") as u8
+        let digit = char::from(letter).to_digit(16);
+        byte(digit.expect("golden files are hexadecimal"))
     };
     text.as_bytes()
         .chunks(2)
@@ -53,7 +52,7 @@ pub fn write_all() -> io::Result<()> {
             )
         })
         .collect();
-    let with_length = |one: &[u8], other: &[u8]| [&[one.len() as u8], one, other].concat();
+    let with_length = |one: &[u8], other: &[u8]| [&[byte(one.len())], one, other].concat();
     write("row", rows.iter().map(|(key, row)| with_length(key, row)))?;
     write(
         "row_key",
@@ -117,7 +116,7 @@ fn vote() -> peer::Vote {
 fn membership() -> peer::Membership {
     let member = |id: u64| peer::Member {
         id,
-        incarnation: vec![id as u8; 16].into(),
+        incarnation: vec![byte(id); 16].into(),
         peer_address: "127.0.0.1:7101".into(),
         api_address: "127.0.0.1:7100".into(),
     };
@@ -138,6 +137,7 @@ fn meta() -> peer::SnapshotMeta {
     }
 }
 
+#[expect(clippy::too_many_lines, reason = "a sample of each message")]
 fn peer_messages() -> Vec<Vec<u8>> {
     let entry = |kind, payload: Vec<u8>| peer::Entry {
         id: Some(log_id(8)),
@@ -248,7 +248,7 @@ fn stored_records() -> Vec<Vec<u8>> {
         ]
         .concat()
     };
-    let numbers = |count: usize| vec![0, 0, 0, 0, 0, 0, 0, 9].repeat(count);
+    let numbers = |count: usize| [0, 0, 0, 0, 0, 0, 0, 9].repeat(count);
     let identity = [
         &[3, 1][..],
         &numbers(1),
@@ -292,7 +292,7 @@ fn snapshots(rows: &[(Vec<u8>, Vec<u8>)]) -> Vec<Vec<u8>> {
     let block = |rows: &[(Vec<u8>, Vec<u8>)]| {
         let parts = rows.iter().flat_map(|(key, value)| [key, value]);
         let bytes: Vec<u8> = parts
-            .flat_map(|part| [&(part.len() as u32).to_be_bytes()[..], part].concat())
+            .flat_map(|part| [&length(part).to_be_bytes()[..], part].concat())
             .collect();
         Part::Block(peer::SnapshotBlock {
             rows: bytes.into(),
@@ -327,6 +327,7 @@ fn snapshots(rows: &[(Vec<u8>, Vec<u8>)]) -> Vec<Vec<u8>> {
     ]
 }
 
+#[expect(clippy::too_many_lines, reason = "a sample of each message")]
 fn client_messages() -> Vec<Vec<u8>> {
     let start = v1::StartRequest {
         workflow: "order".into(),
@@ -445,4 +446,13 @@ fn settings() -> Vec<Vec<u8>> {
     ]
     .map(|text| text.as_bytes().to_vec())
     .into()
+}
+
+fn byte(number: impl TryInto<u8>) -> u8 {
+    let byte = number.try_into().ok();
+    byte.expect("the numbers in samples are small")
+}
+
+fn length(part: &[u8]) -> u32 {
+    u32::try_from(part.len()).expect("samples are short")
 }
