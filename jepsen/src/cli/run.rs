@@ -33,6 +33,7 @@ const JOBS_MAX: i64 = 16;
 
 /// Run real processes under load and faults, and judge the results
 #[derive(clap::Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct Run {
     /// Number of nodes
     #[arg(long, default_value_t = 3)]
