@@ -85,7 +85,7 @@ fn load_error(cause: impl std::fmt::Display) -> RecordError {
 /// Checks that `strace` is installed and may trace.
 pub fn can_trace() -> Result<(), RecordError> {
     let output = Command::new("strace")
-        .args(["-f", "-D", "-o", "/dev/null", "true"])
+        .args(["-f", "-DD", "-o", "/dev/null", "true"])
         .output()
         .map_err(|cause| {
             RecordError::NoTracer(format!("strace does not start ({cause}); is it installed?"))
@@ -158,13 +158,15 @@ async fn trace_cluster(plan: &Plan) -> Result<Recording, RecordError> {
 }
 
 /// Writes a script that starts `holdfast`, with `strace` if it is the traced node.
+///
+/// With `-DD`, the tracer has a process group of its own. So it survives the kill of the node's group, and writes the end.
 fn write_wrapper(program: &Path, folder: &Path) -> io::Result<PathBuf> {
     let (program, here) = (program.display(), folder.display());
     let script = format!(
         "#!/bin/sh\n\
          [ \"$HOLDFAST_NODE__ID\" = {TRACED} ] || exec '{program}' \"$@\"\n\
          life=$(ls '{here}' | grep -c '^trace[.]')\n\
-         exec strace -D -f -ttt -T -y -xx -s 4194304 --seccomp-bpf -e trace={CALLS} -o '{here}/trace.'$life '{program}' \"$@\"\n"
+         exec strace -DD -f -ttt -T -y -xx -s 4194304 --seccomp-bpf -e trace={CALLS} -o '{here}/trace.'$life '{program}' \"$@\"\n"
     );
     let path = folder.join("traced");
     std::fs::write(&path, script)?;
