@@ -528,7 +528,6 @@ async fn the_place_of_a_terminated_run_is_free_after_a_lease_term_if_its_worker_
         run_id: "order-1".into(),
         request_id: "terminate-1".into(),
         reason: "a test".into(),
-        ..v1::ChangeRequest::default()
     };
     let mut runs = cluster.runs(cluster.any());
     runs.terminate(request).await.unwrap();
