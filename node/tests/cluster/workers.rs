@@ -533,8 +533,9 @@ async fn the_place_of_a_terminated_run_is_free_after_a_lease_term_if_its_worker_
     runs.terminate(request).await.unwrap();
     let drive = loop {
         worker.beat().await; // the session does not end
-        let next = tokio::time::timeout(Duration::from_millis(100), worker.drive());
-        if let Ok(drive) = next.await {
+        let next = tokio::time::timeout(Duration::from_millis(100), worker.next());
+        // The worker ignores the request to stop.
+        if let Ok(Some(To::Drive(drive))) = next.await {
             break drive;
         }
         assert!(terminated_at.elapsed() < PATIENCE);
