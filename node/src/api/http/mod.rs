@@ -287,8 +287,7 @@ fn verify_headers(request: &Request) -> Result<(), Problem> {
 /// no would count as a yes.
 fn verify_query(request: &Request) -> Result<(), Problem> {
     let query = request.uri().query().unwrap_or_default();
-    let reads = [Method::GET, Method::HEAD, Method::OPTIONS];
-    if query.is_empty() || reads.contains(request.method()) {
+    if query.is_empty() || request.method().is_safe() {
         return Ok(());
     }
     let name = query.split(['=', '&']).next().unwrap_or_default();
