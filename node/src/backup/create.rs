@@ -50,7 +50,7 @@ pub struct Progress {
 pub enum Occasion {
     /// It reads only some of the files that it shares with earlier backups.
     Scheduled,
-    /// Somebody relies on this very backup, for example before an upgrade. It reads everything that it consists of.
+    /// A user relies on this backup, for example before an upgrade. It reads everything that it consists of.
     Requested,
 }
 

@@ -1,4 +1,4 @@
-//! Makes sure that attempts which were told to stop do not keep their places at limits for good.
+//! Limits how long an attempt that has to stop keeps its place at a limit.
 
 use holdfast_scheduler::{
     commands::stopping_attempts,

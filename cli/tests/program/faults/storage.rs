@@ -155,7 +155,7 @@ async fn a_node_and_the_doctor_name_the_folder_with_a_damaged_manifest_and_the_w
         let current = std::fs::read_to_string(folder.join("CURRENT")).unwrap();
         let manifest = folder.join(current.trim_end());
         let mut bytes = std::fs::read(&manifest).unwrap();
-        // A header has seven bytes, and ends with the length and the type. RocksDB would read this record for ever.
+        // A header has seven bytes, and ends with the length and the type. RocksDB would never stop reading this record.
         let second_record = 7 + usize::from(u16::from_le_bytes([bytes[4], bytes[5]]));
         bytes[second_record + 6] ^= 4;
         std::fs::write(manifest, bytes).unwrap();
