@@ -28,7 +28,9 @@ pub(crate) use ::rocksdb;
 pub(crate) use heap::{return_large_blocks, trim_heap};
 pub(crate) use record_files::verify_records;
 
+use self::record_files::TornManifest;
 use super::Worker;
+use crate::error::StorageFault;
 
 /// The socket for connections from peers.
 pub type Listener = std::net::TcpListener;
@@ -44,6 +46,31 @@ pub(crate) fn uuid() -> Uuid {
 
 pub(crate) fn abort() -> ! {
     std::process::abort()
+}
+
+/// Opens a database, or creates it. Removes a write to its manifest that a power cut has torn.
+pub(crate) fn open(options: &rocksdb::Options, path: &Path) -> Result<rocksdb::DB, rocksdb::Error> {
+    let error = match rocksdb::DB::open(options, path) {
+        Err(error) if error.kind() == rocksdb::ErrorKind::Corruption => error,
+        other => return other,
+    };
+    let Some(torn) = TornManifest::find(path) else {
+        return Err(error);
+    };
+    let file = torn.path.display();
+    if let Err(cause) = torn.cut() {
+        tracing::error!("the torn end of {file} cannot be removed: {cause}");
+        return Err(error);
+    }
+    tracing::warn!("the end of {file} was torn, as by a power cut, and is removed");
+    rocksdb::DB::open(options, path)
+}
+
+/// Says so if a database that was refused for reading needs only the repair of `open`.
+pub(crate) fn needs_repair(path: &Path) -> Option<StorageFault> {
+    let torn = TornManifest::find(path)?;
+    let cause = "its end is torn, as by a power cut; start the node once, which removes it, and check again";
+    Some(StorageFault::io(torn.path.display().to_string(), cause))
 }
 
 /// Opens an existing database that no process uses, and changes none of its files.

@@ -130,7 +130,7 @@ impl RocksLog {
     ) -> Result<Arc<Self>, StorageFault> {
         let path = folder.join("log");
         host::verify_records(&path)?;
-        let db = DB::open(&options(), &path).map_err(|cause| open_error(&path, &cause))?;
+        let db = host::open(&options(), &path).map_err(|cause| open_error(&path, &cause))?;
         owner::sync_names(folder)?;
         let verified = owner::verify(&db, folder, node, Access::Write)?;
         Self::with_log(db, verified, durability, on_failure)
@@ -145,7 +145,8 @@ impl RocksLog {
         let path = folder.join("log");
         host::verify_records(&path)?;
         let opened = host::open_read_only(&options(), &path);
-        let db = opened.map_err(|cause| open_error(&path, &cause))?;
+        let refused = |cause| host::needs_repair(&path).unwrap_or(open_error(&path, &cause));
+        let db = opened.map_err(refused)?;
         // With a node, this would create a missing log.
         let verified = owner::verify(&db, folder, None, Access::Read)?;
         owner::verify_node(&verified.owner, folder, node)?;

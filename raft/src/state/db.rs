@@ -66,7 +66,10 @@ impl StateDb {
         let path = folder.join("state");
         crate::host::verify_records(&path)?;
         let opened = crate::host::open_read_only(&options_with_threads()?, &path);
-        let rocks = opened.map_err(|cause| StorageFault::opening(&path, cause.to_string()))?;
+        let rocks = opened.map_err(|cause| {
+            let damaged = StorageFault::opening(&path, cause.to_string());
+            crate::host::needs_repair(&path).unwrap_or(damaged)
+        })?;
         has_ident(&rocks, &path, &ident(node, incarnation))?; // a new database may have none
         Ok(Arc::new(Self::new(rocks, folder)))
     }
@@ -74,7 +77,7 @@ impl StateDb {
     pub(super) fn open_with(options: &Options, folder: &Path) -> Result<Self, StorageFault> {
         let path = folder.join("state");
         crate::host::verify_records(&path)?;
-        let rocks = DB::open(options, &path)
+        let rocks = crate::host::open(options, &path)
             .map_err(|cause| StorageFault::opening(&path, cause.to_string()))?;
         // A state whose name is lost with the power cannot be rebuilt once the log is purged.
         let failed = |cause| StorageFault::io(format!("syncing {}", folder.display()), cause);

@@ -6,10 +6,13 @@
 //! - With the type of a recycled file, RocksDB reads the same record again for ever.
 //! - With a length beyond the end of the file, it takes the record for an interrupted write, and ignores it with all
 //!   later ones. The watermark shows this for a write-ahead log, but nothing does for a manifest.
+//!
+//! The opposite exists too. RocksDB refuses a manifest in which a power cut has torn one write and kept a later one,
+//! although it had synced neither.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::error::StorageFault;
 
@@ -17,6 +20,8 @@ use crate::error::StorageFault;
 const BLOCK_BYTES: usize = 32 << 10;
 /// A checksum of four bytes, a length of two, and the type.
 const HEADER_BYTES: usize = 7;
+/// A disk writes at least this much at once.
+const SECTOR_BYTES: usize = 512;
 /// The types of records in files that RocksDB uses a second time. Holdfast never lets it do that.
 const RECYCLED_TYPES: [u8; 6] = [5, 6, 7, 8, 11, 131];
 
@@ -37,6 +42,54 @@ pub(crate) fn verify_records(folder: &Path) -> Result<(), StorageFault> {
         }
     }
     Ok(())
+}
+
+/// A manifest with a hole: a power cut has left zeros in place of a write, or of its end.
+pub(crate) struct TornManifest {
+    pub path: PathBuf,
+    /// The length of the intact records before the hole.
+    intact_bytes: u64,
+}
+
+impl TornManifest {
+    /// Compares all checksums of the manifest in `folder`, so it is for databases that RocksDB has refused. Blocking.
+    pub fn find(folder: &Path) -> Option<Self> {
+        let mut files = record_files(folder).into_iter();
+        let (name, _) = files.find(|(_, kind)| *kind == FileKind::Manifest)?;
+        let path = folder.join(name);
+        let intact_bytes = find_hole(&fs::read(&path).ok()?)? as u64;
+        Some(Self { path, intact_bytes })
+    }
+
+    /// Leaves the manifest as it would be if the later writes had been lost too. Zeros of a failing disk look the same.
+    /// Their manifest is then like a truncated one, and the node finds what is missing in the same way.
+    pub fn cut(&self) -> io::Result<()> {
+        let file = File::options().write(true).open(&self.path)?;
+        file.set_len(self.intact_bytes)?;
+        file.sync_all()
+    }
+}
+
+/// The position of the first record that is not intact, if a hole explains that.
+fn find_hole(manifest: &[u8]) -> Option<usize> {
+    for (number, block) in manifest.chunks(BLOCK_BYTES).enumerate() {
+        let mut offset = 0;
+        while let Some(record) = block.get(offset..).and_then(Record::at_start_of) {
+            let end = block.len().min(offset + HEADER_BYTES + record.length);
+            if !record.is_intact_with(record.length) {
+                return has_hole(&block[..end], offset).then_some(number * BLOCK_BYTES + offset);
+            }
+            offset = end;
+        }
+    }
+    None
+}
+
+/// Whether the record from `start` to the end of `block` has only zeros in its header, or in its part of a later sector.
+fn has_hole(block: &[u8], start: usize) -> bool {
+    let is_zero = |bytes: &[u8]| bytes.iter().all(|byte| *byte == 0);
+    let mut later_sectors = block.chunks(SECTOR_BYTES).skip(start / SECTOR_BYTES + 1);
+    is_zero(&block[start..start + HEADER_BYTES]) || later_sectors.any(is_zero)
 }
 
 /// The files with records that RocksDB reads when it opens the database. A new database has none.
@@ -166,6 +219,21 @@ mod tests {
         assert_eq!(damage_in(&file), None);
         file[BLOCK_BYTES + 6] ^= 4;
         assert_eq!(damage_in(&file), Some(BLOCK_BYTES));
+    }
+
+    #[test]
+    fn zeros_are_a_hole_only_where_a_write_or_a_sector_begins() {
+        let file = [record(&[1; 400]), record(&[2; 200]), record(&[3; 50])].concat();
+        let (second, third) = (407, 614);
+        let with_zeros = |range: std::ops::Range<usize>| {
+            let mut torn = file.clone();
+            torn[range].fill(0);
+            find_hole(&torn)
+        };
+        assert_eq!(find_hole(&file), None);
+        assert_eq!(with_zeros(SECTOR_BYTES..third), Some(second));
+        assert_eq!(with_zeros(second..third), Some(second));
+        assert_eq!(with_zeros(SECTOR_BYTES + 1..third), None);
     }
 
     #[test]

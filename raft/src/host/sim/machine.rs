@@ -60,6 +60,15 @@ pub(crate) fn verify_records(_: &Path) -> Result<(), StorageFault> {
     Ok(())
 }
 
+pub(crate) fn open(options: &rocksdb::Options, path: &Path) -> Result<rocksdb::DB, rocksdb::Error> {
+    rocksdb::DB::open(options, path)
+}
+
+/// The simulated database has no manifest that could be torn.
+pub(crate) fn needs_repair(_: &Path) -> Option<StorageFault> {
+    None
+}
+
 /// The simulated database changes nothing when it is opened.
 pub(crate) fn open_read_only(
     options: &rocksdb::Options,

@@ -1,4 +1,4 @@
-//! A flipped bit in the header of a record, which RocksDB reads before it compares the checksum.
+//! Damaged records that RocksDB misjudges: a flipped bit in a header, and a torn write before a later one.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use holdfast_raft::StorageFault;
 
-use super::{folder_opened_twice, log_records, newest_file, open, wal};
+use super::{GROUP, folder_opened_twice, log_records, newest_file, open, read_all, wal};
 use crate::support::take_image;
 
 /// The positions of the fields in a header.
@@ -65,4 +65,22 @@ async fn a_flipped_bit_in_the_type_of_a_record_does_not_make_a_write_ahead_log_e
     bytes.extend_from_within(..);
     fs::write(&wal, bytes).unwrap();
     assert_names_folder_and_remedy(refusal(folder.path(), &wal, position, 2));
+}
+
+#[tokio::test]
+async fn a_manifest_opens_whole_if_a_power_cut_has_torn_one_write_and_kept_a_later_one() {
+    let folder = folder_opened_twice().await;
+    let manifest = newest_file(folder.path(), "MANIFEST-");
+    let mut bytes = fs::read(&manifest).unwrap();
+    let last = log_records(&manifest).pop().unwrap();
+    let later = bytes[usize::try_from(last.start).unwrap()..].to_vec();
+    // The header of a record of 600 bytes, and those of its bytes that are in the same sector.
+    bytes.extend([1, 2, 3, 4, 0x58, 2, 1]);
+    let end = bytes.len() + 600;
+    bytes.resize(bytes.len().next_multiple_of(512), 7);
+    bytes.resize(end, 0);
+    bytes.extend(later);
+    fs::write(&manifest, bytes).unwrap();
+    let log = open(folder.path()).unwrap();
+    assert_eq!(read_all(&log, GROUP).unwrap().len(), 10);
 }
