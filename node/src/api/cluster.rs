@@ -264,6 +264,9 @@ impl ClusterApi {
         let (partitions, members) = (request.partitions.max(1), members.collect());
         let formed = groups.init(&request.name, partitions, members).await;
         let formed = formed.map_err(|error| form_error(&error))?;
+        if !formed.already {
+            self.wait_for_newest_level().await;
+        }
         Ok(Response::new(v1::InitReply {
             cluster_id: formed.reservation.cluster_id,
             formed: !formed.already,

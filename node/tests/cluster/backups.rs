@@ -16,7 +16,6 @@ use holdfast_proto::v1::{self, backups_client::BackupsClient};
 use crate::{
     codes,
     harness::{Cluster, PATIENCE},
-    node::wait_for_newest_level,
     s3::{KEY, ObjectLock, Quirks, S3},
 };
 
@@ -67,7 +66,6 @@ async fn a_backup_in_s3_is_incremental_and_can_be_verified_and_restored() {
     let cluster = cluster_with(&settings).await;
     let _worker = cluster.worker(1).await;
     cluster.start("order-1").await;
-    wait_for_newest_level(&mut cluster.admin(0)).await;
     let first = back_up(&cluster, "first").await.unwrap();
     let second = back_up(&cluster, "second").await.unwrap();
     assert_eq!(first.node, second.node, "only it has the same files");
@@ -113,7 +111,6 @@ async fn the_log_is_archived_while_old_backups_are_deleted() {
     let s3 = S3::start(Quirks::default());
     let cluster = cluster_with(&settings(&s3)).await;
     let mut admin = cluster.admin(0);
-    wait_for_newest_level(&mut admin).await;
     back_up(&cluster, "old").await.unwrap();
     for (name, value) in [
         ("backup.keep", "1s"),

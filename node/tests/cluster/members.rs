@@ -11,7 +11,6 @@ use tonic::Code;
 use crate::{
     codes,
     harness::{Cluster, PATIENCE, get, http_get},
-    node::wait_for_newest_level,
 };
 
 /// Waits until a node is not ready for a reason that contains `text`.
@@ -71,7 +70,6 @@ async fn a_node_is_replaced_in_one_step_and_the_cluster_goes_on() {
 async fn late_repeats_have_no_effect(cluster: &Cluster, replace: v1::ReplaceNodeRequest) {
     let (first, second) = (cluster.leader(1).await, cluster.follower().await);
     let mut admin = cluster.admin(second);
-    wait_for_newest_level(&mut admin).await; // The cluster remembers no requests before that.
     admin.replace(replace.clone()).await.unwrap();
     for (to, key, leader) in [
         (second, "away", second),

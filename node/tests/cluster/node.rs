@@ -52,11 +52,27 @@ async fn wait_for_status(
 }
 
 /// Waits until the cluster uses the newest feature level, because all nodes are known to support it.
-pub(super) async fn wait_for_newest_level(
-    admin: &mut ClusterClient<Channel>,
-) -> v1::ClusterStatusReply {
+async fn wait_for_newest_level(admin: &mut ClusterClient<Channel>) -> v1::ClusterStatusReply {
     let has_risen = |status: &v1::ClusterStatusReply| status.groups[0].level == status.newest_level;
     wait_for_status(admin, has_risen).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_cluster_has_the_newest_feature_level_as_soon_as_it_is_formed() {
+    let folder = tempfile::tempdir().unwrap();
+    let (node, channel) = start_node(folder.path()).await;
+    let mut admin = ClusterClient::new(channel);
+    let init = v1::InitRequest {
+        name: "test".into(),
+        partitions: 3,
+        ..v1::InitRequest::default()
+    };
+    admin.init(init).await.unwrap();
+    let status = admin.status(v1::ClusterStatusRequest::default()).await;
+    let status = status.unwrap().into_inner();
+    let levels: Vec<u32> = status.groups.iter().map(|group| group.level).collect();
+    assert_eq!(levels, [status.newest_level; 3]);
+    node.stop().await;
 }
 
 /// Forms a cluster of one node, on which an operator holds the feature level.

@@ -32,6 +32,9 @@ use crate::{
 
 /// A node that does not answer within this time counts as unreachable.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
+/// How long `init` waits for the newest feature level, and how often it looks.
+const LEVEL_WAIT_MAX: Duration = Duration::from_secs(5);
+const LEVEL_POLL_EVERY: Duration = Duration::from_millis(10);
 
 /// The status of each node as reported by itself. `None` if the node did not answer.
 pub type NodeStatuses = BTreeMap<u64, Option<v1::ClusterStatusReply>>;
@@ -107,6 +110,24 @@ impl ClusterApi {
         }
         summarize_quorums(&mut reply);
         Ok(reply)
+    }
+
+    /// A new cluster begins at the first feature level, and its leaders raise it once they have heard from every member.
+    /// What clients do before that lacks the later features. The level stays low if a member has an older release.
+    pub(super) async fn wait_for_newest_level(&self) {
+        let is_settled = |status: v1::ClusterStatusReply| {
+            let groups = status.groups.iter();
+            let risen = groups.filter(|group| group.level == status.newest_level);
+            risen.count() == status.partitions as usize || !status.level_held_by.is_empty()
+        };
+        let waiting = async {
+            while !self.own_status().await.is_ok_and(is_settled) {
+                tokio::time::sleep(LEVEL_POLL_EVERY).await;
+            }
+        };
+        if tokio::time::timeout(LEVEL_WAIT_MAX, waiting).await.is_err() {
+            tracing::info!("the new cluster has not reached the newest feature level yet");
+        }
     }
 
     async fn group_status(&self, partition: &Partition) -> Result<v1::GroupStatus, Status> {
