@@ -14,10 +14,17 @@ use crate::records::{Call, TapEvent, Verdict, Work};
 /// Admissions that a violation of a rate lists.
 const LISTED_MAX: usize = 40;
 
-/// How a limit is set from some log index on.
+/// A command in the log. One entry may admit steps and then change their limit.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Place {
+    index: u64,
+    slot: u32,
+}
+
+/// How a limit is set from some command on.
 #[derive(Debug, Clone, Copy, Default)]
 struct Setting {
-    from: u64,
+    from: Place,
     rate: Option<Rate>,
     concurrency: Option<u32>,
 }
@@ -32,7 +39,7 @@ struct Rate {
 
 /// A step that a limit admitted.
 struct Admission<'a> {
-    index: u64,
+    place: Place,
     /// The group clock in milliseconds.
     clock_ms: u64,
     run: &'a str,
@@ -83,12 +90,14 @@ fn settings<'a>(test: &TestRun<'a>, log: &GroupLog<'a>) -> BTreeMap<&'a str, Vec
         let commands = entry.record.commands.iter();
         for command in commands.filter(|command| command.answer == "ok") {
             let is_set = command.kind == "set-limit";
+            let (index, slot) = (*index, command.slot);
+            let from = Place { index, slot };
             for limit in &command.limits {
                 let of_limit = settings.entry(&limit.name).or_default();
                 // A worker that attaches declares a limit only if it does not exist yet.
                 if is_set || of_limit.is_empty() {
                     of_limit.push(Setting {
-                        from: *index,
+                        from,
                         rate: limit.rate_count.map(|count| Rate {
                             count,
                             per_ms: limit.rate_per_ms.max(1),
@@ -102,10 +111,10 @@ fn settings<'a>(test: &TestRun<'a>, log: &GroupLog<'a>) -> BTreeMap<&'a str, Vec
                 && is_set
                 && command.limits.is_empty()
             {
-                let position = (entry.record.group, *index, command.slot);
+                let position = (entry.record.group, index, slot);
                 let setting = set_by_clients.get(&position).copied();
                 settings.entry(name).or_default().push(Setting {
-                    from: *index,
+                    from,
                     ..setting.unwrap_or_default()
                 });
             }
@@ -137,20 +146,20 @@ fn apply_families<'a>(
 
 /// The settings of a limit with a key. It has those of its family while it has none of its own.
 fn settings_of_member(own: &[Setting], of_family: &[Setting]) -> Vec<Setting> {
-    let changes: BTreeSet<u64> = own
+    let changes: BTreeSet<Place> = own
         .iter()
         .chain(of_family)
         .map(|setting| setting.from)
         .collect();
-    let latest = |settings: &[Setting], index| {
+    let latest = |settings: &[Setting], place| {
         let mut earlier = settings.iter().rev();
-        let latest = earlier.find(|setting| setting.from <= index).copied();
+        let latest = earlier.find(|setting| setting.from <= place).copied();
         latest.filter(|setting| setting.rate.is_some() || setting.concurrency.is_some())
     };
-    let at = |index| {
-        let setting = latest(own, index).or_else(|| latest(of_family, index));
+    let at = |from| {
+        let setting = latest(own, from).or_else(|| latest(of_family, from));
         Setting {
-            from: index,
+            from,
             ..setting.unwrap_or_default()
         }
     };
@@ -170,7 +179,7 @@ fn settings_of_clients(test: &TestRun<'_>) -> BTreeMap<(u32, u64, u32), Setting>
             && let Some(at) = op.position
         {
             let setting = Setting {
-                from: at.index,
+                from: Place::default(), // the log says where it applies
                 rate: rate.map(|count| Rate {
                     count,
                     per_ms: 1000,
@@ -205,16 +214,16 @@ impl<'a> Limit<'_, 'a> {
         let mut admissions = Vec::new();
         for log_entry in self.log.values() {
             let record = log_entry.record;
-            let commands = record.commands.iter();
-            for (run, entry) in commands.flat_map(|command| &command.admitted) {
-                if self.applies_to(run, *entry) {
-                    admissions.push(Admission {
-                        index: record.index,
-                        clock_ms: record.now,
-                        run,
-                        entry: *entry,
-                    });
-                }
+            for command in &record.commands {
+                let (index, slot) = (record.index, command.slot);
+                let admitted = command.admitted.iter();
+                let admitted = admitted.filter(|(run, entry)| self.applies_to(run, *entry));
+                admissions.extend(admitted.map(|(run, entry)| Admission {
+                    place: Place { index, slot },
+                    clock_ms: record.now,
+                    run,
+                    entry: *entry,
+                }));
             }
         }
         admissions
@@ -224,11 +233,13 @@ impl<'a> Limit<'_, 'a> {
     fn check_rate(&self, settings: &[Setting], findings: &mut Findings) {
         let admissions = self.admissions();
         for (number, setting) in settings.iter().enumerate() {
-            let until = settings.get(number + 1).map_or(u64::MAX, |next| next.from);
+            let until = settings.get(number + 1).map(|next| next.from);
             if let Some(rate) = setting.rate {
                 let in_force = admissions.iter();
-                let in_force = in_force
-                    .filter(|admission| setting.from <= admission.index && admission.index < until);
+                let in_force = in_force.filter(|admission| {
+                    setting.from <= admission.place
+                        && until.is_none_or(|until| admission.place < until)
+                });
                 let in_force: Vec<_> = in_force.collect();
                 findings.checked_many(in_force.len());
                 self.check_one_rate(rate, &in_force, findings);
@@ -276,7 +287,7 @@ impl<'a> Limit<'_, 'a> {
             let _ = write!(
                 text,
                 "\n    log index {}, group clock {} ms: step {} of {}",
-                admission.index, admission.clock_ms, admission.entry, admission.run
+                admission.place.index, admission.clock_ms, admission.entry, admission.run
             );
         }
         text
@@ -310,7 +321,7 @@ impl<'a> Limit<'_, 'a> {
             // so far counts.
             let so_far = settings
                 .iter()
-                .filter(|setting| setting.from <= record.index);
+                .filter(|setting| setting.from.index <= record.index);
             let allowed = so_far.map(|setting| setting.concurrency.unwrap_or(u32::MAX));
             let allowed = allowed.max().filter(|allowed| *allowed < u32::MAX);
             let Some(allowed) = allowed.filter(|_| has_grown) else {

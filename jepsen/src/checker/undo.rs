@@ -92,7 +92,7 @@ fn kept_steps_of_children<'a>(
 }
 
 /// A workflow may undo some steps, continue, and undo newer ones later. So the order counts only for the undos at the
-/// end of the run.
+/// end of the run. A child run has two ends if it completes, undoing the losers of its races, and its parent fails later.
 fn problem_with_order(timeline: &Timeline<'_>, findings: &mut Findings) -> Option<String> {
     let mut running_steps: BTreeSet<u32> = BTreeSet::new();
     let mut granted_undos: BTreeSet<u32> = BTreeSet::new();
@@ -101,6 +101,9 @@ fn problem_with_order(timeline: &Timeline<'_>, findings: &mut Findings) -> Optio
     let mut is_ending = false;
     for event in &timeline.events {
         match event.kind {
+            EventKind::Change(TapEvent::Run { status, .. }) if status == "COMPLETED" => {
+                last_undone = None;
+            }
             EventKind::Change(TapEvent::Run { status, .. }) => is_ending |= status == "UNDOING",
             EventKind::Change(TapEvent::LeaseBegan { work, .. }) => match work {
                 Work::Step { entry, .. } => {

@@ -341,6 +341,27 @@ fn more_admissions_than_the_rate_allows_violate_s14() {
 }
 
 #[test]
+fn a_lower_rate_does_not_apply_to_an_earlier_admission_in_the_same_entry() {
+    keeps("S14", "idempotent", |recorded, _| {
+        let attached = *entries_with_command(recorded, attaches).first()?;
+        let mut lower = entry(recorded, attached)?.commands[0].clone();
+        (lower.kind, lower.slot) = ("set-limit".into(), u32::MAX);
+        let limit = lower.limits.first_mut()?;
+        (limit.rate_count, limit.rate_per_ms, limit.burst) = (Some(1), 60_000, 1);
+        let last = *entries_with_command(recorded, admits).last()?;
+        change_limit(recorded, |limit| limit.burst += 1_000);
+        change_entry(recorded, last, |record| {
+            let admitting = record.commands.iter_mut().filter(|command| admits(command));
+            for command in admitting {
+                command.admitted.extend_from_within(..);
+            }
+            record.commands.push(lower.clone());
+        });
+        Some(())
+    });
+}
+
+#[test]
 fn more_admissions_than_a_client_allowed_violate_s14() {
     violates("S14", "idempotent", |recorded, _| {
         if entries_with_command(recorded, admits).len() < 2 {
@@ -491,23 +512,42 @@ fn a_completed_child_that_keeps_its_effects_although_its_parent_was_cancelled_vi
     });
 }
 
+/// Swaps the first and the last undo of run r-3, which is always cancelled after at least two steps with an undo.
+/// Returns the log indexes of both.
+fn swap_undos(recorded: &mut Records) -> Option<(u64, u64)> {
+    let undos = entries_with_command(recorded, |command| {
+        command.run.as_deref() == Some("r-3") && completes_undo(command)
+    });
+    let (first, last) = (*undos.first()?, *undos.last()?);
+    let results = |index| Some(entry(recorded, index)?.commands[0].results.clone());
+    let (first_results, last_results) = (results(first)?, results(last)?);
+    change_entry(recorded, first, |record| {
+        record.commands[0].results.clone_from(&last_results);
+    });
+    change_entry(recorded, last, |record| {
+        record.commands[0].results.clone_from(&first_results);
+    });
+    (first != last).then_some((first, last))
+}
+
 #[test]
 fn undos_in_the_wrong_order_violate_s23() {
     violates("S23", "idempotent", |recorded, _| {
-        // Run r-3 is always cancelled, after at least two steps with an undo.
-        let undos = entries_with_command(recorded, |command| {
-            command.run.as_deref() == Some("r-3") && completes_undo(command)
-        });
-        let (first, last) = (*undos.first()?, *undos.last()?);
-        let results = |index| Some(entry(recorded, index)?.commands[0].results.clone());
-        let (first_results, last_results) = (results(first)?, results(last)?);
-        change_entry(recorded, first, |record| {
-            record.commands[0].results.clone_from(&last_results);
-        });
-        change_entry(recorded, last, |record| {
-            record.commands[0].results.clone_from(&first_results);
-        });
-        (first != last).then_some(())
+        swap_undos(recorded).map(drop)
+    });
+}
+
+#[test]
+fn a_run_that_has_completed_may_undo_a_newer_step_than_before() {
+    keeps("S23", "idempotent", |recorded, _| {
+        let (first, last) = swap_undos(recorded)?;
+        for index in first..last {
+            change_entry(recorded, index, |record| {
+                let (run, status) = ("r-3".to_owned(), "COMPLETED".to_owned());
+                record.events.push(TapEvent::Run { run, status });
+            });
+        }
+        Some(())
     });
 }
 
