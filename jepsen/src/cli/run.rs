@@ -311,6 +311,13 @@ impl Run {
                 .await;
             testbed.tear_down().await;
         }
+        let is_line_of_profile = self.summary_to.is_some();
+        if is_line_of_profile && code == 0 {
+            // The nodes of one night leave more than 40 GB, and no checker reads their data.
+            if let Err(cause) = std::fs::remove_dir_all(finished.store.path("data")) {
+                print_error(&format!("the data of the nodes cannot be deleted: {cause}"));
+            }
+        }
         code
     }
 

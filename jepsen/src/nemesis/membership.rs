@@ -25,6 +25,8 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// If the answer to an addition was lost, it has been carried out after this time or never will be.
 const ADDITION_TIME: Duration = Duration::from_secs(5);
+/// Workers learn of a new member within this time. One that knows only nodes which are gone cannot find the cluster.
+const KNOWN_TO_WORKERS_AFTER: Duration = Duration::from_secs(12);
 /// How long a node that must refuse to serve is watched.
 const REFUSAL_TIME: Duration = Duration::from_secs(4);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -121,6 +123,7 @@ pub(super) async fn change(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut
     }
     testbed.add_member(Arc::clone(&new));
     fault.record_at(t, &[&new.name], Installed, "added");
+    tokio::time::sleep(KNOWN_TO_WORKERS_AFTER).await;
     let Some(old) = old_follower(testbed, &new, dice).await else {
         fault.record(&[&new.name], Indeterminate, NO_LEADER);
         return;
@@ -176,14 +179,19 @@ async fn remove(testbed: &Testbed, old: &Arc<Member>) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether a node is a member, as far as that can be determined.
+/// Whether a node is a member. Other faults may keep the cluster without a leader, who alone knows that. If none answers
+/// in time, the node counts as one.
 pub(super) async fn is_member(testbed: &Testbed, id: u16) -> bool {
-    let Some(leader) = testbed.leader(1).await else {
-        return true;
-    };
-    let status = leader.member.client.status(STATUS_TIMEOUT).await;
-    let nodes = status.map(|status| status.nodes).unwrap_or_default();
-    nodes.is_empty() || nodes.iter().any(|node| node.node == u64::from(id))
+    let deadline = Instant::now() + CHANGE_TIMEOUT;
+    while Instant::now() < deadline {
+        if let Some(leader) = testbed.leader(1).await
+            && let Ok(status) = leader.member.client.status(STATUS_TIMEOUT).await
+        {
+            return status.nodes.iter().any(|node| node.node == u64::from(id));
+        }
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
+    true
 }
 
 /// Stops a node that is no longer a member.
