@@ -19,7 +19,7 @@ simulator = cargo build --profile sim -p holdfast-jepsen --no-default-features -
 simulate = "$$CARGO_TARGET_DIR/sim/jepsen-sim"
 simulate_clusters = $(simulate) --jobs $$(nproc)
 
-.PHONY: help demo test quick pytest ci ahead night fix format lint bench chaos faults mixed sim selftest images fuzz fuzz-api browser shipped released openapi packets monitoring console dist book package wheel pip installed manifests rules python
+.PHONY: help demo test quick pytest pythons newest-python ci ahead night fix format lint bench chaos faults mixed sim selftest images fuzz fuzz-api browser shipped released openapi packets monitoring console dist book package wheel pip installed manifests rules python
 help: ## lists these targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile
 demo: ## runs 30 orders on three nodes, kills the leader and audits the result (KILL=worker kills a worker; STAY=1 lets you do it again in the console)
@@ -37,6 +37,14 @@ pytest: ## runs only the tests of the Python package (ONLY=… selects some by n
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
 	scripts/pytest $(if $(ONLY),-k '$(ONLY)')
+pythons: ## runs the tests of the Python package with the oldest and the newest Python (needs both, or micromamba)
+	@scripts/setup python3/ensurepip:python3-venv
+	$(ready)
+	scripts/pythons
+newest-python: ## runs the quick tests of the Python package with the newest Python, as CI does
+	@scripts/setup python3/ensurepip:python3-venv
+	$(ready)
+	VERSIONS=3.15 scripts/pythons -m quick
 format:
 	@scripts/setup
 	cargo fmt --all --check
@@ -51,7 +59,7 @@ ci: lint ## runs everything that CI runs
 	nice -n 19 $(MAKE) ahead >/dev/null 2>&1 </dev/null &
 	trap "kill -- -$$! 2>/dev/null || true" EXIT
 	set +m
-	$(MAKE) --no-print-directory test packets openapi manifests pip demo shipped browser released chaos
+	$(MAKE) --no-print-directory test newest-python packets openapi manifests pip demo shipped browser released chaos
 # Tests leave the processor idle while they wait. CI uses this time for the builds that `released` and `chaos` need. These
 # targets wait for a build that is not done, and repeat one that has failed, so its errors are shown there.
 ahead:

@@ -101,7 +101,10 @@ fn perform(driver: &mut Driver, mut actions: Actions) -> bool {
             driver.add_result(v1::StepResult {
                 entry: grant.entry,
                 fence: grant.fence,
-                outcome: Some(v1::AttemptOutcome { kind: Some(kind) }),
+                outcome: Some(v1::AttemptOutcome {
+                    kind: Some(kind),
+                    traceback: String::new(),
+                }),
             });
         }
         actions = Actions {

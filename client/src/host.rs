@@ -9,6 +9,7 @@
 mod client;
 mod codec;
 pub(crate) mod error;
+pub(crate) mod first_protocol;
 pub(crate) mod pipe;
 mod schedules;
 pub(crate) mod steps;
@@ -17,6 +18,7 @@ pub(crate) mod values;
 mod worker;
 
 use std::{
+    collections::HashMap,
     io::IsTerminal,
     os::unix::process::parent_id,
     panic::AssertUnwindSafe,
@@ -27,8 +29,9 @@ use std::{
 };
 
 use futures::FutureExt;
-use serde::Deserialize;
-use serde_json::{json, value::RawValue};
+use parking_lot::Mutex;
+use serde::{Deserialize, de::DeserializeOwned};
+use serde_json::{Value, json, value::RawValue};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
@@ -39,13 +42,13 @@ use crate::{
     notice,
     testing::TestCluster,
 };
-use error::{Answer, CallError, answer};
+use error::{Answer, CallError, Kind, answer};
 use pipe::Pipe;
 use steps::Attempts;
 use values::With;
 
 /// The versions of the protocol that this host speaks.
-const PROTOCOLS: [u32; 1] = [1];
+const PROTOCOLS: [u32; 2] = [1, 2];
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// How often the host checks that its guest exists. A fork of the guest may keep the pipe open.
 const CHECK_GUEST_EVERY: Duration = Duration::from_millis(100);
@@ -53,7 +56,11 @@ const CHECK_GUEST_EVERY: Duration = Duration::from_millis(100);
 /// What the calls of a guest share.
 pub(crate) struct Host {
     pub(crate) pipe: Arc<Pipe>,
+    /// What the guest has chosen with `hello`. One that does not call it speaks protocol 1.
+    protocol: OnceLock<u32>,
     attempts: Attempts,
+    /// Ends the calls of the guest that are not answered yet, by their ids.
+    open_calls: Mutex<HashMap<u64, CancellationToken>>,
     client: OnceLock<Client>,
     test_cluster: OnceLock<TestCluster>,
     /// Cancelled when the guest asks its worker to shut down.
@@ -63,14 +70,28 @@ pub(crate) struct Host {
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 enum Call {
+    Hello {
+        protocol: u32,
+    },
     Connect(Connect),
     Serve(worker::Spec),
     Leave {},
-    Attempt(u64, steps::Call),
-    Client(client::Call),
-    /// A call of the client that a step makes, with the fence of its attempt.
-    InStep(u64, client::Call),
-    Test(testing::Call),
+    /// The guest does not wait for the answer to this call any more.
+    Abandon {
+        id: u64,
+    },
+    Attempt {
+        attempt: u64,
+        call: steps::Call,
+    },
+    /// A call that a step makes has the fence of its attempt.
+    Client {
+        call: Box<client::Call>,
+        fence: Option<String>,
+    },
+    Test {
+        call: testing::Call,
+    },
 }
 
 #[derive(Deserialize)]
@@ -110,7 +131,8 @@ pub fn main() -> ExitCode {
     });
     let host = Host::start();
     let served = host.pipe.read(|id, call| {
-        runtime.spawn(Arc::clone(&host).answer(id, call));
+        let abandoned = host.open_calls.lock().entry(id).or_default().clone();
+        runtime.spawn(Arc::clone(&host).answer(id, call, abandoned));
     });
     if let Err(cause) = &served {
         eprintln!("holdfast-host: the guest has sent something that is no frame: {cause}");
@@ -131,33 +153,80 @@ impl Host {
         });
         Arc::new(Self {
             pipe,
+            protocol: OnceLock::new(),
             attempts: Attempts::default(),
+            open_calls: Mutex::default(),
             client: OnceLock::new(),
             test_cluster: OnceLock::new(),
             leaving: CancellationToken::new(),
         })
     }
 
-    async fn answer(self: Arc<Self>, id: u64, call: Box<RawValue>) {
-        let answered = AssertUnwindSafe(Box::pin(self.perform(&call)));
-        let panicked = |panic: Box<_>| Err(CallError::new("crashed", panic_text(&*panic)));
-        let answer = answered.catch_unwind().await.unwrap_or_else(panicked);
+    pub(crate) fn speaks_first_protocol(&self) -> bool {
+        self.protocol.get().is_none_or(|protocol| *protocol == 1)
+    }
+
+    /// Reads a call or an action. `upgrade` rewrites one of protocol 1.
+    pub(crate) fn read<T: DeserializeOwned>(
+        &self,
+        json: &RawValue,
+        upgrade: fn(&mut Value),
+    ) -> serde_json::Result<T> {
+        if !self.speaks_first_protocol() {
+            return serde_json::from_str(json.get());
+        }
+        let mut value = serde_json::from_str(json.get())?;
+        upgrade(&mut value);
+        serde_json::from_value(value)
+    }
+
+    async fn answer(self: Arc<Self>, id: u64, call: Box<RawValue>, abandoned: CancellationToken) {
+        let performed = AssertUnwindSafe(Box::pin(self.perform(&call))).catch_unwind();
+        let answer = match abandoned.run_until_cancelled(performed).await {
+            Some(Ok(answer)) => answer,
+            Some(Err(panic)) => Err(CallError::new(Kind::Crashed, panic_text(&*panic))),
+            None => Err(CallError::new(
+                Kind::Abandoned,
+                "the guest has abandoned the call",
+            )),
+        };
+        self.open_calls.lock().remove(&id);
         self.pipe.answer(id, answer);
     }
 
     async fn perform(self: &Arc<Self>, call: &RawValue) -> Answer {
-        match serde_json::from_str(call.get()).map_err(CallError::malformed)? {
+        let call = self.read(call, first_protocol::upgrade_call);
+        match call.map_err(CallError::malformed)? {
+            Call::Hello { protocol } => self.choose(protocol),
             Call::Connect(settings) => self.connect(settings).await,
             Call::Serve(spec) => self.serve(spec).await,
             Call::Leave {} => {
                 self.leaving.cancel();
                 answer(())
             }
-            Call::Attempt(id, call) => self.attempts.perform(id, call).await,
-            Call::Client(call) => call.perform(self.client()?).await,
-            Call::InStep(fence, call) => as_attempt(fence, call.perform(self.client()?)).await,
-            Call::Test(call) => call.perform(self).await,
+            Call::Abandon { id } => {
+                let open_calls = self.open_calls.lock();
+                answer(open_calls.get(&id).map(CancellationToken::cancel))
+            }
+            Call::Attempt { attempt, call } => self.attempts.perform(attempt, call).await,
+            Call::Client { call, fence: None } => call.perform(self.client()?).await,
+            Call::Client {
+                call,
+                fence: Some(fence),
+            } => {
+                let fence = fence.parse().map_err(CallError::malformed)?;
+                as_attempt(fence, call.perform(self.client()?)).await
+            }
+            Call::Test { call } => call.perform(self).await,
         }
+    }
+
+    fn choose(&self, protocol: u32) -> Answer {
+        if !PROTOCOLS.contains(&protocol) || self.protocol.set(protocol).is_err() {
+            let why = format!("a guest chooses one of the protocols {PROTOCOLS:?}, once");
+            return Err(CallError::malformed(why));
+        }
+        answer(())
     }
 
     async fn connect(&self, settings: Connect) -> Answer {

@@ -3,7 +3,7 @@
 use std::{
     any::{Any, type_name},
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
     time::{Duration, Instant},
@@ -57,6 +57,8 @@ pub(crate) struct Attempt {
     pub(crate) stop: CancellationToken,
     /// A program in another language executes the attempt, so it cannot be aborted.
     pub(crate) is_in_guest: AtomicBool,
+    /// Where the attempt has failed, if a guest has said so.
+    pub(crate) traceback: OnceLock<String>,
     /// The position of the item, if the step belongs to a map.
     #[cfg(feature = "host")]
     pub(crate) item: Option<u32>,

@@ -2,7 +2,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { expect, type Page, test } from '@playwright/test';
-import type { Cluster } from '../src/api/types';
 import { API, call, expectStatus, startWaitingOrder } from './api';
 import { PROGRAM, SHORT } from './cluster';
 import { expectGoodLooks } from './looks';
@@ -17,9 +16,6 @@ const LINES = Array.from({ length: 300 }, (_, index) => ({ sku: `sku-${index}`, 
 test.describe.configure({ timeout: 60_000 });
 test.beforeAll(async () => {
   await shop.startWorker('1');
-  // A new cluster needs a moment to reach the feature level from which it stores attempts.
-  const level = async () => (await call<Cluster>(shop.api, '/cluster')).groups[0]?.feature_level ?? 0;
-  await expect.poll(level).toBeGreaterThanOrEqual(5);
 });
 test.afterEach(() => shop.mendStep('charge-card'));
 
@@ -68,6 +64,22 @@ test('the error of the third attempt is one click away, and outlives the success
     /customer.*"ada"/,
     /charge-card done for ada/,
   ]);
+});
+
+test('the traceback of an attempt is one more click away', async ({ page }) => {
+  await startDeclined('traced');
+  // The worker of these tests is written in Rust, which sends none.
+  const traceback = `Traceback (most recent call last):\n  File "/srv/shop/payments.py", line 7, in charge\n    <b>bank</b>.charge(order)\nTimeoutError`;
+  await page.route('**/attempts?*', async (route) => {
+    const json = await (await route.fetch()).json();
+    json.attempts[0].traceback = traceback;
+    await route.fulfill({ json });
+  });
+  await page.goto(`${shop.api}/runs/traced?step=1`);
+  await expect(attemptsIn(page).getByText('Traceback', { exact: true })).toHaveCount(1);
+  await attemptsIn(page).getByText('Traceback', { exact: true }).click();
+  await expect(attemptsIn(page).first().locator('pre')).toHaveText(traceback);
+  await expectGoodLooks(page, 'traceback');
 });
 
 test('a run whose step fails is shown as retrying', async ({ page }) => {

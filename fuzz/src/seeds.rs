@@ -374,7 +374,10 @@ fn client_messages() -> Vec<Vec<u8>> {
     let result = v1::StepResult {
         entry: 1,
         fence: 9,
-        outcome: Some(v1::AttemptOutcome { kind: Some(done) }),
+        outcome: Some(v1::AttemptOutcome {
+            kind: Some(done),
+            traceback: String::new(),
+        }),
     };
     let advance = v1::Advance {
         run: "order-1".into(),

@@ -91,6 +91,7 @@ impl ErrorTexts for v1::Failure {
 impl ErrorTexts for v1::FailedAttempt {
     fn cut_at_quotes(&mut self) {
         self.message.cut_at_quotes();
+        self.traceback.clear(); // it has a quotation mark before its first file
     }
 }
 

@@ -9,6 +9,7 @@ pub mod format;
 pub mod journal;
 pub mod limits;
 pub mod payload;
+pub mod restarts;
 pub mod runs;
 pub mod schedules;
 pub mod workers;

@@ -4,19 +4,154 @@ A *workflow* is an async function that survives crashes. It calls *steps*, which
 signals. Holdfast records the result of each step. If a worker dies, another one continues exactly where it stopped.
 """
 
-# isort: skip_file
+from ._async_client import AsyncBatch, AsyncClient, AsyncRun, AsyncSchedule
 from ._attempt import Attempt
-from ._client import Batch, Client, Codec, Run, RunFilter, Schedule
-from ._cx import Cx, Mark, OpenWait
-from ._errors import Cancelled, ChildFailed, ClientError, Fail, HostError, NotYet, RunFailed, StepFailed, Stopped
-from ._errors import Throttled, TryAgain, WaitFailed, WaitTimedOut
-from ._names import Found, Limit, Probe, Retry, Signal, Step, Undo, View, Workflow, step, workflow
+from ._client import Batch, Client, Run, Schedule
+from ._connection import Codec
+from ._context import is_replaying
+from ._cx import Cx, Mark, Op, OpenWait
+from ._errors import (
+    Cancelled,
+    ChildFailed,
+    ClientError,
+    ErrorKind,
+    Fail,
+    HostError,
+    NotYet,
+    RunFailed,
+    StepFailed,
+    Stopped,
+    Throttled,
+    TryAgain,
+    WaitFailed,
+    WaitTimedOut,
+)
+from ._inputs import Found, Inputs, Probe, Undo
+from ._names import Signal, View
+from ._options import (
+    BranchOptions,
+    ChildOptions,
+    DetachOptions,
+    ItemOptions,
+    Limit,
+    Retry,
+    RunFilter,
+    ScheduleChanges,
+    StartOptions,
+    StepOptions,
+    WaitOptions,
+)
+from ._registry import WorkerOptions
+from ._results import (
+    AuditRecord,
+    BackfillPreview,
+    ExistingRun,
+    Explanation,
+    FailedAttempt,
+    Failure,
+    GivenAnswer,
+    Intent,
+    ItemCounts,
+    ItemOutcomes,
+    JournalRow,
+    OpenStep,
+    Outcome,
+    OwedUndo,
+    PastTime,
+    Question,
+    RepeatedEffect,
+    RestartPreview,
+    RunDescription,
+    RunError,
+    RunSummary,
+    RunWarning,
+    ScheduleDescription,
+    Status,
+)
+from ._steps import Step, step
+from ._time import Duration
+from ._values import BadValue
 from ._worker import Worker, serve
+from ._workflows import Workflow, workflow
 
-# fmt: off
 __all__ = [
-    "Attempt", "Batch", "Cancelled", "ChildFailed", "Client", "ClientError", "Codec", "Cx", "Fail", "Found",
-    "HostError", "Limit", "Mark", "NotYet", "OpenWait", "Probe", "Retry", "Run", "RunFailed", "RunFilter", "Schedule",
-    "Signal", "Step", "StepFailed", "Stopped", "Throttled", "TryAgain", "Undo", "View", "WaitFailed", "WaitTimedOut",
-    "Worker", "Workflow", "serve", "step", "workflow",
+    "AsyncBatch",
+    "AsyncClient",
+    "AsyncRun",
+    "AsyncSchedule",
+    "Attempt",
+    "AuditRecord",
+    "BackfillPreview",
+    "BadValue",
+    "Batch",
+    "BranchOptions",
+    "Cancelled",
+    "ChildFailed",
+    "ChildOptions",
+    "Client",
+    "ClientError",
+    "Codec",
+    "Cx",
+    "DetachOptions",
+    "Duration",
+    "ErrorKind",
+    "ExistingRun",
+    "Explanation",
+    "Fail",
+    "FailedAttempt",
+    "Failure",
+    "Found",
+    "GivenAnswer",
+    "HostError",
+    "Inputs",
+    "Intent",
+    "ItemCounts",
+    "ItemOptions",
+    "ItemOutcomes",
+    "JournalRow",
+    "Limit",
+    "Mark",
+    "NotYet",
+    "Op",
+    "OpenStep",
+    "OpenWait",
+    "Outcome",
+    "OwedUndo",
+    "PastTime",
+    "Probe",
+    "Question",
+    "RepeatedEffect",
+    "RestartPreview",
+    "Retry",
+    "Run",
+    "RunDescription",
+    "RunError",
+    "RunFailed",
+    "RunFilter",
+    "RunSummary",
+    "RunWarning",
+    "Schedule",
+    "ScheduleChanges",
+    "ScheduleDescription",
+    "Signal",
+    "StartOptions",
+    "Status",
+    "Step",
+    "StepFailed",
+    "StepOptions",
+    "Stopped",
+    "Throttled",
+    "TryAgain",
+    "Undo",
+    "View",
+    "WaitFailed",
+    "WaitOptions",
+    "WaitTimedOut",
+    "Worker",
+    "WorkerOptions",
+    "Workflow",
+    "is_replaying",
+    "serve",
+    "step",
+    "workflow",
 ]

@@ -6,126 +6,316 @@ import asyncio
 import re
 import secrets
 import uuid
-from collections.abc import Awaitable, Callable, Coroutine, Iterable
+from collections.abc import Awaitable, Callable, Container, Coroutine, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from datetime import datetime, timedelta
-from typing import Any, Generic, NewType, NoReturn, TypedDict, Unpack, overload
+from typing import Any, Generic, NewType, NoReturn, Unpack, overload
 
 from . import _guard
-from ._branches import Rules, check_in_flight, outputs_of, run_branches
+from ._attempt import Attempt
+from ._branches import check_in_flight, outputs_of, run_branches
 from ._errors import Dropped, Fail, StepFailed
 from ._function import Function, Operation
-from ._names import Found, In, MapOptions, Out, Probe, Readable, Retry, Signal, Step, StepOptions, Undo, View, Workflow
+from ._inputs import Found, In, Inputs, Out, Probe, T, Ts, Undo
+from ._names import Readable, Signal, View
+from ._options import (
+    BranchOptions,
+    ChildOptions,
+    DetachOptions,
+    ItemOptions,
+    StepOptions,
+    WaitOptions,
+    options_for_host,
+)
 from ._places import place_of, place_of_code
-from ._values import EPOCH, BadValue, Duration, T, decode, encode, ms, shape
+from ._steps import Step
+from ._time import EPOCH, Duration, ms
+from ._values import OWN_CLASS, BadValue, Converter, converter_for
+from ._values.marks import in_zone
+from ._values.records import Record
+from ._workflows import Workflow
 
 Op = Coroutine[Any, Any, T]
 """An operation. It starts when it is awaited, or given to `gather` or `create_task`."""
+
 Mark = NewType("Mark", int)
-_NOTHING: Any = None
+"""A place in a workflow function, to which `Cx.undo_to` goes back."""
 
-
-class WaitOptions(TypedDict, total=False):
-    ask: str
-    timeout: Duration
-    fallible: bool
-    heartbeat: Duration
-
-
-class DetachOptions(TypedDict, total=False):
-    id: str | None
-    timeout: Duration | None
-
-
-class ChildOptions(DetachOptions, total=False):
-    retry: Retry | None
-
-
-class ItemOptions(MapOptions, Rules, total=False):
-    pass
+_NO_INPUT: Any = object()
+_TIME_IN_RUN_ID = re.compile(r"/(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{3})?[+-]\d\d:\d\d)$")
 
 
 class OpenWait(Operation[T], Generic[T]):
-    """A wait that is open. Whoever has its `token` can answer it. `cancel()` closes it."""
+    """A wait that `Cx.open_wait` has opened. Await it for its value. `cancel()` closes it.
+
+    Attributes:
+        token: Whoever has this text can answer the wait, for example with `Client.resolve`.
+    """
 
     token: str
 
 
 class Cx:
-    """What a workflow function can do. It is replayed after a crash, so all I/O belongs in steps."""
+    """What a workflow function can do. The function is replayed after a crash, so all I/O belongs in steps.
 
-    def __init__(self, function: Function, local_steps: Iterable[str]) -> None:
-        self._function, self._local_steps = function, local_steps
+    After the run was cancelled or has timed out, each operation raises `Cancelled`.
+
+    Attributes:
+        run_id: The ID of this run.
+    """
+
+    def __init__(self, function: Function, local_steps: Container[str]) -> None:
         self.run_id: str = function.run_id
+        self._function = function
+        self._local_steps = local_steps
+        self._patches: dict[str, bool] = {}
+        self._state_of_fold: Converter = OWN_CLASS
+        self._schedule_zone: str | None = None
 
+    @overload
+    def step(
+        self,
+        step: Step[In | None, Out] | Step[Attempt, Out],
+        *,
+        undo: Step[Undo[Any, Any], None] | None = None,
+        reconcile: Step[Probe[Any], Found[Out]] | None = None,
+        **options: Unpack[StepOptions],
+    ) -> Op[Out]: ...
+    @overload
     def step(
         self,
         step: Step[In, Out],
-        input: In = _NOTHING,
+        input: In,
         *,
         undo: Step[Undo[In, Any], None] | None = None,
         reconcile: Step[Probe[In], Found[Out]] | None = None,
         **options: Unpack[StepOptions],
+    ) -> Op[Out]: ...
+    @overload
+    def step(
+        self,
+        step: Step[Inputs[In, *Ts], Out],
+        input: In,
+        *more_inputs: *Ts,
+        undo: Step[Undo[Any, Any], None] | None = None,
+        reconcile: Step[Probe[Any], Found[Out]] | None = None,
+        **options: Unpack[StepOptions],
+    ) -> Op[Out]: ...
+    def step(  # type: ignore[misc]  # mypy does not see that `*Any` accepts `*Ts`
+        self,
+        step: Step[Any, Out],
+        input: Any = _NO_INPUT,
+        *more_inputs: Any,
+        undo: Step[Any, Any] | None = None,
+        reconcile: Step[Any, Any] | None = None,
+        **options: Unpack[StepOptions],
     ) -> Op[Out]:
-        """Runs a step, and records its output. The options replace those of `@step`.
+        """Runs a step, records its output, and returns it.
 
-        `undo` runs if the run fails or is cancelled. If the worker dies, `reconcile` looks for the effect of the step.
+        Args:
+            step: A function with the decorator `step`.
+            input: Its input.
+            *more_inputs: Its other inputs, if it has several.
+            undo: A step that takes the effect back if the run fails, is cancelled or times out. It gets an `Undo`.
+            reconcile: A step that looks for the effect if the worker dies during an attempt. It gets a `Probe`, and
+                returns a `Found`.
+            **options: These replace the options of the decorator; see `StepOptions`.
+
+        Raises:
+            StepFailed: The step has raised `Fail`, or its retry policy has given up with "fail".
+
+        Example:
+            ```python
+            @hf.workflow
+            async def buy(cx: hf.Cx) -> Receipt:
+                order = await cx.step(fetch_order, "7")
+                return await cx.step(charge, order, undo=refund, timeout=30)
+            ```
         """
         if not isinstance(step, Step):
             raise TypeError("cx.step needs a function with the decorator @step; for other functions use cx.run")
-        request = _step_request(step, input, {**step._options, **options, "undo": undo, "reconcile": reconcile})
+        all_options = {**step._options, **options, "undo": undo, "reconcile": reconcile}
+        request = self._step_request(step, () if input is _NO_INPUT else (input, *more_inputs), all_options)
         if "queue" in request or step.name not in self._local_steps:
-            request["output"] = shape(step._types[1])
-        return self._await({"step": request}, step.name, step._types[1])
+            request["output"] = step._output.shape()
+        return self._await({"step": request}, step.name, step._output)
 
     @overload
-    def run(self, name: str, code: Callable[..., Awaitable[T]], input: object = None, **options: Any) -> Op[T]: ...
+    def run(
+        self, name: str, code: Callable[..., Awaitable[T]], input: object = None, *more_inputs: object, **options: Any
+    ) -> Op[T]: ...
     @overload
-    def run(self, name: str, code: Callable[..., T], input: object = None, **options: Any) -> Op[T]: ...
-    def run(self, name: str, code: Callable[..., Any], input: object = None, **options: Any) -> Op[Any]:
-        """Runs a closure as a step, with the options of `step`. It may take the input and the `Attempt`."""
+    def run(
+        self, name: str, code: Callable[..., T], input: object = None, *more_inputs: object, **options: Any
+    ) -> Op[T]: ...
+    def run(
+        self, name: str, code: Callable[..., Any], input: object = None, *more_inputs: object, **options: Any
+    ) -> Op[Any]:
+        """Runs a function as a step, without registering it. It always runs on the worker that executes the workflow.
+
+        A `lambda` has no type hints, so the workflow gets its output as plain dictionaries and lists.
+
+        Args:
+            name: The name of the step in the journal.
+            code: The function. Its parameters are those of any step: the inputs and the `Attempt`.
+            input: Its input.
+            *more_inputs: Its other inputs, if it has several.
+            **options: The options of `Cx.step`, except for `queue`.
+
+        Raises:
+            StepFailed: The function has raised `Fail`, or its retry policy has given up with "fail".
+
+        Example:
+            ```python
+            @hf.workflow
+            async def locate(cx: hf.Cx) -> str:
+                return await cx.run("find-folder", lambda: str(Path.cwd()))
+            ```
+        """
         closure = Step[Any, Any](name, code)
-        request = _step_request(closure, input, {**options, "inline": True})
-        return self._await({"step": request}, name, closure._types[1], closure)
+        request = self._step_request(closure, (input, *more_inputs), {**options, "inline": True})
+        return self._await({"step": request}, name, closure._output, closure)
 
-    def map(self, step: Step[In, Out], items: Iterable[In], **options: Unpack[ItemOptions]) -> Op[list[Out]]:
-        """Runs a step of this worker for up to 100,000 items, 64 at a time by default. Returns the outputs in order."""
+    def _step_request(self, step: Step[Any, Any], inputs: Sequence[Any], options: Mapping[str, Any]) -> dict[str, Any]:
+        named = {name: value.name if isinstance(value, Step) else value for name, value in options.items()}
+        input = self._function.send_input(f"the input of step {step.name}", *step._pack(inputs))
+        return {**options_for_host(named), "name": step.name, "input": input}
+
+    @overload
+    def map(
+        self, step: Step[Inputs[*Ts], Out], items: Iterable[tuple[*Ts]], **options: Unpack[ItemOptions]
+    ) -> Op[list[Out]]: ...
+    @overload
+    def map(self, step: Step[In, Out], items: Iterable[In], **options: Unpack[ItemOptions]) -> Op[list[Out]]: ...
+    def map(self, step: Step[Any, Out], items: Iterable[Any], **options: Unpack[ItemOptions]) -> Op[list[Out]]:
+        """Runs a step for up to 100,000 items, and returns the outputs in their order.
+
+        This costs far less than as many calls of `step`.
+
+        Args:
+            step: A step that this worker has registered.
+            items: The input for each call. If the step has several inputs, each item is a tuple.
+            **options: See `ItemOptions`.
+
+        Raises:
+            StepFailed: More items have failed than the map tolerates. The attribute `item` has the position.
+
+        Example:
+            ```python
+            @hf.workflow
+            async def fetch_all(cx: hf.Cx) -> list[Order]:
+                return await cx.map(fetch_order, ["1", "2", "3"], max_in_flight=2)
+            ```
+        """
         return self._map(step, items, options)
 
+    @overload
+    def map_settled(
+        self, step: Step[Inputs[*Ts], Out], items: Iterable[tuple[*Ts]], **options: Unpack[ItemOptions]
+    ) -> Op[list[Out | StepFailed]]: ...
+    @overload
     def map_settled(
         self, step: Step[In, Out], items: Iterable[In], **options: Unpack[ItemOptions]
+    ) -> Op[list[Out | StepFailed]]: ...
+    def map_settled(
+        self, step: Step[Any, Out], items: Iterable[Any], **options: Unpack[ItemOptions]
     ) -> Op[list[Out | StepFailed]]:
-        """Like `map`, but returns failures in place of outputs. Items without an outcome have the code STOPPED."""
+        """Runs a step for up to 100,000 items, and returns the output or the failure of each, in their order.
+
+        An item that has no outcome because the map has ended early is a `StepFailed` with the code `STOPPED`.
+
+        Args:
+            step: A step that this worker has registered.
+            items: The input for each call. If the step has several inputs, each item is a tuple.
+            **options: See `ItemOptions`.
+        """
         return self._map(step, items, {**options, "settle": True})
 
     def _map(self, step: Step[Any, Any], items: Iterable[Any], options: Any) -> Op[Any]:
-        inputs = [_encode(f"item {nth} of step {step.name}", item) for nth, item in enumerate(items)]
+        inputs = []
+        for position, item in enumerate(items):
+            packed = step._pack(item if step._needs_several else [item])
+            inputs.append(self._function.send_input(f"item [{position}] of step {step.name}", *packed))
         check_in_flight(self._function, options, len(inputs))
-        request = {**_options({**step._options, **options}), "name": step.name, "items": inputs}
-        return self._await({"map": request}, step.name, step._types[1])
+        request = {**options_for_host({**step._options, **options}), "name": step.name, "items": inputs}
+        return self._await({"map": request}, step.name, step._output)
 
-    def child(self, workflow: Workflow[In, Out], input: In = _NOTHING, **options: Unpack[ChildOptions]) -> Op[Out]:
-        """Starts another run, and waits for its output. It is cancelled if this run ends first."""
-        return self._child(workflow.name, input, options, workflow._types[1])
+    @overload
+    def child(self, workflow: Workflow[In | None, Out], **options: Unpack[ChildOptions]) -> Op[Out]: ...
+    @overload
+    def child(self, workflow: Workflow[In, Out], input: In, **options: Unpack[ChildOptions]) -> Op[Out]: ...
+    def child(self, workflow: Workflow[Any, Out], input: Any = None, **options: Unpack[ChildOptions]) -> Op[Out]:
+        """Starts another run, and waits for its output. It is cancelled if this run ends first.
 
-    def detach(self, workflow: Workflow[In, Any], input: In = _NOTHING, **options: Unpack[DetachOptions]) -> Op[str]:
-        """Starts a child run that continues without this one, and returns its id."""
-        return self._child(workflow.name, input, {**options, "detached": True}, str)
+        Args:
+            workflow: The workflow of the child run.
+            input: Its input.
+            **options: See `ChildOptions`.
 
-    def _child(self, name: str, input: object, options: object, output: Any) -> Op[Any]:
-        request = {**_options(options), "workflow": name, "input": _encode(f"the input of workflow {name}", input)}
-        return self._await({"child": request}, f"workflow {name}", output)
+        Raises:
+            ChildFailed: The child run did not complete, or could not start.
+
+        Example:
+            ```python
+            @hf.workflow
+            async def reorder(cx: hf.Cx) -> Receipt:
+                return await cx.child(checkout, "7", timeout=timedelta(days=7))
+            ```
+        """
+        return self._child(workflow, input, options, workflow._output)
+
+    @overload
+    def detach(self, workflow: Workflow[In | None, Any], **options: Unpack[DetachOptions]) -> Op[str]: ...
+    @overload
+    def detach(self, workflow: Workflow[In, Any], input: In, **options: Unpack[DetachOptions]) -> Op[str]: ...
+    def detach(self, workflow: Workflow[Any, Any], input: Any = None, **options: Unpack[DetachOptions]) -> Op[str]:
+        """Starts a child run that continues without this one, and returns its ID.
+
+        Args:
+            workflow: The workflow of the child run.
+            input: Its input.
+            **options: See `DetachOptions`.
+
+        Raises:
+            ChildFailed: The child run could not start.
+        """
+        return self._child(workflow, input, {**options, "detached": True}, converter_for(str))
+
+    def _child(self, workflow: Workflow[Any, Any], input: object, options: Any, output: Converter) -> Op[Any]:
+        what = f"workflow {workflow.name}"
+        text = self._function.send_input(f"the input of {what}", input, workflow._input)
+        request = {**options_for_host(options), "workflow": workflow.name, "input": text}
+        return self._await({"child": request}, what, output)
 
     @overload
     def wait(self, signal: Readable[T], **options: Unpack[WaitOptions]) -> Op[T]: ...
     @overload
     def wait(self, signal: str, **options: Unpack[WaitOptions]) -> Op[Any]: ...
     def wait(self, signal: Readable[Any] | str, **options: Unpack[WaitOptions]) -> Op[Any]:
-        """Waits for a signal, or for a person's answer to the question `ask`. Raises `TimeoutError` after `timeout`.
+        """Waits for a signal, or for a person's answer to a question, and returns its value.
 
-        A signal that arrives early is kept, and one of another type is ignored. A `fallible` wait can be rejected.
+        The run needs no worker meanwhile. A signal that arrives early is kept, and one of another type is ignored.
+
+        Args:
+            signal: A `Signal`, or the name of one whose value is read as plain JSON.
+            **options: See `WaitOptions`.
+
+        Raises:
+            WaitTimedOut: The timeout has passed. It is also a `TimeoutError`.
+            WaitFailed: A fallible wait was rejected with a code, or its heartbeats have stopped.
+
+        Example:
+            ```python
+            @hf.workflow
+            async def review(cx: hf.Cx) -> bool:
+                try:
+                    return await cx.wait(APPROVAL, ask="Ship order 7?", timeout=timedelta(days=3))
+                except TimeoutError:
+                    return False
+            ```
         """
-        named, at = Signal[Any](signal) if isinstance(signal, str) else signal, place_of()
+        named = Signal[Any](signal) if isinstance(signal, str) else signal
+        at = place_of()
 
         async def wait() -> Any:
             return await self._open_wait(named, options, at, has_token=False)
@@ -133,7 +323,24 @@ class Cx:
         return wait()
 
     def open_wait(self, signal: Signal[T], **options: Unpack[WaitOptions]) -> OpenWait[T]:
-        """Opens a wait at once, so that a step can send its token. Await it later."""
+        """Opens a wait at once, so that a step can send its token to someone. Await it later, like `Cx.wait`.
+
+        Args:
+            signal: The name and the type of the answer.
+            **options: See `WaitOptions`.
+
+        Example:
+            ```python
+            @hf.workflow
+            async def confirm(cx: hf.Cx) -> bool:
+                answer = cx.open_wait(APPROVAL, timeout=timedelta(days=1))
+                await cx.step(notify, f"https://example.com/confirm/{answer.token}")
+                try:
+                    return await answer
+                except TimeoutError:
+                    return False
+            ```
+        """
         wait = self._open_wait(signal, options, place_of(), has_token=True)
         if task := asyncio.current_task():
             task.add_done_callback(lambda ended: ended.cancelled() and wait.cancel())
@@ -143,102 +350,323 @@ class Cx:
         known = self._function.values.get(signal.name)
         with _guard.unchecked():
             token = (known and known.popleft()) or secrets.token_hex(16)
-        request = {**_options(options), "signal": signal.name, "payload": shape(signal._types[0])}
-        request.update({"token": token} if has_token else {}, **{"fallible": True} if "heartbeat" in options else {})
-        wait = OpenWait[T](self._function, {"wait": request}, at, signal.name, signal._types[0])
+        request = {**options_for_host(options), "signal": signal.name, "payload": signal._reader.shape()}
+        if has_token:
+            request["token"] = token
+        if "heartbeat" in options:
+            request["fallible"] = True
+        wait = OpenWait[T](self._function, {"wait": request}, at, signal.name, signal._reader)
         wait.token = token
         return wait
 
+    def signal(self, run: str, signal: Signal[T] | str, value: T) -> Op[None]:
+        """Sends a signal to another run. It arrives once, also if this worker dies in between.
+
+        Args:
+            run: The ID of the other run.
+            signal: A `Signal`, or its name.
+            value: Its value.
+
+        Raises:
+            StepFailed: The code is `NOT_FOUND` if there is no such run, `RUN_ENDED` if it has ended, and `REFUSED` if
+                the value is too large or the run waits for another type.
+
+        Example:
+            ```python
+            @hf.workflow
+            async def approve_order(cx: hf.Cx) -> None:
+                await cx.signal("order-7", APPROVAL, True)
+            ```
+        """
+        named = Signal[Any](signal) if isinstance(signal, str) else signal
+        text = self._function.send_input(f"the signal {named.name}", value, named._sender)
+        return self._await({"signal": {"run": run, "name": named.name, "value": text}}, "cx.signal")
+
     def sleep(self, duration: Duration) -> Op[None]:
-        """Sleeps without a worker, for years if need be. `asyncio.sleep` does the same."""
-        return self._await({"sleep": ms(duration)}, "sleep", None)
+        """Sleeps without a worker, for years if need be. `asyncio.sleep` does the same.
+
+        Args:
+            duration: A `timedelta`, or a number of seconds.
+        """
+        return self._await({"sleep": {"duration_ms": ms(duration)}}, "sleep")
 
     def sleep_until(self, time: datetime) -> Op[None]:
-        """Sleeps until this time, by the clock of the cluster."""
-        return self._await({"sleep_until": ms(time)}, "sleep", None)
+        """Sleeps until a time, by the clock of the cluster.
+
+        Args:
+            time: A time with a zone.
+
+        Raises:
+            ValueError: The time has no zone.
+        """
+        return self._await({"sleep_until": {"time_ms": ms(time)}}, "sleep")
 
     async def race(self, *branches: Awaitable[T]) -> tuple[int, T]:
-        """Returns the position and the result of what ends first. The others are cancelled, and so withdrawn."""
+        """Waits for the first of several operations or coroutines, and returns its position and its result.
+
+        The others are cancelled, which withdraws their operations. If the first one raises, so does this.
+
+        Args:
+            *branches: At least one operation or coroutine.
+
+        Example:
+            ```python
+            @hf.workflow
+            async def hurry(cx: hf.Cx) -> bool:
+                position, _ = await cx.race(cx.step(notify, "ada"), cx.sleep(10))
+                return position == 0
+            ```
+        """
         if not branches:
             raise ValueError("cx.race has got nothing, so it would wait forever")
         ended = await run_branches(self._function, branches, {"enough": 1, "tolerate": 0})
         [(position, task)] = ended.items()
         return position, task.result()
 
-    async def branches(self, branches: Iterable[Awaitable[T]], **rules: Unpack[Rules]) -> list[T]:
-        """Runs `max_in_flight` branches at a time, until `enough` have succeeded or more than `tolerate` have failed.
+    async def branches(self, branches: Iterable[Awaitable[T]], **rules: Unpack[BranchOptions]) -> list[T]:
+        """Runs coroutines at the same time, and returns the outputs of those that have succeeded, in their order.
 
-        Returns the outputs in order. By default all begin at once, and the first failure cancels the others.
+        By default all begin at once, and the first failure cancels the others.
+
+        Args:
+            branches: Operations or coroutines that have not begun.
+            **rules: See `BranchOptions`.
+
+        Raises:
+            Fail: More branches have failed than are tolerated. It is the last of their failures.
+
+        Example:
+            ```python
+            @hf.workflow
+            async def check_out_all(cx: hf.Cx) -> list[Receipt]:
+                return await cx.branches((cx.child(checkout, id) for id in "123"), max_in_flight=2)
+            ```
         """
         branches = list(branches)
         return outputs_of(await run_branches(self._function, branches, rules), len(branches), rules)
 
-    async def branches_settled(self, branches: Iterable[Awaitable[T]], **rules: Unpack[Rules]) -> dict[int, T | Fail]:
-        """Like `branches`, but returns the output or the failure of each branch that has ended, by its position."""
+    async def branches_settled(
+        self, branches: Iterable[Awaitable[T]], **rules: Unpack[BranchOptions]
+    ) -> dict[int, T | Fail]:
+        """Runs coroutines at the same time, and returns the output or the failure of each that has ended, by position.
+
+        Args:
+            branches: Operations or coroutines that have not begun.
+            **rules: See `BranchOptions`. By default, every failure is tolerated.
+        """
         branches = list(branches)
         ended: Any = await run_branches(self._function, branches, {"tolerate": len(branches), **rules})
         return {position: ended[position].exception() or ended[position].result() for position in sorted(ended)}
 
+    def add_undo(self, undo: Step[Undo[In, None], None], input: In) -> Op[None]:
+        """Adds an undo that belongs to no step. It runs if the run fails, is cancelled or times out later.
+
+        It has its place among the undos of steps, which run from the newest to the oldest.
+
+        Args:
+            undo: A step that gets an `Undo`.
+            input: What the step finds in `Undo.input`.
+
+        Example:
+            ```python
+            @hf.step
+            def apologize(undo: hf.Undo[str, None]) -> None:
+                print(f"Dear {undo.input}, your order is cancelled.")
+
+            @hf.workflow
+            async def deliver(cx: hf.Cx) -> None:
+                await cx.add_undo(apologize, "Ada")
+                await cx.sleep(timedelta(days=2))
+            ```
+        """
+        _, whole = undo._pack([None])
+        converter = whole.fields.get("input", OWN_CLASS) if isinstance(whole, Record) else OWN_CLASS
+        text = self._function.send_input(f"the input of undo {undo.name}", input, converter)
+        return self._await({"add_undo": {"undo": undo.name, "input": text}}, "cx.add_undo")
+
     def mark(self) -> Op[Mark]:
         """Marks this place, to which `undo_to` goes back. The mark stays valid in the state of a fold."""
-        return self._await({"mark": None}, "mark", int)
+        return self._await({"mark": {}}, "mark", converter_for(int))
 
     def undo_to(self, mark: Mark) -> Op[None]:
-        """Undoes all steps since the mark, the newest first, and cancels the child runs. The run goes on."""
-        return self._await({"undo_to": mark}, "undo_to", None)
+        """Undoes all steps since a mark, the newest first, and cancels the child runs since then. The run goes on.
+
+        Args:
+            mark: What `Cx.mark` has returned.
+
+        Example:
+            ```python
+            @hf.workflow
+            async def try_out(cx: hf.Cx) -> None:
+                start = await cx.mark()
+                await cx.step(charge, await cx.step(fetch_order, "7"), undo=refund)
+                await cx.undo_to(start)
+            ```
+        """
+        return self._await({"undo_to": {"mark": mark}}, "undo_to")
 
     def patched(self, change: str) -> bool:
-        """False for runs that had passed this place before the code was changed, and true for all others."""
-        function = self._function
-        if change not in function.patches:
-            is_new = bool(function.values.get(f"cx.patched.{change}")) or function.recorded <= 0
-            function.patches[change] = is_new and function.record(f"patched.{change}", lambda: True)
-        return function.patches[change]
+        """Returns False for runs that had passed this place before the code was changed, and True for all others.
+
+        Args:
+            change: A name for the change of the code.
+
+        Example:
+            ```python
+            @hf.workflow
+            async def remind(cx: hf.Cx) -> None:
+                if cx.patched("notify-first"):
+                    await cx.step(notify, "ada")
+                await cx.sleep(60)
+            ```
+        """
+        if change not in self._patches:
+            name = f"patched.{change}"
+            self._patches[change] = self._function.may_record(name) and self._function.record(name, lambda: True)
+        return self._patches[change]
 
     def fold(self, state: object) -> NoReturn:
-        """Drops the journal and begins the function again, so a loop can run for years. `folded` has the state."""
-        self._function.end({"fold": _encode("the state of a fold", state)}, place_of())
+        """Drops the journal and begins the function again, so that a loop can run for years. It never returns.
+
+        Args:
+            state: What `Cx.folded` returns then.
+
+        Example:
+            ```python
+            @hf.workflow
+            async def count_days(cx: hf.Cx) -> int:
+                days = cx.folded(int) or 0
+                if days == 3:
+                    return days
+                await cx.sleep(timedelta(days=1))
+                cx.fold(days + 1)
+            ```
+        """
+        text = self._function.send_result("the state of a fold", state, self._state_of_fold)
+        self._function.end({"fold": {"state": text}}, place_of())
         raise Dropped
 
     def folded(self, kind: type[T]) -> T | None:
-        """The state of the last fold. None: the run has not folded."""
-        state = self._function.start["folded"]
-        return None if state is None else decode(state, kind)
+        """Returns the state of the last `Cx.fold`, or None if the run has not folded.
+
+        Args:
+            kind: The type of the state. The next fold writes its state for this type.
+
+        Raises:
+            BadValue: The state is of another type.
+        """
+        self._state_of_fold = converter_for(kind)
+        text = self._function.start["folded"]
+        return None if text is None else self._function.receive(text, self._state_of_fold)
 
     def publish(self, view: View[T], value: T) -> None:
-        """Publishes a value that clients read with `Run.view`. A bad one is left out with a warning."""
+        """Publishes a value that clients read with `Run.view`, even while no worker runs. It replaces the one before.
+
+        A value that cannot be recorded is left out, and the run gets a warning.
+
+        Args:
+            view: The name and the type of the value.
+            value: The value, of up to 256 KiB.
+
+        Example:
+            ```python
+            @hf.workflow
+            async def pack(cx: hf.Cx) -> None:
+                cx.publish(STAGE, "packing")
+                await cx.sleep(60)
+            ```
+        """
         try:
-            self._function.request({"publish": [view.name, encode(value)]}, place_of())
+            text = self._function.send_view(f"the view {view.name}", value, view._sender)
         except BadValue as cause:
-            self._function.request({"leave_out": [f"view.{view.name}", str(cause)]}, place_of())
+            self._leave_out(f"view.{view.name}", str(cause))
+        else:
+            self._function.request({"publish": {"view": view.name, "value": text}}, place_of())
 
     def set_attribute(self, name: str, value: str | int | bool) -> None:
-        """Sets one of at most eight attributes, by which `Client.runs` finds the run."""
-        is_valid = isinstance(value, str) or (isinstance(value, int) and abs(value) < 2**63)
-        left_out = {"leave_out": [f"attribute.{name}", "an attribute is a text, a flag or a whole number of 64 bits"]}
-        self._function.request({"attribute": [name, value]} if is_valid else left_out, place_of())
+        """Sets one of at most eight attributes, by which `Client.runs` finds the run.
+
+        A value that cannot be recorded is left out, and the run gets a warning.
+
+        Args:
+            name: The name of the attribute.
+            value: A string of up to 200 bytes, an integer of 64 bits, or a bool.
+        """
+        if isinstance(value, str) or (isinstance(value, int) and abs(value) < 2**63):
+            self._function.request({"attribute": {"name": name, "value": value}}, place_of())
+        else:
+            self._leave_out(f"attribute.{name}", "an attribute is a text, a flag or a whole number of 64 bits")
+
+    def _leave_out(self, label: str, why: str) -> None:
+        self._function.request({"leave_out": {"label": label, "why": why}}, place_of())
 
     def now(self) -> datetime:
-        """The current time in UTC. It is recorded, like the next two, so that every replay gets the same."""
+        """Returns the current time in UTC. It is recorded, so that every replay gets the same time."""
         return EPOCH + timedelta(milliseconds=self._function.record("now", lambda: self._function.now_ms))
 
     def random(self) -> float:
-        """A number from 0 to below 1. For many numbers, use `random.Random(cx.random())`."""
-        return float((self._function.record("random", lambda: secrets.randbits(64)) >> 11) / 2**53)
+        """Returns a recorded random number from 0 to below 1. For many numbers, use `random.Random(cx.random())`."""
+        bits: int = self._function.record("random", lambda: secrets.randbits(64))
+        return (bits >> 11) / (1 << 53)
 
     def uuid(self) -> uuid.UUID:
+        """Returns a random UUID. It is recorded, so that every replay gets the same one."""
         return uuid.UUID(int=self._function.record("uuid", lambda: uuid.uuid4().int))
 
     def scheduled_for(self) -> datetime | None:
-        """The time for which a schedule has started this run, in the zone of the schedule."""
-        time = re.search(r"/(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{3})?[+-]\d\d:\d\d)$", self.run_id)
-        return datetime.fromisoformat(time[1]) if time else None
+        """Returns the time for which a schedule has started this run, in its zone. It is None for other runs.
+
+        The time is the end of the ID of the run. So a test starts a run such as `daily/2026-12-21T09:00:00+01:00`.
+        """
+        found = _TIME_IN_RUN_ID.search(self.run_id)
+        if found is None:
+            return None
+        time = datetime.fromisoformat(found[1])
+        if self._schedule_zone is None:
+            self._schedule_zone = self._record_schedule_zone()
+        if not self._schedule_zone:
+            return time
+        zoned = in_zone(time, self._schedule_zone)
+        # The schedule may have got another zone since it has started this run.
+        return zoned if zoned.utcoffset() == time.utcoffset() else time
+
+    def _record_schedule_zone(self) -> str:
+        function = self._function
+        zone = function.start["schedule_zone"]
+        has_zone = zone not in (None, "UTC") or bool(function.values.get("cx.zone"))
+        return function.record("zone", lambda: zone) if has_zone and function.may_record("zone") else ""
+
+    @property
+    def is_replaying(self) -> bool:
+        """Whether the function repeats what it has done before. Use it for metrics and spans, never to decide.
+
+        Example:
+            ```python
+            @hf.workflow
+            async def measured(cx: hf.Cx) -> None:
+                if not cx.is_replaying:
+                    counters["started"] += 1
+                await cx.sleep(1)
+            ```
+        """
+        return self._function.is_silent
 
     def unchecked(self) -> AbstractContextManager[None]:
-        """Allows clocks and I/O in a block whose results change no decision of the function, such as metrics."""
+        """Allows clocks and I/O in a block whose results change no decision of the function, such as metrics.
+
+        Example:
+            ```python
+            @hf.workflow
+            async def timed(cx: hf.Cx) -> None:
+                with cx.unchecked():
+                    counters["last seen"] = time.time_ns()
+            ```
+        """
         return _guard.unchecked()
 
-    def _await(self, action: object, what: str, output: Any, closure: Step[Any, Any] | None = None) -> Op[Any]:
+    def _await(
+        self, action: dict[str, Any], what: str, output: Converter | None = None, closure: Step[Any, Any] | None = None
+    ) -> Op[Any]:
         at = place_of()
 
         async def operation() -> Any:
@@ -252,40 +680,19 @@ class Cx:
         return coroutine
 
 
-def _encode(what: str, value: object) -> str:
-    try:
-        return encode(value)
-    except BadValue as cause:
-        raise ValueError(f"{what} cannot be recorded: {cause}") from None
-
-
-def _step_request(step: Step[Any, Any], input: object, options: object) -> dict[str, Any]:
-    return {**_options(options), "name": step.name, "input": _encode(f"the input of step {step.name}", input)}
-
-
-def _options(options: Any) -> dict[str, Any]:
-    """The options as the host reads them. It refuses those that it does not know."""
-    request: dict[str, Any] = {}
-    for name, value in options.items():
-        if name in ("timeout", "heartbeat"):
-            request[f"{name}_ms"] = ms(value)
-        elif name == "limit":
-            request["limits"] = [value] if isinstance(value, str) else list(value)
-        elif value is not None:
-            request[name] = value._request() if isinstance(value, Retry | Step) else value
-    return request
-
-
-async def execute(function: Function, workflow: Workflow[Any, Any], local_steps: Iterable[str]) -> None:
+async def execute(function: Function, workflow: Workflow[Any, Any], local_steps: Container[str]) -> None:
     """Calls the workflow function with its input, and ends the run with its output."""
-    code: Any = workflow.function
+    code, signature = workflow.function, workflow._signature
+    assert code and signature, "a worker registers only workflows with code"
     try:
-        input = decode(function.start["input"], workflow._types[0])
+        input = function.receive(function.start["input"], signature.input)
     except BadValue as cause:
-        return function.end({"unreadable_input": str(cause)})
-    output = await code(Cx(function, local_steps), *workflow._arguments(input))
+        return function.end({"unreadable_input": {"why": str(cause)}})
+    arguments = signature.bind(signature.by_name(input))
+    output = await code(Cx(function, local_steps), *arguments.args, **arguments.kwargs)
     at = place_of_code(code)
     try:
-        function.end({"complete": encode(output)}, at)
-    except BadValue as cause:
-        function.break_with(f"the output of the function at {at} cannot be recorded: {cause}")
+        text = function.send_result(f"the output of the function at {at}", output, workflow._output)
+    except ValueError as refusal:
+        return function.break_with(str(refusal))
+    function.end({"complete": {"output": text}}, at)

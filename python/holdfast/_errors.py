@@ -2,21 +2,42 @@
 
 import asyncio
 from datetime import timedelta
+from enum import StrEnum
 
 
 class Fail(Exception):
-    """Ends a step without a retry, or a run as failed. The run first undoes its steps."""
+    """Ends a step without a retry, or a run as failed. The run first undoes its steps.
+
+    Attributes:
+        code: A short name of the cause for programs, such as `CARD_DECLINED`.
+        message: The cause for people.
+
+    Example:
+        ```python
+        @hf.step
+        def withdraw(cents: int) -> None:
+            if cents > 10_000:
+                raise hf.Fail("LIMIT_EXCEEDED", "the daily limit is 100 euros")
+        ```
+    """
 
     def __init__(self, code: str, message: str = "") -> None:
         super().__init__(code, message)
-        self.code, self.message = code, message
+        self.code = code
+        self.message = message
 
     def __str__(self) -> str:
         return f"[{self.code}] {self.message}"
 
 
 class StepFailed(Fail):
-    """A step is not retried any more. `item` is the position of the item that has failed in a map."""
+    """A step has failed, and is not retried any more.
+
+    Attributes:
+        step: The name of the step.
+        attempts: How often it was executed.
+        item: The position of the item that has failed, if the step belongs to a map.
+    """
 
     step: str
     attempts: int
@@ -24,13 +45,17 @@ class StepFailed(Fail):
 
 
 class ChildFailed(Fail):
-    """The child run with the id `run` did not complete, or could not start."""
+    """A child run did not complete, or could not start.
+
+    Attributes:
+        run: The ID of the child run.
+    """
 
     run: str
 
 
 class WaitFailed(Fail):
-    """A wait has ended without a value."""
+    """A wait has ended without a value: it was rejected with a code, or its heartbeats have stopped."""
 
 
 class WaitTimedOut(WaitFailed, TimeoutError):
@@ -38,18 +63,26 @@ class WaitTimedOut(WaitFailed, TimeoutError):
 
 
 class RunFailed(Fail):
-    """A client has waited for a run that has failed, or has the code CANCELLED, TERMINATED or RUN_TIMED_OUT."""
+    """A client has waited for a run that did not complete.
+
+    The code is that of its failure, or `CANCELLED`, `TERMINATED` or `RUN_TIMED_OUT`.
+    """
 
 
 class Cancelled(asyncio.CancelledError):
     """The run was cancelled or has timed out.
 
-    Each later operation raises this again, and `except Exception` does not catch it.
+    Each later operation raises this again, and `except Exception` does not catch it. To act on a cancellation, give
+    steps an undo, or call `Cx.add_undo`.
     """
 
 
 class TryAgain(Exception):
-    """Retries a step, as any exception does. `after` replaces the delay of the policy, and may be a Retry-After."""
+    """Retries a step, as any other exception does, but without a traceback in the log.
+
+    Attributes:
+        after: Replaces the delay of the retry policy. It may be the text of the header `Retry-After`.
+    """
 
     def __init__(self, message: str = "", after: timedelta | float | str | None = None) -> None:
         super().__init__(message)
@@ -57,7 +90,12 @@ class TryAgain(Exception):
 
 
 class Throttled(TryAgain):
-    """Closes a limit of the step for all runs, for a minute by default. The attempt does not count."""
+    """Closes a limit of the step for all runs, because a service is overloaded. The attempt does not count.
+
+    Attributes:
+        limit: The name of the limit.
+        after: How long the limit stays closed, a minute by default. It may be the text of the header `Retry-After`.
+    """
 
     def __init__(self, limit: str, after: timedelta | float | str | None = None, message: str = "") -> None:
         super().__init__(message, after)
@@ -65,25 +103,62 @@ class Throttled(TryAgain):
 
 
 class NotYet(TryAgain):
-    """Nothing has failed: the step polls, and is executed again after this time."""
+    """Says that a step polls, and that nothing has failed. It is executed again after the time `after`."""
 
     def __init__(self, after: timedelta | float) -> None:
         super().__init__("not yet", after)
 
 
 class Stopped(BaseException):
-    """The attempt has to stop, because its lease or its time ends, or its run does not need it any more."""
+    """The attempt has to stop, because its lease or its time ends, or because its run does not need it any more."""
+
+
+class ErrorKind(StrEnum):
+    """Why a call of a client has failed. Each member equals its value as a string."""
+
+    NOT_FOUND = "not_found"
+    """There is no such run, workflow, wait or schedule."""
+    ID_CONFLICT = "id_conflict"
+    """A run with this ID exists, and has another workflow or input."""
+    REFUSED = "refused"
+    """The call is malformed, or the state of the run does not allow it."""
+    NOT_ALLOWED = "not_allowed"
+    """The API key is missing, or does not permit the call."""
+    UNAVAILABLE = "unavailable"
+    """No node has answered in time. The call may or may not have taken effect, and is safe to repeat."""
+    HELD = "held"
+    """The run is paused or quarantined, so it needs a person."""
+    CRASHED = "crashed"
+    """The codec or the test cluster has raised an exception."""
 
 
 class ClientError(Exception):
-    """A call has failed. `kind` is not_found, id_conflict, refused, not_allowed, unavailable or held."""
+    """A call of a client has failed.
+
+    Attributes:
+        kind: What the caller can do about it.
+        code: The code of the error, such as `HF3003`. It is empty if no node has sent one.
+        message: The cause for people.
+
+    Example:
+        ```python
+        try:
+            client.run("order-0").status()
+        except hf.ClientError as error:
+            assert error.kind == hf.ErrorKind.NOT_FOUND
+        ```
+    """
 
     def __init__(self, kind: str, code: str, message: str) -> None:
         super().__init__(kind, code, message)
-        self.kind, self.code, self.message = kind, code, message
+        # Programs may create errors with kinds of their own, for example in a mock.
+        self.kind: ErrorKind = {known.value: known for known in ErrorKind}.get(kind, kind)  # type: ignore[arg-type]
+        self.code = code
+        self.message = message
 
     def __str__(self) -> str:
-        return f"[{self.code}] {self.message}" if self.code else self.message
+        has_code = not self.code or f"[{self.code}]" in self.message
+        return self.message if has_code else f"[{self.code}] {self.message}"
 
 
 class HostError(RuntimeError):
@@ -92,3 +167,10 @@ class HostError(RuntimeError):
 
 class Dropped(BaseException):
     """Unwinds a workflow function that cannot continue, or that this worker does not need any more."""
+
+
+def leaves_of(error: BaseException) -> list[BaseException]:
+    """Returns the exceptions in a group, or the exception itself."""
+    if isinstance(error, BaseExceptionGroup):
+        return [leaf for part in error.exceptions for leaf in leaves_of(part)]
+    return [error]

@@ -2,21 +2,26 @@
 
 import asyncio
 import contextvars
+import json
 import threading
-from collections import deque
-from collections.abc import Callable, Coroutine
+from collections import Counter, deque
+from collections.abc import AsyncGenerator, Callable, Coroutine
 from contextlib import suppress
 from itertools import count
-from typing import Any, Generic, NoReturn
+from typing import Any, Generic, Literal, NoReturn
 
 from . import _guard
-from ._errors import Cancelled, ChildFailed, Dropped, Fail, StepFailed, WaitFailed, WaitTimedOut
+from ._context import log, this_thread
+from ._errors import Cancelled, ChildFailed, Dropped, Fail, StepFailed, WaitFailed, WaitTimedOut, leaves_of
+from ._inputs import T
 from ._loop import Future, Loop
-from ._names import Step
 from ._places import describe, place_of, place_of_coroutine, text_of
-from ._values import BadValue, T, decode, encode, ms
+from ._time import ms
+from ._values import BadValue, Converter, decode, dumps, encode, encode_as_released, read_exactly, warn_of_losses
 
 Request = dict[str, Any]
+Findings = Literal["refuse", "warn"] | None
+"""What happens if the function reads a clock or a random number."""
 
 # How often the tasks of a function that is dropped are cancelled. Each may catch it.
 CANCELS_MAX = 20
@@ -27,14 +32,21 @@ REQUESTS_MAX = 100_000
 class Operation(Future[T], Generic[T]):
     """A request that has an outcome. Cancelling it, or a task that awaits it, withdraws the request."""
 
-    def __init__(self, function: "Function", action: Any, at: str, what: str = "", output: Any = Any) -> None:
+    def __init__(
+        self, function: "Function", action: dict[str, Any], at: str, what: str = "", output: Converter | None = None
+    ) -> None:
+        """`what` names the operation for people. Without `output`, its result is None."""
         super().__init__(function)
-        self._function, self._at, self._what, self._output = function, at, what, output
-        self._kind = next(iter(action))
+        self._function = function
+        self._at = at
+        self._what = what
+        self._output = output
+        [self._kind] = action
         self._op = function.request(action, at)
         function.open[self._op] = self
 
     def cancel(self, msg: Any = None) -> bool:
+        """Withdraws the operation. Returns False if it has ended before."""
         if self._function.open.pop(self._op, None):
             self._function.withdraw(self._op, self._at)
         return super().cancel(msg)
@@ -42,37 +54,59 @@ class Operation(Future[T], Generic[T]):
     def _read(self, outcome: dict[str, Any]) -> Any:
         if "items" in outcome:
             return [self._read(item) for item in outcome["items"]]
-        if "done" in outcome:
-            return decode(outcome["done"], self._output)
-        failed = outcome["failed"]
+        if "failed" in outcome:
+            return self._read_failure(outcome["failed"])
+        return self._function.receive(outcome["done"], self._output) if self._output else None
+
+    def _read_failure(self, failed: dict[str, Any]) -> Fail:
         code, message = failed["code"], failed["message"]
-        error: Fail
         if self._kind == "wait":
-            error = (WaitTimedOut if code == "TIMED_OUT" else WaitFailed)(code, f"wait for {self._what}: {message}")
-        elif self._kind == "child":
-            error = ChildFailed(code, f"child run {failed['run']}: {message}")
-            error.run = failed["run"]
-        else:
-            error = StepFailed(code, f"{self._what}: {message}")
-            error.step, error.attempts, error.item = self._what, failed["attempts"], failed["item"]
-        return error
+            return (WaitTimedOut if code == "TIMED_OUT" else WaitFailed)(code, f"wait for {self._what}: {message}")
+        if self._kind == "child":
+            of_child = ChildFailed(code, f"child run {failed['run']}: {message}")
+            of_child.run = failed["run"]
+            return of_child
+        of_step = StepFailed(code, f"{self._what}: {message}")
+        of_step.step = self._what
+        of_step.attempts = failed["attempts"]
+        of_step.item = failed["item"]
+        return of_step
 
 
 class Function(Loop):
-    def __init__(self, start: dict[str, Any], main: Callable[["Function"], Coroutine[Any, Any, None]]) -> None:
+    def __init__(
+        self,
+        start: dict[str, Any],
+        main: Callable[["Function"], Coroutine[Any, Any, None]],
+        *,
+        findings: Findings,
+        has_codec: bool,
+    ) -> None:
         super().__init__(start["run"])
-        self.start, self.run_id, self._main = start, start["run"], main
+        self.start = start
+        self.run_id: str = start["run"]
+        self.workflow: str = start["workflow"]
+        self.findings = findings
+        self.in_turn = threading.Lock()
         self.open: dict[int, Operation[Any]] = {}
-        self.closures: dict[int, Step[Any, Any]] = {}
-        self.patches: dict[str, bool] = {}
+        self.closures: dict[int, Any] = {}
+        """The steps of `cx.run`, by their operations."""
         self.values: dict[str, deque[str | None]] = {}
-        self.recorded = self.now_ms = 0
-        self.is_silent = self.is_over = False
+        """The recorded values and tokens that the function has not requested yet, by name."""
+        self.recorded = 0
+        """The number of entries in the journal that the function has not requested yet."""
+        self.now_ms = 0
+        self.is_silent = False
+        self.is_over = False
         self.broken: str | None = None
-        self._ops, self.in_turn = count(1), threading.Lock()
+        self._main = main
+        self._has_codec = has_codec
+        self._ops = count(1)
         self._requests: list[Request] = []
         self._cancelled: str | None = None
         self._time: float | None = None
+        self._format_uses = Counter[str]()
+        self._formats: set[str] = set()
 
     def turn(self, turn: dict[str, Any] | None) -> list[Request]:
         """Shows the function an event, or drops it without one. If it is `broken` then, its requests do not count."""
@@ -83,8 +117,11 @@ class Function(Loop):
         return self._requests
 
     def _show(self, turn: dict[str, Any]) -> None:
-        self.recorded, self.now_ms, self._time, self._requests = turn["recorded"], turn["now_ms"], None, []
+        self.recorded = turn["recorded"]
+        self.now_ms = turn["now_ms"]
         self.is_silent = self.recorded > 0 or self.start["is_check"]
+        self._time = None
+        self._requests = []
         if "values" in turn:
             self.values = {name: deque(values) for name, values in turn["values"].items()}
         [(kind, event)] = turn["event"].items()
@@ -92,7 +129,7 @@ class Function(Loop):
             if kind == "start":
                 self._task = self.create_task(self._execute(), context=contextvars.Context())
             elif kind == "cancel":
-                self._cancel(event)
+                self._cancel(event["reason"])
             elif event["op"] in self.open:
                 self._end_operation(event)
             self.drain(lambda: self.is_over)
@@ -104,7 +141,7 @@ class Function(Loop):
         try:
             await self._main(self)
         except BaseException as error:
-            causes = _leaves(error)
+            causes = leaves_of(error)
             bug = next((cause for cause in causes if not isinstance(cause, Fail)), None)
             if isinstance(bug, asyncio.CancelledError) and self._cancelled is not None:
                 self.end({"fail": {"code": "CANCELLED", "message": self._cancelled}})
@@ -114,19 +151,23 @@ class Function(Loop):
                 self.end({"fail": {"code": text_of(fail.code), "message": text_of(fail.message)}})
 
     def _end_operation(self, event: dict[str, Any]) -> None:
-        operation = self.open[event["op"]]
+        op = event["op"]
+        operation = self.open[op]
         if self._cancelled is not None and "failed" in event:
             return self._cancel(self._cancelled, operation)
         try:
             outcome = operation._read(event)
         except BadValue as cause:
             if operation._kind == "wait":
-                return self._requests.append({"op": event["op"], "at": operation._at, "do": {"unreadable": str(cause)}})
+                return self._requests.append({"op": op, "at": operation._at, "do": {"unreadable": {"why": str(cause)}}})
             why = f"the output of {operation._what} at {operation._at} is of another type: {cause}"
             return self.break_with(f"{why}; register code that can read it, then resume the run")
-        del self.open[event["op"]]
-        self.closures.pop(event["op"], None)
-        (operation.set_exception if "failed" in event else operation.set_result)(outcome)
+        del self.open[op]
+        self.closures.pop(op, None)
+        if "failed" in event:
+            operation.set_exception(outcome)
+        else:
+            operation.set_result(outcome)
 
     def _cancel(self, reason: str, late: Operation[Any] | None = None) -> None:
         """Cancels all tasks, or only what awaits an operation that was requested after the cancellation."""
@@ -140,27 +181,94 @@ class Function(Loop):
 
     def request(self, action: object, at: str) -> int:
         """Adds a request that becomes an entry of the journal, and returns its number."""
-        if self.is_over or asyncio._get_running_loop() is not self:
-            raise Dropped if self.is_over else RuntimeError("only the workflow function itself can use its cx")
+        if self.is_over:
+            raise Dropped
+        if asyncio._get_running_loop() is not self:
+            raise RuntimeError("only the workflow function itself can use its cx")
         if len(self._requests) >= REQUESTS_MAX:
             self.refuse(f"{REQUESTS_MAX} operations without awaiting any", "await one in each round of its loop")
         self.recorded -= 1
-        self._requests.append({"op": (op := next(self._ops)), "at": at, "do": action})
+        op = next(self._ops)
+        self._requests.append({"op": op, "at": at, "do": action})
         return op
 
     def withdraw(self, op: int, at: str) -> None:
         if self._requests and "withdraw" in self._requests[-1]["do"]:
-            self._requests[-1]["do"]["withdraw"].append(op)
+            self._requests[-1]["do"]["withdraw"]["ops"].append(op)
         elif not self.is_over:
-            self.request({"withdraw": [op]}, at)
+            self.request({"withdraw": {"ops": [op]}}, at)
 
-    def record(self, name: str, create: Callable[[], int | bool]) -> Any:
+    def record(self, name: str, create: Callable[[], object]) -> Any:
         """Returns the value that the journal has, or records a new one."""
         known = self.values.get(f"cx.{name}")
         with _guard.unchecked():
-            text = (known and known.popleft()) or encode(create())
-        self.request({"record": [name, text]}, place_of())
-        return decode(text, Any)
+            text = (known and known.popleft()) or dumps(create())
+        self.request({"record": {"name": name, "value": text}}, place_of())
+        return json.loads(text)
+
+    def may_record(self, name: str) -> bool:
+        """False while the function replays a part of the journal that earlier code has written without this value."""
+        return bool(self.values.get(f"cx.{name}")) or self.recorded <= 0
+
+    def has_format(self, name: str) -> bool:
+        """Whether the function does something in the way of this release here, and not in that of 0.2.0.
+
+        Call it only where the two differ. A run of 0.2.0 changes sides once it has replayed its journal, which then
+        records how many calls came before. A worker of 0.2.0 does not fit such a journal, and leaves the run to others.
+        """
+        if name in self._formats:
+            return True
+        earlier_uses = self._format_uses[name]
+        self._format_uses[name] += 1
+        known = self.values.get(f"cx.format.{name}")
+        if not self.may_record(f"format.{name}") or (known and earlier_uses < int(known[0] or 0)):
+            return False
+        self.record(f"format.{name}", lambda: earlier_uses)
+        self._formats.add(name)
+        return True
+
+    def send_input(self, what: str, value: object, converter: Converter) -> str:
+        """Encodes a value that a replay compares with the journal."""
+        text, is_new_form = self._send(what, value, converter)
+        return encode_as_released(value) if is_new_form and not self.has_format("values") else text
+
+    def send_result(self, what: str, value: object, converter: Converter) -> str:
+        """Encodes a value that ends the function."""
+        return self._send(what, value, converter)[0]
+
+    def _send(self, what: str, value: object, converter: Converter) -> tuple[str, bool]:
+        with _guard.unwatched():
+            try:
+                encoded = encode(value, converter, has_codec=self._has_codec)
+            except BadValue as refusal:
+                return self._send_refused(f"{what} cannot be recorded: {refusal}", value), False
+            warn_of_losses(what, encoded)
+        return encoded.text, encoded.is_new_form
+
+    def _send_refused(self, why: str, value: object) -> str:
+        """Release 0.2.0 has sent some values that are refused now. Its runs go on until they send another one."""
+        try:
+            as_released = encode_as_released(value)
+        except BadValue:
+            raise ValueError(why) from None
+        if self.recorded > 0:
+            return as_released
+        # The function must not catch this, because a replay would not raise it.
+        self.break_with(f"{why} ({place_of()})")
+        raise Dropped
+
+    def send_view(self, what: str, value: object, converter: Converter) -> str:
+        """Raises `BadValue`."""
+        with _guard.unwatched():
+            encoded = encode(value, converter, has_codec=self._has_codec)
+            warn_of_losses(what, encoded)
+        return encoded.text
+
+    def receive(self, text: str, converter: Converter) -> Any:
+        value, has_more_digits = read_exactly(text, converter)
+        if has_more_digits and not self.has_format("values"):
+            return decode(text, converter, keeps_digits=False)
+        return value
 
     def end(self, action: object, at: str = "") -> None:
         if not self.is_over:
@@ -172,20 +280,42 @@ class Function(Loop):
         if not self.is_over:
             self.broken = why
             if error:
-                _guard.log.error("the workflow function of run %s has raised", self.run_id, exc_info=error)
+                log.error("the workflow function of run %s has raised", self.run_id, exc_info=error)
         self.is_over = True
 
     def refuse(self, what: str, advice: str = "move it into a step") -> NoReturn:
         self.break_with(f"at {place_of()} it uses {what}; {advice}")
         raise Dropped
 
+    def close_generator(self, generator: AsyncGenerator[Any, Any]) -> None:
+        """Python calls this for an async generator that nothing refers to, for example after a `break`.
+
+        When that happens is up to the garbage collector, so the generator must not request anything then.
+        """
+        closing = generator.aclose()
+        try:
+            closing.send(None)
+        except (StopIteration, Dropped):
+            return
+        except BaseException as error:
+            if this_thread.function is self:
+                self.break_with(describe(error), error)
+            return
+        if this_thread.function is self:
+            advice = "put it into `async with contextlib.aclosing(…)`"
+            self.break_with(f"at {place_of()} it leaves an async generator that awaits when it is closed; {advice}")
+        with suppress(BaseException):
+            closing.throw(Dropped())
+
     def _drop(self) -> None:
         """Unwinds all tasks on this thread. Their `finally` blocks cannot request anything."""
         unread = [task.exception() for task in self.failed_tasks if task._log_traceback]
-        if errors := [error for error in unread if error and not isinstance(error, Dropped) and not self.is_silent]:
+        errors = [error for error in unread if error and not isinstance(error, Dropped)]
+        if errors and not self.is_silent:
             texts = (text_of(error) if isinstance(error, Fail) else describe(error) for error in errors)
-            _guard.log.warning("run %s has not awaited tasks that have failed: %s", self.run_id, "; ".join(texts))
-        self.is_over = self.is_silent = True
+            log.warning("run %s has not awaited tasks that have failed: %s", self.run_id, "; ".join(texts))
+        self.is_over = True
+        self.is_silent = True
         self.open.clear()
         with _guard.running(self):
             for _ in range(CANCELS_MAX):
@@ -198,9 +328,9 @@ class Function(Loop):
         self.failed_tasks.clear()
 
     def start_timer(self, seconds: float) -> asyncio.Future[Any]:
-        return Operation(self, {"sleep": ms(seconds)}, place_of())
+        return Operation(self, {"sleep": {"duration_ms": ms(seconds)}}, place_of())
 
-    def time(self) -> float:
+    def recorded_time(self) -> float:
         if self._time is None:
             self._time = self.record("now", lambda: self.now_ms) / 1000
         return self._time
@@ -209,9 +339,3 @@ class Function(Loop):
         """Gets the errors of callbacks. What the garbage collector reports here, `_drop` has reported before."""
         if "handle" in context:
             self.break_with(describe(context["exception"]), context["exception"])
-
-
-def _leaves(error: BaseException) -> list[BaseException]:
-    if isinstance(error, BaseExceptionGroup):
-        return [leaf for part in error.exceptions for leaf in _leaves(part)]
-    return [error]

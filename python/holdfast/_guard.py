@@ -1,38 +1,51 @@
-"""Finds calls that a workflow function must not make, while it makes them, and keeps replays out of the log.
+"""Finds calls that a workflow function must not make, while it makes them.
 
-There is no sandbox. I/O, threads and `time.sleep` are always refused. Finding clocks and random numbers slows every
-call down, so tests and checks refuse them, and a worker only warns about them in the first runs of each workflow.
+There is no sandbox. I/O and processes are always refused. Finding clocks and random numbers slows every call down, so
+tests and checks refuse them, and a worker only warns about them in the first runs of each workflow.
 """
 
 from __future__ import annotations
 
 import asyncio
-import logging
+import dis
+import gc
+import inspect
+import os
 import random
 import sys
-import threading
 import time
 import traceback
-from collections.abc import Iterable, Iterator
+import uuid
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from datetime import date
-from functools import cache
+from functools import cache, wraps
 from types import FrameType
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ._context import log, this_thread
 from ._places import place_of
+from ._values.hints import has_own_method
 
 if TYPE_CHECKING:
-    from ._attempt import Attempt
     from ._function import Function
 
-log = logging.getLogger("holdfast")
-current_attempt: ContextVar[Attempt | None] = ContextVar("holdfast_attempt", default=None)
-_warn_once = cache(log.warning)
-_is_unchecked = ContextVar("holdfast_unchecked", default=False)
 
-_FORBIDDEN = {
+class Finding(NamedTuple):
+    what: str
+    advice: str = "move it into a step"
+
+
+_CLOCK = Finding("the clock", "use cx.now()")
+_CHANCE = Finding("a random number", "use cx.random() or cx.uuid()")
+_LOCAL_TIME = Finding("the time zone of the machine", "use cx.now() and a ZoneInfo")
+_FILE_STATUS = Finding("a file (stat)")
+_PRINT = Finding("print", "replays repeat it, so use logging")
+_SLEEP = Finding("time.sleep", "use `await asyncio.sleep(…)`")
+_THREAD = Finding("a thread")
+
+_FORBIDDEN_EVENTS = {
     **dict.fromkeys(["open", "os.listdir", "os.scandir", "os.remove", "os.rename", "os.mkdir"], "a file"),
     **dict.fromkeys(["socket.connect", "socket.getaddrinfo", "socket.gethostbyname", "socket.sendto"], "the network"),
     **dict.fromkeys(["socket.bind", "http.client.send", "urllib.Request", "smtplib.send"], "the network"),
@@ -41,36 +54,46 @@ _FORBIDDEN = {
     "sqlite3.connect": "a database",
     "builtins.input": "the keyboard",
 }
-_CLOCKS = {"time", "time_ns", "monotonic", "monotonic_ns", "perf_counter", "perf_counter_ns", "now", "utcnow", "today"}
-DEBUGGERS = {"bdb", "pdb", "pydevd", "_pydevd_bundle"}
-# What these modules and destructors do cannot change what the function decides.
-_HARMLESS = {"importlib", "logging", "linecache", "warnings", "zoneinfo", "weakref", "coverage", ".__del__"} | DEBUGGERS
-_SLEEP_ADVICE = "use `await asyncio.sleep(…)`"
-_sleep, _as_completed = time.sleep, asyncio.as_completed
+_IN_MODULE_TIME = {
+    **dict.fromkeys(["time", "time_ns", "monotonic", "monotonic_ns", "perf_counter", "perf_counter_ns"], _CLOCK),
+    **dict.fromkeys(["clock_gettime", "clock_gettime_ns", "process_time", "process_time_ns"], _CLOCK),
+    **dict.fromkeys(["localtime", "ctime", "mktime"], _LOCAL_TIME),
+    "sleep": _SLEEP,
+}
+# These read the clock unless a call has this many arguments.
+_ARGUMENTS_WITH_TIME = {"gmtime": 1, "localtime": 1, "ctime": 1, "asctime": 1, "strftime": 2}
+_IN_MODULE_OS = {
+    **dict.fromkeys(["urandom", "getrandom"], _CHANCE),
+    **dict.fromkeys(["stat", "lstat", "access"], _FILE_STATUS),
+}
 
+DEBUGGERS = frozenset({"bdb", "pdb", "pydevd", "_pydevd_bundle"})
+# What these modules do cannot change what the function decides.
+_HARMLESS = DEBUGGERS | {"importlib", "linecache", "traceback", "warnings", "weakref", "zoneinfo", "coverage"}
+_HARMLESS |= {"logging", "loguru", "structlog", "opentelemetry", "sentry_sdk"}
 
-class _Thread(threading.local):
-    function: Function | None = None
-
-
-_thread = _Thread()
+_warn_once = cache(log.warning)
+_is_unchecked = ContextVar("holdfast_unchecked", default=False)
 
 
 @contextmanager
 def running(function: Function) -> Iterator[None]:
     """This thread executes the function."""
-    earlier = sys.getprofile()
-    _thread.function = function
+    earlier_profiler = sys.getprofile()
+    earlier_hooks = sys.get_asyncgen_hooks()
+    this_thread.function = function
     asyncio._set_running_loop(function)
-    if function.start["findings"]:
+    sys.set_asyncgen_hooks(finalizer=function.close_generator)
+    if function.findings:
         sys.setprofile(_on_call)
     try:
         yield
     finally:
-        if function.start["findings"]:
-            sys.setprofile(earlier)
+        if function.findings:
+            sys.setprofile(earlier_profiler)
+        sys.set_asyncgen_hooks(*earlier_hooks)
         asyncio._set_running_loop(None)
-        _thread.function = None
+        this_thread.function = None
 
 
 @contextmanager
@@ -82,15 +105,43 @@ def unchecked() -> Iterator[None]:
         _is_unchecked.reset(token)
 
 
-def is_inside(frame: FrameType, names: set[str]) -> bool:
-    stack = (caller for caller, _ in traceback.walk_stack(frame))
-    return any(names & {f.f_globals.get("__name__", "").partition(".")[0], f.f_code.co_qualname[-8:]} for f in stack)
+@contextmanager
+def unwatched() -> Iterator[None]:
+    """Like `unchecked`, for a block that awaits nothing. Its calls are as fast as outside of a workflow."""
+    is_watched = sys.getprofile() is _on_call
+    if is_watched:
+        sys.setprofile(None)
+    token = _is_unchecked.set(True)
+    try:
+        yield
+    finally:
+        _is_unchecked.reset(token)
+        if is_watched:
+            sys.setprofile(_on_call)
+
+
+def is_inside(frame: FrameType, packages: frozenset[str]) -> bool:
+    """A coroutine does not count, because it may be a decorator around the whole workflow function."""
+    for caller, _ in traceback.walk_stack(frame):
+        package = caller.f_globals.get("__name__", "").partition(".")[0]
+        if package in packages and not caller.f_code.co_flags & inspect.CO_COROUTINE:
+            return True
+    return False
 
 
 def _checked_function() -> Function | None:
     """The function that makes the present call, unless the call is allowed."""
-    is_allowed = _thread.function is None or _is_unchecked.get() or is_inside(sys._getframe(1), _HARMLESS)
-    return None if is_allowed else _thread.function
+    if this_thread.function is None or _is_unchecked.get():
+        return None
+    frame = sys._getframe(1)
+    return None if _is_in_garbage_collector(frame) or is_inside(frame, _HARMLESS) else this_thread.function
+
+
+def _is_in_garbage_collector(frame: FrameType) -> bool:
+    """It calls destructors, and the callbacks with which profilers and test libraries measure it, on any thread."""
+    callbacks = [getattr(callback, "__code__", None) for callback in gc.callbacks]
+    stack = (caller.f_code for caller, _ in traceback.walk_stack(frame))
+    return any(code.co_name == "__del__" or code in callbacks for code in stack)
 
 
 def refuse_in_workflow(what: str, advice: str = "move it into a step") -> None:
@@ -99,58 +150,83 @@ def refuse_in_workflow(what: str, advice: str = "move it into a step") -> None:
 
 
 def _on_audit(event: str, arguments: tuple[object, ...]) -> None:
-    if event in _FORBIDDEN and _thread.function and "/zoneinfo/" not in str(arguments[:1]):
-        refuse_in_workflow(f"{_FORBIDDEN[event]} ({event})")
+    if event in _FORBIDDEN_EVENTS and this_thread.function and "/zoneinfo/" not in str(arguments[:1]):
+        refuse_in_workflow(f"{_FORBIDDEN_EVENTS[event]} ({event})")
+    elif event == "time.sleep":  # since Python 3.13
+        refuse_in_workflow(*_SLEEP)
 
 
-def _on_call(_: FrameType, event: str, called: Any) -> None:
-    if event != "c_call":
+def _on_call(frame: FrameType, event: str, called: Any) -> None:
+    finding = _finding_of(frame, event, called)
+    if finding is None or (function := _checked_function()) is None:
         return
+    if finding in (_SLEEP, _THREAD) or (function.findings == "refuse" and finding is not _PRINT):
+        function.refuse(*finding)
+    _warn_once(f"workflow {function.workflow}: at {place_of()} it uses {finding.what}; {finding.advice}")
+
+
+def _finding_of(frame: FrameType, event: str, called: Any) -> Finding | None:
+    if event == "c_call":
+        return _finding_of_builtin(frame, called)
+    if event != "call":
+        return None
+    code = frame.f_code
+    if code is _SEED_CODE:
+        return _CHANCE if frame.f_locals["a"] is None else None
+    return _CHANCE if code is _UUID1_CODE else None
+
+
+_SEED_CODE = random.Random.seed.__code__
+_UUID1_CODE = uuid.uuid1.__code__
+_POSIX = sys.modules[os.name]
+
+
+def _finding_of_builtin(caller: FrameType, called: Any) -> Finding | None:
     owner, name = getattr(called, "__self__", None), called.__name__
-    if called is _sleep:
-        return refuse_in_workflow("time.sleep", _SLEEP_ADVICE)
+    if owner is time:
+        lacks_time = _count_arguments(caller) < _ARGUMENTS_WITH_TIME.get(name, 0)
+        return _CLOCK if lacks_time else _IN_MODULE_TIME.get(name)
+    if owner is _POSIX:
+        return _IN_MODULE_OS.get(name)
+    if owner is random._inst:  # type: ignore[attr-defined,unused-ignore]
+        return _CHANCE
+    if name in ("now", "utcnow", "today") and isinstance(owner, type) and issubclass(owner, date):
+        return _CLOCK
     if name == "start_new_thread":  # Python 3.11 does not report it to audit hooks
-        return refuse_in_workflow("a thread")
-    if name in _CLOCKS and (owner is time or (isinstance(owner, type) and issubclass(owner, date))):
-        what, advice = "the clock", "use cx.now()"
-    elif owner is random._inst or name in ("urandom", "getrandom"):  # type: ignore[attr-defined,unused-ignore]
-        what, advice = "a random number", "use cx.random() or cx.uuid()"
-    elif called is print:
-        what, advice = "print", "replays repeat it, so use logging"
-    else:
-        return
-    if function := _checked_function():
-        if function.start["findings"] == "refuse" and called is not print:
-            function.refuse(what, advice)
-        _warn_once(f"workflow {function.start['workflow']}: at {place_of()} it uses {what}; {advice}")
+        return _THREAD
+    return _PRINT if called is print else None
 
 
-def _guarded_sleep(seconds: float, /) -> None:
-    refuse_in_workflow("time.sleep", _SLEEP_ADVICE)
-    _sleep(seconds)
+def _count_arguments(caller: FrameType) -> float:
+    """A profiler does not get the arguments of a builtin function, but the instruction of the call has their number."""
+    operation, count = caller.f_code.co_code[caller.f_lasti : caller.f_lasti + 2]
+    return count if dis.opname[operation] in ("CALL", "PRECALL") else float("inf")
 
 
-def _as_completed_in_order(fs: Iterable[Any], *, timeout: float | None = None) -> Any:
-    """The original starts coroutines in the order of a set."""
-    if _thread.function:
-        fs = [asyncio.ensure_future(awaitable) for awaitable in dict.fromkeys(fs)]
-    return _as_completed(fs, timeout=timeout)
+def may_vary(create: Callable[[], object]) -> bool:
+    """Calls a function twice, and returns whether it reads a clock or a random number, or returns different values."""
+    findings = []
+    earlier_profiler = sys.getprofile()
+    sys.setprofile(lambda frame, event, called: findings.append(_finding_of(frame, event, called)))
+    try:
+        first, second = create(), create()
+    finally:
+        sys.setprofile(earlier_profiler)
+    is_comparable = has_own_method(type(first), "__eq__")
+    return _CLOCK in findings or _CHANCE in findings or (is_comparable and bool(first != second))
 
 
 @cache
 def install() -> None:
-    """Changes the process once. Outside of workflows and steps, everything works as before."""
-    create_record = logging.getLogRecordFactory()
-
-    def create_named_record(*args: Any, **kwargs: Any) -> logging.LogRecord:
-        record, function, attempt = create_record(*args, **kwargs), _thread.function, current_attempt.get()
-        for name, field in {"run": "run_id", "step": "step", "item": "item", "attempt": "number"}.items():
-            vars(record)[f"holdfast_{name}"] = getattr(function or attempt, field, None)
-        if function and function.is_silent and record.name != log.name:
-            record.levelno = -1  # no handler takes it
-        return record
-
-    logging.setLogRecordFactory(create_named_record)
+    """Changes the process once. Outside of workflows, everything works as before."""
     sys.addaudithook(_on_audit)
-    # Like the original, it must not become a method if a class has it as an attribute.
-    vars(time)["sleep"], vars(asyncio)["as_completed"] = staticmethod(_guarded_sleep), _as_completed_in_order
+    in_order_of_set = asyncio.as_completed
+
+    @wraps(in_order_of_set)
+    def as_completed(fs: Iterable[Any], *, timeout: float | None = None) -> Any:
+        if this_thread.function:
+            fs = [asyncio.ensure_future(awaitable) for awaitable in dict.fromkeys(fs)]
+        return in_order_of_set(fs, timeout=timeout)
+
+    as_completed.__module__ = "asyncio"  # where `pickle` finds it
+    vars(asyncio)["as_completed"] = as_completed

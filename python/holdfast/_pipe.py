@@ -7,25 +7,41 @@ import shutil
 import subprocess
 import threading
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from contextlib import suppress
 from itertools import count
 from pathlib import Path
 from queue import SimpleQueue
-from typing import Any
+from typing import Any, Literal
 
+from ._context import log
 from ._errors import ClientError, Fail, HostError, RunFailed, Stopped, TryAgain
-from ._guard import log, refuse_in_workflow
+from ._guard import refuse_in_workflow
 from ._values import dumps
 
-PROTOCOL = 1
+PROTOCOL = 2
 HELLO_WITHIN_S = 20
+# A longer first frame is the text of another program.
+HELLO_BYTES_MAX = 1000
+LENGTH_BYTES = 4
+READ_BYTES = 64 * 1024
 
+Frame = dict[str, Any]
 Handler = Callable[[Any, dict[str, Any]], None]
 """Gets the id and the fields of a call of the host, on the thread that reads. It must not wait."""
+GuestErrorKind = Literal["retry", "not_yet", "throttled", "fail", "crashed", "unreadable", "unrecorded", "stopped"]
 
 _pipes: "weakref.WeakSet[Pipe]" = weakref.WeakSet()
+
+
+class Answer(Future[Any]):
+    """The answer to one call. Nothing cancels it, because the thread that reads will set it."""
+
+    def __init__(self, id: int) -> None:
+        super().__init__()
+        self.id = id
+        self.set_running_or_notify_cancel()
 
 
 def find_host() -> str:
@@ -39,32 +55,40 @@ def find_host() -> str:
 
 
 class Pipe:
-    def __init__(self) -> None:
+    def __init__(self, *, has_codec: bool, is_test: bool = False) -> None:
         refuse_in_workflow("a client")
-        self.path, self.ended = find_host(), Future[int]()
+        self.has_codec = has_codec
+        self.is_test = is_test
+        self.path = find_host()
         try:
             self.process = subprocess.Popen([self.path], stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
         except OSError as cause:
             raise HostError(f"the host {self.path} cannot be started: {cause.strerror}") from None
-        self._input: Any = self.process.stdin
-        self._output: Any = self.process.stdout
-        self._calls: dict[int, Future[Any]] = {0: (hello := Future[Any]())}
-        self._ids, self._unsent, self.is_open = count(1), SimpleQueue[bytes](), True
+        self.is_open = True
+        self.ended = Future[int]()
+        """Gets the exit code of the host."""
         self.handlers: dict[str, Handler] = {
-            "hello": lambda _, fields: self._calls.pop(0).set_result(fields),
+            "hello": lambda _, fields: self._calls.pop(self._hello.id).set_result(fields),
             "log": lambda _, line: log.log(logging.getLevelName(line["level"].upper()), "%s", line["text"]),
             "ping": lambda call, _: self.answer(call, {}),
         }
+        self._input: Any = self.process.stdin
+        self._output: Any = self.process.stdout
+        self._ids = count()
+        self._hello = Answer(next(self._ids))
+        self._calls = {self._hello.id: self._hello}
+        self._unsent = SimpleQueue[bytes]()
         _pipes.add(self)
         for work in (self._read, self._write):
             threading.Thread(target=work, name="holdfast-pipe", daemon=True).start()
-        self._check_version(hello)
+        self._choose_protocol()
 
-    def _check_version(self, hello: Future[Any]) -> None:
+    def _choose_protocol(self) -> None:
         try:
-            host = hello.result(HELLO_WITHIN_S)
+            host = self._hello.result(HELLO_WITHIN_S)
             self.version: str = host["version"]
             if PROTOCOL in host["protocols"]:
+                self.ask({"hello": {"protocol": PROTOCOL}})
                 return
             problem = f"has version {self.version}, which does not speak protocol {PROTOCOL}"
         except (HostError, TimeoutError):
@@ -72,11 +96,11 @@ class Pipe:
         self.process.kill()
         raise HostError(f"the host {self.path} {problem}; use the host of this package, or correct HOLDFAST_HOST")
 
-    def call(self, call: object) -> Future[Any]:
+    def call(self, call: object) -> Answer:
         refuse_in_workflow("a client")
-        self._calls[id := next(self._ids)] = answer = Future[Any]()
-        answer.set_running_or_notify_cancel()
-        self._send({"id": id, "call": call})
+        answer = Answer(next(self._ids))
+        self._calls[answer.id] = answer
+        self._send({"id": answer.id, "call": call})
         if not self.is_open:
             self._fail_calls()
         return answer
@@ -84,35 +108,40 @@ class Pipe:
     def ask(self, call: object) -> Any:
         return self.call(call).result()
 
-    def answer(self, call: int | None, frame: dict[str, Any]) -> None:
+    def abandon(self, answer: Answer) -> None:
+        """Lets the host stop working on a call that nothing waits for any more."""
+        if not answer.done():
+            self.call({"abandon": {"id": answer.id}})
+
+    def answer(self, call: int | None, frame: Frame) -> None:
         if call is not None:
             self._send({"id": call, **frame})
-
-    def _send(self, frame: dict[str, Any]) -> None:
-        body = dumps(frame).encode(errors="replace")
-        self._unsent.put(len(body).to_bytes(4, "big") + body)
-
-    def _write(self) -> None:
-        """Writes frames that are waiting together, because each write lets another thread take the interpreter."""
-        with suppress(OSError), self._input:  # the thread that reads notices the end of the host
-            while first := self._unsent.get():
-                unsent = memoryview(first + b"".join([self._unsent.get() for _ in range(self._unsent.qsize())]))
-                while unsent:
-                    unsent = unsent[self._input.write(unsent) :]
 
     def kill(self) -> None:
         if self.is_open:  # a fork must not end the host of its parent
             self.process.kill()
 
+    def _send(self, frame: Frame) -> None:
+        body = dumps(frame).encode(errors="replace")
+        self._unsent.put(len(body).to_bytes(LENGTH_BYTES, "big") + body)
+
+    def _write(self) -> None:
+        """Writes frames that are waiting together, because each write lets another thread take the interpreter."""
+        with suppress(OSError), self._input:  # the thread that reads notices the end of the host
+            while first := self._unsent.get():
+                others = [self._unsent.get() for _ in range(self._unsent.qsize())]
+                unsent = memoryview(b"".join([first, *others]))
+                while unsent:
+                    unsent = unsent[self._input.write(unsent) :]
+                if b"" in others:
+                    return
+
     def _read(self) -> None:
         try:
-            with open(self._output.fileno(), "rb", 65536, closefd=False) as frames:
-                while size := int.from_bytes(frames.read(4), "big"):
-                    if 0 in self._calls and size > 1000:
-                        break  # this is no hello, but the text of another program
-                    self._dispatch(json.loads(frames.read(size).decode()))
+            for body in self._frames():
+                self._dispatch(json.loads(body.decode()))
         except ValueError:
-            pass  # the host has died in the middle of a frame, or is another program
+            pass  # the host is another program
         finally:
             self.is_open = False
             self.process.kill()
@@ -122,7 +151,21 @@ class Pipe:
             self._fail_calls()
             self.ended.set_result(code)
 
-    def _dispatch(self, frame: dict[str, Any]) -> None:
+    def _frames(self) -> Iterator[bytearray]:
+        """A buffered file has a lock that a fork may inherit locked, and it does not know the pipes of gevent."""
+        unread = bytearray()
+        while part := self._output.read(READ_BYTES):
+            unread += part
+            while len(unread) >= LENGTH_BYTES:
+                end = LENGTH_BYTES + int.from_bytes(unread[:LENGTH_BYTES], "big")
+                if end > HELLO_BYTES_MAX and not self._hello.done():
+                    return
+                if end > len(unread):
+                    break
+                yield unread[LENGTH_BYTES:end]
+                del unread[:end]
+
+    def _dispatch(self, frame: Frame) -> None:
         if "call" in frame:
             [(name, fields)] = frame["call"].items()
             self.handlers[name](frame.get("id"), fields)
@@ -134,19 +177,23 @@ class Pipe:
     def _fail_calls(self) -> None:
         with suppress(KeyError):
             while True:
-                error = HostError(f"the host {self.path} has ended; a call may or may not have taken effect")
-                self._calls.popitem()[1].set_exception(error)
+                _, answer = self._calls.popitem()
+                answer.set_exception(
+                    HostError(f"the host {self.path} has ended; a call may or may not have taken effect")
+                )
 
 
-def error_frame(kind: str, message: str, **details: object) -> dict[str, Any]:
+def error_frame(kind: GuestErrorKind, message: str, **details: object) -> Frame:
     return {"error": {"kind": kind, "message": message, **details}}
 
 
 def _exception(kind: str, code: str, message: str) -> BaseException:
-    if kind in ("fail", "run_failed"):
-        return (Fail if kind == "fail" else RunFailed)(code, message)
-    plain = {"stopped": Stopped, "retry": TryAgain, "timed_out": TimeoutError, "misfit": AssertionError}
-    return plain[kind](message) if kind in plain else ClientError(kind, code, message)
+    if kind == "fail":
+        return Fail(code, message)
+    if kind == "run_failed":
+        return RunFailed(code, message)
+    without_code = {"stopped": Stopped, "retry": TryAgain, "timed_out": TimeoutError, "misfit": AssertionError}
+    return without_code[kind](message) if kind in without_code else ClientError(kind, code, message)
 
 
 def _close_in_fork() -> None:

@@ -1,4 +1,4 @@
-"""Finds the file and the line in the program's own code for a call or an exception."""
+"""Finds the file and the line in the program's own code for a call, and describes exceptions."""
 
 import inspect
 import os
@@ -10,6 +10,13 @@ from collections.abc import Iterable
 from functools import cache
 from types import FrameType
 from typing import Any
+
+from ._errors import leaves_of
+
+# The cluster keeps 2 KiB of a message, and 4 KiB of a traceback.
+_TEXT_CHARACTERS_MAX = 1500
+_TRACEBACK_BYTES_MAX = 4000
+_LINE_CHARACTERS_MAX = 300
 
 _OWN = (os.path.dirname(__file__) + os.sep, os.path.dirname(os.__file__) + os.sep, "<frozen ", "<string>")
 _INSTALLED = (*site.getsitepackages(), site.getusersitepackages(), sysconfig.get_path("purelib"))
@@ -49,7 +56,7 @@ def place_of_coroutine(coroutine: object) -> str:
 
 def place_of_code(function: Any) -> str:
     """Where a function is defined."""
-    code = getattr(inspect.unwrap(function), "__code__", None)
+    code = getattr(inspect.unwrap(getattr(function, "func", function)), "__code__", None)
     return f"{code.co_filename}:{code.co_firstlineno}" if code else repr(function)
 
 
@@ -62,8 +69,31 @@ def text_of(value: object) -> str:
 
 
 def describe(error: BaseException) -> str:
-    """The place comes first, because the cluster cuts long texts."""
+    """Returns one line with the message first, because lists show only its beginning."""
+    if isinstance(error, BaseExceptionGroup):
+        return "; ".join(map(describe, leaves_of(error)))
+    text = f"{type(error).__name__}: {text_of(error)}".removesuffix(": ")
+    if error.__cause__ and text_of(error.__cause__) not in text:
+        text = f"{text}: {text_of(error.__cause__)}"
+    if len(text) > _TEXT_CHARACTERS_MAX:
+        text = f"{text[:_TEXT_CHARACTERS_MAX]}…"
     place = _innermost(reversed(list(traceback.walk_tb(error.__traceback__))))
-    cause = error.__cause__ if error.__cause__ and text_of(error.__cause__) not in text_of(error) else None
-    text = f"{type(error).__name__} at {place}: {text_of(error)}"
-    return f"{text}: {text_of(cause)}" if cause else text
+    return f"{text} ({place})"
+
+
+def traceback_of(error: BaseException, *, with_messages: bool) -> str:
+    """Returns what Python would print, from the first call in the program on. A long one loses its middle."""
+    first = error.__traceback__
+    while first and first.tb_next and _rank(first.tb_frame.f_code.co_filename) == 2:
+        first = first.tb_next
+    if with_messages:
+        parts = traceback.format_exception(type(error), error, first)
+    else:
+        parts = ["Traceback (most recent call last):\n", *traceback.format_tb(first), type(error).__name__]
+    lines = [line[:_LINE_CHARACTERS_MAX] for line in "".join(parts).splitlines()]
+    text = "\n".join(lines).encode(errors="replace")
+    if len(text) > _TRACEBACK_BYTES_MAX:
+        beginning = text[: _TRACEBACK_BYTES_MAX // 4].rpartition(b"\n")[0]
+        end = text[-_TRACEBACK_BYTES_MAX * 3 // 4 :].partition(b"\n")[2]
+        text = beginning + "\n  […]\n".encode() + end
+    return text.decode()

@@ -1,163 +1,258 @@
 """`Worker` and `serve`: register workflows and steps, and execute them until the program is asked to stop."""
 
+import asyncio
 import logging
 import os
 import signal
 import sys
 import threading
-import time
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterator
 from concurrent.futures import Future
-from types import ModuleType
-from typing import Any, Literal, Self, TypedDict, Unpack
+from contextlib import contextmanager
+from typing import Any, Self, Unpack
 
+from ._async_client import AsyncClient
 from ._client import Client
+from ._context import log
 from ._errors import ClientError, HostError
-from ._guard import log
-from ._guest import Guest, Registry
-from ._names import Limit, Step, Workflow
+from ._guest import Guest
 from ._places import place_of
-from ._values import Duration, ms, shape
+from ._registry import Code, Registry, WorkerOptions
+from ._signature import is_async
+from ._threads import count_threads_of_attempts, in_thread, pause
 
-Code = Workflow[Any, Any] | Step[Any, Any] | ModuleType
-"""A module stands for all workflows and steps in it."""
-
-BLOCKED_AFTER_S = 10
+REGISTERED_WITHIN_S = 5
 RESTART_AFTER_S = 0.5
 
 
-class WorkerOptions(TypedDict, total=False):
-    name: str
-    slots: int
-    grace: Duration
-    limits: Mapping[str, Limit]
-    blocked_after: Duration
-    frozen_after: Duration
-    if_stuck: Literal["exit", "go_on"]
-
-
-def register(guest: Guest, code: Iterable[Code], queue: str, options: WorkerOptions) -> dict[str, Any]:
-    """Lets the guest find the code, and describes it for the host."""
-    if unknown := options.keys() - WorkerOptions.__annotations__.keys():
-        raise TypeError(f"a worker has no option {min(unknown)}")
-    registry = Registry({}, {}, (ms(options.get("blocked_after", BLOCKED_AFTER_S)) or 0) / 1000)
-    for part in code:
-        members = vars(part).values() if isinstance(part, ModuleType) else [part]
-        if not (found := [one for one in members if isinstance(one, Step | Workflow) and one.function]):
-            raise TypeError(f"{part!r} has no code with the decorator @workflow or @step")
-        for one in found:
-            known: Any = registry.steps if isinstance(one, Step) else registry.workflows
-            if known.setdefault(one.name if isinstance(one, Step) else (one.name, one.version), one) is not one:
-                raise ValueError(f"two functions have the name of {one!r}; give one another name or version")
-    guest.registries.append(registry)
-    workflows, limits = registry.workflows.values(), options.get("limits", {}).items()
-    return {
-        "worker": len(guest.registries) - 1,
-        "sdk": f"python/{guest.pipe.version}",
-        "queue": queue,
-        "workflows": [{"name": one.name, "version": one.version, "input": shape(one._types[0])} for one in workflows],
-        "steps": {name: shape(step._types[1]) for name, step in registry.steps.items()},
-        "limits": {name: {**vars(limit), "per": ms(limit.per)} for name, limit in limits},
-        "name": options.get("name"),
-        "slots": options.get("slots"),
-        "grace_ms": ms(options.get("grace")),
-        "frozen_after_ms": ms(options.get("frozen_after")),
-    }
-
-
 class Worker:
-    """Executes workflows and steps in the background, for example in a web server: `with Worker(…):`."""
+    """Executes workflows and steps in the background, for example in a web server.
 
-    def __init__(self, *code: Code, queue: str, client: Client | None = None, **options: Unpack[WorkerOptions]) -> None:
-        self._code, self._queue, self._client, self._options = code, queue, client or Client(), options
+    With `async with`, async steps run on the event loop of the caller, so they can use its clients and connection
+    pools. With `with`, they share an event loop in another thread. Each `def` step has a thread of its own.
+
+    The block begins once the cluster has registered the worker. If no cluster answers for 5 seconds, it begins with a
+    warning, and the worker goes on trying. At its end, the worker finishes its steps.
+
+    Args:
+        *code: Workflows and steps, modules that have them, or objects with methods that are steps.
+        queue: The name of the queue that the worker serves.
+        client: Has the addresses, the API key and the codec. The default is `Client()`.
+        **options: See `WorkerOptions`.
+
+    Raises:
+        TypeError: When the worker starts, if JSON cannot hold a type of a step or a workflow.
+        ClientError: When the block begins, if the cluster refuses the worker.
+        HostError: When the worker starts, if the program `holdfast-host` is missing.
+
+    Example:
+        ```python
+        async with hf.Worker(checkout, fetch_order, charge, queue="checkout"), hf.AsyncClient() as client:
+            run = await client.start(checkout, "checkout-8", "8")
+            assert await run.result() == Receipt("receipt-8")
+        ```
+    """
+
+    def __init__(
+        self, *code: Code, queue: str, client: Client | AsyncClient | None = None, **options: Unpack[WorkerOptions]
+    ) -> None:
+        self._code = code
+        self._queue = queue
+        self._connection = (client or Client())._connection
+        self._options = options
         self._exits_if_stuck = options.get("if_stuck") != "go_on"
-        self._is_leaving, self._ended = False, Future[None]()
+        self._is_leaving = False
+        self._is_registered_or_over = threading.Event()
+        self._ended = Future[None]()
+        self._ended.set_running_or_notify_cancel()
 
     def start(self) -> None:
-        self._process, self._place = os.getpid(), place_of()
-        self._connect()
-        threading.Thread(target=self._supervise, name="holdfast-worker", daemon=True).start()
+        """Starts the worker, and returns once it is registered, or after 5 seconds without a cluster."""
+        self._launch(None, place_of())
+        self._wait_until_registered()
 
     def stop(self) -> None:
-        """Takes no new work, and finishes the steps within `grace`. A second call stops them at once."""
+        """Takes no new work, and finishes the steps within `grace`. A second call stops them at once.
+
+        This does not wait. `Worker.wait` does.
+        """
         if self._is_leaving:
             self._guest.stop_attempts()
         self._is_leaving = True
-        self._pipe.call({"leave": {}})
-        if steps := len(self._guest.attempts):
+        self._guest.pipe.call({"leave": {}})
+        if steps := self._guest.running_steps:
             log.info("this worker ends once its steps have ended (%s running)", steps)
 
     def wait(self) -> None:
-        """Returns when the worker has stopped or was drained. Raises `ClientError` if the cluster has refused it."""
+        """Returns when the worker has stopped or was drained.
+
+        Raises:
+            ClientError: The cluster has refused the worker.
+        """
         if os.getpid() != self._process:
             raise RuntimeError("a worker does not survive a fork; start one in each process, after the fork")
         self._ended.result()
 
+    async def wait_async(self) -> None:
+        """Returns when the worker has stopped or was drained, without blocking the event loop.
+
+        Raises:
+            ClientError: The cluster has refused the worker.
+        """
+        await asyncio.wrap_future(self._ended)
+
     def __enter__(self) -> Self:
         self.start()
+        if asyncio._get_running_loop() and any(is_async(step.function) for step in self._registry.steps.values()):
+            log.warning(
+                "the async steps of the worker at %s run on another event loop than the program, so they cannot use "
+                "its clients and pools; write `async with`",
+                self._place,
+            )
+        self._raise_if_refused()
         return self
 
     def __exit__(self, *_: object) -> None:
         self.stop()
         self.wait()
 
-    def _connect(self) -> None:
-        self._pipe = self._client._connect()
+    async def __aenter__(self) -> Self:
+        loop = asyncio.get_running_loop()
+        count_threads_of_attempts(loop)
+        self._launch(loop, place_of())
         try:
-            self._guest = Guest(self._pipe, exits_if_stuck=self._exits_if_stuck)
-            spec = register(self._guest, self._code, self._queue, self._options)
-        except BaseException:
-            self._pipe.kill()
+            await in_thread(self._wait_until_registered)
+        except asyncio.CancelledError:
+            self.stop()
             raise
-        self._served = self._pipe.call({"serve": spec})
+        self._raise_if_refused()
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self.stop()
+        await self.wait_async()
+
+    def _launch(self, loop: asyncio.AbstractEventLoop | None, place: str) -> None:
+        _refuse_gevent()
+        self._process = os.getpid()
+        self._place = place
+        self._registry = Registry(self._code, self._queue, self._options, has_codec=self._connection.has_codec)
+        self._registry.loop = loop
+        self._connect()
+        threading.Thread(target=self._supervise, name="holdfast-worker", daemon=True).start()
+
+    def _wait_until_registered(self) -> None:
+        if not self._is_registered_or_over.wait(REGISTERED_WITHIN_S):
+            log.warning("no cluster has registered the worker at %s yet; it goes on trying", self._place)
+
+    def _raise_if_refused(self) -> None:
+        if self._ended.done():
+            self._ended.result()
+
+    def _connect(self) -> None:
+        pipe = self._connection.start_host()
+        pipe.handlers["registered"] = lambda *_: self._is_registered_or_over.set()
+        try:
+            self._guest = Guest(pipe, exits_if_stuck=self._exits_if_stuck)
+            self._served = pipe.call({"serve": self._guest.add(self._registry)})
+        except BaseException:
+            pipe.kill()
+            raise
 
     def _supervise(self) -> None:
         """Starts another host if one dies. The steps of the old one stop, or end the program when their leases end."""
         while isinstance(error := self._served.exception(), HostError) and not self._is_leaving:
-            log.warning("the host has ended with code %s, so another one starts", self._pipe.ended.result())
-            time.sleep(RESTART_AFTER_S)
-            while self._guest.attempts and self._exits_if_stuck:
-                time.sleep(RESTART_AFTER_S)
+            log.warning("the host has ended with code %s, so another one starts", self._guest.pipe.ended.result())
+            pause(RESTART_AFTER_S)
+            while self._guest.running_steps and self._exits_if_stuck:
+                pause(RESTART_AFTER_S)
             try:
                 self._connect()
             except (HostError, ClientError) as cause:
                 log.error("%s", cause)
             if self._is_leaving:
-                self._pipe.call({"leave": {}})
-        self._pipe.kill()
+                self._guest.pipe.call({"leave": {}})
+        self._guest.pipe.kill()
         if error:
             log.error("the worker at %s has ended: %s", self._place, error)
-        self._ended.set_exception(error) if error else self._ended.set_result(None)
+            self._ended.set_exception(error)
+        else:
+            self._ended.set_result(None)
+        self._is_registered_or_over.set()
+
+
+def _refuse_gevent() -> None:
+    gevent = sys.modules.get("gevent.monkey")
+    if gevent and gevent.is_module_patched("threading"):
+        raise RuntimeError(
+            "gevent has replaced the threads of this process, and a worker needs real ones; "
+            "run it in a process without gevent. Clients work here"
+        )
 
 
 _serving: dict[int, str] = {}
+"""Where each process has called `serve`."""
 
 
-def serve(*code: Code, queue: str, client: Client | None = None, **options: Unpack[WorkerOptions]) -> None:
-    """Executes workflows and steps until the program gets SIGTERM or Ctrl-C, or until the worker is drained."""
+def serve(
+    *code: Code, queue: str, client: Client | AsyncClient | None = None, **options: Unpack[WorkerOptions]
+) -> None:
+    """Executes workflows and steps until the program gets SIGTERM or Ctrl-C, or until the worker is drained.
+
+    It then finishes its steps. A second signal stops them. Call it under `if __name__ == "__main__":`.
+
+    Args:
+        *code: Workflows and steps, modules that have them, or objects with methods that are steps.
+        queue: The name of the queue that the worker serves.
+        client: Has the addresses, the API key and the codec. The default is `Client()`.
+        **options: See `WorkerOptions`.
+
+    Raises:
+        SystemExit: The cluster has refused the worker, or the program `holdfast-host` is missing.
+        TypeError: JSON cannot hold a type of a step or a workflow.
+    """
     if first := _serving.get(os.getpid()):
         raise RuntimeError(
             f"serve at {place_of()} is called while the one at {first} runs, maybe because its module is imported or "
             'reloaded; call it only under `if __name__ == "__main__":`'
         )
-    if not log.hasHandlers():
-        log.addHandler(handler := logging.StreamHandler())
-        handler.setFormatter(logging.Formatter("holdfast: %(message)s"))
-        log.setLevel(log.level or logging.INFO)
+    _show_log_by_default()
     worker = Worker(*code, queue=queue, client=client, **options)
-    _serving[os.getpid()], earlier = place_of(), {}
+    _serving[os.getpid()] = place_of()
     try:
         try:
-            worker.start()
+            worker._launch(None, place_of())
         except (ClientError, HostError) as error:
             sys.exit(f"holdfast: {place_of()}: {error}")
-        for number in (signal.SIGINT, signal.SIGTERM) if threading.current_thread() is threading.main_thread() else ():
-            earlier[number] = signal.signal(number, lambda *_: threading.Thread(target=worker.stop).start())
-        os.register_at_fork(after_in_child=lambda: [signal.signal(*pair) for pair in earlier.items()])
-        worker.wait()
+        with _stopping_at_signals(worker):
+            worker.wait()
     except (ClientError, HostError):
         sys.exit(1)  # the log has the reason
     finally:
         del _serving[os.getpid()]
-        while earlier:
-            signal.signal(*earlier.popitem())
+
+
+def _show_log_by_default() -> None:
+    if not log.hasHandlers():
+        handler = logging.StreamHandler()
+        handler.setFormatter(logging.Formatter("holdfast: %(message)s"))
+        log.addHandler(handler)
+        log.setLevel(log.level or logging.INFO)
+
+
+@contextmanager
+def _stopping_at_signals(worker: Worker) -> Iterator[None]:
+    earlier_handlers: dict[int, Any] = {}
+
+    def restore() -> None:
+        while earlier_handlers:
+            signal.signal(*earlier_handlers.popitem())
+
+    if threading.current_thread() is threading.main_thread():
+        for number in (signal.SIGINT, signal.SIGTERM):
+            earlier_handlers[number] = signal.signal(number, lambda *_: threading.Thread(target=worker.stop).start())
+    os.register_at_fork(after_in_child=restore)
+    try:
+        yield
+    finally:
+        restore()

@@ -7,108 +7,196 @@ from collections import defaultdict
 from collections.abc import Callable
 from datetime import datetime, timedelta
 from itertools import count
-from typing import Any, Unpack
+from typing import Any, NoReturn, Unpack, overload
 
-from ._client import Client, Codec
-from ._errors import HostError
+from ._async_client import AsyncClient
+from ._client import Client
+from ._connection import Codec, Connection, TestConnection
 from ._guest import Guest
-from ._names import In, Out, Step
+from ._inputs import In, Inputs, Out, Ts
 from ._pipe import Pipe
-from ._values import EPOCH, Duration, ms
-from ._worker import Code, WorkerOptions, register
+from ._registry import Code, Registry, WorkerOptions
+from ._steps import Step
+from ._time import EPOCH, Duration, ms
+
+__all__ = ["Cluster", "crash_everywhere", "replay"]
 
 
 class Cluster(Client):
-    """A cluster, and its client. Its clock starts at 2026-01-01, and moves in `advance` and while a result is awaited.
+    """A cluster in memory, and its client.
 
-    `Run.result` also fails if the run waits for a person, or if a replay of its function decides something else.
+    Its clock starts at 2026-01-01, and moves in `advance` and while a result is awaited. `Run.result` also raises if
+    the run needs a person, or if a replay of its function decides something else.
+
+    Args:
+        has_codec: Whether the program has a codec in production. Its values may then have secrets.
+
+    Example:
+        ```python
+        with Cluster() as holdfast:
+            holdfast.serve(checkout, fetch_order, charge)
+            holdfast.fail_times(charge, 2, ConnectionError("the bank is down"))
+            assert holdfast.start(checkout, "checkout-1", "1").result() == Receipt("receipt-1")
+        ```
     """
 
-    _is_test = True
-
-    def __init__(self) -> None:
-        super().__init__()
-        self._pipe = self._host = Pipe()
-        self._guest = Guest(self._host, is_test=True)
-        self._guest.replace_step = self._replace_step
+    def __init__(self, *, has_codec: bool = False) -> None:
+        self._host = Pipe(has_codec=has_codec, is_test=True)
+        self._connection = TestConnection(self._host)
+        self._guest = Guest(self._host, is_strict=True)
+        self._guest.find_replacement = self._find_replacement
         self._mocks: dict[str, Callable[..., Any]] = {}
         self._errors = defaultdict[str, list[BaseException]](list)
-        self._test("create")
+        self._test({"create": {}})
 
     def serve(self, *code: Code, queue: str = "test", **options: Unpack[WorkerOptions]) -> None:
-        """Starts a worker. If it is killed, another one takes its place."""
-        self._test({"spawn": register(self._guest, code, queue, options)})
+        """Starts a worker. If it is killed, another one takes its place.
+
+        Args:
+            *code: Workflows and steps, modules that have them, or objects with methods that are steps.
+            queue: The name of the queue that the worker serves.
+            **options: See `WorkerOptions`.
+
+        Raises:
+            TypeError: JSON cannot hold a type of a step or a workflow.
+        """
+        registry = Registry(code, queue, options, has_codec=self._host.has_codec)
+        self._test({"spawn": self._guest.add(registry)})
+
+    def async_client(self) -> AsyncClient:
+        """Returns an async client of this cluster, for example for the handlers of a web application under test."""
+        client = AsyncClient()
+        client._connection = self._connection
+        return client
 
     def advance(self, duration: Duration = 0) -> None:
-        """Moves the clock, and returns when all runs have got as far as they can."""
-        self._test({"advance": ms(duration)})
+        """Moves the clock, and returns when all runs have got as far as they can.
+
+        Args:
+            duration: A `timedelta`, or a number of seconds.
+        """
+        self._test({"advance": {"duration_ms": ms(duration)}})
 
     def now(self) -> datetime:
-        return EPOCH + timedelta(milliseconds=self._test("now"))
+        """Returns the time of the cluster."""
+        return EPOCH + timedelta(milliseconds=self._test({"now": {}}))
 
     def journal(self, run: str) -> str:
-        """One line for each operation of a run. The text is the same in every execution."""
-        return str(self._test({"journal": run}))
+        """Returns one line for each operation of a run. The text is the same in every execution of a test.
 
-    def mock(self, step: Step[In, Out], function: Callable[[In], Out]) -> None:
-        """Replaces the code of a step by a function of its input."""
-        self._mocks[self._registered(step)] = lambda input=None, _=None: function(input)
+        Args:
+            run: The ID of the run.
+        """
+        return str(self._test({"journal": {"run": run}}))
+
+    @overload
+    def mock(self, step: Step[Inputs[*Ts], Out], function: Callable[[*Ts], Out]) -> None: ...
+    @overload
+    def mock(self, step: Step[In, Out], function: Callable[[In], Out]) -> None: ...
+    def mock(self, step: Step[Any, Any], function: Callable[..., Any]) -> None:
+        """Replaces the code of a step.
+
+        Args:
+            step: A step that a worker of this cluster has.
+            function: Gets the inputs of the step, or None if it has none.
+        """
+        self._mocks[self._registered(step)] = function
 
     def fail_times(self, step: Step[Any, Any], times: int, error: BaseException) -> None:
-        """Lets the next attempts of a step raise this error."""
+        """Lets the next attempts of a step raise an exception instead of executing its code.
+
+        Args:
+            step: A step that a worker of this cluster has.
+            times: The number of these attempts.
+            error: The exception.
+        """
         self._errors[self._registered(step)] += [error] * times
 
     def crash_worker_after(self, step: Step[Any, Any]) -> None:
-        """Kills the worker after the next attempt that succeeds, before its result is recorded."""
-        self._test({"crash_after": self._registered(step)})
+        """Kills the worker after the next attempt of a step that succeeds, before its result is recorded.
+
+        Args:
+            step: A step that a worker of this cluster has.
+        """
+        self._test({"crash_after": {"step": self._registered(step)}})
 
     def _registered(self, step: Step[Any, Any]) -> str:
         if not any(step.name in registry.steps for registry in self._guest.registries):
             raise ValueError(f"no worker of this cluster has step {step.name}; call serve first")
         return step.name
 
-    def _replace_step(self, name: str, function: Callable[..., Any]) -> Callable[..., Any]:
+    def _find_replacement(self, name: str) -> Callable[..., Any] | None:
         if not self._errors[name]:
-            return self._mocks.get(name, function)
+            return self._mocks.get(name)
         error = self._errors[name].pop(0)
 
-        def fail(*_: object) -> None:
+        def fail(*_: object) -> NoReturn:
             raise error
 
         return fail
 
     def _test(self, call: object) -> Any:
-        return self._host.ask({"test": call})
-
-    def _connect(self) -> Pipe:
-        raise HostError("this test cluster has ended")
+        return self._host.ask({"test": {"call": call}})
 
 
-def crash_everywhere(scenario: Callable[[Cluster], object]) -> int:
-    """Plays a scenario with a worker that dies before and after each commit. Returns the number of these moments."""
-    with Cluster() as cluster:
+def crash_everywhere(scenario: Callable[[Cluster], object], *, has_codec: bool = False) -> int:
+    """Plays a test again and again, with a worker that dies before and after each of its commits.
+
+    Args:
+        scenario: Serves the code on the cluster that it gets, waits for the result of a run, and checks the effects.
+        has_codec: Whether the program has a codec in production. Its values may then have secrets.
+
+    Returns:
+        The number of moments at which a worker has died.
+
+    Example:
+        ```python
+        def scenario(holdfast: Cluster) -> None:
+            holdfast.serve(checkout, fetch_order, charge)
+            assert holdfast.start(checkout, "checkout-1", "1").result() == Receipt("receipt-1")
+
+        crash_everywhere(scenario)
+        ```
+    """
+    with Cluster(has_codec=has_codec) as cluster:
         scenario(cluster)
     moments = 0
     for moment in ("before", "after"):
         for commit in count(1):
-            with Cluster() as cluster:
-                cluster._test({"crash_at": [commit, moment]})
-                try:
-                    scenario(cluster)
-                except BaseException as error:
-                    error.add_note(f"A worker was killed {moment} commit {commit}: {cluster._test('crashed_at')}")
-                    raise
-                if not cluster._test("crashed_at"):
-                    break
+            if not _crashes(Cluster(has_codec=has_codec), scenario, commit, moment):
+                break
             moments += 1
     assert moments, "no worker has recorded anything; call serve in the scenario, and wait for the result of a run"
     return moments
 
 
+def _crashes(cluster: Cluster, scenario: Callable[[Cluster], object], commit: int, moment: str) -> bool:
+    """Plays the scenario once, and returns whether it has this many commits."""
+    with cluster:
+        cluster._test({"crash_at": {"commit": commit, "moment": moment}})
+        try:
+            scenario(cluster)
+        except BaseException as error:
+            error.add_note(f"A worker was killed {moment} commit {commit}: {cluster._test({'crashed_at': {}})}")
+            raise
+        return bool(cluster._test({"crashed_at": {}}))
+
+
 def replay(exported: str, *code: Code, codec: Codec | None = None) -> None:
-    """Raises `AssertionError` unless the code fits a run that `holdfast run export` has written."""
-    pipe = Client("127.0.0.1:1", codec=codec)._connect()  # a replay calls no node
+    """Checks that code fits the journal of a run. It executes no step, and needs no cluster.
+
+    Args:
+        exported: What `holdfast run export` has written.
+        *code: The workflow and its steps, or modules that have them.
+        codec: The codec that has encoded the run.
+
+    Raises:
+        AssertionError: The code requests something else than the journal has.
+    """
+    pipe = Connection(("127.0.0.1:1",), codec=codec).start_host()  # a replay calls no node
     try:
-        pipe.ask({"test": {"replay": [register(Guest(pipe, is_test=True), code, "test", {}), exported]}})
+        # The steps do not run, so their secrets go nowhere.
+        worker = Guest(pipe, is_strict=True).add(Registry(code, "test", {}, has_codec=True))
+        pipe.ask({"test": {"call": {"replay": {"worker": worker, "exported": exported}}}})
     finally:
         pipe.kill()

@@ -17,6 +17,7 @@ from typing import Any, TypeVar
 import pytest
 
 import holdfast as hf
+from holdfast import _values
 from holdfast.testing import Cluster
 
 T = TypeVar("T")
@@ -47,12 +48,27 @@ def reason_of(cluster: Cluster, workflow: hf.Workflow[None, Any], *steps: hf.Ste
     return held.value.message
 
 
+def encode(value: object, hint: Any = Any, *, has_codec: bool = False) -> str:
+    """Without a hint, the sender does not know the type of the receiver."""
+    return _values.encode(value, _values.sender_for("the value", hint), has_codec=has_codec).text
+
+
+def decode(text: str, hint: Any) -> Any:
+    return _values.decode(text, _values.converter_for(hint))
+
+
 def here(code: hf.Workflow[Any, Any] | hf.Step[Any, Any] | Callable[..., Any]) -> str:
     """The file and the line in a function that has the comment `here`."""
     function: Any = getattr(code, "function", code)
     lines, first = inspect.getsourcelines(function)
     [line] = [first + nth for nth, text in enumerate(lines) if "# here" in text]
     return f"{inspect.getsourcefile(function)}:{line}"
+
+
+def run_python(program: str, **variables: str) -> subprocess.CompletedProcess[str]:
+    environment = os.environ | {"PYTHONPATH": str(PACKAGE), **variables}
+    command = [sys.executable, "-c", textwrap.dedent(program)]
+    return subprocess.run(command, capture_output=True, text=True, env=environment, timeout=PATIENCE_S, check=False)
 
 
 def until(check: Callable[[], T | None]) -> T:
@@ -112,7 +128,8 @@ class Node:
 
     def start(self, program: Path, *arguments: str, **variables: str) -> Process:
         log = self.folder / f"{len(self.processes)}.log"
-        variables |= {"HOLDFAST_ENDPOINTS": self.address, "PYTHONPATH": str(PACKAGE), "FOLDER": str(self.folder)}
+        defaults = {"HOLDFAST_ENDPOINTS": self.address, "PYTHONPATH": str(PACKAGE), "FOLDER": str(self.folder)}
+        variables = defaults | variables
         self.processes.append(Process([sys.executable, "-u", str(program), *arguments], log, **variables))
         return self.processes[-1]
 
@@ -123,8 +140,8 @@ class Node:
     def run(self, workflow: str, id: str, input: object = None) -> hf.Run[Any]:
         return self.client.start(hf.Workflow[Any, Any](workflow), id, input)
 
-    def command(self, *arguments: str) -> subprocess.CompletedProcess[str]:
-        environment = os.environ | {"HOLDFAST_ENDPOINTS": self.address, "PYTHONPATH": str(PACKAGE)}
+    def command(self, *arguments: str, **variables: str) -> subprocess.CompletedProcess[str]:
+        environment = os.environ | {"HOLDFAST_ENDPOINTS": self.address, "PYTHONPATH": str(PACKAGE), **variables}
         command = [os.environ["HOLDFAST_BIN"], *arguments]
         return subprocess.run(command, capture_output=True, text=True, env=environment, timeout=PATIENCE_S, check=False)
 

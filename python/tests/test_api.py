@@ -56,6 +56,36 @@ async def workflow(cx: hf.Cx, order: Order) -> None:
     await cx.step(fetch_order, "1", undo=refund)  # wrong
     await cx.step(charge, order, retries=3)  # wrong
     cx.publish(STAGE, 7)  # wrong
+    await cx.step(charge)  # wrong
+    await cx.child(purchase)  # wrong
+    assert_type(await cx.step(greet, "hello", 2), str)
+    assert_type(await cx.map(greet, [("hello", 2)]), list[str])
+    await cx.step(greet, "hello")  # wrong
+    await cx.step(greet, "hello", "twice")  # wrong
+    assert_type((await cx.step(count), await cx.step(count, 2), await cx.step(number)), tuple[int, int, int])
+    assert_type(await cx.step(Bank.charge, order), Receipt)
+    assert_type(await cx.step(Bank().move, order, 2), bool)
+    await cx.step(Bank.charge, "1")  # wrong
+    await cx.signal("other", APPROVAL, "yes")  # wrong
+
+@hf.step
+async def greet(greeting: str, times: int, attempt: hf.Attempt) -> str: ...  # type: ignore[empty-body]
+@hf.step
+def count(start: int = 0) -> int: ...  # type: ignore[empty-body]
+@hf.step
+def number(attempt: hf.Attempt) -> int: ...  # type: ignore[empty-body]
+
+class Bank:
+    @hf.step(timeout=5)
+    async def charge(self, order: Order, attempt: hf.Attempt) -> Receipt: ...  # type: ignore[empty-body]
+    @hf.step
+    def move(self, order: Order, times: int) -> bool: ...  # type: ignore[empty-body]
+
+async def async_client(client: hf.AsyncClient) -> None:
+    run = await client.start(purchase, "id", "1")
+    assert_type((await run.result(), await run, await run.status()), tuple[Receipt, Receipt, hf.Status])
+    assert_type((await run.describe()).open[0].name, str)
+    print((await run.describe()).stauts)  # wrong
 
 def client(client: hf.Client) -> None:
     run = client.start(purchase, "id", "1")

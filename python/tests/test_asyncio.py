@@ -187,9 +187,9 @@ def test_a_cancellation_is_not_lost_if_an_outcome_arrives_with_it(is_outcome_fir
             except asyncio.CancelledError as error:
                 seen.append(type(error).__name__)
 
-    start = {"run": "run", "is_check": False, "findings": None}
-    function = Function(start, stubborn)  # type: ignore[abstract]
-    outcome, cancel = {"ended": {"op": 1, "done": "1"}}, {"cancel": "not needed"}
+    start = {"run": "run", "workflow": "stubborn", "is_check": False}
+    function = Function(start, stubborn, findings=None, has_codec=False)  # type: ignore[abstract]
+    outcome, cancel = {"ended": {"op": 1, "done": "1"}}, {"cancel": {"reason": "not needed"}}
     failed = {"code": "CANCELLED", "message": "not needed"}
     late = [{"ended": {"op": op, "failed": failed}} for op in (2, 3, 4)]
     for event in [{"start": start}, *([outcome, cancel] if is_outcome_first else [cancel, outcome]), *late]:

@@ -1,5 +1,6 @@
 """The lives of a program and its host: they die, freeze, fork, reload and shut down, and nothing is lost."""
 
+import asyncio
 import json
 import os
 import signal
@@ -83,6 +84,56 @@ def test_a_step_that_outlasts_its_lease_ends_the_program_and_is_named(fault: int
     assert notes(node) == ["first", "begin"]
 
 
+def test_an_async_step_that_blocks_the_loop_is_named_and_not_the_step_that_it_keeps_from_stopping(node: Node) -> None:
+    program = node.write("""
+        is_waiting = asyncio.Event()
+
+        @hf.step(timeout=1)
+        async def innocent() -> None:
+            is_waiting.set()
+            await asyncio.sleep(60)
+
+        @hf.step
+        async def guilty() -> None:
+            await is_waiting.wait()
+            time.sleep(60)  # here
+
+        @hf.workflow
+        async def order(cx: hf.Cx) -> None:
+            await asyncio.gather(cx.step(innocent), cx.step(guilty))
+
+        hf.serve(order, innocent, guilty, queue="q")
+    """)
+    worker = node.serve(program)
+    node.run("order", "run")
+    assert worker.exit_code() == 70
+    blocks = f"step guilty of run run blocks the event loop of all async steps at {marked_line(program)}"
+    assert f"holdfast: {blocks}" in worker.log() and f"this worker ends, because {blocks}" in worker.log()
+
+
+def test_a_step_that_times_out_is_not_repeated_while_its_thread_runs(node: Node) -> None:
+    events: list[str] = []
+
+    def pay() -> None:
+        events.append("begin")
+        threading.Event().wait(0.8)
+        events.append("end")
+
+    @hf.step(timeout=0.1, retry=hf.Retry(max_attempts=2, delay=0.001, then="fail"))
+    async def slow() -> None:
+        await asyncio.to_thread(pay)
+
+    @hf.workflow
+    async def paying(cx: hf.Cx) -> None:
+        await cx.step(slow)
+
+    with hf.Worker(paying, slow, queue="q", client=node.client, if_stuck="go_on"), pytest.raises(hf.RunFailed):
+        try:
+            node.client.start(paying, "run").result(60)
+        finally:
+            assert events == ["begin", "end"] * (len(events) // 2)
+
+
 def test_a_program_may_choose_to_go_on_beside_a_step_that_does_not_stop(node: Node) -> None:
     worker = node.serve(node.write(GATED), IF_STUCK="go_on")
     run = node.run("order", "run", False)
@@ -110,7 +161,6 @@ def test_a_program_that_thaws_begins_no_step_that_it_was_sent_while_it_was_froze
         return await cx.step(hf.Step[bool, str]("gated"), True, queue="q")
 
     with hf.Worker(caller, queue="callers", client=node.client):
-        until(lambda: "caller" in node.command("deploy", "list").stdout)
         run = node.client.start(caller, "run")
         until(lambda: not worker.hosts())
         node.serve(node.write(GATED), BUILD="second")
@@ -197,7 +247,6 @@ def test_no_step_runs_twice_in_a_hundred_shutdowns(node: Node) -> None:
         has_begun.clear()
         with hf.Worker(endless, work, queue="q", client=node.client, grace=0.01):
             if shutdown == 0:
-                until(lambda: "endless" in node.command("deploy", "list").stdout)
                 node.client.start(endless, "one")
                 node.client.start(endless, "two")
             assert has_begun.wait(60)

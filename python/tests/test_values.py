@@ -12,9 +12,10 @@ import pydantic
 import pytest
 
 import holdfast as hf
-from holdfast._values import BadValue, decode, encode, ms
+from holdfast import BadValue
+from holdfast._time import ms
 from holdfast.testing import Cluster
-from support import output_of
+from support import decode, encode, output_of
 
 T = TypeVar("T")
 Cents = NewType("Cents", int)
@@ -89,7 +90,7 @@ def test_a_value_has_one_text_and_passes_a_cluster(hint: Any, value: object, tex
         return input
 
     same.__annotations__.update({"input": hint, "return": hint})
-    assert encode(value) == text
+    assert encode(value) == encode(value, hint) == text
     holdfast.serve(workflow := hf.workflow(same))
     output = holdfast.start(workflow, "run", value).result()
     assert (output, type(output)) == (value, type(value))

@@ -34,6 +34,12 @@ WRONG_CALLS: list[tuple[Callable[[], object], str]] = [
     (lambda: datetime.now(UTC), "the clock; use cx.now()"),
     (lambda: random.randint(1, 6), "a random number; use cx.random()"),
     (lambda: uuid.uuid4(), "a random number; use cx.random() or cx.uuid()"),
+    (lambda: time.localtime(), "the clock; use cx.now()"),
+    (lambda: time.strftime("%Y"), "the clock; use cx.now()"),
+    (lambda: time.localtime(0), "the time zone of the machine"),
+    (lambda: uuid.uuid1(), "a random number; use cx.random() or cx.uuid()"),
+    (lambda: random.Random(), "a random number; use cx.random()"),
+    (lambda: Path(__file__).exists(), "a file (stat); move it into a step"),
     (lambda: Path(__file__).read_text(), "a file (open); move it into a step"),
     (lambda: socket.getaddrinfo("127.0.0.1", 1), "the network"),
     (lambda: subprocess.run(["true"], check=True), "another process"),
@@ -44,6 +50,7 @@ WRONG_CALLS: list[tuple[Callable[[], object], str]] = [
 ]
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(("call", "named"), WRONG_CALLS)
 def test_a_wrong_call_is_named_even_if_it_is_caught(call: Callable[[], object], named: str, holdfast: Cluster) -> None:
     @hf.workflow
@@ -59,6 +66,7 @@ def test_a_wrong_call_is_named_even_if_it_is_caught(call: Callable[[], object], 
     assert holdfast.journal("run").startswith("wrong@v1 quarantined\n0 step echo 1 -> 1\n")
 
 
+@pytest.mark.quick
 def test_logs_imports_zones_and_seeded_numbers_are_allowed(holdfast: Cluster, tmp_path: Path) -> None:
     @hf.workflow
     async def harmless(cx: hf.Cx) -> int:
@@ -68,6 +76,7 @@ def test_logs_imports_zones_and_seeded_numbers_are_allowed(holdfast: Cluster, tm
         with cx.unchecked():
             time.time()
         random.Random(cx.random()).shuffle([colorsys.ONE_THIRD, 1])
+        time.strftime("%Y", time.gmtime(0))
         await cx.sleep(1)
         return cx.now().astimezone(ZoneInfo("Asia/Tokyo")).hour
 
@@ -111,9 +120,11 @@ def test_an_exception_is_named_whatever_its_text(error: BaseException, text: str
             return failed.message
         return "no failure"
 
-    assert f"{type(error).__name__} at {here(raising)}: {text}" in reason_of(holdfast, raising)
+    reason = reason_of(holdfast, raising)
+    assert f"{type(error).__name__}: {text}" in reason and f"({here(raising)})" in reason
     holdfast.serve(catching, failing, queue="other")
-    assert f"{type(error).__name__} at {here(failing)}: {text}" in holdfast.start(catching, "other").result()
+    message = holdfast.start(catching, "other").result()
+    assert f"{type(error).__name__}: {text}" in message and f"({here(failing)})" in message
 
 
 def test_an_output_that_json_cannot_hold_is_named_and_undoes_nothing(holdfast: Cluster) -> None:
@@ -131,7 +142,7 @@ def test_an_input_that_json_cannot_hold_is_named(holdfast: Cluster) -> None:
         await cx.step(echo, {"files": [sys.stdout]})  # here
 
     reason = reason_of(holdfast, lossy)
-    assert f"{here(lossy)}: the input of step echo cannot be recorded: files[0] is of type" in reason
+    assert "the input of step echo cannot be recorded: files[0] is of type" in reason and here(lossy) in reason
 
 
 def test_a_step_whose_output_json_cannot_hold_is_not_repeated(holdfast: Cluster) -> None:
@@ -178,7 +189,8 @@ def test_a_step_that_is_called_directly_says_how_to_call_it(holdfast: Cluster) -
     async def direct(cx: hf.Cx) -> None:
         echo(1)  # here
 
-    assert f"{here(direct)}: in a workflow, write `await cx.step(echo, …)`" in reason_of(holdfast, direct)
+    reason = reason_of(holdfast, direct)
+    assert "in a workflow, write `await cx.step(echo, …)`" in reason and here(direct) in reason
 
 
 def test_a_function_that_would_wait_forever_is_named(holdfast: Cluster) -> None:
@@ -225,7 +237,7 @@ def test_a_function_that_never_returns_delays_only_its_run(
     assert run.result() == 2
     for _ in range(3 if never_returns is block else 0):
         blocked.put(None)
-    until(lambda: not holdfast._guest._blocked)  # no thread is left behind
+    until(lambda: not holdfast._guest.watchdog.blocked)  # no thread is left behind
 
 
 def test_other_runs_end_while_a_function_blocks(holdfast: Cluster) -> None:
@@ -298,8 +310,11 @@ def test_a_test_notices_a_function_that_decides_differently_in_a_replay(holdfast
 
 def test_wrong_declarations_are_refused_where_they_are_written(holdfast: Cluster) -> None:
     declare: Any = hf.step
+
+    async def crowded(cx: hf.Cx, one: int, other: int) -> None: ...
+
     with pytest.raises(TypeError, match="has too many parameters"):
-        hf.Step("x", lambda a, b, c: None)
+        hf.Workflow("crowded", crowded)
     with pytest.raises(TypeError, match="a step has no option retries"):
         declare(retries=3)(spin)
     with pytest.raises(ValueError, match="'prüfen': a name has 1 to 120 letters"):

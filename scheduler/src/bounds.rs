@@ -111,10 +111,14 @@ pub const REGISTRATIONS_PER_SESSION_MAX: usize = 1_000;
 pub const REPORTS_REMEMBERED_MAX: usize = 128;
 /// Longer error texts are cut before they are stored.
 pub const ERROR_TEXT_BYTES_MAX: usize = 2 * 1024;
+/// A longer traceback of a failed attempt is cut. Workers shorten it themselves, and keep its innermost calls.
+pub const TRACEBACK_BYTES_MAX: usize = 4 * 1024;
+/// In a list of failed attempts, only the newest ones have their tracebacks, so that it fits into one message.
+pub const TRACEBACKS_LISTED_MAX: usize = 100;
 /// The failed attempts that a run keeps of one step, and of one undo.
 pub const FAILED_ATTEMPTS_PER_STEP_MAX: usize = 10;
 /// The failed attempts that one generation of a run keeps of all steps. One command deletes them, and one message has
-/// all of them: 2.5 MB with the longest errors.
+/// all of them: 3 MB with the longest errors.
 pub const FAILED_ATTEMPTS_PER_RUN_MAX: u32 = 1_000;
 /// Expired and revoked keys make room for new ones. All keys are stored in one row.
 pub const API_KEYS_MAX: usize = 500;

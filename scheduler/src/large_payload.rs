@@ -286,6 +286,7 @@ mod tests {
                 operation: OperationNo(0),
                 fence: Fence::from_wire(1),
                 outcome: AttemptOutcome::Done(output),
+                traceback: String::new(),
             },
         })
     }

@@ -105,7 +105,8 @@ pub const THIRD: FeatureLevel = FeatureLevel(5);
 /// - a run that ends has warnings about the signals that it has not read;
 /// - an attempt that has to stop keeps its places at limits until it has stopped (`StoppingAttempt`);
 /// - a run with many signals forgets the older ones, and retention deletes them in several commands;
-/// - the function of a run that times out learns it as it learns of a cancellation.
+/// - the function of a run that times out learns it as it learns of a cancellation;
+/// - failed attempts keep their tracebacks.
 pub const FOURTH: FeatureLevel = FeatureLevel(6);
 /// The newest level that this release supports.
 pub const NEWEST: FeatureLevel = FOURTH;

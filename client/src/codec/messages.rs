@@ -137,6 +137,7 @@ mod tests {
     fn done() -> v1::AttemptOutcome {
         v1::AttemptOutcome {
             kind: Some(attempt_outcome::Kind::Done(SECRET.into())),
+            traceback: String::new(),
         }
     }
 

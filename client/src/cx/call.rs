@@ -116,6 +116,11 @@ impl<I: Data, O: Data> Call<I, O> {
             let body = body(cx);
             async move { encode_output(&body.await?) }.boxed()
         }));
+        self.into_inline()
+    }
+
+    /// Lets only the worker that executes the workflow function execute the step.
+    pub(super) fn into_inline(self) -> Self {
         self.change(|step| {
             step.inline = true;
             step.queue.clear();

@@ -31,7 +31,7 @@ use super::{
 use crate::{
     error::{Fail, panic_text},
     host::{
-        Host,
+        Host, first_protocol,
         values::{Payload, Raw},
     },
     time::millis,
@@ -96,6 +96,7 @@ pub(crate) fn workflow(host: &Arc<Host>, worker: u64, name: &str, version: u32) 
         Box::pin(async move {
             let input = state.convert(|| serde_json::from_slice(&input));
             let input: Raw = input.map_err(|cause| unreadable_input(&state, cause.to_string()))?;
+            let zone = state.inner.borrow().schedule_zone.clone();
             let start = Event::Start {
                 worker,
                 workflow,
@@ -104,6 +105,7 @@ pub(crate) fn workflow(host: &Arc<Host>, worker: u64, name: &str, version: u32) 
                 input: Payload(input),
                 folded: state.folded().map(Payload),
                 is_check: state.wake_driver.is_none(),
+                schedule_zone: Some(zone).filter(|zone| !zone.is_empty()),
             };
             Function::new(state, Remote { host, id }).run(start).await
         })
@@ -198,32 +200,36 @@ impl Function {
 
     fn perform(&mut self, op: u64, action: &Raw) -> Option<End> {
         let state = Rc::clone(&self.state);
-        let action = state.convert(|| serde_json::from_str(action.get()));
+        let action = state.convert(|| {
+            self.remote
+                .host
+                .read(action, first_protocol::upgrade_action)
+        });
         match action.unwrap_or_else(|cause| break_with(format!("an option is wrong: {cause}"))) {
-            Action::Complete(output) => {
+            Action::Complete { output } => {
                 let encode = || encode_run_output(&state, &output.0, state.protocol());
                 return Some(End::Returned(Ok(state.convert(encode))));
             }
             Action::Fail { code, message } => {
                 return Some(End::Returned(Err(Fail { code, message })));
             }
-            Action::UnreadableInput(why) => {
+            Action::UnreadableInput { why } => {
                 return Some(End::Returned(Err(unreadable_input(&state, why))));
             }
-            Action::Fold(folded) => {
+            Action::Fold { state: folded } => {
                 state.fold(&folded.0);
                 return Some(End::Folded);
             }
-            Action::Record(name, value) => drop(state.record(&name, || value.0)),
-            Action::Publish(view, value) => state.publish(&view, &value.0),
-            Action::Attribute(name, value) => state.set_attribute(&name, value),
-            Action::LeaveOut(label, why) => state.leave_out(&state.next_key(&label), &why),
-            Action::Withdraw(ops) => {
+            Action::Record { name, value } => drop(state.record(&name, || value.0)),
+            Action::Publish { view, value } => state.publish(&view, &value.0),
+            Action::Attribute { name, value } => state.set_attribute(&name, value),
+            Action::LeaveOut { label, why } => state.leave_out(&state.next_key(&label), &why),
+            Action::Withdraw { ops } => {
                 let open = ops.iter().filter_map(|op| self.open.remove(op));
                 let open = open.map(|(operation, _)| operation).collect();
                 state.withdraw_losers(state.next_key(race::NAME), open);
             }
-            Action::Unreadable(why) => {
+            Action::Unreadable { why } => {
                 let wait = self.last_wait.take().expect("a wait has had a payload");
                 self.begin(op, wait.continue_without_payload(why));
             }
@@ -231,10 +237,18 @@ impl Function {
             Action::Step(step) => self.begin(op, step.open(&state, &self.remote, op)),
             Action::Map(map) => self.begin(op, map.open(&state)),
             Action::Child(child) => self.begin(op, child.open(&state)),
-            Action::Sleep(ms) => self.begin(op, operations::sleep(&state, ms)),
-            Action::SleepUntil(time) => self.begin(op, operations::sleep_until(&state, time)),
-            Action::Mark => self.begin(op, operations::mark(&state)),
-            Action::UndoTo(mark) => self.begin(op, operations::undo_to(&state, mark)),
+            Action::Signal { run, name, value } => {
+                self.begin(op, operations::signal(&state, run, name, value));
+            }
+            Action::AddUndo { undo, input } => {
+                self.begin(op, operations::add_undo(&state, &undo, &input));
+            }
+            Action::Sleep { duration_ms } => self.begin(op, operations::sleep(&state, duration_ms)),
+            Action::SleepUntil { time_ms } => {
+                self.begin(op, operations::sleep_until(&state, time_ms));
+            }
+            Action::Mark {} => self.begin(op, operations::mark(&state)),
+            Action::UndoTo { mark } => self.begin(op, operations::undo_to(&state, mark)),
         }
         None
     }
@@ -269,7 +283,13 @@ impl Function {
             if let Some(cancelled) = state.visible_cancel().filter(|_| !self.knows_cancel) {
                 self.knows_cancel = true;
                 self.open.clear(); // this event ends all of them
-                return Poll::Ready(Event::Cancel(cancelled.0));
+                return Poll::Ready(if self.remote.host.speaks_first_protocol() {
+                    Event::CancelInFirstProtocol(cancelled.0)
+                } else {
+                    Event::Cancel {
+                        reason: cancelled.0,
+                    }
+                });
             }
             loop {
                 let Some(op) = self.woken.lock().pop_first() else {

@@ -5,6 +5,7 @@
 //! run is quarantined.
 
 mod branches;
+pub(crate) mod builtin_steps;
 mod call;
 mod child;
 #[cfg(feature = "host")]
@@ -51,8 +52,8 @@ pub use wait::{FallibleWait, Wait};
 use crate::{
     attribute::Attribute,
     debug::show_fields,
-    error::{Cancelled, Fail, StepResult},
-    names::{Data, Signal, Step, View, Workflow},
+    error::{Cancelled, Fail, StepFailed, StepResult},
+    names::{Data, Signal, Step, Undo, View, Workflow},
     step_cx::StepCx,
     time::millis,
 };
@@ -208,6 +209,33 @@ impl Cx {
     /// ```
     pub fn wait<T: Data>(&self, signal: Signal<T>) -> Wait<T> {
         Wait::new(self.0.clone(), signal.name())
+    }
+
+    /// Sends a signal to another run. It arrives once, also if this worker dies in between.
+    ///
+    /// ```
+    /// # use holdfast::{Cx, Fail, Signal};
+    /// # const PAID: Signal<u64> = Signal::new("paid");
+    /// async fn payment(cx: Cx, (order, cents): (String, u64)) -> Result<(), Fail> {
+    ///     Ok(cx.signal(&order, PAID, cents).await?)
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    /// The code is `NOT_FOUND` if there is no such run, `RUN_ENDED` if it has ended, and `REFUSED` if the value is too
+    /// large or the run waits for another type. Other failures are retried like those of a step.
+    pub fn signal<T: Data>(
+        &self,
+        run: &str,
+        signal: Signal<T>,
+        value: T,
+    ) -> impl Future<Output = Result<(), StepFailed>> + use<T> {
+        let message = builtin_steps::Message {
+            run: run.to_owned(),
+            signal: signal.name().to_owned(),
+            value,
+        };
+        builtin_steps::signal(self.0.clone(), &message)
     }
 
     /// Sleeps at least this long. The run needs no worker meanwhile, so it can sleep for years.
@@ -368,6 +396,29 @@ impl Cx {
             "cx.select has got no operation, so it would wait forever; check the list before the call"
         );
         race::first_of(&self.0, branches).await
+    }
+
+    /// Adds an undo that belongs to no step. It runs if the run fails, is cancelled or times out later, in its place among
+    /// the undos of steps: the newest first.
+    ///
+    /// ```
+    /// # use holdfast::{Cx, Fail, Step, Undo};
+    /// # const APOLOGIZE: Step<Undo<String, ()>, ()> = Step::new("apologize");
+    /// # const SHIP: Step<String, ()> = Step::new("ship");
+    /// async fn order(cx: Cx, customer: String) -> Result<(), Fail> {
+    ///     cx.add_undo(APOLOGIZE, customer.clone()).await?;
+    ///     Ok(cx.step(SHIP, customer).await?)
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    /// The run was cancelled.
+    pub fn add_undo<I: Data>(
+        &self,
+        undo: Step<Undo<I, ()>, ()>,
+        input: I,
+    ) -> impl Future<Output = Result<(), StepFailed>> + use<I> {
+        builtin_steps::add_undo(self.0.clone(), undo.name(), &input)
     }
 
     /// Marks this place in the function. [`Cx::undo_to`] undoes the steps that the function has started since.

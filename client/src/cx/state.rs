@@ -141,6 +141,8 @@ pub(crate) struct Inner {
     pub(super) race: Option<usize>,
     /// Whether the run withdraws what its function drops after a race.
     pub(crate) withdraws_dropped: bool,
+    /// The time zone that the schedule of the run has now. It may change, so a function records it before it uses it.
+    pub(crate) schedule_zone: String,
     /// The operations that the function has dropped after a race, and that are not withdrawn yet.
     pub(super) dropped_after_race: BTreeSet<u32>,
     /// Whether the run has certain changes of the code, by their names.

@@ -5,9 +5,9 @@
 use std::collections::BTreeMap;
 
 use futures::StreamExt;
-use holdfast_proto::resources::{journal::JournalRow, runs as resource};
+use holdfast_proto::resources::{journal::JournalRow, restarts::RestartPreview, runs as resource};
 use serde::Deserialize;
-use serde_json::{Value, value::RawValue};
+use serde_json::{Value, json, value::RawValue};
 
 use super::{
     error::{Answer, CallError, answer, answer_list},
@@ -15,8 +15,8 @@ use super::{
     values::{Ms, Payload, With},
 };
 use crate::{
-    Attribute, Batch, Client, ClientError, Each, Ended, Resolve, RestartFrom, Run, Runs, Settle,
-    Start, Status, Waits, codec, wire as v1,
+    Attribute, Batch, Client, ClientError, Each, Ended, Resolve, RestartFrom, Run, Runs, Schedule,
+    Settle, Start, Status, Waits, codec, wire as v1,
 };
 
 #[derive(Deserialize)]
@@ -34,6 +34,9 @@ pub(super) enum Call {
         id: String,
         call: RunCall,
         filter: Filter,
+        /// Only says which runs the call would change.
+        #[serde(default)]
+        is_preview: bool,
     },
     Waits {
         run: Option<String>,
@@ -43,8 +46,12 @@ pub(super) enum Call {
         by: Option<String>,
         answer: WaitAnswer,
     },
-    Schedule(String, schedules::Call),
-    Schedules,
+    Schedule {
+        name: String,
+        request: Option<String>,
+        call: schedules::Call,
+    },
+    Schedules {},
 }
 
 #[derive(Deserialize)]
@@ -62,33 +69,86 @@ pub(super) struct NewRun {
     traceparent: Option<String>,
     if_ended: Ended,
     request: Option<String>,
-    signal: Option<(String, Payload)>,
+    signal: Option<Signal>,
     signal_id: Option<String>,
 }
 
 #[derive(Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[serde(deny_unknown_fields)]
+pub(super) struct Signal {
+    name: String,
+    value: Payload,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Failure {
+    code: String,
+    message: String,
+}
+
+/// Where a run begins again. Without a step and without `from_failure`, that is its start.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Restart {
+    step: Option<String>,
+    from_failure: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum RunCall {
-    Result(Option<Ms>),
-    ResultUnlessHeld,
-    Signal(String, Payload),
-    View(String),
-    Describe(Option<u32>),
-    Journal(Option<u32>),
-    FailedAttempts(Option<u32>),
-    Explain,
-    Cancel(String),
-    Terminate(String),
-    Pause(String),
-    Resume(String),
-    Delete(String),
-    Retry(Option<String>),
-    /// The step at which the run begins again, and whether that is the one that has failed.
-    Restart(Option<String>, bool),
-    /// The step, its output, who states it, and why.
-    CompleteStep(String, Payload, String, String),
-    /// The step, a code and a message, who states them, and why.
-    FailStep(String, (String, String), String, String),
+    Result {
+        timeout_ms: Option<Ms>,
+    },
+    ResultUnlessHeld {},
+    Signal(Signal),
+    View {
+        name: String,
+    },
+    Describe {
+        generation: Option<u32>,
+    },
+    Journal {
+        generation: Option<u32>,
+    },
+    FailedAttempts {
+        generation: Option<u32>,
+    },
+    Explain {},
+    ExplainWithEvidence {},
+    Cancel {
+        reason: String,
+    },
+    Terminate {
+        reason: String,
+    },
+    Pause {
+        reason: String,
+    },
+    Resume {
+        reason: String,
+    },
+    Delete {
+        reason: String,
+    },
+    Retry {
+        step: Option<String>,
+    },
+    Restart(Restart),
+    PreviewRestart(Restart),
+    CompleteStep {
+        step: String,
+        output: Payload,
+        by: String,
+        reason: String,
+    },
+    FailStep {
+        step: String,
+        failure: Failure,
+        by: String,
+        reason: String,
+    },
 }
 
 #[derive(Deserialize)]
@@ -114,13 +174,13 @@ pub(super) struct Filter {
 }
 
 #[derive(Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum WaitAnswer {
-    Value(Payload),
-    Approve,
-    Reject(String),
-    Fail(String, String),
-    Heartbeat,
+    Value { value: Payload },
+    Approve {},
+    Reject { reason: String },
+    Fail(Failure),
+    Heartbeat {},
 }
 
 impl Call {
@@ -141,13 +201,22 @@ impl Call {
                 found.truncate(filter.limit);
                 answer_list::<_, resource::RunSummary>(found)
             }
-            Self::Batch { id, call, filter } => {
+            Self::Batch {
+                id,
+                call,
+                filter,
+                is_preview,
+            } => {
+                let is_restart_preview = matches!(call, RunCall::PreviewRestart(_));
                 let batch = call.into_batch(client, id)?;
                 let runs = batch.find(filter.runs(client), filter.limit).await?;
-                let errors = batch.change(runs).map(|(run, changed)| {
-                    (run, changed.err().as_ref().map(ClientError::to_string))
-                });
-                answer(errors.collect::<BTreeMap<_, _>>().await)
+                if is_restart_preview {
+                    preview_restarts(&batch, runs).await
+                } else if is_preview {
+                    answer(runs)
+                } else {
+                    change_all(&batch, runs).await
+                }
             }
             Self::Waits { run } => {
                 let mut waits = client.waits().with(run.as_deref(), Waits::run);
@@ -158,10 +227,36 @@ impl Call {
                 answer_list::<_, resource::Wait>(found)
             }
             Self::Answer { token, by, answer } => answer.send(client, &token, by).await,
-            Self::Schedule(name, call) => Box::pin(call.perform(client, &name)).await,
-            Self::Schedules => schedules::list(client).await,
+            Self::Schedule {
+                name,
+                request,
+                call,
+            } => {
+                let schedule = client.schedule(name).with(request, Schedule::under);
+                Box::pin(call.perform(client, schedule)).await
+            }
+            Self::Schedules {} => schedules::list(client).await,
         }
     }
+}
+
+/// Answers with the id of each run, and why it was not changed.
+async fn change_all(batch: &Batch, runs: Vec<String>) -> Answer {
+    let errors = batch
+        .change(runs)
+        .map(|(run, changed)| (run, changed.err().as_ref().map(ClientError::to_string)));
+    answer(errors.collect::<BTreeMap<_, _>>().await)
+}
+
+/// Answers with the id of each run, and its preview or why it cannot be restarted.
+async fn preview_restarts(batch: &Batch, runs: Vec<String>) -> Answer {
+    let previews = batch
+        .preview_restarts(runs)
+        .map(|(run, preview)| match preview {
+            Ok(preview) => (run, json!(RestartPreview::from(preview))),
+            Err(error) => (run, json!(error.to_string())),
+        });
+    answer(previews.collect::<BTreeMap<_, _>>().await)
 }
 
 impl NewRun {
@@ -176,8 +271,8 @@ impl NewRun {
             .with(self.traceparent.as_deref(), Start::traceparent)
             .with(self.request, Start::under)
             .with(self.signal_id, Start::signal_id)
-            .with(self.signal, |start, (name, value)| {
-                start.with_named_signal(&name, &value.0)
+            .with(self.signal, |start, signal| {
+                start.with_named_signal(&signal.name, &signal.value.0)
             })
             .with_each(self.attributes, |start, (name, value)| {
                 start.attribute(&name, value)
@@ -187,47 +282,62 @@ impl NewRun {
 
 impl RunCall {
     async fn perform(self, run: &Run<Value>) -> Answer {
-        let by = |settle: Settle, who: String, reason: String| settle.by(who).reason(reason);
+        let settle = |settle: Settle, by: String, reason: String| settle.by(by).reason(reason);
         let status = match self {
-            Self::Result(within) => return answer(run.result_text(within.map(Into::into)).await?),
-            Self::ResultUnlessHeld => {
+            Self::Result { timeout_ms } => {
+                return answer(run.result_text(timeout_ms.map(Into::into)).await?);
+            }
+            Self::ResultUnlessHeld {} => {
                 let run = run.with_output::<Box<RawValue>>();
                 return answer(Payload(run.result_unless_held().await?));
             }
-            Self::View(name) => return read_view(run.view_bytes(&name).await?.as_deref()),
-            Self::Describe(generation) => {
-                let with_input = v1::GetRequest {
-                    input: true,
-                    ..Default::default()
-                };
-                let described = run.history(generation).describe(with_input).await?;
-                return answer(resource::Run::from(described));
-            }
-            Self::Journal(generation) => {
+            Self::View { name } => return read_view(run.view_bytes(&name).await?.as_deref()),
+            Self::Describe { generation } => return describe(run, generation).await,
+            Self::Journal { generation } => {
                 let rows = run.history(generation).journal_from(0, true).await?;
                 return answer_list::<_, JournalRow>(rows);
             }
-            Self::FailedAttempts(generation) => {
+            Self::FailedAttempts { generation } => {
                 let attempts = run.history(generation).failed_attempts().await?;
                 return answer_list::<_, resource::FailedAttempt>(attempts);
             }
-            Self::Explain => return answer(run.explain().await?),
-            Self::Signal(name, value) => run.signal_text(&name, value.text()).send().await?,
-            Self::Cancel(reason) => run.cancel(&reason).await?,
-            Self::Terminate(reason) => run.terminate(&reason).await?,
-            Self::Pause(reason) => run.pause(&reason).await?,
-            Self::Resume(reason) => run.resume_because(&reason).await?,
-            Self::Delete(reason) => run.delete(&reason).await?,
-            Self::Retry(step) => run.retry(step.as_deref()).await?,
-            Self::Restart(step, is_failure) => {
-                let from = restart_point(step.as_deref(), is_failure);
-                Status::of(run.restart_at(from).await?.1.status())
+            Self::Explain {} => return answer(run.explain().await?),
+            Self::ExplainWithEvidence {} => {
+                let (sentence, evidence) = run.explain_with_evidence().await?;
+                return answer(json!({ "sentence": sentence, "evidence": evidence }));
             }
-            Self::CompleteStep(step, output, who, reason) => {
-                by(run.complete_step_text(&step, output.text()), who, reason).await?
+            Self::PreviewRestart(restart) => {
+                let preview = run.preview_restart(restart.point()).await?;
+                return answer(RestartPreview::from(preview));
             }
-            Self::FailStep(step, (code, message), who, reason) => {
-                by(run.fail_step(&step, &code, &message), who, reason).await?
+            Self::Signal(Signal { name, value }) => {
+                run.signal_text(&name, value.text()).send().await?
+            }
+            Self::Cancel { reason } => run.cancel(&reason).await?,
+            Self::Terminate { reason } => run.terminate(&reason).await?,
+            Self::Pause { reason } => run.pause(&reason).await?,
+            Self::Resume { reason } => run.resume_because(&reason).await?,
+            Self::Delete { reason } => run.delete(&reason).await?,
+            Self::Retry { step } => run.retry(step.as_deref()).await?,
+            Self::Restart(restart) => Status::of(run.restart_at(restart.point()).await?.1.status()),
+            Self::CompleteStep {
+                step,
+                output,
+                by,
+                reason,
+            } => settle(run.complete_step_text(&step, output.text()), by, reason).await?,
+            Self::FailStep {
+                step,
+                failure,
+                by,
+                reason,
+            } => {
+                settle(
+                    run.fail_step(&step, &failure.code, &failure.message),
+                    by,
+                    reason,
+                )
+                .await?
             }
         };
         answer(resource::Status::from(status.to_wire()))
@@ -235,27 +345,38 @@ impl RunCall {
 
     fn into_batch(self, client: &Client, id: String) -> Result<Batch, CallError> {
         Ok(match self {
-            Self::Cancel(reason) => client.batch(id, Each::Cancel(reason)),
-            Self::Resume(reason) => client.batch(id, Each::Resume(reason)),
-            Self::Retry(step) => client.batch(id, Each::Retry(step)),
-            Self::Signal(name, value) => {
+            Self::Cancel { reason } => client.batch(id, Each::Cancel(reason)),
+            Self::Resume { reason } => client.batch(id, Each::Resume(reason)),
+            Self::Retry { step } => client.batch(id, Each::Retry(step)),
+            Self::Signal(Signal { name, value }) => {
                 client.batch(id, Each::SignalText(name, value.text().to_owned()))
             }
-            Self::Pause(reason) => client.pause_batch(id, &reason),
-            Self::Restart(step, is_failure) => {
-                client.restart_batch(id, restart_point(step.as_deref(), is_failure))
+            Self::Pause { reason } => client.pause_batch(id, &reason),
+            Self::Restart(restart) | Self::PreviewRestart(restart) => {
+                client.restart_batch(id, restart.point())
             }
             _ => return Err(CallError::malformed("a batch cannot make this call")),
         })
     }
 }
 
-fn restart_point(step: Option<&str>, is_failure: bool) -> RestartFrom<'_> {
-    match step {
-        Some(step) => RestartFrom::Step(step),
-        None if is_failure => RestartFrom::Failure,
-        None => RestartFrom::Beginning,
+impl Restart {
+    fn point(&self) -> RestartFrom<'_> {
+        match &self.step {
+            Some(step) => RestartFrom::Step(step),
+            None if self.from_failure => RestartFrom::Failure,
+            None => RestartFrom::Beginning,
+        }
     }
+}
+
+async fn describe(run: &Run<Value>, generation: Option<u32>) -> Answer {
+    let with_input = v1::GetRequest {
+        input: true,
+        ..Default::default()
+    };
+    let described = run.history(generation).describe(with_input).await?;
+    answer(resource::Run::from(described))
 }
 
 fn read_view(view: Option<&[u8]>) -> Answer {
@@ -290,11 +411,13 @@ impl Filter {
 impl WaitAnswer {
     async fn send(self, client: &Client, token: &str, by: Option<String>) -> Answer {
         let resolve = match self {
-            Self::Value(value) => client.resolve_text(token, value.text()),
-            Self::Approve => client.approve(token),
-            Self::Reject(reason) => client.reject(token, &reason),
-            Self::Fail(code, message) => client.reject_with_code(token, &code, &message),
-            Self::Heartbeat => client.heartbeat(token),
+            Self::Value { value } => client.resolve_text(token, value.text()),
+            Self::Approve {} => client.approve(token),
+            Self::Reject { reason } => client.reject(token, &reason),
+            Self::Fail(Failure { code, message }) => {
+                client.reject_with_code(token, &code, &message)
+            }
+            Self::Heartbeat {} => client.heartbeat(token),
         };
         answer(resolve.with(by, Resolve::by).send().await?.0)
     }

@@ -2,6 +2,7 @@
 
 use std::{fmt::Display, time::Duration};
 
+use holdfast_proto::codes;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
@@ -18,49 +19,82 @@ pub(super) fn answer_list<M, R: From<M> + Serialize>(messages: Vec<M>) -> Answer
     answer(messages.into_iter().map(R::from).collect::<Vec<R>>())
 }
 
+/// What has gone wrong. `docs/guests.md` says what each side does about it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Kind {
+    // How an attempt has ended. Calls of an attempt have some of these too.
+    Retry,
+    NotYet,
+    Throttled,
+    Fail,
+    Crashed,
+    Unreadable,
+    Unrecorded,
+    Stopped,
+    // Why a call of a client or a test has failed.
+    Refused,
+    NotFound,
+    IdConflict,
+    NotAllowed,
+    Unavailable,
+    TimedOut,
+    RunFailed,
+    Held,
+    Misfit,
+    Abandoned,
+    /// The guest has sent a kind that is none of the above.
+    #[default]
+    #[serde(other)]
+    Unknown,
+}
+
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct CallError {
-    pub(super) kind: String,
+    pub(super) kind: Kind,
     code: String,
     pub(crate) message: String,
     #[serde(skip_serializing)]
     after_ms: Option<u64>,
     #[serde(skip_serializing)]
     limit: String,
+    #[serde(skip_serializing)]
+    pub(super) traceback: String,
 }
 
 impl CallError {
-    pub(super) fn new(kind: &str, message: impl Display) -> Self {
+    pub(super) fn new(kind: Kind, message: impl Display) -> Self {
         Self {
-            kind: kind.to_owned(),
+            kind,
             message: message.to_string(),
             ..Self::default()
         }
     }
 
-    fn with_code(self, code: String) -> Self {
+    fn with_code(self, code: &str) -> Self {
+        let code = code.to_owned();
         Self { code, ..self }
     }
 
     pub(super) fn malformed(cause: impl Display) -> Self {
-        Self::new("refused", cause).with_code("HF3002".to_owned())
+        Self::new(Kind::Refused, cause).with_code(codes::INVALID_INPUT.id)
     }
 
-    /// What the error of a step means. A kind that this host does not know is retried.
+    /// What the error of a step means. The other kinds are retried.
     pub(super) fn into_step_error(self) -> StepError {
         let (code, message, limit) = (self.code, self.message, self.limit);
         let after = self.after_ms.map(Duration::from_millis);
-        match self.kind.as_str() {
-            "fail" => StepError::Terminal { code, message },
-            "not_yet" => StepError::not_yet(after.unwrap_or_default()),
-            "throttled" => StepError::Throttled {
+        match self.kind {
+            Kind::Fail => StepError::Terminal { code, message },
+            Kind::NotYet => StepError::not_yet(after.unwrap_or_default()),
+            Kind::Throttled => StepError::Throttled {
                 limit,
                 after: after.unwrap_or_default(),
                 message,
             },
-            "stopped" => StepError::Stopped,
-            "unrecorded" => StepError::Unrecorded(Unrecorded {
+            Kind::Stopped => StepError::Stopped,
+            Kind::Unrecorded => StepError::Unrecorded(Unrecorded {
                 output: None,
                 why: message,
             }),
@@ -72,39 +106,47 @@ impl CallError {
 impl From<StepError> for CallError {
     fn from(error: StepError) -> Self {
         match error {
-            StepError::Terminal { code, message } => Self::new("fail", message).with_code(code),
-            StepError::Stopped => Self::new("stopped", error),
-            _ => Self::new("retry", error),
+            StepError::Terminal { code, message } => {
+                Self::new(Kind::Fail, message).with_code(&code)
+            }
+            StepError::Stopped => Self::new(Kind::Stopped, error),
+            _ => Self::new(Kind::Retry, error),
         }
     }
 }
 
 impl From<ClientError> for CallError {
     fn from(error: ClientError) -> Self {
-        match error {
-            ClientError::Refused { code, message } => Self::new("refused", message).with_code(code),
-            ClientError::NotFound(_) => Self::new("not_found", error),
-            ClientError::IdConflict { .. } => Self::new("id_conflict", error),
-            ClientError::NotAllowed(_) => Self::new("not_allowed", error),
-            ClientError::Unavailable(_) => Self::new("unavailable", error),
-            ClientError::TimedOut => Self::new("timed_out", error),
-        }
+        let (kind, code) = match &error {
+            ClientError::Refused { code, message } => {
+                return Self::new(Kind::Refused, message).with_code(code);
+            }
+            ClientError::NotFound(_) => (Kind::NotFound, codes::NOT_FOUND.id),
+            ClientError::IdConflict { .. } => (Kind::IdConflict, codes::ID_CONFLICT.id),
+            ClientError::NotAllowed(why) => {
+                let named = codes::ALL.iter().find(|code| why.contains(code.id));
+                (Kind::NotAllowed, named.unwrap_or(&codes::FORBIDDEN).id)
+            }
+            ClientError::Unavailable(_) => (Kind::Unavailable, ""),
+            ClientError::TimedOut => (Kind::TimedOut, ""),
+        };
+        Self::new(kind, error).with_code(code)
     }
 }
 
 impl From<RunError> for CallError {
     fn from(error: RunError) -> Self {
-        let ended = |code: &str| Self::new("run_failed", &error).with_code(code.to_owned());
+        let ended = |code| Self::new(Kind::RunFailed, &error).with_code(code);
         match &error {
             RunError::Client(error) => error.clone().into(),
             RunError::Failed(fail) => {
-                Self::new("run_failed", &fail.message).with_code(fail.code.clone())
+                Self::new(Kind::RunFailed, &fail.message).with_code(&fail.code)
             }
             RunError::Cancelled => ended("CANCELLED"),
             RunError::Terminated(_) => ended("TERMINATED"),
             RunError::TimedOut => ended("RUN_TIMED_OUT"),
             RunError::BadOutput(_) => Self::malformed(error),
-            RunError::Held { .. } => Self::new("held", error),
+            RunError::Held { .. } => Self::new(Kind::Held, error),
         }
     }
 }

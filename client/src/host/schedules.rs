@@ -9,51 +9,82 @@ use super::{
     error::{Answer, answer, answer_list},
     values::{Ms, Payload, With},
 };
-use crate::{Attribute, Client, NewSchedule, Overlap};
+use crate::{Attribute, Client, NewSchedule, Overlap, Schedule};
 
 #[derive(Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum Call {
     /// Creates the schedule, or replaces the settings of the one that exists.
     Set(Box<Settings>),
-    Describe,
-    Pause(String),
-    Resume,
-    Trigger,
-    Backfill(Ms, Ms),
-    Delete,
+    /// Changes only these settings, and gives those in `unset` their defaults.
+    Update {
+        settings: Box<Settings>,
+        unset: Vec<String>,
+    },
+    Describe {},
+    Pause {
+        reason: String,
+    },
+    Resume {},
+    Trigger {},
+    Backfill {
+        from_ms: Ms,
+        to_ms: Ms,
+    },
+    PreviewBackfill {
+        from_ms: Ms,
+        to_ms: Ms,
+    },
+    Delete {},
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Settings {
-    workflow: String,
-    input: Payload,
+    workflow: Option<String>,
+    input: Option<Payload>,
+    #[serde(default)]
     input_is_template: bool,
     cron: Option<String>,
     every_ms: Option<Ms>,
     starting: Option<String>,
-    zone: String,
-    overlap: Overlap,
+    zone: Option<String>,
+    overlap: Option<Overlap>,
     catch_up_ms: Option<Ms>,
     jitter_ms: Option<Ms>,
     timeout_ms: Option<Ms>,
+    #[serde(default)]
     attributes: BTreeMap<String, Attribute>,
     serial_key: Option<String>,
     priority: Option<i32>,
 }
 
 impl Call {
-    pub(super) async fn perform(self, client: &Client, name: &str) -> Answer {
-        let schedule = client.schedule(name);
+    pub(super) async fn perform(self, client: &Client, schedule: Schedule) -> Answer {
         match self {
-            Self::Set(settings) => answer(settings.create(client, name).await?.name()),
-            Self::Describe => answer(resource::Schedule::from(schedule.describe().await?)),
-            Self::Pause(reason) => answer(schedule.pause(&reason).await?),
-            Self::Resume => answer(schedule.resume().await?),
-            Self::Trigger => answer(schedule.trigger().await?),
-            Self::Backfill(from, to) => answer(schedule.backfill(from.into(), to.into()).await?),
-            Self::Delete => answer(schedule.delete().await?),
+            Self::Set(settings) => {
+                let new = client.create_schedule_text("", schedule.name(), "null");
+                answer(settings.apply(new.or_update()).await?.name())
+            }
+            Self::Update { settings, unset } => {
+                let update = schedule
+                    .update()
+                    .with_each(unset, |update, field| update.unset(&field));
+                let (_, updated) = settings.apply(update).send().await?;
+                answer(resource::Schedule::from(updated))
+            }
+            Self::Describe {} => answer(resource::Schedule::from(schedule.describe().await?)),
+            Self::Pause { reason } => answer(schedule.pause(&reason).await?),
+            Self::Resume {} => answer(schedule.resume().await?),
+            Self::Trigger {} => answer(schedule.trigger().await?),
+            Self::Backfill { from_ms, to_ms } => {
+                answer(schedule.backfill(from_ms.into(), to_ms.into()).await?)
+            }
+            Self::PreviewBackfill { from_ms, to_ms } => {
+                let preview = schedule.preview_backfill(from_ms.into(), to_ms.into());
+                answer(resource::RequestedRuns::from(preview.await?))
+            }
+            Self::Delete {} => answer(schedule.delete().await?),
         }
     }
 }
@@ -63,11 +94,14 @@ pub(super) async fn list(client: &Client) -> Answer {
 }
 
 impl Settings {
-    fn create(self, client: &Client, name: &str) -> NewSchedule {
-        let new = client.create_schedule_text(&self.workflow, name, self.input.text());
-        new.or_update()
-            .zone(self.zone)
-            .overlap(self.overlap)
+    fn apply(self, new: NewSchedule) -> NewSchedule {
+        new.with(self.workflow.as_deref(), NewSchedule::workflow)
+            .with(
+                self.input.as_ref().map(Payload::text),
+                NewSchedule::input_text,
+            )
+            .with(self.zone, NewSchedule::zone)
+            .with(self.overlap, NewSchedule::overlap)
             .with_if(self.input_is_template, NewSchedule::input_is_template)
             .with(self.cron, |new, cron| new.cron(cron, ""))
             .with(self.starting, |new, from| new.starting(from, ""))

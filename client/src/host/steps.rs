@@ -10,12 +10,12 @@ use std::{
 use parking_lot::Mutex;
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
 use super::{
     Host,
-    error::{Answer, CallError, answer},
+    error::{Answer, CallError, Kind, answer},
     values::{Payload, Raw},
 };
 use crate::{
@@ -31,6 +31,8 @@ const LEASE_MAX: Duration = Duration::from_secs(60);
 
 /// The time that a guest has to end itself before a node ends the lease of an attempt that has timed out.
 const TIME_TO_EXIT: Duration = Duration::from_secs(1);
+/// Nodes keep no more of a traceback.
+const TRACEBACK_BYTES_MAX: usize = 4 * 1024;
 
 /// The attempts that the guest is executing, by the ids of their calls.
 #[derive(Default)]
@@ -56,21 +58,22 @@ enum ToGuest<'a> {
         item: Option<u32>,
         number: u32,
         key: &'a str,
-        fence: u64,
+        /// A string with the number, which may have more digits than a language reads. Protocol 1 has the number.
+        fence: Value,
         lease_end_ms: u64,
     },
 }
 
 #[derive(Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum Call {
-    Heartbeat(Payload),
-    Save(Payload),
-    Progress,
-    Saved,
-    SavedByStep,
-    OutputOfStep,
-    Traceparent,
+    Heartbeat { progress: Payload },
+    Save { value: Payload },
+    Progress {},
+    Saved {},
+    SavedByStep {},
+    OutputOfStep {},
+    Traceparent {},
 }
 
 /// An attempt that the guest has not answered. If a test cluster kills its worker, this asks the guest to stop.
@@ -115,7 +118,11 @@ impl Host {
             item: cx.0.item,
             number: cx.attempt(),
             key: cx.idempotency_key(),
-            fence: cx.fence(),
+            fence: if self.speaks_first_protocol() {
+                cx.fence().into()
+            } else {
+                cx.fence().to_string().into()
+            },
             lease_end_ms: lease_end_ms(&cx),
         };
         let (answer, answered) = oneshot::channel();
@@ -131,7 +138,33 @@ impl Host {
             _ = async { tokio::join!(stop, self.renew(id, &cx)) } => unreachable!(),
         };
         open.is_answered = true;
-        read_outcome(answer, &cx)
+        self.read_outcome(answer, &cx)
+    }
+
+    fn read_outcome(&self, answer: Answer, cx: &StepCx) -> StepResult<Raw> {
+        let mut error = match answer.map(|output| serde_json::from_str(output.get())) {
+            Ok(Ok(Payload(output))) => return Ok(output),
+            Ok(Err(cause)) => CallError::new(Kind::Unrecorded, cause),
+            Err(error) => error,
+        };
+        let mut traceback = std::mem::take(&mut error.traceback);
+        traceback.truncate(traceback.floor_char_boundary(TRACEBACK_BYTES_MAX));
+        cx.0.traceback.get_or_init(|| traceback);
+        Err(match error.kind {
+            Kind::Crashed => resume_unwind(Box::new(error.message)),
+            Kind::Unknown if !self.speaks_first_protocol() => {
+                let why = format!(
+                    "the guest has sent an unknown kind of error: {}",
+                    error.message
+                );
+                resume_unwind(Box::new(why))
+            }
+            Kind::Unreadable => {
+                let cause = cx.hide_cause("its input cannot be read", error.message);
+                StepError::terminal("INPUT_TYPE", cause)
+            }
+            _ => error.into_step_error(),
+        })
     }
 
     /// Never returns.
@@ -156,34 +189,18 @@ fn lease_end_ms(cx: &StepCx) -> u64 {
     millis(clock + cx.0.lease.remaining(now).min(by_timeout).min(LEASE_MAX))
 }
 
-fn read_outcome(answer: Answer, cx: &StepCx) -> StepResult<Raw> {
-    let error = match answer.map(|output| serde_json::from_str(output.get())) {
-        Ok(Ok(Payload(output))) => return Ok(output),
-        Ok(Err(cause)) => CallError::new("unrecorded", cause),
-        Err(error) => error,
-    };
-    Err(match error.kind.as_str() {
-        "crashed" => resume_unwind(Box::new(error.message)),
-        "unreadable" => {
-            let cause = cx.hide_cause("its input cannot be read", error.message);
-            StepError::terminal("INPUT_TYPE", cause)
-        }
-        _ => error.into_step_error(),
-    })
-}
-
 impl Attempts {
     pub(super) async fn perform(&self, attempt: u64, call: Call) -> Answer {
         let cx = self.0.lock().get(&attempt).cloned();
         let cx = cx.ok_or(StepError::Stopped)?;
         match call {
-            Call::Heartbeat(progress) => answer(cx.heartbeat(progress.0).await?),
-            Call::Save(value) => answer(cx.save(&value.0).await?),
-            Call::Progress => answer(cx.progress().map(Payload)),
-            Call::Saved => answer(cx.saved()?.map(Payload)),
-            Call::SavedByStep => answer(cx.saved_by_step()?.map(Payload)),
-            Call::OutputOfStep => answer(cx.output_of_step()?.map(Payload)),
-            Call::Traceparent => answer(cx.traceparent()),
+            Call::Heartbeat { progress } => answer(cx.heartbeat(progress.0).await?),
+            Call::Save { value } => answer(cx.save(&value.0).await?),
+            Call::Progress {} => answer(cx.progress().map(Payload)),
+            Call::Saved {} => answer(cx.saved()?.map(Payload)),
+            Call::SavedByStep {} => answer(cx.saved_by_step()?.map(Payload)),
+            Call::OutputOfStep {} => answer(cx.output_of_step()?.map(Payload)),
+            Call::Traceparent {} => answer(cx.traceparent()),
         }
     }
 }

@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 use super::{
     Host,
-    error::{Answer, CallError, answer},
+    error::{Answer, CallError, Kind, answer},
     values::Ms,
     worker::Spec,
 };
@@ -16,18 +16,30 @@ use crate::{
 };
 
 #[derive(Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum Call {
     /// Takes the place of `connect`.
-    Create,
+    Create {},
     Spawn(Spec),
-    Advance(Ms),
-    Now,
-    Journal(String),
-    CrashAfter(String),
-    CrashAt(usize, Moment),
-    CrashedAt,
-    Replay(Spec, String),
+    Advance {
+        duration_ms: Ms,
+    },
+    Now {},
+    Journal {
+        run: String,
+    },
+    CrashAfter {
+        step: String,
+    },
+    CrashAt {
+        commit: usize,
+        moment: Moment,
+    },
+    CrashedAt {},
+    Replay {
+        worker: Spec,
+        exported: String,
+    },
 }
 
 impl Call {
@@ -37,23 +49,23 @@ impl Call {
             cluster.ok_or_else(|| CallError::malformed("this host has no test cluster"))
         };
         match self {
-            Self::Create => {
+            Self::Create {} => {
                 return host.use_client(host.test_cluster.get_or_init(TestCluster::new).client());
             }
-            Self::Now => {
+            Self::Now {} => {
                 let now = cluster()?.now().duration_since(UNIX_EPOCH);
                 return answer(now.map_or(0, millis));
             }
-            Self::Journal(run) => return answer(cluster()?.journal(&run)),
-            Self::CrashedAt => return answer(cluster()?.crashed_at()),
+            Self::Journal { run } => return answer(cluster()?.journal(&run)),
+            Self::CrashedAt {} => return answer(cluster()?.crashed_at()),
             Self::Spawn(spec) => cluster()?.spawn(host.worker(spec)?).await,
-            Self::Advance(time) => cluster()?.advance(time.into()).await,
-            Self::CrashAfter(step) => cluster()?.crash_worker_after_name(&step),
-            Self::CrashAt(commit, moment) => cluster()?.crash_at(commit, moment),
-            Self::Replay(spec, exported) => {
-                let worker = host.worker(spec)?;
+            Self::Advance { duration_ms } => cluster()?.advance(duration_ms.into()).await,
+            Self::CrashAfter { step } => cluster()?.crash_worker_after_name(&step),
+            Self::CrashAt { commit, moment } => cluster()?.crash_at(commit, moment),
+            Self::Replay { worker, exported } => {
+                let worker = host.worker(worker)?;
                 let replayed = tokio::task::block_in_place(|| testing::replay(&worker, &exported));
-                replayed.map_err(|misfit| CallError::new("misfit", misfit))?;
+                replayed.map_err(|misfit| CallError::new(Kind::Misfit, misfit))?;
             }
         }
         answer(())

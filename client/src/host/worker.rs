@@ -53,7 +53,8 @@ struct WorkflowSpec {
 #[serde(deny_unknown_fields)]
 struct Limit {
     rate: Option<u32>,
-    per: Ms,
+    #[serde(alias = "per")] // protocol 1
+    per_ms: Ms,
     burst: Option<u32>,
     concurrency: Option<u32>,
 }
@@ -61,7 +62,7 @@ struct Limit {
 impl Limit {
     fn spec(&self) -> LimitSpec {
         let spec = match self.rate {
-            Some(count) => LimitSpec::rate(count, self.per.into()),
+            Some(count) => LimitSpec::rate(count, self.per_ms.into()),
             None => LimitSpec::with_concurrency(1),
         };
         spec.with(self.burst, LimitSpec::burst)
@@ -73,8 +74,19 @@ impl Host {
     /// Returns when the worker has shut down.
     pub(super) async fn serve(self: &Arc<Self>, spec: Spec) -> Answer {
         let frozen_after = spec.frozen_after_ms.map_or(FROZEN_AFTER, Duration::from);
+        let notice = json!({ "registered": { "worker": spec.worker } });
+        let worker = self.worker(spec)?;
+        let registered = worker.registered();
+        let announce = async {
+            registered.await;
+            if !self.speaks_first_protocol() {
+                self.pipe.notify(&notice);
+            }
+            std::future::pending().await
+        };
         tokio::select! {
-            served = self.worker(spec)?.run_until(self.leaving.cancelled()) => answer(served?),
+            never = announce => never,
+            served = worker.run_until(self.leaving.cancelled()) => answer(served?),
             // The heartbeats of this process would keep leases on work that does not continue.
             () = self.guest_frozen(frozen_after) => std::process::exit(1),
         }

@@ -517,7 +517,10 @@ fn result_of(grant: &v1::Grant, kind: attempt_outcome::Kind) -> v1::StepResult {
     v1::StepResult {
         entry: grant.entry,
         fence: grant.fence,
-        outcome: Some(v1::AttemptOutcome { kind: Some(kind) }),
+        outcome: Some(v1::AttemptOutcome {
+            kind: Some(kind),
+            traceback: String::new(),
+        }),
     }
 }
 

@@ -9,7 +9,7 @@ use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     pin::pin,
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering},
     },
     time::{Duration, Instant, SystemTime},
@@ -164,13 +164,16 @@ impl Executor {
         let is_shut_down = self.0.is_shut_down.load(Ordering::Relaxed);
         // If the process was frozen, the lease may have ended in the meantime.
         if is_shut_down || self.0.lease_times.watch(partition).is_over() {
-            return self.send_outcome(assignment, Kind::Stopped(v1::Empty {}));
+            let stopped = Kind::Stopped(v1::Empty {});
+            return self.send_outcome(assignment, stopped, String::new());
         }
         let protocol = self.protocol(partition);
         let executor = self.clone();
         self.0.handle.spawn(async move {
-            let outcome = executor.execute(&assignment, stop, protocol).await;
-            executor.send_outcome(assignment, outcome);
+            let cx = executor.step_cx(&assignment, stop);
+            let outcome = executor.execute(&assignment, cx.clone(), protocol).await;
+            let traceback = cx.0.traceback.get().cloned().unwrap_or_default();
+            executor.send_outcome(assignment, outcome, traceback);
         });
     }
 
@@ -202,16 +205,11 @@ impl Executor {
         self.0.attempts.lock().contains_key(&(partition, fence))
     }
 
-    async fn execute(
-        &self,
-        assignment: &Assignment,
-        stop: CancellationToken,
-        protocol: u32,
-    ) -> Kind {
+    async fn execute(&self, assignment: &Assignment, cx: StepCx, protocol: u32) -> Kind {
         let (run, step) = (&assignment.run.run, &assignment.body.step);
         let (started_at, started) = (SystemTime::now(), Instant::now());
         self.0.metrics.started();
-        let cx = self.step_cx(assignment, stop.clone());
+        let stop = cx.0.stop.clone();
         let saver = Arc::clone(&cx.0.saver);
         let running = async {
             let outcome = run_body(assignment, cx, stop, protocol).await;
@@ -296,6 +294,7 @@ impl Executor {
             progress: self.decode(&grant.progress),
             stop,
             is_in_guest: AtomicBool::new(false),
+            traceback: OnceLock::new(),
             #[cfg(feature = "host")]
             item: assignment.body.item,
             #[cfg(feature = "host")]
@@ -324,13 +323,14 @@ impl Executor {
     }
 
     /// Sends the outcome of an attempt to the driver or the node that has assigned it.
-    fn send_outcome(&self, assignment: Assignment, outcome: Kind) {
+    fn send_outcome(&self, assignment: Assignment, outcome: Kind, traceback: String) {
         let slots = slots_of(&assignment);
         let Assignment { run, grant, .. } = assignment;
         let (entry, fence) = (grant.entry, grant.fence);
         let lease = (run.partition, fence);
         let outcome = Some(v1::AttemptOutcome {
             kind: Some(outcome),
+            traceback,
         });
         match assignment.assigned_by {
             AssignedBy::Driver => {

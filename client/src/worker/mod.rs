@@ -85,9 +85,11 @@ show_fields!(Worker, |worker| queue: worker.registry.queue, name: worker.registr
 impl Worker {
     /// Creates a worker for a queue.
     pub fn new(client: &Client, queue: &str) -> Self {
+        let mut registry = Registry::new(queue);
+        registry.client = Some(client.clone());
         Self {
             client: client.clone(),
-            registry: Registry::new(queue),
+            registry,
             app: None,
             grace: Duration::from_secs(10),
             stuck: Stuck::Exit,
@@ -245,6 +247,21 @@ impl Worker {
         self.registry.name = registry::name_of_process(&self.registry.queue, guest);
         self.registry.guest = Some(sdk);
         self.if_stuck(Stuck::GoOn)
+    }
+
+    /// Resolves once the leaders of all partitions have accepted this worker, and never if it ends before that.
+    #[cfg(feature = "host")]
+    pub(crate) fn registered(&self) -> impl Future<Output = ()> + use<> {
+        let mut unattached = self.registry.unattached.subscribe();
+        async move {
+            let is_done = |left: &Option<std::collections::BTreeSet<u32>>| {
+                left.as_ref()
+                    .is_some_and(std::collections::BTreeSet::is_empty)
+            };
+            if unattached.wait_for(is_done).await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        }
     }
 
     /// Executes workflows and steps until the process gets SIGTERM or Ctrl-C, or until the worker is drained.

@@ -1,6 +1,11 @@
 //! `Registry`: the workflows and steps that a worker has registered, and how it introduces itself to nodes.
 
-use std::{collections::HashMap, rc::Rc, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeSet, HashMap},
+    rc::Rc,
+    sync::Arc,
+    time::Duration,
+};
 
 use bytes::Bytes;
 use holdfast_proto::v1;
@@ -11,7 +16,10 @@ use tokio::{
 use uuid::Uuid;
 
 use super::driver::WorkflowFuture;
-use crate::cx::{Clock, StepBody, WorkflowState};
+use crate::{
+    client::Client,
+    cx::{Clock, StepBody, WorkflowState, builtin_steps},
+};
 
 const SDK: &str = concat!("rust/", env!("CARGO_PKG_VERSION"));
 
@@ -52,6 +60,10 @@ pub(super) struct Registry {
     process: String,
     /// When a drain stops the steps that are left. None: it waits for all of them.
     drain_end: watch::Sender<Option<Instant>>,
+    /// Sends the signals of workflows. A registry that only replays has none.
+    pub(super) client: Option<Client>,
+    /// The partitions whose leaders have not accepted this worker yet. `None` until the worker knows the partitions.
+    pub(super) unattached: watch::Sender<Option<BTreeSet<u32>>>,
 }
 
 impl Registry {
@@ -67,6 +79,8 @@ impl Registry {
             guest: None,
             clock: None,
             process: Uuid::new_v4().to_string(),
+            client: None,
+            unattached: watch::Sender::new(None),
             drain_end: watch::Sender::new(None),
         }
     }
@@ -92,6 +106,8 @@ impl Registry {
             name: self.name.clone(),
             guest: self.guest.clone(),
             clock: Some(clock),
+            client: self.client.as_ref().map(Client::with_new_connections),
+            unattached: watch::Sender::new(None),
             process,
             drain_end: watch::Sender::new(None),
         }
@@ -99,7 +115,21 @@ impl Registry {
 
     /// Creates the body of a step. None: the step is not registered.
     pub(super) fn step_body(&self, step: &str, input: Bytes) -> Option<StepBody> {
-        self.steps.get(step).map(|create| create(input))
+        match self.steps.get(step) {
+            Some(create) => Some(create(input)),
+            None if step == builtin_steps::SIGNAL => {
+                Some(builtin_steps::signal_body(self.client.clone()?, input))
+            }
+            None => None,
+        }
+    }
+
+    pub(super) fn note_attached(&self, partition: u32) {
+        self.unattached.send_modify(|unattached| {
+            if let Some(unattached) = unattached {
+                unattached.remove(&partition);
+            }
+        });
     }
 
     /// Limits the time for which a drain waits for steps, also if it has begun. 0: no limit.

@@ -142,6 +142,8 @@ impl Parts {
 impl RunningWorker {
     pub(super) fn start(settings: Settings, partitions: u32) -> Self {
         let registry = Arc::new(settings.registry);
+        let unattached = (1..=partitions).collect();
+        registry.unattached.send_replace(Some(unattached));
         let spans = Spans::from_env(&registry.queue).map(Arc::new);
         let free_slots = Arc::new(AtomicI64::new(i64::from(registry.slots)));
         let lease_times = LeaseTimes::new(partitions);

@@ -4,6 +4,7 @@
 
 mod answers;
 mod branches;
+mod builtin_steps;
 mod calls;
 mod children;
 mod conformance;

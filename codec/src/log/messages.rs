@@ -147,7 +147,7 @@ message! {
         90 => warnings,
     }
     StepKey { 1 => scope, 2 => name, 3 => occurrence }
-    StepResult { 1 => operation, 2 => fence, 3 => outcome }
+    StepResult { 1 => operation, 2 => fence, 3 => outcome, 4 => traceback }
     Report { 1 => run, 2 => result }
     Progress { 1 => run, 2 => operation, 3 => fence, 4 => progress }
     SaveValue { 1 => run, 2 => operation, 3 => fence, 4 => number, 5 => value }

@@ -242,6 +242,7 @@ message! {
         8 => worker,
         9 => code,
         10 => message,
+        11 => traceback,
     }
     StepLease { 1 => session, 2 => fence, 3 => since }
     SavedValue { 1 => value, 2 => fence, 3 => number }

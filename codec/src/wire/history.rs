@@ -2,6 +2,7 @@
 
 use holdfast_proto::v1;
 use holdfast_scheduler::{
+    bounds::TRACEBACKS_LISTED_MAX,
     commands::{earlier_generation, failed_attempts},
     ids::{RunId, Seq},
     reply::JournalRow,
@@ -46,7 +47,13 @@ pub fn attempts<R: ReadRows + ?Sized>(
 ) -> Result<Vec<v1::FailedAttempt>, Fault> {
     let mut attempts = failed_attempts::list(rows, run)?;
     attempts.retain(|attempt| entry.is_none_or(|entry| entry == attempt.operation.0));
-    Ok(attempts.iter().map(|attempt| to_wire(attempt)).collect())
+    let mut listed: Vec<_> = attempts.iter().map(|attempt| to_wire(attempt)).collect();
+    let mut newest_first: Vec<_> = listed.iter_mut().collect();
+    newest_first.sort_by_key(|attempt| std::cmp::Reverse(attempt.ended_unix_ms));
+    for older in newest_first.into_iter().skip(TRACEBACKS_LISTED_MAX) {
+        older.traceback.clear();
+    }
+    Ok(listed)
 }
 
 fn to_wire(attempt: &FailedAttempt) -> v1::FailedAttempt {
@@ -67,6 +74,7 @@ fn to_wire(attempt: &FailedAttempt) -> v1::FailedAttempt {
         worker: worker.unwrap_or_default(),
         code: attempt.code.clone(),
         message: attempt.message.clone(),
+        traceback: attempt.traceback.clone(),
     }
 }
 

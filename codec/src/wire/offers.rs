@@ -14,7 +14,7 @@ use holdfast_proto::v1::{self, to_worker::Message as ToWorker};
 use holdfast_scheduler::{
     commands::advance::step_input,
     entry::Work,
-    ids::{DeliveryNo, Fence, Generation, OperationNo, RunId, Seq, SessionId, Version},
+    ids::{DeliveryNo, Fence, Generation, Name, OperationNo, RunId, Seq, SessionId, Version},
     leader::Output,
     reply::{AdvanceOutcome, JournalRow, Outcome, StepGrant},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, TypedRows},
@@ -205,12 +205,25 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
             started_unix_ms: run.started.0,
             traceparent: wire::traceparent(run.parent),
             withdraws_dropped: run.withdraws_dropped,
+            schedule_zone: self.schedule_zone(id)?,
             ..v1::Drive::default()
         };
         let rows = self.journal(&run, first_seq)?;
         let parts = self.split_drive(first, rows).into_iter();
         let messages = parts.map(|part| Offer::Drive(run.generation, Box::new(part)));
         Ok(messages.collect())
+    }
+
+    /// The id of a scheduled run is the name of its schedule and a time, which has only an offset.
+    fn schedule_zone(&self, id: &RunId) -> Result<String, Fault> {
+        let parts = id.as_str().rsplit_once('/');
+        let parts = parts.filter(|(_, time)| time.contains(':'));
+        let Some(name) = parts.and_then(|(name, _)| Name::new(name).ok()) else {
+            return Ok(String::new());
+        };
+        let schedule = self.rows.schedule(&name)?;
+        let zone = schedule.map(|schedule| schedule.spec.timing.zone().to_owned());
+        Ok(zone.unwrap_or_default())
     }
 
     /// Builds what a worker needs to replay a run with this version. It gets no lease.

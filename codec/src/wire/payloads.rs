@@ -366,6 +366,7 @@ mod tests {
                     operation: OperationNo(0),
                     fence: Fence::from_wire(1),
                     outcome: AttemptOutcome::Done(output.into()),
+                    traceback: String::new(),
                 },
             };
             let rows = rows_with_step(&run, level);

@@ -229,6 +229,7 @@ mod tests {
             lease: "order-1/3/7".into(),
             outcome: Some(v1::AttemptOutcome {
                 kind: Some(Kind::Done(Bytes::new())),
+                traceback: String::new(),
             }),
         };
         let outcome = report(request).unwrap().result.outcome;

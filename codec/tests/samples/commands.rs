@@ -127,6 +127,7 @@ fn results() -> Vec<StepResult> {
             operation: OperationNo(number),
             fence: fence(77 << 16 | u64::from(number)),
             outcome,
+            traceback: String::new(),
         })
         .collect()
 }

@@ -55,6 +55,7 @@ pub fn rows() -> Vec<(Key, Row)> {
             worker,
             code: "RETRYABLE".into(),
             message: "503".into(),
+            traceback: String::new(),
         };
         let key = Key::FailedAttempt(run(), Generation(2), 258);
         rows.push((key, Row::FailedAttempt(Arc::new(attempt))));

@@ -53,6 +53,7 @@ pub fn commands() -> Vec<Command> {
             after: Some(Millis(30)),
             not_yet: true,
         },
+        traceback: String::new(),
     };
     let answer = |kind| {
         ClientCommand::AnswerWait(AnswerWait {

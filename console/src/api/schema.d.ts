@@ -1750,6 +1750,8 @@ export interface components {
             name: string;
             /** Format: date-time */
             started: string;
+            /** @description Where the attempt has failed, as its language prints it. Only the newest 100 attempts have one, and viewers who may not see payloads get none. */
+            traceback: string | null;
             /**
              * Format: u-int64
              * @description Planned time until the next attempt. `null` if none was planned.

@@ -92,7 +92,15 @@ function columnsFor(lane: Lane): Column<AttemptRow>[] {
         return row.state ? (
           <Badge label={row.state} />
         ) : (
-          <LongText text={joined([subjectOf(row), errorOf(row)])} />
+          <>
+            <LongText text={joined([subjectOf(row), errorOf(row)])} />
+            {row.traceback && (
+              <details class="traceback">
+                <summary>Traceback</summary>
+                <pre>{row.traceback}</pre>
+              </details>
+            )}
+          </>
         );
       },
     },

@@ -231,6 +231,7 @@ mod tests {
             entry: *entry,
             outcome: Some(v1::AttemptOutcome {
                 kind: Some(attempt_outcome::Kind::Done("7".into())),
+                traceback: String::new(),
             }),
             ..Default::default()
         };

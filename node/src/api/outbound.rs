@@ -210,6 +210,7 @@ async fn end_lease(partition: &Partition, message: &ToWorker, why: &str) {
                     after: None,
                     not_yet: false,
                 },
+                traceback: String::new(),
             },
         }),
         ToWorker::Drive(v1::Drive { run, fence, .. })

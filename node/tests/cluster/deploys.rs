@@ -50,7 +50,10 @@ async fn waiting_run(cluster: &Cluster) -> Worker {
     let grant = charged.await.grants.remove(0);
     let large = v1::attempt_outcome::Kind::Done(vec![b'1'; OUTPUT_BYTES].into());
     let result = v1::StepResult {
-        outcome: Some(v1::AttemptOutcome { kind: Some(large) }),
+        outcome: Some(v1::AttemptOutcome {
+            kind: Some(large),
+            traceback: String::new(),
+        }),
         ..done(&grant)
     };
     let waits = advance(&drive, 2, vec![result], vec![wait_for_approval(1)]);

@@ -56,6 +56,7 @@ async fn a_saved_value_is_acknowledged_and_comes_with_the_next_attempt() {
     let stopped = v1::StepResult {
         outcome: Some(v1::AttemptOutcome {
             kind: Some(stopped),
+            traceback: String::new(),
         }),
         ..done(&grant)
     };
@@ -97,7 +98,10 @@ async fn a_large_output_comes_back_whole_to_workers_and_people() {
     let output = vec![b'1'; 3_000_000];
     let large = v1::attempt_outcome::Kind::Done(output.clone().into());
     let result = v1::StepResult {
-        outcome: Some(v1::AttemptOutcome { kind: Some(large) }),
+        outcome: Some(v1::AttemptOutcome {
+            kind: Some(large),
+            traceback: String::new(),
+        }),
         ..done(&grant)
     };
     let wait = v1::WaitIntent {
@@ -219,7 +223,10 @@ async fn a_run_with_a_large_output_leaves_a_worker_of_an_older_release_for_a_cur
         run: execute.run,
         entry: execute.entry,
         fence: execute.fence,
-        outcome: Some(v1::AttemptOutcome { kind: Some(large) }),
+        outcome: Some(v1::AttemptOutcome {
+            kind: Some(large),
+            traceback: String::new(),
+        }),
     };
     bank.send(From::Report(report)).await;
     let reported = next_report_outcome(&mut bank).await;

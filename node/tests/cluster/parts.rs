@@ -42,7 +42,10 @@ async fn heartbeats_are_echoed_while_a_large_message_is_on_its_way() {
     let output = vec![b'1'; 3_000_000];
     let large = v1::attempt_outcome::Kind::Done(output.clone().into());
     let result = v1::StepResult {
-        outcome: Some(v1::AttemptOutcome { kind: Some(large) }),
+        outcome: Some(v1::AttemptOutcome {
+            kind: Some(large),
+            traceback: String::new(),
+        }),
         ..done(&grant)
     };
     let next = advance(&drive, 2, vec![result], vec![charge(1)]);

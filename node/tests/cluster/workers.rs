@@ -389,6 +389,7 @@ async fn a_worker_learns_when_a_failed_step_is_tried_again() {
     });
     let outcome = Some(v1::AttemptOutcome {
         kind: Some(overloaded),
+        traceback: String::new(),
     });
 
     let failed = v1::StepResult {
@@ -490,7 +491,10 @@ async fn a_cancelled_run_undoes_its_completed_steps() {
         run: undo.run.clone(),
         entry: undo.entry,
         fence: undo.fence,
-        outcome: Some(v1::AttemptOutcome { kind: Some(undone) }),
+        outcome: Some(v1::AttemptOutcome {
+            kind: Some(undone),
+            traceback: String::new(),
+        }),
     };
     worker.send(From::Report(report)).await;
     let run = cluster.result("order-1").await;

@@ -256,5 +256,8 @@ pub fn done(grant: &v1::Grant) -> v1::StepResult {
 /// The outcome of a successful charge.
 pub fn paid() -> v1::AttemptOutcome {
     let kind = v1::attempt_outcome::Kind::Done(b"\"paid\"".as_slice().into());
-    v1::AttemptOutcome { kind: Some(kind) }
+    v1::AttemptOutcome {
+        kind: Some(kind),
+        traceback: String::new(),
+    }
 }

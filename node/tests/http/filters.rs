@@ -28,6 +28,7 @@ async fn api_with_an_outage() -> (TestApi, Worker) {
             fence: begun.grants[0].fence,
             outcome: Some(v1::AttemptOutcome {
                 kind: Some(refused),
+                traceback: String::new(),
             }),
         };
         worker

@@ -354,6 +354,7 @@ async fn start_failing_step(api: &TestApi, worker: &mut Worker, run: &str) {
         fence: grant.fence,
         outcome: Some(v1::AttemptOutcome {
             kind: Some(no_connection),
+            traceback: String::new(),
         }),
     };
     let failed = advance(&drive, 2, vec![failed], vec![]);

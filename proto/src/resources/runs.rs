@@ -433,6 +433,8 @@ pub struct FailedAttempt {
     /// Code of a terminal error, or `RETRYABLE`, `THROTTLED`, `PANICKED`, `UNSURE`, `TIMED_OUT` or `LOST`.
     code: String,
     message: String,
+    /// Where the attempt has failed, as its language prints it. Only the newest 100 attempts have one, and viewers who may not see payloads get none.
+    traceback: Option<String>,
 }
 
 impl From<v1::FailedAttempt> for FailedAttempt {
@@ -450,6 +452,7 @@ impl From<v1::FailedAttempt> for FailedAttempt {
             worker: format::optional_text(attempt.worker),
             code: attempt.code,
             message: attempt.message,
+            traceback: format::optional_text(attempt.traceback),
         }
     }
 }

@@ -198,3 +198,21 @@ impl From<v1::ExistingRun> for ExistingRun {
         }
     }
 }
+
+/// Requested runs. Some may have to wait for an earlier one.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct RequestedRuns {
+    /// Run IDs, in the order of their times.
+    runs: Vec<String>,
+    /// Those of the runs that existed before. They are not started again.
+    existing: Vec<ExistingRun>,
+}
+
+impl From<v1::RequestedRunsReply> for RequestedRuns {
+    fn from(reply: v1::RequestedRunsReply) -> Self {
+        Self {
+            runs: reply.run_ids,
+            existing: reply.existing.into_iter().map(Into::into).collect(),
+        }
+    }
+}

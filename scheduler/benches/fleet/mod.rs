@@ -145,6 +145,7 @@ fn advance(driver: &Driver) -> Advance {
         operation,
         fence,
         outcome: AttemptOutcome::Done(Bytes::from_static(b"null")),
+        traceback: String::new(),
     });
     let entry = driver.number - 1;
     let (name, kind) = if entry < STEPS {

@@ -262,7 +262,7 @@ fn record_results<R: Rows>(
             continue;
         }
         let work = Work::Step(run.id.clone(), result.operation);
-        let failure = failed_attempts::reported(context, run, &work, &result.outcome)?;
+        let failure = failed_attempts::reported(context, run, &work, result)?;
         let outcome = finish_attempt(context, run, result.operation, &result.outcome)?;
         failed_attempts::store(context, run, failure);
         let list = if is_done {

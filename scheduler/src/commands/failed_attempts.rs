@@ -7,8 +7,11 @@ use std::sync::Arc;
 
 use crate::{
     apply_context::ApplyContext,
-    bounds::{FAILED_ATTEMPTS_PER_RUN_MAX, FAILED_ATTEMPTS_PER_STEP_MAX, NAME_BYTES_MAX},
-    entry::{AttemptOutcome, Work},
+    bounds::{
+        FAILED_ATTEMPTS_PER_RUN_MAX, FAILED_ATTEMPTS_PER_STEP_MAX, NAME_BYTES_MAX,
+        TRACEBACK_BYTES_MAX,
+    },
+    entry::{AttemptOutcome, StepResult, Work},
     ids::{Generation, RunId},
     levels,
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
@@ -59,19 +62,27 @@ fn throttled_for(outcome: &AttemptOutcome) -> Option<Millis> {
     }
 }
 
+fn traceback_of<R: Rows>(context: &ApplyContext<'_, R>, result: &StepResult) -> String {
+    if context.level < levels::FOURTH {
+        return String::new();
+    }
+    truncated_to(&result.traceback, TRACEBACK_BYTES_MAX)
+}
+
 /// Describes the attempt under the live lease, if the outcome that its worker reports is a failure.
 pub fn reported<R: Rows>(
     context: &ApplyContext<'_, R>,
     run: &Run,
     work: &Work,
-    outcome: &AttemptOutcome,
+    result: &StepResult,
 ) -> Result<Option<Failure>, Fault> {
-    let Some(error) = error_of(outcome) else {
+    let Some(error) = error_of(&result.outcome) else {
         return Ok(None);
     };
     let mut failure = describe(context, run, work, error)?;
     if let Some(failure) = &mut failure {
-        failure.attempt.wait = throttled_for(outcome);
+        failure.attempt.wait = throttled_for(&result.outcome);
+        failure.attempt.traceback = traceback_of(context, result);
     }
     Ok(failure)
 }
@@ -121,6 +132,7 @@ pub fn describe<R: Rows>(
             worker: session.map(|session| session.worker.clone()),
             code: truncated_to(code, NAME_BYTES_MAX),
             message: truncated(message),
+            traceback: String::new(),
         },
     }))
 }
@@ -131,9 +143,9 @@ pub fn reported_late<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
     work: &Work,
-    outcome: &AttemptOutcome,
+    result: &StepResult,
 ) -> Result<Option<Failure>, Fault> {
-    let (id, generation) = (run.id.clone(), run.generation);
+    let (id, generation, outcome) = (run.id.clone(), run.generation, &result.outcome);
     let Some(attempts) = run.attempts_mut(work) else {
         return Ok(None);
     };
@@ -154,6 +166,7 @@ pub fn reported_late<R: Rows>(
             wait: throttled_for(outcome),
             code: truncated_to(code, NAME_BYTES_MAX),
             message: truncated(message),
+            traceback: traceback_of(context, result),
             ..Arc::unwrap_or_clone(lost)
         },
     }))

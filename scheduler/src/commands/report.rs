@@ -55,11 +55,11 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Report) -> Re
         }
     }
     let failure = if is_late {
-        let failure = failed_attempts::reported_late(context, &mut run, &work, &result.outcome)?;
+        let failure = failed_attempts::reported_late(context, &mut run, &work, result)?;
         take_back_loss(context, &mut run, &work)?;
         failure
     } else {
-        failed_attempts::reported(context, &run, &work, &result.outcome)?
+        failed_attempts::reported(context, &run, &work, result)?
     };
     match work {
         Work::Undo(_, operation) => {

@@ -77,6 +77,8 @@ pub struct StepResult {
     pub operation: OperationNo,
     pub fence: Fence,
     pub outcome: AttemptOutcome,
+    /// Where the attempt has failed. Empty if its worker does not say so. Earlier releases ignore this.
+    pub traceback: String,
 }
 
 /// How one attempt at a step, a probe or an undo ended.

@@ -21,6 +21,8 @@ pub struct FailedAttempt {
     pub worker: Option<Name>,
     pub code: String,
     pub message: String,
+    /// Empty if the worker has sent none.
+    pub traceback: String,
 }
 
 /// What an attempt has executed.

@@ -96,6 +96,7 @@ fn a_workflow_that_fails_while_a_step_is_granted_again_ends_after_the_step() {
         operation: OperationNo(1),
         fence,
         outcome: AttemptOutcome::Stopped,
+        traceback: String::new(),
     };
     let reply = story.advance(&mut driver, vec![handed_back], vec![]);
     assert_eq!(outcome(&reply), &AdvanceOutcome::Finished);

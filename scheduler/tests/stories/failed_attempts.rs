@@ -117,10 +117,25 @@ fn an_error_outlives_its_worker_the_success_of_its_step_and_the_end_of_its_run()
         worker: Some(name("w1")),
         code: "RETRYABLE".into(),
         message: "refused".into(),
+        traceback: String::new(),
     };
     assert_eq!(attempts(&story, &id), [Arc::new(expected)]);
     collect(&mut story);
     assert_eq!(count_rows(&story), 0);
+}
+
+#[test]
+fn a_failed_attempt_keeps_the_beginning_of_its_traceback_from_the_fourth_level_on() {
+    for (level, kept_bytes) in [(levels::THIRD, 0), (levels::FOURTH, 4_096)] {
+        let mut story = Story::with_level(level);
+        let (worker, id) = (story.worker("w1"), story.start("order-1"));
+        let mut driver = story.drive(&id, worker);
+        story.advance(&mut driver, vec![], vec![charge()]);
+        let mut failed = driver.failed(0);
+        failed.traceback = "x".repeat(5_000);
+        story.advance(&mut driver, vec![failed], vec![]);
+        assert_eq!(attempts(&story, &id)[0].traceback.len(), kept_bytes);
+    }
 }
 
 #[test]

@@ -295,6 +295,7 @@ fn an_output_whose_parts_a_fold_has_deleted_can_be_sent_again() {
             operation: OperationNo(0),
             fence: story.granted_fence(),
             outcome: AttemptOutcome::Done(large("7")),
+            traceback: String::new(),
         },
     });
     let mut late = report.clone();

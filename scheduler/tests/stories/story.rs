@@ -373,6 +373,7 @@ impl Story {
             operation: OperationNo(operation),
             fence,
             outcome,
+            traceback: String::new(),
         };
         self.send(ClientCommand::Report(Report {
             run: id.clone(),
@@ -449,6 +450,7 @@ impl Driver {
             operation: OperationNo(operation),
             fence: grant.fence,
             outcome,
+            traceback: String::new(),
         }
     }
 

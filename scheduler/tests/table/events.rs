@@ -415,6 +415,7 @@ pub fn attempts() -> Vec<Event> {
                 operation: OperationNo(0),
                 fence: scene.lease_fence(),
                 outcome: outcome.clone(),
+                traceback: String::new(),
             };
             let run = scene.live_run();
             let is_local = run.and_then(|run| Some(run.step(OperationNo(0))?.is_local()));

@@ -84,6 +84,7 @@ fn report_command(scene: &Scene, outcome: AttemptOutcome) -> Command {
         operation: OperationNo(0),
         fence: scene.lease_fence(),
         outcome,
+        traceback: String::new(),
     };
     client(ClientCommand::Report(Report { run: id(), result }))
 }

@@ -70,6 +70,10 @@ pub(crate) async fn show(
         lines.iter().for_each(output::print);
         let generation = include.generation.number;
         history_lines(run.id(), &description, generation).for_each(output::print);
+        if description.has_failed_attempts && status_of(&description) != Status::Completed {
+            let attempts = history.failed_attempts().await?;
+            traceback_lines(&attempts).iter().for_each(output::print);
+        }
         // The children are those of the ID, and not of a generation.
         if generation.is_none() {
             let children = children::lines(client, run.id()).await?;
@@ -90,9 +94,25 @@ pub(crate) async fn show(
     Ok(())
 }
 
+fn status_of(run: &wire::RunDescription) -> Status {
+    Status::of(run.summary.clone().unwrap_or_default().status())
+}
+
+/// The traceback of the attempt that has failed last, if its worker has sent one.
+fn traceback_lines(attempts: &[wire::FailedAttempt]) -> Vec<String> {
+    let last = attempts.iter().max_by_key(|attempt| attempt.ended_unix_ms);
+    let Some(last) = last.filter(|last| !last.traceback.is_empty()) else {
+        return Vec::new();
+    };
+    let heading = format!("traceback  of attempt {} of {}", last.attempt, last.name);
+    let indented = last.traceback.lines().map(|line| format!("  {line}"));
+    let lines = iter::once(heading).chain(indented);
+    lines.map(|line| escaped(&line)).collect()
+}
+
 fn lines(run: &wire::RunDescription, payloads: bool) -> Vec<String> {
     let summary = run.summary.clone().unwrap_or_default();
-    let status = Status::of(summary.status());
+    let status = status_of(run);
     let (id, workflow) = (
         &summary.run_id,
         words::workflow(&summary.workflow, summary.version),

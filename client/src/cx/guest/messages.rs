@@ -41,13 +41,19 @@ pub(super) enum Event {
         folded: Option<Payload>,
         /// A replay without a lease, which only checks the code.
         is_check: bool,
+        /// The time zone that the schedule of the run has now.
+        schedule_zone: Option<String>,
     },
     Ended {
         op: u64,
         #[serde(flatten)]
         outcome: Outcome,
     },
-    Cancel(String),
+    Cancel {
+        reason: String,
+    },
+    #[serde(rename = "cancel")]
+    CancelInFirstProtocol(String),
 }
 
 #[derive(Serialize)]
@@ -82,24 +88,64 @@ pub(super) struct Request {
 }
 
 #[derive(Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum Action {
     Step(Box<StepRequest>),
     Map(Box<MapRequest>),
     Child(Box<ChildRequest>),
     Wait(Box<WaitRequest>),
-    Sleep(Ms),
-    SleepUntil(Ms),
-    Mark,
-    UndoTo(Mark),
-    Record(String, Payload),
-    Publish(String, Payload),
-    Attribute(String, Attribute),
-    LeaveOut(String, String),
-    Withdraw(Vec<u64>),
-    Unreadable(String),
-    Complete(Payload),
-    Fail { code: String, message: String },
-    Fold(Payload),
-    UnreadableInput(String),
+    Signal {
+        run: String,
+        name: String,
+        value: Payload,
+    },
+    AddUndo {
+        undo: String,
+        input: Payload,
+    },
+    Sleep {
+        duration_ms: Ms,
+    },
+    SleepUntil {
+        time_ms: Ms,
+    },
+    Mark {},
+    UndoTo {
+        mark: Mark,
+    },
+    Record {
+        name: String,
+        value: Payload,
+    },
+    Publish {
+        view: String,
+        value: Payload,
+    },
+    Attribute {
+        name: String,
+        value: Attribute,
+    },
+    LeaveOut {
+        label: String,
+        why: String,
+    },
+    Withdraw {
+        ops: Vec<u64>,
+    },
+    Unreadable {
+        why: String,
+    },
+    Complete {
+        output: Payload,
+    },
+    Fail {
+        code: String,
+        message: String,
+    },
+    Fold {
+        state: Payload,
+    },
+    UnreadableInput {
+        why: String,
+    },
 }

@@ -11,7 +11,7 @@ use super::{
     messages::{Failure, Outcome},
 };
 use crate::{
-    cx::{Call, Child, Cx, GiveUp, MapCall, Mark, Retry, WorkflowState},
+    cx::{Call, Child, Cx, GiveUp, MapCall, Mark, Retry, WorkflowState, builtin_steps},
     error::{Cancelled, ChildFailed, StepFailed},
     host::{
         steps::Body,
@@ -162,6 +162,22 @@ impl ChildRequest {
             None => open(child),
         }
     }
+}
+
+pub(super) fn signal(
+    state: &Rc<WorkflowState>,
+    run: String,
+    signal: String,
+    value: Payload,
+) -> Open {
+    let value = value.0;
+    let message = builtin_steps::Message { run, signal, value };
+    open(builtin_steps::signal(Rc::clone(state), &message).map(|sent| sent.map(raw)))
+}
+
+pub(super) fn add_undo(state: &Rc<WorkflowState>, undo: &str, input: &Payload) -> Open {
+    let call = builtin_steps::add_undo(Rc::clone(state), undo, &input.0);
+    open(call.map(|added| added.map(raw)))
 }
 
 pub(super) fn sleep(state: &Rc<WorkflowState>, time: Ms) -> Open {

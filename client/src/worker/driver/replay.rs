@@ -43,6 +43,7 @@ impl Driver {
         let events = {
             let mut inner = self.state.inner.borrow_mut();
             inner.withdraws_dropped = drive.withdraws_dropped;
+            inner.schedule_zone = drive.schedule_zone;
             inner.journal.add_rows(drive.rows);
             std::mem::take(&mut inner.journal.events)
         };

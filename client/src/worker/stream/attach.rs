@@ -125,6 +125,7 @@ impl PartitionStream {
         for warning in &welcome.warnings {
             notice::warning(warning);
         }
+        self.registry.note_attached(self.partition);
         self.session = welcome.session;
         self.replays = IncompleteReplays::default(); // another node may use the same numbers
         let protocol = welcome.protocol.max(protocol::FIRST);

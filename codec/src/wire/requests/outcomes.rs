@@ -5,20 +5,21 @@ use holdfast_proto::{
     v1::{self, attempt_outcome::Kind},
 };
 use holdfast_scheduler::{
+    bounds::TRACEBACK_BYTES_MAX,
     entry::{AttemptOutcome, Report, StepResult},
     ids::{Fence, LimitName, OperationNo},
     time::Millis,
-    values::step::truncated,
+    values::step::{truncated, truncated_to},
 };
 
 use super::{Checked, optional_span, required, run_id, sizes::large_payload};
 
 pub fn report(report: v1::Report) -> Checked<Report> {
-    let result = StepResult {
-        operation: OperationNo(report.entry),
-        fence: Fence::from_wire(report.fence),
-        outcome: outcome(required("outcome", report.outcome)?)?,
-    };
+    let result = step_result(v1::StepResult {
+        entry: report.entry,
+        fence: report.fence,
+        outcome: report.outcome,
+    })?;
     Ok(Report {
         run: run_id(&report.run)?,
         result,
@@ -26,10 +27,12 @@ pub fn report(report: v1::Report) -> Checked<Report> {
 }
 
 pub(super) fn step_result(result: v1::StepResult) -> Checked<StepResult> {
+    let reported = required("outcome", result.outcome)?;
     Ok(StepResult {
         operation: OperationNo(result.entry),
         fence: Fence::from_wire(result.fence),
-        outcome: outcome(required("outcome", result.outcome)?)?,
+        traceback: truncated_to(&reported.traceback, TRACEBACK_BYTES_MAX),
+        outcome: outcome(reported)?,
     })
 }
 

@@ -204,7 +204,10 @@ fn payloads_that_are_nested_too_deeply_are_refused() {
 fn an_attempt_is_over_even_if_its_outcome_cannot_be_recorded() {
     use v1::attempt_outcome::Kind;
     let outcome_of = |kind| {
-        let outcome = Some(v1::AttemptOutcome { kind: Some(kind) });
+        let outcome = Some(v1::AttemptOutcome {
+            kind: Some(kind),
+            traceback: String::new(),
+        });
         let reported = report(v1::Report {
             run: "order-7".into(),
             entry: 1,

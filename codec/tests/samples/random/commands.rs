@@ -376,6 +376,7 @@ impl Choices {
                 6 => AttemptOutcome::Absent,
                 _ => AttemptOutcome::Unsure(self.text()),
             },
+            traceback: self.text(),
         }
     }
 

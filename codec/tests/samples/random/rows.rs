@@ -174,6 +174,7 @@ impl Choices {
                 worker: self.maybe(Self::name),
                 code: self.text(),
                 message: self.text(),
+                traceback: self.text(),
             })),
             Key::Input(..) | Key::View(..) | Key::Setting(_) | Key::Part(..) => {
                 Row::Bytes(self.bytes())

@@ -229,5 +229,6 @@ fn done(operation: OperationNo, fence: Fence) -> StepResult {
         operation,
         fence,
         outcome: AttemptOutcome::Done(payload("ok")),
+        traceback: String::new(),
     }
 }

@@ -6,7 +6,7 @@ use std::{collections::HashMap, sync::LazyLock};
 
 use holdfast_scheduler::entry::Role;
 
-use Needs::{Administer, AnyKey, Change, Node, Nothing, Read, Start, Work};
+use Needs::{Administer, AnyKey, Change, Node, Nothing, Read, Signal, Start, Work};
 
 /// What a request needs in a cluster that has API keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -15,6 +15,8 @@ pub enum Needs {
     AnyKey,
     Read,
     Start,
+    /// Sends signals. Workers do that for `cx.signal`.
+    Signal,
     /// Changes runs and schedules.
     Change,
     /// Executes workflows and steps.
@@ -37,6 +39,7 @@ impl Needs {
             ],
             Read => &[Role::Viewer, Role::Operator, Role::Admin],
             Start => &[Role::Starter, Role::Operator, Role::Worker, Role::Admin],
+            Signal => &[Role::Operator, Role::Worker, Role::Admin],
             Change => &[Role::Operator, Role::Admin],
             Work => &[Role::Worker, Role::Admin],
             Administer => &[Role::Admin],
@@ -134,6 +137,13 @@ const TABLE: &[(Needs, &[&str])] = &[
     ),
     (Start, &["POST /api/v1/runs", "holdfast.v1.Runs/Start"]),
     (
+        Signal,
+        &[
+            "POST /api/v1/runs/{id}/signals/{name}",
+            "holdfast.v1.Runs/Signal",
+        ],
+    ),
+    (
         Change,
         &[
             "DELETE /api/v1/schedules/{name}",
@@ -142,7 +152,6 @@ const TABLE: &[(Needs, &[&str])] = &[
             "POST /api/v1/runs/{id}/restart",
             "POST /api/v1/runs/{id}/resume",
             "POST /api/v1/runs/{id}/retry",
-            "POST /api/v1/runs/{id}/signals/{name}",
             "POST /api/v1/runs/{id}/steps/{step}/complete",
             "POST /api/v1/runs/{id}/steps/{step}/fail",
             "POST /api/v1/runs/{id}/terminate",
@@ -158,7 +167,6 @@ const TABLE: &[(Needs, &[&str])] = &[
             "holdfast.v1.Runs/Resume",
             "holdfast.v1.Runs/Retry",
             "holdfast.v1.Runs/SettleStep",
-            "holdfast.v1.Runs/Signal",
             "holdfast.v1.Runs/Terminate",
             "holdfast.v1.Schedules/Backfill",
             "holdfast.v1.Schedules/Create",

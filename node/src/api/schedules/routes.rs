@@ -11,7 +11,7 @@ use holdfast_proto::{
     codes, forms,
     resources::{
         attributes::Attributes,
-        schedules::{ExistingRun, Overlap, Schedule},
+        schedules::{Overlap, RequestedRuns, Schedule},
     },
     v1,
 };
@@ -346,23 +346,9 @@ async fn resume(
     response(http.schedules.resume(tonic::Request::new(message)).await?)
 }
 
-/// Requested runs. Some may have to wait for an earlier one.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct RequestedRuns {
-    /// Run IDs, in the order of their times.
-    runs: Vec<String>,
-    /// Those of the runs that existed before. They are not started again.
-    existing: Vec<ExistingRun>,
-}
-
 fn requested(reply: tonic::Response<v1::RequestedRunsReply>) -> JsonResponse<RequestedRuns> {
     let reply = reply.into_inner();
-    let existing = reply.existing.into_iter().map(ExistingRun::from);
-    let body = RequestedRuns {
-        runs: reply.run_ids,
-        existing: existing.collect(),
-    };
-    JsonResponse::new(reply.position, body)
+    JsonResponse::new(reply.position, reply.into())
 }
 
 /// When to start a run by hand.

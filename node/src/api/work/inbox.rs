@@ -72,7 +72,10 @@ mod tests {
         let kind = v1::attempt_outcome::Kind::Done(output.into());
         FromWorker::Report(v1::Report {
             fence,
-            outcome: Some(v1::AttemptOutcome { kind: Some(kind) }),
+            outcome: Some(v1::AttemptOutcome {
+                kind: Some(kind),
+                traceback: String::new(),
+            }),
             ..v1::Report::default()
         })
     }

@@ -101,6 +101,7 @@ async fn run_with_quoted_payload(cluster: &Cluster) {
         fence: begun.grants[0].fence,
         outcome: Some(v1::AttemptOutcome {
             kind: Some(retryable),
+            traceback: String::new(),
         }),
     };
     let ignored = v1::Unreadable {

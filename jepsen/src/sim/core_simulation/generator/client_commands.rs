@@ -428,6 +428,7 @@ impl Generator {
                         operation,
                         fence,
                         outcome: self.random_outcome(),
+                        traceback: String::new(),
                     },
                 })
             }

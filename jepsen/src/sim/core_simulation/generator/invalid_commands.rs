@@ -157,6 +157,7 @@ impl Generator {
                 operation: OperationNo(0),
                 fence: drive.fence,
                 outcome: AttemptOutcome::Done(large_payload()),
+                traceback: String::new(),
             }),
             _ if self.swarm.has_maps() => operations.push(self.invalid_map()),
             _ => {

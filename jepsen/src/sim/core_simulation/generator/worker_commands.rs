@@ -52,6 +52,7 @@ impl Generator {
                     } else {
                         self.random_outcome()
                     },
+                    traceback: String::new(),
                 });
             }
         }
@@ -257,6 +258,7 @@ impl Generator {
                 operation,
                 fence,
                 outcome: self.random_outcome(),
+                traceback: String::new(),
             },
         })
     }

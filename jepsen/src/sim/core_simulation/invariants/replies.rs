@@ -509,6 +509,7 @@ impl InvariantChecker {
             operation,
             fence,
             outcome,
+            ..
         } = result;
         self.reported_attempts.insert(*fence);
         if !matches!(outcome, AttemptOutcome::Stopped) {

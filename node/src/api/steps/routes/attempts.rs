@@ -204,7 +204,10 @@ impl From<ReportRequest> for v1::ReportRequest {
         };
         Self {
             lease: request.lease,
-            outcome: Some(v1::AttemptOutcome { kind: Some(kind) }),
+            outcome: Some(v1::AttemptOutcome {
+                kind: Some(kind),
+                traceback: String::new(),
+            }),
         }
     }
 }

@@ -1,0 +1,74 @@
+//! What happens again if a run is restarted.
+
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::format;
+use crate::v1;
+
+/// What happens again if a run is restarted.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct RestartPreview {
+    repeated: Vec<RepeatedEffect>,
+    /// Whether parts of the journal are deleted, so that other effects may happen again as well.
+    incomplete: bool,
+    /// The version of the workflow that the run had.
+    earlier_version: u32,
+    /// The version that it gets.
+    version: u32,
+}
+
+/// Calls of one step or workflow that happen again.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct RepeatedEffect {
+    /// The step, or the workflow of a child run.
+    name: String,
+    state: EffectState,
+    /// The journal entry of the first call.
+    entry: u32,
+    count: u32,
+    /// The first child run. `null` for steps.
+    child_run: Option<String>,
+}
+
+/// What is known about an effect that happens again.
+#[derive(Debug, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum EffectState {
+    /// It has happened, and happens a second time.
+    Done,
+    /// It may have happened, because there was no clear answer. A restart from the failure keeps its idempotency key.
+    Unclear,
+    /// It has failed for good.
+    Failed,
+    /// It was undone, or has not begun.
+    Undone,
+}
+
+impl From<v1::RepeatedEffect> for RepeatedEffect {
+    fn from(effect: v1::RepeatedEffect) -> Self {
+        Self {
+            state: match effect.state() {
+                v1::EffectState::Done => EffectState::Done,
+                v1::EffectState::Unclear | v1::EffectState::Unspecified => EffectState::Unclear,
+                v1::EffectState::Failed => EffectState::Failed,
+                v1::EffectState::Undone => EffectState::Undone,
+            },
+            name: effect.name,
+            entry: effect.entry,
+            count: effect.count,
+            child_run: format::optional_text(effect.child_run),
+        }
+    }
+}
+
+impl From<v1::RestartPreview> for RestartPreview {
+    fn from(preview: v1::RestartPreview) -> Self {
+        Self {
+            repeated: preview.repeated.into_iter().map(Into::into).collect(),
+            incomplete: preview.incomplete,
+            earlier_version: preview.earlier_version,
+            version: preview.version,
+        }
+    }
+}

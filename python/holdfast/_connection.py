@@ -1,0 +1,198 @@
+"""`Connection`: the host of a client, and how its calls wait. `Client` and `AsyncClient` share it."""
+
+import asyncio
+import base64
+import os
+import threading
+import weakref
+from collections.abc import Callable, Generator
+from functools import partial
+from typing import Any, Protocol
+
+from ._context import current_attempt
+from ._errors import ClientError, ErrorKind, HostError
+from ._guard import refuse_in_workflow
+from ._pipe import Answer, Pipe, error_frame
+from ._places import describe
+from ._threads import in_thread
+from ._time import Duration, seconds
+from ._values import BadValue, Converter, send
+
+Path = str | os.PathLike[str]
+
+
+class Codec(Protocol):
+    """Encodes payloads before they leave the program, for example to encrypt them.
+
+    Equal payloads must give equal bytes, in every process. Clients and workers need the same codec.
+    """
+
+    def encode(self, payload: bytes, /) -> bytes:
+        """Returns what the cluster stores in place of this JSON."""
+
+    def decode(self, encoded: bytes, /) -> bytes:
+        """Returns the JSON that `encode` has got, or raises an exception if it cannot."""
+
+
+class _RefusedValue(BadValue, ClientError):
+    """A node would refuse some of these values too, so a program may expect either class."""
+
+    def __init__(self, what: str, cause: BadValue) -> None:
+        self.path = cause.path
+        self.kind = ErrorKind.REFUSED
+        self.code = "HF3002"
+        self.message = f"{what} cannot be sent: {cause}"
+        self.args = (what, cause)
+
+    def __str__(self) -> str:
+        return self.message
+
+
+class Connection:
+    def __init__(
+        self,
+        endpoints: tuple[str, ...],
+        *,
+        api_key: str | None = None,
+        ca_certificate: Path | None = None,
+        client_certificate: Path | None = None,
+        codec: Codec | None = None,
+        timeout: Duration | None = None,
+    ) -> None:
+        self.has_codec = codec is not None
+        self._settings = {
+            "endpoints": list(endpoints) or None,
+            "api_key": api_key,
+            "ca_certificate": ca_certificate and os.fspath(ca_certificate),
+            "client_certificate": client_certificate and os.fspath(client_certificate),
+            "has_codec": self.has_codec,
+        }
+        self._codec = codec
+        self._timeout_s = None if timeout is None else seconds(timeout)
+        self._connecting = threading.Lock()
+        self._pipe: Pipe | None = None
+
+    def ask(self, call: object, *, may_take_long: bool = False) -> Any:
+        """The timeout of the client does not apply to a call that `may_take_long`."""
+        return self.ask_within(call, None if may_take_long else self._timeout_s, self._no_answer)
+
+    def ask_within(
+        self, call: object, timeout_s: float | None, too_late: Callable[[], Exception] = TimeoutError
+    ) -> Any:
+        pipe = self._open_pipe() or self._connect()
+        answer = self._call(pipe, call)
+        try:
+            answer.exception(timeout_s)
+        except TimeoutError:
+            raise too_late() from None
+        finally:
+            pipe.abandon(answer)
+        return answer.result()
+
+    async def ask_async(self, call: object, *, may_take_long: bool = False) -> Any:
+        return await self.ask_within_async(call, None if may_take_long else self._timeout_s, self._no_answer)
+
+    async def ask_within_async(
+        self, call: object, timeout_s: float | None, too_late: Callable[[], Exception] = TimeoutError
+    ) -> Any:
+        pipe = self._open_pipe()
+        if pipe is None:
+            pipe = await in_thread(self._connect)
+        answer = self._call(pipe, call)
+        try:
+            async with asyncio.timeout(timeout_s) as limit:
+                return await asyncio.wrap_future(answer)
+        except TimeoutError:
+            if limit.expired():
+                raise too_late() from None
+            raise
+        finally:
+            pipe.abandon(answer)
+
+    def awaiting(self, call: object) -> Generator[Any, None, Any]:
+        """For `__await__`, which both kinds of clients have."""
+        return self.ask_async(call, may_take_long=True).__await__()
+
+    def send(self, what: str, value: object, converter: Converter) -> str:
+        pipe = self._open_pipe()
+        try:
+            return send(what, value, converter, has_codec=pipe.has_codec if pipe else self.has_codec)
+        except BadValue as cause:
+            raise _RefusedValue(what, cause) from None
+
+    @property
+    def is_test(self) -> bool:
+        pipe = self._open_pipe()
+        return pipe is not None and pipe.is_test
+
+    def close(self) -> None:
+        if self._pipe and self._pipe.is_open:
+            self._pipe.kill()
+            self._pipe.ended.result()
+
+    async def close_async(self) -> None:
+        await in_thread(self.close)
+
+    def start_host(self) -> Pipe:
+        """Starts a host that only the caller uses."""
+        pipe = Pipe(has_codec=self.has_codec)
+        pipe.handlers["codec"] = partial(_use_codec, self._codec, pipe)
+        try:
+            pipe.ask({"connect": self._settings})
+        except BaseException:
+            pipe.kill()
+            raise
+        return pipe
+
+    def _open_pipe(self) -> Pipe | None:
+        refuse_in_workflow("a client")
+        attempt = current_attempt.get()
+        if attempt and attempt._pipe.is_test and self._follows_test():
+            return attempt._pipe
+        return self._pipe if self._pipe and self._pipe.is_open else None
+
+    def _follows_test(self) -> bool:
+        """In a step under test, a client that names no cluster must not reach that of the environment."""
+        return self._settings["endpoints"] is None
+
+    def _connect(self) -> Pipe:
+        with self._connecting:
+            if not (self._pipe and self._pipe.is_open):
+                self._pipe = self.start_host()
+                weakref.finalize(self, self._pipe.kill)
+            return self._pipe
+
+    def _call(self, pipe: Pipe, call: object) -> Answer:
+        attempt = current_attempt.get()
+        return pipe.call({"client": {"call": call, "fence": str(attempt.fence) if attempt else None}})
+
+    def _no_answer(self) -> ClientError:
+        why = f"no node has answered within {self._timeout_s:g} s; the call may or may not have taken effect"
+        return ClientError(ErrorKind.UNAVAILABLE, "", why)
+
+
+class TestConnection(Connection):
+    """The connection to a cluster in memory, which lives in its one host."""
+
+    def __init__(self, pipe: Pipe) -> None:
+        super().__init__(())
+        self._pipe = pipe
+        weakref.finalize(self, pipe.kill)
+
+    def start_host(self) -> Pipe:
+        raise HostError("this test cluster has ended")
+
+    def _follows_test(self) -> bool:
+        return False
+
+
+def _use_codec(codec: Any, pipe: Pipe, call: int, fields: dict[str, Any]) -> None:
+    method, data = fields["method"], base64.b64decode(fields["bytes"])
+    try:
+        if method == "digest_secret" and hasattr(codec, method):
+            converted = codec.digest_secret()
+        else:
+            converted = codec.decode(data) if method == "decode" else codec.encode(data)
+        pipe.answer(call, {"answer": base64.b64encode(converted).decode()})
+    except Exception as error:
+        pipe.answer(call, error_frame("crashed", describe(error)))

@@ -1,0 +1,262 @@
+"""`Execution`: calls the function of a step for one attempt, and tells the host how it has ended."""
+
+import asyncio
+import contextvars
+import json
+import os
+import sys
+import threading
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from datetime import UTC, datetime
+from email.utils import parsedate_to_datetime
+from functools import partial
+from typing import Any
+
+from ._attempt import Attempt
+from ._context import current_attempt, log
+from ._errors import Fail, NotYet, Stopped, Throttled, TryAgain, leaves_of
+from ._inputs import Found, Undo
+from ._pipe import Frame, error_frame
+from ._places import describe, place_of, place_of_code, place_of_coroutine, text_of, traceback_of
+from ._signature import Signature, is_async
+from ._steps import Step
+from ._threads import threads
+from ._time import Duration, ms
+from ._values import BadValue, converter_for, decode, dumps, send
+
+THROTTLED_BY_DEFAULT_MS = 60_000
+# The names that outcomes have in the logs and metrics of Rust.
+_OUTCOMES = {"retry": "retryable", "fail": "terminal", "crashed": "panicked", "unreadable": "terminal"}
+
+AttemptHook = Callable[[Attempt], AbstractContextManager[object]]
+"""Returns a context manager that is entered around one attempt of a step."""
+
+
+class _UnreadableInput(Exception):
+    pass
+
+
+class Execution:
+    def __init__(
+        self,
+        attempt: Attempt,
+        step: Step[Any, Any],
+        input: str,
+        *,
+        hook: AttemptHook | None,
+        replacement: Callable[..., Any] | None,
+        on_end: Callable[[], object],
+    ) -> None:
+        """A test may give the step a `replacement`, which gets only its inputs."""
+        assert step.function and step._signature, "a worker registers only steps with code"
+        self.attempt = attempt
+        self.overdue_checks = 0
+        self.loop: asyncio.AbstractEventLoop | None = None
+        """Where its coroutine runs, if it has one."""
+        self.loop_thread = 0
+        self.task: asyncio.Task[Any] | None = None
+        self._step = step
+        self._function = step.function
+        self._signature: Signature = step._signature
+        self._input = input
+        self._hook = hook
+        self._replacement = replacement
+        self._on_end = on_end
+        self._coroutine: Coroutine[Any, Any, Any] | None = None
+        self._thread = 0
+
+    def start(self, find_loop: Callable[[], asyncio.AbstractEventLoop]) -> None:
+        if not is_async(self._replacement or self._function):
+            return threads().submit(partial(self._run_in_thread, find_loop))
+        self.loop = find_loop()
+        try:
+            self.loop.call_soon_threadsafe(self._create_task, context=contextvars.Context())
+        except RuntimeError:  # the program has closed its loop
+            self._end(error=Stopped())
+
+    def renew(self, lease_end_ms: int) -> None:
+        self.attempt._lease_end_ms = lease_end_ms
+        if self.attempt._lease_left() > 0:
+            self.overdue_checks = 0
+
+    def place(self) -> str:
+        """Where the attempt is now."""
+        threads_at_work = list(self.attempt._helpers.running)
+        if not threads_at_work and self._coroutine and not getattr(self._coroutine, "cr_running", False):
+            return place_of_coroutine(self._coroutine)
+        frame = sys._current_frames().get(threads_at_work[0] if threads_at_work else self._thread)
+        return place_of(frame) if frame else "an unknown place"
+
+    def _create_task(self) -> None:
+        self.task = asyncio.create_task(self._run_in_task())
+
+    def _run_in_thread(self, find_loop: Callable[[], asyncio.AbstractEventLoop]) -> None:
+        try:
+            with self._in_attempt():
+                output = self._call_function()
+                if asyncio.iscoroutine(output):  # a lambda or a decorator around an async function
+                    self.loop = find_loop()
+                    output, error = asyncio.run_coroutine_threadsafe(self._settle(output), self.loop).result()
+                    if error is not None:
+                        raise error
+        except BaseException as error:
+            return self._end(error=error)
+        self._end(output)
+
+    async def _run_in_task(self) -> None:
+        try:
+            with self._in_attempt():
+                output = await self._await(self._call_function())
+        except BaseException as error:
+            return self._end(error=error)
+        self._end(output)
+
+    async def _settle(self, coroutine: Coroutine[Any, Any, Any]) -> tuple[Any, BaseException | None]:
+        """An exception that leaves a task may end its loop, as `SystemExit` does."""
+        try:
+            return await self._await(coroutine), None
+        except BaseException as error:
+            return None, error
+
+    async def _await(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
+        task, loop = asyncio.current_task(), asyncio.get_running_loop()
+        assert task, "a coroutine runs in a task"
+        self.task = task
+        self._thread = self.loop_thread = threading.get_ident()
+        self._coroutine = coroutine
+        self.attempt._on_stop.append(partial(_cancel_soon, loop, task))
+        if self.attempt._is_stopped:
+            coroutine.close()
+            raise Stopped
+        return await coroutine
+
+    @contextmanager
+    def _in_attempt(self) -> Iterator[None]:
+        self._thread = threading.get_ident()
+        current_attempt.set(self.attempt)
+        self.attempt.check()
+        self.attempt.inputs = self._read_inputs(self._input)
+        failure = None
+        with self._hook(self.attempt) if self._hook else nullcontext():
+            try:
+                yield
+            except BaseException as error:
+                failure = error
+                self._log_if_unexpected(error)  # within the hook, whose scope or span it belongs to
+                raise
+        if failure is not None:
+            raise failure  # the hook has swallowed it, but the step has no output
+
+    def _log_if_unexpected(self, error: BaseException) -> None:
+        errors, attempt = leaves_of(error), self.attempt
+        if not self._has_followed_stop(errors) and not _meant_outcome(errors):
+            names = attempt.number, attempt.step, attempt.run_id
+            log.error("attempt %s of step %s in run %s has raised", *names, exc_info=error)
+
+    def _has_followed_stop(self, errors: list[BaseException]) -> bool:
+        stops = (Stopped, asyncio.CancelledError) if self.attempt._is_stopped else Stopped
+        return any(isinstance(error, stops) for error in errors)
+
+    def _read_inputs(self, text: str) -> dict[str, Any]:
+        converter, has_names = self._signature.converter_for_text(text)
+        try:
+            input = decode(text, converter)
+        except BadValue as cause:
+            plain = json.loads(text)
+            if converter.cls is Undo and cause.path.startswith(".output") and plain["output"] is not None:
+                # An older version of the step has recorded it. The undo has to run all the same.
+                return self._read_inputs(dumps({**plain, "output": None}))
+            raise _UnreadableInput(cause) from None
+        return input if has_names else self._signature.by_name(input)
+
+    def _call_function(self) -> Any:
+        if self._replacement:
+            return self._replacement(*(self.attempt.inputs.values() or [None]))
+        arguments = self._signature.bind(self.attempt.inputs, self.attempt)
+        process = os.getpid()
+        try:
+            return self._function(*arguments.args, **arguments.kwargs)
+        finally:
+            if os.getpid() != process:
+                place = place_of_code(self._function)
+                log.error("a fork of step %s at %s ends here; use os._exit", self._step.name, place)
+                os._exit(1)
+
+    def _end(self, output: object = None, error: BaseException | None = None) -> None:
+        try:
+            answer = self._write_output(output) if error is None else self._explain(error)
+        except Exception as cause:  # also that of a `to_json`, which must not repeat a step that is done
+            why = f"{cause} ({place_of_code(self._function)})" if isinstance(cause, BadValue) else describe(cause)
+            answer = error_frame("unrecorded" if error is None else "retry", why)
+        kind = answer["error"]["kind"] if "error" in answer else "done"
+        log.debug("%s", _OUTCOMES.get(kind, kind))
+        self.attempt._helpers.after_last(partial(self._answer, answer))
+
+    def _answer(self, answer: Frame) -> None:
+        self._on_end()
+        self.attempt._pipe.answer(self.attempt._call, answer)
+
+    def _write_output(self, output: object) -> Frame:
+        converter = self._step._output
+        if type(output) is Found and converter.is_verbatim:  # a probe without a type hint
+            converter = converter_for(Found)
+        what = f"the output of step {self._step.name}"
+        return {"answer": send(what, output, converter, has_codec=self.attempt._pipe.has_codec)}
+
+    def _explain(self, error: BaseException) -> Frame:
+        leaves = leaves_of(error)
+        if self._has_followed_stop(leaves):
+            return error_frame("stopped", "")
+        if isinstance(error, _UnreadableInput):
+            return error_frame("unreadable", str(error))
+        # The message of a cause may have a value that a codec has to hide.
+        traceback = traceback_of(error, with_messages=not self.attempt._pipe.has_codec)
+        if meant := _meant_outcome(leaves):
+            others = [text_of(one) if isinstance(one, Fail) else describe(one) for one in leaves if one is not meant]
+            return _frame_of(meant, others, traceback)
+        return error_frame("retry" if isinstance(error, Exception) else "crashed", describe(error), traceback=traceback)
+
+
+def _cancel_soon(loop: asyncio.AbstractEventLoop, task: asyncio.Task[Any]) -> None:
+    with suppress(RuntimeError):  # the program has closed its loop
+        loop.call_soon_threadsafe(task.cancel)
+
+
+def _meant_outcome(errors: list[BaseException]) -> Fail | TryAgain | None:
+    """Finds the exception with which the step has said what follows. A task group may have raised several."""
+    for decisive in (Fail, Throttled):
+        for error in errors:
+            if isinstance(error, decisive):
+                return error
+    retries = [error for error in errors if isinstance(error, TryAgain)]
+    if len(retries) < len(errors):
+        return None
+    return next((error for error in retries if not isinstance(error, NotYet)), retries[0])
+
+
+def _frame_of(error: Fail | TryAgain, others: list[str], traceback: str) -> Frame:
+    own = text_of(error.message if isinstance(error, Fail) else error)
+    message = "; ".join(filter(None, [own, *others]))
+    if isinstance(error, Fail):
+        return error_frame("fail", message, code=text_of(error.code), traceback=traceback)
+    after_ms = _delay_ms(error.after)
+    if isinstance(error, NotYet):
+        return error_frame("not_yet", message, after_ms=after_ms)
+    if isinstance(error, Throttled):
+        after_ms = THROTTLED_BY_DEFAULT_MS if after_ms is None else after_ms
+        return error_frame("throttled", message, limit=text_of(error.limit), after_ms=after_ms, traceback=traceback)
+    return error_frame("retry", message, after_ms=after_ms, traceback=traceback)
+
+
+def _delay_ms(after: Duration | str | None) -> int | None:
+    """Also reads the header Retry-After, which has seconds or a date."""
+    if not isinstance(after, str):
+        return ms(after)
+    with suppress(ValueError):
+        return ms(float(after))
+    try:
+        return ms(parsedate_to_datetime(after) - datetime.now(UTC))
+    except (ValueError, TypeError):
+        log.warning("%r is neither seconds nor a date with its zone, so the next attempt begins in a minute", after)
+        return THROTTLED_BY_DEFAULT_MS

@@ -1,0 +1,293 @@
+"""The options of steps, maps, child runs, waits, starts and lists."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, Literal, TypedDict
+
+from ._time import Duration, ms
+
+Attributes = Mapping[str, str | int | bool]
+"""Up to eight values by which `Client.runs` finds a run."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Retry:
+    """When a step or a child run is retried.
+
+    Attributes:
+        max_attempts: The number of attempts after which it gives up. With this, the default of `give_up_after` does not
+            apply.
+        delay: The delay after the first failure, 200 ms by default.
+        factor: Each delay is this many times as long as the one before, 2 by default.
+        cap: The longest delay, a minute by default.
+        jitter: Whether delays vary at random, so that many runs do not retry at the same moment.
+        give_up_after: The time after which it gives up, 24 hours by default.
+        then: What follows when it gives up. With "pause", the default, the run waits for a person. With "fail", the
+            workflow gets `StepFailed`. With "compensate", the run undoes its steps and fails.
+
+    Example:
+        ```python
+        @hf.step(retry=hf.Retry(max_attempts=5, delay=1, then="fail"))
+        def call_bank() -> None: ...
+        ```
+    """
+
+    max_attempts: int | None = None
+    delay: Duration | None = None
+    factor: float | None = None
+    cap: Duration | None = None
+    jitter: bool = True
+    give_up_after: Duration | None = None
+    then: Literal["pause", "fail", "compensate"] | None = None
+
+    @staticmethod
+    def never() -> Retry:
+        """Returns the policy with which the workflow gets `StepFailed` after the first failure."""
+        return Retry(max_attempts=1, then="fail")
+
+    def _request(self) -> dict[str, Any]:
+        if self == Retry.never():
+            return {"never": True}
+        return {
+            "max_attempts": self.max_attempts,
+            "delay_ms": ms(self.delay),
+            "factor": self.factor,
+            "cap_ms": ms(self.cap),
+            "without_jitter": not self.jitter,
+            "give_up_after_ms": ms(self.give_up_after),
+            "then": self.then,
+        }
+
+
+@dataclass(frozen=True, kw_only=True)
+class Limit:
+    """How many steps with the option `limit` may begin, over all runs and workers. It needs a rate or a concurrency.
+
+    Attributes:
+        rate: The number of steps that may begin in each time `per`.
+        per: The time that `rate` refers to, a second by default.
+        burst: How many steps may begin at once after a quiet time, 1 by default. It needs a `rate`.
+        concurrency: How many steps may run at the same time.
+    """
+
+    rate: int | None = None
+    per: Duration = 1
+    burst: int | None = None
+    concurrency: int | None = None
+
+    def _request(self) -> dict[str, Any]:
+        return {"rate": self.rate, "per_ms": ms(self.per), "burst": self.burst, "concurrency": self.concurrency}
+
+
+class MapOptions(TypedDict, total=False):
+    """The options that single steps and the items of a map have in common.
+
+    Attributes:
+        retry: When a failed attempt is repeated.
+        timeout: How long one attempt may take.
+        limit: The name of a `Limit` that each attempt has to pass, or several names.
+    """
+
+    retry: Retry
+    timeout: Duration
+    limit: str | Sequence[str]
+
+
+class StepOptions(MapOptions, total=False):
+    """The options of `@step` and `Cx.step`.
+
+    Attributes:
+        retry: When a failed attempt is repeated.
+        timeout: How long one attempt may take.
+        limit: The name of a `Limit` that each attempt has to pass, or several names.
+        heartbeat: An attempt fails if it does not call `Attempt.heartbeat` for this long.
+        queue: The queue whose workers execute the step. By default it is that of the workflow.
+        at_most_once: If its worker dies, the step is not repeated. The run pauses until a person decides.
+    """
+
+    heartbeat: Duration
+    queue: str
+    at_most_once: bool
+
+
+class BranchOptions(TypedDict, total=False):
+    """The options of `Cx.branches`.
+
+    Attributes:
+        max_in_flight: How many branches run at the same time. By default, all do.
+        enough: After this many have succeeded, the others are cancelled.
+        tolerate: This many may fail. One more failure cancels the others.
+    """
+
+    max_in_flight: int
+    enough: int
+    tolerate: int
+
+
+class ItemOptions(MapOptions, BranchOptions, total=False):
+    """The options of `Cx.map`.
+
+    Attributes:
+        retry: When a failed attempt at an item is repeated.
+        timeout: How long one attempt may take.
+        limit: The name of a `Limit` that each attempt has to pass, or several names.
+        max_in_flight: How many items run at the same time, 64 by default.
+        enough: After this many items have succeeded, no more begin.
+        tolerate: This many items may fail. One more failure ends the map.
+    """
+
+
+class WaitOptions(TypedDict, total=False):
+    """The options of `Cx.wait` and `Cx.open_wait`.
+
+    Attributes:
+        ask: A question. The console, `holdfast wait list` and `Client.waits` show it, so that a person can answer.
+        timeout: After this time, the wait raises `WaitTimedOut`.
+        fallible: Whether `Client.reject` with a code lets the wait raise `WaitFailed`.
+        heartbeat: The wait raises `WaitFailed` if nobody calls `Client.heartbeat` for this long.
+    """
+
+    ask: str
+    timeout: Duration
+    fallible: bool
+    heartbeat: Duration
+
+
+class DetachOptions(TypedDict, total=False):
+    """The options of `Cx.detach`.
+
+    Attributes:
+        id: The ID of the child run. By default it is derived from that of this run.
+        timeout: How long the child run may take.
+    """
+
+    id: str | None
+    timeout: Duration | None
+
+
+class ChildOptions(DetachOptions, total=False):
+    """The options of `Cx.child`.
+
+    Attributes:
+        id: The ID of the child run. By default it is derived from that of this run.
+        timeout: How long the child run may take.
+        retry: When a child run that has failed is started again. By default it is not.
+    """
+
+    retry: Retry | None
+
+
+class StartOptions(TypedDict, total=False):
+    """The options that starts and schedules give a run.
+
+    Attributes:
+        timeout: How long the run may take. After that, it undoes its steps and ends as timed out.
+        attributes: Up to eight values by which `Client.runs` finds the run.
+        serial_key: Runs with the same key run one after another, in the order of their starts.
+        priority: If workers are busy, the runs with the higher number go first. The default is 0.
+    """
+
+    timeout: Duration
+    attributes: Attributes
+    serial_key: str
+    priority: int
+
+
+class ScheduleChanges(TypedDict, total=False):
+    """What `Schedule.update` changes. A setting that is left out stays, and one that is None gets its default.
+
+    Attributes:
+        input: The input of each run.
+        input_is_template: Whether the placeholders in `input` get the time of the run. It needs `input`.
+        cron: The times as a cron expression.
+        every: The times as an interval.
+        starting: The first time of an interval, such as "2027-01-08T09:00:00".
+        zone: The time zone of `cron` or `starting`.
+        overlap: What happens to a time that comes while an earlier run is open.
+        catch_up: A time that has passed longer ago than this starts no run.
+        jitter: Each run starts up to this much later than its time.
+        timeout: How long each run may take.
+        attributes: The attributes of each run.
+        serial_key: The serial key of each run.
+        priority: The priority of each run.
+    """
+
+    input: Any
+    input_is_template: bool
+    cron: str
+    every: Duration
+    starting: str | None
+    zone: str | None
+    overlap: Literal["skip", "queue", "allow", "cancel"] | None
+    catch_up: Duration | None
+    jitter: Duration | None
+    timeout: Duration | None
+    attributes: Attributes | None
+    serial_key: str | None
+    priority: int | None
+
+
+class RunFilter(TypedDict, total=False):
+    """What `Client.runs` and `Client.batch` select. A run has to pass all filters.
+
+    Attributes:
+        status: A `Status`, or several of which the run has one.
+        workflow: The name of its workflow.
+        version: The version of its workflow.
+        parent: The ID of the run that has started it.
+        attributes: Attributes that it has.
+        retrying: Whether one of its steps has failed and is retried.
+        step: The step that fails, or that has let the run fail.
+        code: The code of its error.
+        cause: The key of the cause of its error, as in `RunError.cause`.
+        text: A part of its ID.
+        started_after: It was started after this time.
+        started_before: It was started before this time.
+        ended_after: It has ended after this time.
+        ended_before: It has ended before this time.
+    """
+
+    status: str | Sequence[str]
+    workflow: str
+    version: int
+    parent: str
+    attributes: Attributes
+    retrying: bool
+    step: str
+    code: str
+    cause: str
+    text: str
+    started_after: datetime
+    started_before: datetime
+    ended_after: datetime
+    ended_before: datetime
+
+
+_DURATIONS = {"timeout", "heartbeat", "every", "catch_up", "jitter"}
+
+
+def options_for_host(options: Mapping[str, Any]) -> dict[str, Any]:
+    """Returns options as the host reads them. It refuses those that it does not know."""
+    request: dict[str, Any] = {}
+    for name, value in options.items():
+        if name in _DURATIONS:
+            request[f"{name}_ms"] = ms(value)
+        elif name == "limit":
+            request["limits"] = [value] if isinstance(value, str) else list(value)
+        elif isinstance(value, Retry):
+            request[name] = value._request()
+        elif isinstance(value, Mapping):
+            request[name] = dict(value)
+        elif value is not None:
+            request[name] = value
+    return request
+
+
+def filter_for_host(limit: int, filters: RunFilter) -> dict[str, Any]:
+    request = {name: ms(value) if isinstance(value, datetime) else value for name, value in filters.items()}
+    if isinstance(request.get("status"), str):
+        request["status"] = [request["status"]]
+    return {**request, "limit": limit}

@@ -1,0 +1,149 @@
+"""`Registry`: the code and the options of one worker, checked and described for the host."""
+
+import asyncio
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
+from types import ModuleType
+from typing import Any, Literal, TypedDict
+
+from ._context import log
+from ._execution import AttemptHook
+from ._guard import may_vary
+from ._options import Limit
+from ._steps import Step
+from ._time import Duration, ms, seconds
+from ._values import Converter
+from ._workflows import Workflow
+
+Code = Workflow[Any, Any] | Step[Any, Any] | ModuleType | object
+"""A module stands for all workflows and steps in it, and another object for its methods that are steps."""
+
+BLOCKED_AFTER_S = 10
+
+
+class WorkerOptions(TypedDict, total=False):
+    """The options of `Worker` and `serve`.
+
+    Attributes:
+        name: The name in lists of workers. By default it has the queue, the machine and the process.
+        slots: How many steps run at the same time, 64 by default.
+        grace: How long running steps may take when the worker stops, 10 seconds by default.
+        limits: Limits by their names. The worker declares those that the cluster does not have yet.
+        around_attempt: A function that gets each `Attempt` and returns a context manager, which is entered around the
+            step, in its thread or task. Use it for a span, a tenant or a scope of Sentry.
+        blocked_after: A workflow function that blocks or computes for this long is quarantined, 10 seconds by default.
+        frozen_after: If the program shows no life for this long, its runs go to other workers, 60 seconds by default.
+        if_stuck: What happens if a step still runs when its lease ends. With "exit", the default, the program ends with
+            exit code 70. With "go_on", two attempts may overlap.
+    """
+
+    name: str
+    slots: int
+    grace: Duration
+    limits: Mapping[str, Limit]
+    around_attempt: AttemptHook
+    blocked_after: Duration
+    frozen_after: Duration
+    if_stuck: Literal["exit", "go_on"]
+
+
+class Registry:
+    def __init__(self, code: Iterable[Code], queue: str, options: WorkerOptions, *, has_codec: bool) -> None:
+        """Raises `TypeError` for a type that no value can have on its way, and warns of what may go wrong."""
+        if unknown := options.keys() - WorkerOptions.__annotations__.keys():
+            raise TypeError(f"a worker has no option {min(unknown)}")
+        self.workflows: dict[tuple[str, int], Workflow[Any, Any]] = {}
+        self.steps: dict[str, Step[Any, Any]] = {}
+        self.hook = options.get("around_attempt")
+        self.blocked_after_s = seconds(options.get("blocked_after", BLOCKED_AFTER_S))
+        self.loop: asyncio.AbstractEventLoop | None = None
+        """The event loop of the program, if async steps run there."""
+        self._queue = queue
+        self._options = options
+        self._has_codec = has_codec
+        for part in code:
+            self._add(part)
+        for workflow in self.workflows.values():
+            self._check_types(f"workflow {workflow.name}", workflow._input, workflow._output)
+            _warn_of_varying_defaults(workflow)
+        for step in self.steps.values():
+            assert step._signature, "only steps with code were added"
+            self._check_types(f"step {step.name}", step._signature.input, step._output)
+        for name, limit in options.get("limits", {}).items():
+            _warn_if_incomplete(name, limit)
+
+    def _add(self, part: Code) -> None:
+        found = [one for one in _members_of(part) if isinstance(one, Step | Workflow) and one.function]
+        if not found:
+            raise TypeError(f"{part!r} has no code with the decorator @workflow or @step")
+        for one in found:
+            if isinstance(one, Workflow):
+                known: Step[Any, Any] | Workflow[Any, Any] = self.workflows.setdefault((one.name, one.version), one)
+            elif one._needs_instance:
+                raise TypeError(f"step {one.name} is a method; give the worker an instance of its class")
+            else:
+                known = self.steps.setdefault(one.name, one)
+            if known.function != one.function:
+                raise ValueError(f"two functions have the name of {one!r}; give one another name or version")
+
+    def _check_types(self, what: str, input: Converter, output: Converter) -> None:
+        if self._has_codec:
+            return
+        advice = "which the cluster would store readable; give clients and workers a codec"
+        if (path := output.secret_field()) is not None:
+            raise TypeError(f"the output{path} of {what} is a secret, {advice}")
+        # Other programs may send it as an ordinary string.
+        if (path := input.secret_field()) is not None:
+            log.warning("the input%s of %s is a secret, %s", path, what, advice)
+
+    def describe(self, number: int, version: str) -> dict[str, Any]:
+        """Returns the fields of the call `serve`."""
+        options = self._options
+        return {
+            "worker": number,
+            "sdk": f"python/{version}",
+            "queue": self._queue,
+            "workflows": [
+                {"name": workflow.name, "version": workflow.version, "input": workflow._input.shape()}
+                for workflow in self.workflows.values()
+            ],
+            "steps": {name: step._output.shape() for name, step in self.steps.items()},
+            "limits": {name: limit._request() for name, limit in options.get("limits", {}).items()},
+            "name": options.get("name"),
+            "slots": options.get("slots"),
+            "grace_ms": ms(options.get("grace")),
+            "frozen_after_ms": ms(options.get("frozen_after")),
+        }
+
+
+def _members_of(part: Code) -> Iterator[object]:
+    if isinstance(part, Step | Workflow):
+        yield part
+    elif isinstance(part, ModuleType):
+        yield from vars(part).values()
+    else:
+        # Reading every attribute would call properties.
+        cls = part if isinstance(part, type) else type(part)
+        attributes = {name: value for base in reversed(cls.__mro__) for name, value in vars(base).items()}
+        yield from (getattr(part, name) for name, value in attributes.items() if isinstance(value, Step))
+
+
+def _warn_of_varying_defaults(workflow: Workflow[Any, Any]) -> None:
+    """A start from another language may lack such a field. Each replay would then create another value for it."""
+    factories = {field: create for part in workflow._input.walk() for field, create in part.default_factories()}
+    for field, create in factories.items():
+        with suppress(Exception):  # it may need something that only a run has
+            if create not in (list, dict, set, tuple) and may_vary(create):
+                log.warning(
+                    "the input of workflow %s has the field %s, whose default is another one in each replay of a run "
+                    "that was started without it; remove the default, or use cx.uuid() or cx.now() in the workflow",
+                    workflow.name,
+                    field,
+                )
+
+
+def _warn_if_incomplete(name: str, limit: Limit) -> None:
+    if limit.rate is None and limit.concurrency is None:
+        log.warning("limit %s has neither a rate nor a concurrency, so it admits one step at a time; give it one", name)
+    elif limit.rate is None and limit.burst is not None:
+        log.warning("the burst of limit %s has no effect without a rate", name)

@@ -1,0 +1,127 @@
+"""The threads that execute turns and steps."""
+
+import asyncio
+import contextvars
+import os
+import threading
+from collections.abc import Callable
+from concurrent.futures import Executor, Future, ThreadPoolExecutor
+from contextlib import suppress
+from functools import cache, cached_property, partial
+from queue import Empty, SimpleQueue
+from typing import Any
+
+from ._context import current_attempt
+from ._errors import Dropped
+from ._inputs import T
+
+_IDLE_THREAD_ENDS_S = 60
+
+
+def pause(seconds: float) -> None:
+    """Tests of programs replace `time.sleep`."""
+    threading.Event().wait(seconds)
+
+
+class Threads:
+    """Starts each job at once. No job waits for another one, which may be blocked."""
+
+    def __init__(self) -> None:
+        self._jobs = SimpleQueue[Callable[[], None]]()
+        self._idle = threading.Semaphore(0)
+
+    def submit(self, job: Callable[[], None]) -> None:
+        if not self._idle.acquire(blocking=False):
+            threading.Thread(target=self._work, name="holdfast", daemon=True).start()
+        self._jobs.put(job)
+
+    def _work(self) -> None:
+        with suppress(Dropped):  # the watchdog has given up on this thread
+            while True:
+                try:
+                    contextvars.Context().run(self._jobs.get(timeout=_IDLE_THREAD_ENDS_S))
+                    self._idle.release()
+                except Empty:
+                    if self._idle.acquire(blocking=False):
+                        return
+
+    @cached_property
+    def loop(self) -> asyncio.AbstractEventLoop:
+        """The event loop of async steps, unless a worker has that of the program."""
+        loop = asyncio.new_event_loop()
+        count_threads_of_attempts(loop)
+        self.submit(loop.run_forever)
+        return loop
+
+
+@cache
+def _threads_of(process: int) -> Threads:
+    return Threads()
+
+
+def threads() -> Threads:
+    """A fork has none of the threads of its parent."""
+    return _threads_of(os.getpid())
+
+
+async def in_thread(call: Callable[[], T]) -> T:
+    """Like `asyncio.to_thread`, without taking one of the few threads that the event loop has for the program."""
+    result = Future[T]()
+    result.set_running_or_notify_cancel()
+
+    def job() -> None:
+        try:
+            result.set_result(call())
+        except BaseException as error:
+            result.set_exception(error)
+
+    threads().submit(job)
+    return await asyncio.wrap_future(result)
+
+
+class Helpers:
+    """The threads that work for one attempt. Cancelling a task does not stop a thread that it waits for."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._on_end: Callable[[], None] | None = None
+        self.running: set[int] = set()
+
+    def run(self, call: Callable[..., T], *arguments: Any) -> T:
+        with self._lock:
+            if self._on_end is not None and not self.running:
+                is_counted = False  # a task has outlived its attempt
+            else:
+                is_counted = True
+                self.running.add(threading.get_ident())
+        try:
+            return call(*arguments)
+        finally:
+            with self._lock:
+                self.running.discard(threading.get_ident())
+                on_end = self._on_end if is_counted and not self.running else None
+            if on_end:
+                on_end()
+
+    def after_last(self, on_end: Callable[[], None]) -> None:
+        """Calls the function now, or on the thread that ends last."""
+        with self._lock:
+            self._on_end = on_end
+            is_over = not self.running
+        if is_over:
+            on_end()
+
+
+def count_threads_of_attempts(loop: asyncio.AbstractEventLoop) -> None:
+    """Lets `asyncio.to_thread` and `run_in_executor` in a step count as a part of its attempt. Other calls stay."""
+    if "run_in_executor" in vars(loop):
+        return
+    run_in_executor = loop.run_in_executor
+
+    def run_for_attempt(executor: Executor | None, func: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:
+        attempt = current_attempt.get()
+        if attempt is not None and isinstance(executor, ThreadPoolExecutor | None):
+            func = partial(attempt._helpers.run, func)
+        return run_in_executor(executor, func, *args)
+
+    vars(loop)["run_in_executor"] = run_for_attempt

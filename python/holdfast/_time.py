@@ -1,0 +1,29 @@
+"""Durations and times as the host reads them."""
+
+import math
+from datetime import UTC, datetime, timedelta
+
+Duration = timedelta | float
+"""A time span. A number counts seconds."""
+
+EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+_SECONDS_MAX = 1e15
+
+
+def ms(time: Duration | datetime | None) -> int | None:
+    """Returns a duration, or a time since 1970, in milliseconds. A part of a millisecond counts as a whole one."""
+    if time is None:
+        return None
+    if isinstance(time, str):
+        raise TypeError(f"{time!r} is a text; write a timedelta, or a number of seconds")
+    if isinstance(time, datetime):
+        if time.utcoffset() is None:
+            raise ValueError(f"the time {time} has no zone; give it one, such as tzinfo=UTC")
+        time -= EPOCH
+    in_seconds = time.total_seconds() if isinstance(time, timedelta) else time
+    in_ms = min(max(in_seconds, 0), _SECONDS_MAX) * 1000
+    return math.ceil(round(in_ms, 3))  # 1.1 s are 1100.0000000000002 ms
+
+
+def seconds(duration: Duration) -> float:
+    return (ms(duration) or 0) / 1000

@@ -1,0 +1,64 @@
+"""Converts values to JSON and back.
+
+The rule: what the receiver gets equals what was sent, and is of its class. Otherwise the sender is told.
+
+`build` makes a `Converter` for each type hint. A converter that cannot be sure of the rule for a value says so, and
+`encode` then reads the value back and compares the two. Replays compare the texts, so the same value always gives the
+same one.
+"""
+
+import logging
+import re
+from functools import lru_cache
+from typing import Any
+
+from .build import OWN_CLASS, converter_for
+from .check import Encoded, decode, encode, read_exactly
+from .converter import Converter
+from .errors import BadValue
+from .hints import BadHint
+from .plain import dumps, encode_as_released
+
+__all__ = [
+    "OWN_CLASS",
+    "BadHint",
+    "BadValue",
+    "Converter",
+    "Encoded",
+    "converter_for",
+    "decode",
+    "dumps",
+    "encode",
+    "encode_as_released",
+    "read_exactly",
+    "send",
+    "sender_for",
+    "warn_of_losses",
+]
+
+_WARNINGS_REMEMBERED_MAX = 1000
+_warn_once = lru_cache(_WARNINGS_REMEMBERED_MAX)(logging.getLogger("holdfast").warning)
+
+
+def sender_for(what: str, hint: Any) -> Converter:
+    """For values whose receiver may be another program, with a type of its own."""
+    if hint is Any:
+        return OWN_CLASS
+    try:
+        return converter_for(hint)
+    except BadHint as cause:
+        _warn_once("%s is not checked, and is read as plain JSON: %s", what, str(cause))
+        return OWN_CLASS
+
+
+def send(what: str, value: object, converter: Converter, *, has_codec: bool) -> str:
+    """Encodes a value, and warns of what it loses. `what` names it, as in "the output of step charge"."""
+    encoded = encode(value, converter, has_codec=has_codec)
+    warn_of_losses(what, encoded)
+    return encoded.text
+
+
+def warn_of_losses(what: str, encoded: Encoded) -> None:
+    for loss in encoded.losses:
+        warning = f"{what} loses something on its way: {loss}"
+        _warn_once("%s", re.sub(r"\[\d+\]", "[…]", warning))  # once for all items of a list

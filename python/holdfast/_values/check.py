@@ -1,0 +1,61 @@
+"""`encode` and `decode`, and the check that a value arrives as it is sent."""
+
+import json
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+from .compare import differences
+from .converter import Converter, Reading
+from .errors import BadValue
+from .plain import TOO_DEEP, Writing, to_text
+
+_LOSSES_MAX = 5
+
+
+class Encoded(NamedTuple):
+    text: str
+    is_new_form: bool
+    """Release 0.2.0 writes another text."""
+    losses: Sequence[BadValue]
+
+
+def encode(value: object, converter: Converter, *, has_codec: bool = False) -> Encoded:
+    """Raises `BadValue` if the value would change on its way to a receiver with this converter."""
+    writing = Writing(has_codec)
+    try:
+        text = to_text(converter.write(value, writing))
+        losses = _check(value, text, converter) if writing.needs_check else ()
+    except RecursionError:
+        raise BadValue(TOO_DEEP) from None
+    return Encoded(text, writing.is_new_form, losses)
+
+
+def _check(value: object, text: str, converter: Converter) -> list[BadValue]:
+    try:
+        arrived = decode(text, converter)
+    except (BadValue, RecursionError):
+        raise
+    except Exception as cause:
+        raise BadValue(f"cannot be read again, because its class raises {type(cause).__name__}") from cause
+    losses: dict[str, BadValue] = {}
+    for difference in differences(value, arrived):
+        if not difference.is_loss:
+            raise difference.as_error()
+        if len(losses) < _LOSSES_MAX:
+            losses.setdefault(difference.why, difference.as_error())
+    return list(losses.values())
+
+
+def decode(text: str, converter: Converter, *, keeps_digits: bool = True) -> Any:
+    """Raises `BadValue` if the text is of another type. Without `keeps_digits`, 19.90 is 19.9 as in release 0.2.0."""
+    if keeps_digits:
+        return read_exactly(text, converter)[0]
+    return converter.read(json.loads(text), Reading(has_marks='"$' in text))
+
+
+def read_exactly(text: str, converter: Converter) -> tuple[Any, bool]:
+    """Also returns whether a `Decimal` has got digits that a float does not keep."""
+    reading = Reading(has_marks='"$' in text)
+    has_fractions = converter.reads_digits and ("." in text or "e" in text or "E" in text)
+    plain = json.loads(text, parse_float=reading.parse_float) if has_fractions else json.loads(text)
+    return converter.read(plain, reading), reading.has_used_digits

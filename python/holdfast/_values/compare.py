@@ -1,0 +1,171 @@
+"""Compares a value with what its receiver would get."""
+
+import dataclasses
+from collections import abc, deque
+from collections.abc import Iterator
+from datetime import datetime, time
+from decimal import Decimal
+from typing import Any, NamedTuple
+
+from .errors import BadValue, step_to
+from .hints import classes_in, has_own_method
+from .plain import encode_as_released, is_secret
+
+_CHANGED = "would arrive with another value"
+_CHANGED_IN_CLASS = f"{_CHANGED}, because its class changes it or leaves it out when it is written or read"
+_MISSING = object()
+
+
+class Difference(NamedTuple):
+    path: str
+    why: str
+    is_loss: bool
+    """The value only loses what its type does not name. That may be meant."""
+
+    def as_error(self) -> BadValue:
+        return BadValue(self.why, self.path)
+
+
+def is_same(sent: Any, got: Any) -> bool:
+    return next(differences(sent, got), None) is None
+
+
+def differences(sent: Any, got: Any, path: str = "", named: abc.Container[type] = ()) -> Iterator[Difference]:
+    """`named` has the classes that the type of a pydantic field names."""
+    if sent is got:
+        return
+    if _class_of(sent) is not _class_of(got):
+        yield from _of_other_class(sent, got, path, named)
+    elif hasattr(sent, "to_json") and hasattr(sent, "from_json"):
+        yield from _of_custom(sent, got, path)
+    elif _has_fields(sent):
+        yield from _of_fields(sent, got, path)
+    elif isinstance(sent, abc.Mapping):
+        yield from _of_mappings(sent, got, path, named)
+    elif isinstance(sent, list | tuple | deque | abc.Set):
+        yield from _of_items(sent, got, path, named)
+    elif isinstance(sent, datetime | time):
+        yield from _of_times(sent, got, path)
+    elif not _is_equal(sent, got):
+        yield Difference(path, _CHANGED, is_loss=False)
+
+
+def _class_of(value: object) -> type:
+    """Pydantic makes a class for each `Page[T]`."""
+    generic = getattr(type(value), "__pydantic_generic_metadata__", {})
+    return generic.get("origin") or type(value)
+
+
+def _is_model(value: object) -> bool:
+    return hasattr(type(value), "model_fields")
+
+
+def _has_fields(value: object) -> bool:
+    return _is_model(value) or (dataclasses.is_dataclass(value) and not isinstance(value, type))
+
+
+def _field_names(value: Any) -> list[str]:
+    if _is_model(value):
+        return [*type(value).model_fields, *(value.model_extra or ())]
+    return [field.name for field in dataclasses.fields(value)]
+
+
+def _is_equal(sent: Any, got: Any) -> bool:
+    if isinstance(sent, Decimal):
+        return str(sent) == str(got)
+    if is_secret(sent):
+        return is_same(sent.get_secret_value(), got.get_secret_value())
+    try:
+        return bool(sent == got)
+    except (ValueError, TypeError):  # arrays have no single answer
+        return False
+
+
+def _of_other_class(sent: Any, got: Any, path: str, named: abc.Container[type]) -> Iterator[Difference]:
+    if type(sent) is int and type(got) is float:  # type hints let an int stand for a float
+        if sent != got:
+            yield Difference(path, "has more digits than a float keeps", is_loss=False)
+        return
+    why = f"is of type {type(sent).__name__}, and would arrive as {type(got).__name__}"
+    if type(sent) in named:
+        yield Difference(path, f"{why}; give the union a discriminator", is_loss=False)
+    elif _has_fields(sent) and _has_fields(got):
+        left_out = [name for name in _field_names(sent) if name not in _field_names(got)]
+        yield Difference(path, f"{why} without {', '.join(left_out)}" if left_out else why, is_loss=True)
+        if isinstance(sent, _class_of(got)):
+            yield from _of_fields(sent, got, path)
+    else:
+        is_garbled = {type(sent), type(got)} == {bytes, str}
+        yield Difference(path, why, is_loss=not is_garbled)
+        if isinstance(sent, list | tuple) and isinstance(got, list | tuple):
+            yield from _of_items(sent, got, path, named)
+        elif isinstance(sent, dict) and isinstance(got, dict):
+            yield from _of_mappings(sent, got, path, named)
+
+
+def _of_custom(sent: Any, got: Any, path: str) -> Iterator[Difference]:
+    if encode_as_released(sent) != encode_as_released(got):
+        yield Difference(path, f"{_CHANGED}, because from_json does not reverse to_json", is_loss=False)
+    elif has_own_method(type(sent), "__eq__") and not _is_equal(sent, got):
+        yield Difference(path, "has more than its to_json writes", is_loss=True)
+
+
+def _of_fields(sent: Any, got: Any, path: str) -> Iterator[Difference]:
+    model_fields = type(got).model_fields if _is_model(got) else {}
+    assigned = () if _is_model(got) else [field.name for field in dataclasses.fields(got) if not field.init]
+    for name in _field_names(got):
+        named = classes_in(model_fields[name].annotation) if name in model_fields else ()
+        parts = getattr(sent, name, _MISSING), getattr(got, name, _MISSING)
+        for difference in differences(*parts, path + step_to(name), named):
+            if name in assigned:
+                yield Difference(path + step_to(name), "is left out, because JSON cannot hold it", is_loss=True)
+                break
+            yield difference._replace(why=_CHANGED_IN_CLASS) if difference.why == _CHANGED else difference
+    if _is_model(got):
+        yield from _of_model_state(sent, got, path)
+
+
+def _of_model_state(sent: Any, got: Any, path: str) -> Iterator[Difference]:
+    if newly_set := got.model_fields_set - sent.model_fields_set:
+        yield Difference(path, f"would arrive with {', '.join(sorted(newly_set))} set", is_loss=True)
+    private = got.__pydantic_private__ or {}
+    for name, value in (sent.__pydantic_private__ or {}).items():
+        if not is_same(value, private.get(name, _MISSING)):
+            yield Difference(path + step_to(name), "is private, and is left out", is_loss=True)
+
+
+def _of_mappings(sent: Any, got: Any, path: str, named: abc.Container[type]) -> Iterator[Difference]:
+    # Keys that have changed are in their old order. Those of a `TypedDict` are not, but do not change.
+    new_keys = iter([key for key in got if key not in sent])
+    keys = {key: key for key in got}
+    for key, item in sent.items():
+        arrived = keys[key] if key in keys else next(new_keys, _MISSING)
+        if arrived is _MISSING:
+            yield Difference(path + step_to(str(key)), "is left out, because its type does not name it", is_loss=True)
+            continue
+        for difference in differences(key, arrived):
+            yield difference._replace(path=path, why=f"has a key that {difference.why}")
+        yield from differences(item, got[arrived], path + step_to(str(key)), named)
+
+
+def _of_items(sent: Any, got: Any, path: str, named: abc.Container[type]) -> Iterator[Difference]:
+    if len(sent) != len(got):
+        yield Difference(path, _CHANGED, is_loss=False)
+        return
+    if isinstance(sent, abc.Set):
+        equal_ones = {item: item for item in got}
+        others = iter(sorted(got - sent, key=encode_as_released))
+        sent = sorted(sent, key=encode_as_released)
+        got = [equal_ones[item] if item in equal_ones else next(others) for item in sent]
+    for position, (item, arrived) in enumerate(zip(sent, got, strict=True)):
+        if not (type(item) is type(arrived) and type(item) in (str, int) and item == arrived):
+            yield from differences(item, arrived, path + step_to(position), named)
+
+
+def _of_times(sent: Any, got: Any, path: str) -> Iterator[Difference]:
+    """`==` says that a time at a change of the clocks equals none in another zone."""
+    if sent.replace(tzinfo=None) != got.replace(tzinfo=None) or sent.utcoffset() != got.utcoffset():
+        is_same_moment = _is_equal(sent, got)
+        yield Difference(path, "would arrive with another offset" if is_same_moment else _CHANGED, is_same_moment)
+    elif sent.tzinfo is not None and sent.tzinfo.utcoffset(None) is None and str(sent.tzinfo) != str(got.tzinfo):
+        yield Difference(path, "would arrive without its time zone; use a datetime with a ZoneInfo", is_loss=True)

@@ -1,0 +1,196 @@
+"""Writes a value by its class alone, without marks. This is the whole encoding of release 0.2.0.
+
+Invariant: without a `Writing`, the result is that of 0.2.0 byte for byte. Open runs of that release depend on it.
+"""
+
+import base64
+import dataclasses
+import importlib
+import json
+import math
+from collections import abc, deque
+from collections.abc import Callable, Iterable
+from datetime import date, time, timedelta
+from decimal import Decimal
+from enum import Enum
+from functools import partial
+from pathlib import PurePath
+from typing import Any
+from uuid import UUID
+
+from . import marks
+from .errors import BadValue
+
+DEPTH_MAX = 100
+TOO_DEEP = f"contains itself, or is nested more than {DEPTH_MAX} levels deep"
+AS_TEXT = (date, time, UUID, Decimal, PurePath)
+_VERBATIM = frozenset({type(None), bool, int, str})
+
+dumps = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), allow_nan=False).encode
+
+
+@dataclasses.dataclass
+class Writing:
+    """The state of one call of `encode`."""
+
+    has_codec: bool
+    needs_check: bool = False
+    """It is not certain that the value arrives as it is sent."""
+    is_new_form: bool = False
+    """The text differs from the one that release 0.2.0 writes."""
+    zones: int = 0
+    """The number of times so far that have their zones with them."""
+
+    def reveal(self, secret: Any) -> Any:
+        """Returns the content of a `SecretStr` of pydantic, or of one of its relatives."""
+        if not self.has_codec:
+            raise BadValue("is a secret, which the cluster would store readable; give clients and workers a codec")
+        self.is_new_form = True
+        content = secret.get_secret_value()
+        # Pydantic reads bytes as UTF-8.
+        return content.decode(errors="replace") if isinstance(content, bytes) else to_plain(content, self)
+
+
+def encode_as_released(value: object) -> str:
+    return to_text(to_plain(value, None))
+
+
+def to_text(plain: object) -> str:
+    text = dumps(plain)
+    if not text.isascii() and text.encode(errors="replace").decode() != text:
+        raise BadValue("has a text that is not Unicode, such as a file name in another encoding")
+    return text
+
+
+def to_plain(value: Any, writing: Writing | None, depth: int = 0) -> Any:
+    """Sets `writing.needs_check` unless the value is plain JSON already."""
+    kind = type(value)
+    if kind in _VERBATIM:
+        return value
+    if kind is float:
+        return finite(value)
+    if depth >= DEPTH_MAX:
+        raise BadValue(TOO_DEEP)
+    if kind is list:
+        return _items(value, writing, depth)
+    if kind is dict:
+        return _mapping(value, writing, depth)
+    if writing:
+        writing.needs_check = True
+    return _by_class(value, writing, depth)
+
+
+def finite(number: float) -> float:
+    if not math.isfinite(number):
+        raise BadValue(f"is {number}, which JSON cannot represent")
+    return number
+
+
+def _by_class(value: Any, writing: Writing | None, depth: int) -> Any:
+    if hasattr(value, "to_json") and hasattr(value, "from_json"):
+        return to_plain(value.to_json(), writing, depth + 1)
+    if isinstance(value, list | tuple | deque):
+        return _items(value, writing, depth)
+    if isinstance(value, abc.Set):
+        return sorted(_items(value, writing, depth), key=dumps)
+    if isinstance(value, abc.Mapping):
+        return _mapping(value, writing, depth)
+    if dataclasses.is_dataclass(value) and not isinstance(value, type) and not is_of_pydantic(type(value)):
+        names = (field.name for field in dataclasses.fields(value) if field.init)
+        return _mapping({name: getattr(value, name) for name in names}, writing, depth)
+    if hasattr(value, "model_dump") or is_of_pydantic(type(value)):
+        return _of_pydantic(value, writing, depth)
+    if isinstance(value, Enum):
+        return to_plain(value.value, writing, depth)
+    return _scalar(value, writing)
+
+
+def _scalar(value: Any, writing: Writing | None) -> Any:
+    if writing and isinstance(value, date | timedelta) and value != value:
+        raise BadValue(f"is {value}, which JSON cannot represent")  # NaT of pandas
+    if isinstance(value, timedelta):
+        return finite(value.total_seconds())
+    if isinstance(value, bytes):
+        return base64.b64encode(value).decode()
+    if isinstance(value, AS_TEXT):
+        return value.isoformat() if isinstance(value, date | time) else str(value)
+    for base in (int, float, str):
+        if isinstance(value, base):
+            return to_plain(base(value), writing)
+    raise BadValue(f"is of type {type(value).__name__}, which JSON cannot represent")
+
+
+def _items(items: Iterable[Any], writing: Writing | None, depth: int) -> list[Any]:
+    plain: list[Any] = []
+    try:
+        for item in items:
+            plain.append(to_plain(item, writing, depth + 1))
+    except BadValue as error:
+        raise error._within(len(plain)) from error.__cause__
+    return plain
+
+
+def _mapping(mapping: abc.Mapping[Any, Any], writing: Writing | None, depth: int) -> dict[str, Any]:
+    plain = {}
+    for key, item in mapping.items():
+        if writing and (type(key) is not str or key in marks.DETAILS):
+            writing.needs_check = True
+        text = key if type(key) is str else key_text(key, to_plain(key, writing))
+        try:
+            plain[text] = to_plain(item, writing, depth + 1)
+        except BadValue as error:
+            raise error._within(text) from error.__cause__
+    return with_all_keys(plain, mapping)
+
+
+def key_text(key: object, plain: object) -> str:
+    if not isinstance(plain, str) and type(plain) is not int:
+        raise BadValue(f"has a key of type {type(key).__name__}, which JSON cannot represent")
+    return f"{plain}"
+
+
+def with_all_keys(plain: dict[str, Any], mapping: abc.Mapping[Any, Any]) -> dict[str, Any]:
+    if len(plain) < len(mapping):
+        raise BadValue("has two keys with the same text")
+    return plain
+
+
+def is_of_pydantic(cls: object) -> bool:
+    """Whether this is one of the types that come with pydantic, such as `HttpUrl`."""
+    return getattr(cls, "__module__", "").partition(".")[0] in ("pydantic", "pydantic_core", "pydantic_extra_types")
+
+
+def is_secret(value: object) -> bool:
+    return hasattr(value, "get_secret_value")
+
+
+def _of_pydantic(value: Any, writing: Writing | None, depth: int) -> Any:
+    if writing and is_secret(value):
+        return writing.reveal(value)
+    if not hasattr(value, "model_dump"):
+        adapter = importlib.import_module("pydantic").TypeAdapter(type(value))
+        return dump_with(partial(adapter.dump_python, value), depth)
+    plain = dump_with(value.model_dump, depth)
+    if writing:
+        from .models import reveal_secrets  # it is built on this module
+
+        return reveal_secrets(value, plain, writing)
+    return plain
+
+
+def dump_with(dump: Callable[..., Any], depth: int = 0) -> Any:
+    """Calls a function with the options of `model_dump`."""
+    as_json = dump(mode="json", by_alias=True, round_trip=True)
+    as_python = dump(by_alias=True, round_trip=True)
+    return to_plain(_steadied(as_json, as_python), None, depth)
+
+
+def _steadied(dumped: Any, original: Any) -> Any:
+    """Pydantic writes a set in any order, and may write NaN as null. This finds both in the original."""
+    if isinstance(original, abc.Set) and isinstance(dumped, list):
+        return sorted(dumped, key=dumps)
+    if isinstance(original, dict) and isinstance(dumped, dict) and len(original) == len(dumped):
+        return dict(zip(dumped, map(_steadied, dumped.values(), original.values()), strict=True))
+    if isinstance(original, list | tuple) and isinstance(dumped, list) and len(original) == len(dumped):
+        return list(map(_steadied, dumped, original))
+    return original if isinstance(original, float) and dumped is None else dumped

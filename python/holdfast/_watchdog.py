@@ -1,0 +1,153 @@
+"""`Watchdog`: notices workflow functions that block, steps that block their event loop, and leases that end."""
+
+import asyncio
+import ctypes
+import logging
+import os
+import sys
+import threading
+from collections.abc import Iterable
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import NoReturn
+
+from . import _guard
+from ._context import current_attempt, log
+from ._errors import Dropped
+from ._execution import Execution
+from ._function import Function
+from ._pipe import Pipe, error_frame
+from ._places import place_of
+from ._threads import pause
+
+# The watchdog counts its checks instead of time. It does not run either while a step keeps the interpreter to itself.
+CHECK_EVERY_S = 0.1
+SLOW_AFTER_CHECKS = 10
+STOP_AFTER_CHECKS = 2
+EXIT_AFTER_CHECKS = 4
+BLOCKED_THREADS_MAX = 32
+EXIT_CODE = 70
+
+
+@dataclass(eq=False)
+class Turn:
+    """A turn in progress. Whoever removes it from `Watchdog.turns` answers it: its thread, or the watchdog."""
+
+    function: Function
+    call: int | None
+    thread: threading.Thread
+    blocked_after_s: float
+    checks: int = 0
+
+
+class _LoopProbe:
+    """Counts the checks for which an event loop has not run a callback."""
+
+    def __init__(self) -> None:
+        self.silent_checks = 0
+
+    def check(self, loop: asyncio.AbstractEventLoop) -> None:
+        self.silent_checks += 1
+        if self.silent_checks == 1:
+            with suppress(RuntimeError):  # the program has closed its loop
+                loop.call_soon_threadsafe(self._answer)
+
+    def _answer(self) -> None:
+        self.silent_checks = 0
+
+
+class Watchdog:
+    def __init__(self, pipe: Pipe, *, exits_if_stuck: bool) -> None:
+        self.turns: dict[Turn, bool] = {}
+        self.executions: dict[int, Execution] = {}
+        self.blocked: dict[threading.Thread, int] = {}
+        """The threads that it has given up on, with the processor time that they had used at its last check."""
+        self._pipe = pipe
+        self._exits_if_stuck = exits_if_stuck
+        self._probes: dict[asyncio.AbstractEventLoop, _LoopProbe] = {}
+        threading.Thread(target=self._watch, name="holdfast-watchdog", daemon=True).start()
+
+    def _watch(self) -> None:
+        while self._pipe.is_open or self.executions or self.turns:
+            pause(CHECK_EVERY_S)
+            for turn in list(self.turns):
+                self._check_turn(turn)
+            executions = list(self.executions.values())
+            self._check_loops(executions)
+            for execution in executions:
+                self._check_lease(execution)
+            self.blocked = {one: _interrupt(one, used) for one, used in self.blocked.items() if one.is_alive()}
+
+    def _check_turn(self, turn: Turn) -> None:
+        frame = sys._current_frames().get(turn.thread.ident or 0)
+        if frame is None or _guard.is_inside(frame, _guard.DEBUGGERS):
+            return
+        turn.checks += 1
+        blocked_s = turn.checks * CHECK_EVERY_S
+        blocked = f"has blocked for {blocked_s:g} s at {place_of(frame)}; move this into a step"
+        run = turn.function.run_id
+        if blocked_s >= turn.blocked_after_s and self.turns.pop(turn, False):
+            turn.function.break_with(f"it {blocked}")
+            self.blocked[turn.thread] = 0
+            self._pipe.answer(turn.call, error_frame("crashed", f"it {blocked}"))
+            if len(self.blocked) >= BLOCKED_THREADS_MAX:
+                _end_process(f"functions block {BLOCKED_THREADS_MAX} threads; that of run {run} {blocked}")
+        elif turn.checks == SLOW_AFTER_CHECKS:
+            log.warning("the workflow function of run %s %s", run, blocked)
+
+    def _check_loops(self, executions: Iterable[Execution]) -> None:
+        loops = {execution.loop for execution in executions if execution.loop}
+        self._probes = {loop: self._probes.get(loop) or _LoopProbe() for loop in loops}
+        for loop, probe in self._probes.items():
+            probe.check(loop)
+            if probe.silent_checks == SLOW_AFTER_CHECKS and (blocker := self._blocker_of(loop)):
+                log.warning("%s", blocker)
+
+    def _blocker_of(self, loop: asyncio.AbstractEventLoop) -> str | None:
+        """Says what keeps an event loop from its other tasks."""
+        task = asyncio.current_task(loop)
+        if task is None or self._probes[loop].silent_checks < STOP_AFTER_CHECKS:
+            return None
+        executions = [execution for execution in list(self.executions.values()) if execution.loop is loop]
+        attempt = next((execution.attempt for execution in executions if execution.task is task), None)
+        if attempt is None and sys.version_info >= (3, 12):
+            attempt = task.get_context().get(current_attempt)
+        frames = sys._current_frames()
+        thread = next((execution.loop_thread for execution in executions if execution.loop_thread), 0)
+        place = place_of(frames[thread]) if thread in frames else "an unknown place"
+        who = f"step {attempt.step} of run {attempt.run_id}" if attempt else "a task"
+        advice = "await its calls, or make it a `def` step" if attempt else "await its calls"
+        return f"{who} blocks the event loop of all async steps at {place}; {advice}"
+
+    def _check_lease(self, execution: Execution) -> None:
+        attempt = execution.attempt
+        is_over = attempt._lease_left() <= 0
+        if is_over or not self._pipe.is_open:
+            execution.overdue_checks += 1
+        if execution.overdue_checks >= STOP_AFTER_CHECKS:
+            attempt._stop()
+        if not (self._exits_if_stuck and is_over and execution.overdue_checks >= EXIT_AFTER_CHECKS):
+            return
+        overdue = f"step {attempt.step} of run {attempt.run_id} did not stop before its lease ended"
+        blocker = execution.loop in self._probes and execution.loop and self._blocker_of(execution.loop)
+        if blocker:
+            _end_process(f"{blocker}. So {overdue}")
+        advice = "call attempt.check() often, and give calls a timeout"
+        _end_process(f"{overdue}, and may run elsewhere by now; it is at {execution.place()}: {advice}")
+
+
+def _interrupt(thread: threading.Thread, used_ns: int) -> int:
+    """Raises `Dropped` in a thread that computes. If it waited instead, Python 3.11 would hang all profiled threads."""
+    with suppress(OSError, ValueError):  # it has ended, or this is not Linux
+        with open(f"/proc/self/task/{thread.native_id}/schedstat") as statistics:
+            before, used_ns = used_ns, int(statistics.read().split()[0])
+        if 0 < before < used_ns:
+            ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread.ident or 0), ctypes.py_object(Dropped))
+    return used_ns
+
+
+def _end_process(why: str) -> NoReturn:
+    """Nothing else ends a thread. The supervisor of the program starts it again."""
+    log.critical("this worker ends, because %s", why)
+    logging.shutdown()
+    os._exit(EXIT_CODE)

@@ -1,0 +1,112 @@
+"""`Workflow`, and the decorator that makes one."""
+
+# The first overload that fits a function decides its type.
+# mypy: disable-error-code="overload-overlap"
+
+from __future__ import annotations
+
+from collections.abc import Callable, Coroutine
+from functools import cached_property
+from inspect import Parameter
+from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar, overload
+
+from ._inputs import In, Out
+from ._names import Named
+from ._signature import Signature, is_async, name_of
+from ._values import Converter, sender_for
+
+if TYPE_CHECKING:
+    from ._cx import Cx
+
+Optional = TypeVar("Optional", contravariant=True)
+
+
+class Workflow(Named, Generic[In, Out]):
+    """An async function that survives crashes.
+
+    The decorator `workflow` makes one with its code. Without code, as in `Workflow[Order, Receipt]("purchase")`, it is
+    enough to start runs of a workflow that another program has registered, in any language.
+
+    Args:
+        name: The name in the cluster, with letters, digits and `. _ - : @ /`.
+        function: The code.
+        version: A run stays with the version with which it has begun.
+
+    Attributes:
+        name: The name in the cluster.
+        function: The code.
+        version: The version of the code.
+
+    Raises:
+        ValueError: The name has other characters.
+        TypeError: The function is no `async def`, or needs more than `cx` and one input.
+    """
+
+    def __init__(self, name: str, function: Callable[..., Any] | None = None, version: int = 1) -> None:
+        super().__init__(name)
+        self.function = function
+        self.version = version
+        self._signature: Signature | None = None
+        if function is None:
+            return
+        if not is_async(function):
+            raise TypeError(f"workflow {name} has to be an `async def`")
+        self._signature = Signature(f"workflow {name}", function, skipped=1, gets_attempt=False)
+        if any(parameter.default is Parameter.empty for parameter in self._signature.parameters[1:]):
+            raise TypeError(f"{name} has too many parameters; it gets cx and one input, so put the rest in a dataclass")
+
+    @cached_property
+    def _input(self) -> Converter:
+        if self._signature:
+            return self._signature.input
+        return sender_for(f"the input of workflow {self.name}", self._type_argument(0))
+
+    @cached_property
+    def _output(self) -> Converter:
+        hint = self._signature.output_hint() if self._signature else self._type_argument(1)
+        return sender_for(f"the output of workflow {self.name}", hint)
+
+
+class _WithDefault(Protocol[Optional, Out]):
+    def __call__(self, cx: Cx, input: Optional = ..., /) -> Coroutine[Any, Any, Out]: ...
+
+
+class _WorkflowDecorator:
+    """Makes an async function a workflow. It gets a `Cx`, and one input if it has a second parameter.
+
+    The function is replayed after a crash, so it must decide the same each time. I/O belongs in steps.
+
+    Args:
+        name: The name in the cluster. By default it is that of the function.
+        version: The version of the code, 1 by default. A worker can have several versions of a workflow.
+
+    Example:
+        ```python
+        @hf.workflow
+        async def trial(cx: hf.Cx) -> None:
+            await cx.sleep(timedelta(days=14))
+            await cx.step(notify, "ada@example.com")
+        ```
+    """
+
+    def __init__(self, name: str | None = None, version: int = 1) -> None:
+        self._name = name
+        self._version = version
+
+    @overload
+    def __call__(self, function: _WithDefault[In, Out], /) -> Workflow[In | None, Out]: ...
+    @overload
+    def __call__(self, function: Callable[[Cx, In], Coroutine[Any, Any, Out]], /) -> Workflow[In, Out]: ...
+    @overload
+    def __call__(self, function: Callable[[Cx], Coroutine[Any, Any, Out]], /) -> Workflow[None, Out]: ...
+    @overload
+    def __call__(self, *, name: str | None = None, version: int = 1) -> _WorkflowDecorator: ...
+    def __call__(self, *functions: Any, name: str | None = None, version: int = 1) -> Any:
+        if not functions:
+            return _WorkflowDecorator(name, version)
+        [function] = functions
+        return Workflow(self._name or name_of(function), function, self._version)
+
+
+workflow = _WorkflowDecorator()
+"""Makes an async function a workflow: `@workflow`, or `@workflow(name=…, version=…)`."""
