@@ -183,7 +183,7 @@ def test_each_attempt_is_a_span_in_the_trace_of_its_run_and_sentry_gets_its_exce
 
     # Of the default integrations, only this one matters here. The others would change this process for later tests.
     integrations = [LoggingIntegration(event_level=logging.ERROR)]
-    sentry = sentry_sdk.Client(transport=Collector, default_integrations=False, integrations=integrations)
+    sentry = sentry_sdk.Client(transport=Collector(), default_integrations=False, integrations=integrations)
     sentry_sdk.get_global_scope().set_client(sentry)
     try:
         holdfast.serve(telemetry, around_attempt=telemetry.observe)

@@ -50,10 +50,7 @@ impl WrongValues {
 pub(super) async fn send(testbed: &Arc<Testbed>, fault: &Injection, clients: &Arc<Clients>) {
     let t = monotonic_ns();
     let api = Arc::new(ApiClient::default());
-    let runs = (0..RUNS).map(|_| {
-        let client = FaultClient::new(clients, &api, "payload");
-        send_to_one_run(testbed, clients, client)
-    });
+    let runs = (0..RUNS).map(|_| send_to_one_run(testbed, clients, &api));
     let mut total = WrongValues::default();
     let mut last_error = String::new();
     for result in join_all(runs).await {
@@ -77,14 +74,21 @@ pub(super) async fn send(testbed: &Arc<Testbed>, fault: &Injection, clients: &Ar
 /// Sends a wrong and then a correct input, signal and answer. An error says which call was not answered.
 async fn send_to_one_run(
     testbed: &Testbed,
-    clients: &Clients,
-    mut client: FaultClient,
+    clients: &Arc<Clients>,
+    api: &Arc<ApiClient>,
 ) -> Result<WrongValues, String> {
+    let mut client = FaultClient::new(clients, api, "payload");
     let mut values = WrongValues::default();
     let start = client.start_call(PLAY.name());
     let result = client.call_until_answered(&start, Some(WRONG)).await;
     let result = result.ok_or("a start with a wrong input was not answered")?;
-    values.add(result.outcome == Outcome::Fail);
+    let is_refused = result.outcome == Outcome::Fail;
+    values.add(is_refused);
+    if !is_refused {
+        // Nodes accept every input while different programs serve the workflow, such as the workers of `herd`. That
+        // run fails, so the correct input needs another one.
+        client = FaultClient::new(clients, api, "payload");
+    }
     let actions = vec![
         Action::Wait {
             signal: 0,

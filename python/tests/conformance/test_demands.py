@@ -34,7 +34,7 @@ def test_the_demand_is_met_with_the_journal_of_rust(
     # The test outlives the worker that its cluster kills, so it still logs the outcome of the last attempt.
     observed["log"] = [line for line in observed["log"] if line != f"{demand.get('kill_worker_after')} 1 done"]
     assert {what: observed.get(what, "nothing") for what in demand["expect"]} == demand["expect"]
-    journal = re.sub("panicked: SystemExit at .*?: ", "panicked: ", holdfast.journal(name).strip())
+    journal = re.sub(r"panicked: SystemExit: (.*?) \(\S+\.py:\d+\)", r"panicked: \1", holdfast.journal(name).strip())
     assert re.sub("[0-9a-f]{32}", "TOKEN", journal) == JOURNALS[name]
 
     def crashing(cluster: Cluster) -> None:
@@ -99,5 +99,6 @@ def recorded(run: hf.Run[Any]) -> list[Any]:
 def lines_of(records: list[Any], run: str) -> list[str]:
     """A worker that is killed may or may not get as far as to log that its attempt has stopped."""
     own = [record for record in records if (record.holdfast_run or "").split("~")[0] == run]
+    own = [record for record in own if not record.exc_info]  # Rust prints a backtrace, and does not log it
     parts = [(one.holdfast_step, one.holdfast_item, one.holdfast_attempt, one.getMessage()) for one in own]
     return [" ".join(str(part) for part in line if part is not None) for line in parts if line[-1] != "stopped"]

@@ -42,7 +42,7 @@ def facts_of(name: str, value: Any) -> Iterator[str]:
     yield f"{name} exists"
     if inspect.isclass(value):
         yield from _facts_of_class(name, value)
-    elif callable(value) and not hasattr(value, "__supertype__"):
+    elif callable(value) and not hasattr(value, "__supertype__") and get_origin(value) is None:
         yield from _facts_of_call(name, value)
 
 
