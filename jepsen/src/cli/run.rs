@@ -191,7 +191,13 @@ impl Run {
                 return HARNESS_FAILED;
             }
         };
-        let selected = self.lines.clone().unwrap_or(0..lines.len());
+        let selected = match select_lines(self.lines.clone(), lines.len()) {
+            Ok(selected) => selected,
+            Err(error) => {
+                print_error(&error);
+                return BAD_ARGUMENTS;
+            }
+        };
         let lines = lines.iter().enumerate();
         let lines = lines.filter(|(number, _)| selected.contains(number));
         let lines = lines.map(|(number, line)| ProfileLine {
@@ -504,6 +510,17 @@ fn parse_range(text: &str) -> Result<Range<usize>, String> {
     Ok(number(first)?..end)
 }
 
+/// The lines to play of a profile that has `count`. A range without any is refused, because it would always be valid.
+fn select_lines(range: Option<Range<usize>>, count: usize) -> Result<Range<usize>, String> {
+    match range {
+        None => Ok(0..count),
+        Some(range) if range.start < range.end.min(count) => Ok(range),
+        Some(_) => Err(format!(
+            "--lines selects nothing; the profile has {count} lines, counted from 0"
+        )),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::{super::UNKNOWN, *};
@@ -514,6 +531,16 @@ mod tests {
         assert_eq!(parse_range("3..9"), Ok(3..9));
         for invalid in ["", "3", "..9", "a..b"] {
             assert!(parse_range(invalid).is_err(), "{invalid}");
+        }
+    }
+
+    #[test]
+    fn a_range_that_selects_no_line_is_refused() {
+        assert_eq!(select_lines(None, 6), Ok(0..6));
+        assert_eq!(select_lines(Some(5..9), 6), Ok(5..9));
+        for empty in [6..usize::MAX, 3..3] {
+            let error = select_lines(Some(empty), 6).unwrap_err();
+            assert!(error.contains("has 6 lines"), "{error}");
         }
     }
 
