@@ -72,8 +72,10 @@ pub(super) async fn every_error_has_its_code(api: &TestApi) {
     unknown.has_problem(404, "HF3003");
     let method = api.call(0, Method::DELETE, "/runs", Value::Null).await;
     method.has_problem(405, "HF3002");
-    let with_query = api.call(0, Method::TRACE, "/runs?stale=true", Value::Null);
-    with_query.await.has_problem(405, "HF3002");
+    for method in [Method::TRACE, Method::PUT] {
+        let with_query = api.call(0, method, "/runs?stale=true", Value::Null);
+        with_query.await.has_problem(405, "HF3002");
+    }
     let tab = api.post(0, "/runs", json!({ "workflow": "order", "id": "a\tb" }));
     let tab = tab.await.has_problem(422, "HF3002");
     assert_eq!(tab.body["errors"][0]["field"], "id");

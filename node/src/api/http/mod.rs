@@ -187,6 +187,8 @@ pub fn router(http: Http) -> Router {
     let http = Arc::new(http);
     let (routes, _) = documented_routes().split_for_parts();
     let routes = routes
+        // Before the fallbacks, so that an unknown path or method is named instead of its query.
+        .route_layer(middleware::map_request(verify_query))
         .fallback(unknown_path)
         .method_not_allowed_fallback(unknown_method)
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX));
@@ -256,8 +258,7 @@ async fn handle(State(http): State<Arc<Http>>, request: Request, next: Next) -> 
     let started = Instant::now();
     let route = request.extensions().get::<MatchedPath>();
     let route = route.map_or("other", MatchedPath::as_str).to_owned();
-    let verified = verify_headers(&request).and_then(|()| verify_query(&request));
-    let mut response = match verified {
+    let mut response = match verify_headers(&request) {
         // Before a page of another node sends a change, the browser asks whether it may. The headers
         // that `Sender` adds are the answer.
         Ok(()) if *request.method() == Method::OPTIONS => StatusCode::NO_CONTENT.into_response(),
@@ -285,10 +286,10 @@ fn verify_headers(request: &Request) -> Result<(), Problem> {
 
 /// Refuses parameters of a change, whose values are in the body. If `?payload=false` were ignored, a
 /// no would count as a yes.
-fn verify_query(request: &Request) -> Result<(), Problem> {
+async fn verify_query(request: Request) -> Result<Request, Problem> {
     let query = request.uri().query().unwrap_or_default();
     if query.is_empty() || request.method().is_safe() {
-        return Ok(());
+        return Ok(request);
     }
     let name = query.split(['=', '&']).next().unwrap_or_default();
     Err(Problem::field(
