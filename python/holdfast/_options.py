@@ -147,7 +147,7 @@ class WaitOptions(TypedDict, total=False):
         ask: A question. The console, `holdfast wait list` and `Client.waits` show it, so that a person can answer.
         timeout: After this time, the wait raises `WaitTimedOut`.
         fallible: Whether `Client.reject` with a code lets the wait raise `WaitFailed`.
-        heartbeat: The wait raises `WaitFailed` if nobody calls `Client.heartbeat` for this long.
+        heartbeat: The wait raises `WaitFailed` if `Client.heartbeat` is not called for this long.
     """
 
     ask: str

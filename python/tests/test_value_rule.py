@@ -1,4 +1,4 @@
-"""What the receiver gets equals what was sent, and is of its class. Otherwise the sender is told, with the field."""
+"""What the receiver gets equals what was sent, and is of its class. Otherwise an error or a warning names the field."""
 
 import collections
 import enum

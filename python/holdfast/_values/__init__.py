@@ -1,6 +1,7 @@
 """Converts values to JSON and back.
 
-The rule: what the receiver gets equals what was sent, and is of its class. Otherwise the sender is told.
+The rule: what the receiver gets equals what was sent, and is of its class. Otherwise the sender gets an error or a
+warning.
 
 `build` makes a `Converter` for each type hint. A converter that cannot be sure of the rule for a value says so, and
 `encode` then reads the value back and compares the two. Replays compare the texts, so the same value always gives the
