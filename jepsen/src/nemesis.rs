@@ -33,7 +33,7 @@ mod wrong_payload;
 use std::path::Path;
 use std::str::FromStr;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::task::JoinSet;
@@ -349,9 +349,39 @@ fn time_to_next_fault(dice: &mut Dice, interval: Duration) -> Duration {
 pub struct RunningFaults {
     faults: JoinSet<()>,
     watch: JoinSet<()>,
+    /// The kinds that are possible in this test run.
+    kinds: Vec<FaultKind>,
+    turns: Arc<Turns>,
+}
+
+/// Decides which kinds of faults may still strike.
+struct Turns {
+    testbed: Arc<Testbed>,
+    is_overtime: AtomicBool,
+}
+
+impl Turns {
+    fn allows(&self, kind: FaultKind) -> bool {
+        let is_overtime = self.is_overtime.load(Ordering::Relaxed);
+        self.testbed.is_fault_phase() && (!is_overtime || self.testbed.lacks_fault(kind.name()))
+    }
 }
 
 impl RunningFaults {
+    /// Waits until each kind has occurred as often as the test run requires. A fault is skipped while others keep the
+    /// nodes busy, so from now on only the missing kinds strike.
+    pub async fn wait_for_required(&self) {
+        self.turns.is_overtime.store(true, Ordering::Relaxed);
+        let lacks_any = || self.kinds.iter().any(|kind| self.turns.allows(*kind));
+        if lacks_any() {
+            let testbed = &self.turns.testbed;
+            testbed.log("the faults continue until the required ones have occurred");
+        }
+        while lacks_any() {
+            tokio::time::sleep(WATCH_INTERVAL).await;
+        }
+    }
+
     /// Waits until every fault has repaired what it broke. The nodes are watched until then.
     pub async fn wait_for_end(mut self) {
         while self.faults.join_next().await.is_some() {}
@@ -370,38 +400,49 @@ pub fn start(testbed: &Arc<Testbed>, clients: &Arc<Clients>, dice: &Dice) -> Run
             kinds.push((kind, dice.stream(kind.name())));
         }
     }
+    let possible = kinds.iter().map(|(kind, _)| *kind).collect();
+    let turns = Arc::new(Turns {
+        testbed: Arc::clone(testbed),
+        is_overtime: AtomicBool::new(false),
+    });
     let mut faults = JoinSet::new();
     match testbed.options.fault_schedule {
         FaultSchedule::Overlapping => {
             for (kind, dice) in kinds {
-                let (testbed, clients) = (Arc::clone(testbed), Arc::clone(clients));
-                faults.spawn(inject_at_random_times(kind, testbed, clients, dice));
+                let (turns, clients) = (Arc::clone(&turns), Arc::clone(clients));
+                faults.spawn(inject_at_random_times(kind, turns, clients, dice));
             }
         }
         FaultSchedule::Sparse => {
-            let (testbed, clients) = (Arc::clone(testbed), Arc::clone(clients));
-            faults.spawn(sparse::inject_in_turn(kinds, testbed, clients));
+            let (turns, clients) = (Arc::clone(&turns), Arc::clone(clients));
+            faults.spawn(sparse::inject_in_turn(kinds, turns, clients));
         }
     }
     let mut watch = JoinSet::new();
     watch.spawn(watch_nodes(Arc::clone(testbed)));
-    RunningFaults { faults, watch }
+    RunningFaults {
+        faults,
+        watch,
+        kinds: possible,
+        turns,
+    }
 }
 
 async fn inject_at_random_times(
     kind: FaultKind,
-    testbed: Arc<Testbed>,
+    turns: Arc<Turns>,
     clients: Arc<Clients>,
     mut dice: Dice,
 ) {
+    let testbed = &turns.testbed;
     let interval = testbed.options.fault_interval;
     let mut pause = time_to_first_fault(&mut dice, interval);
     loop {
         testbed.sleep_in_fault_phase(pause).await;
-        if !testbed.is_fault_phase() {
+        if !turns.allows(kind) {
             return;
         }
-        inject(kind, &testbed, &clients, &mut dice).await;
+        inject(kind, testbed, &clients, &mut dice).await;
         pause = time_to_next_fault(&mut dice, interval);
     }
 }

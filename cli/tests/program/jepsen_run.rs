@@ -135,6 +135,23 @@ fn installed_faults(run: &FinishedTestRun) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_required_fault_still_strikes_when_the_time_for_faults_is_over() {
+    let store = tempfile::tempdir().unwrap();
+    let run = run(store.path(), "mix", |options| {
+        options.nodes = 1;
+        options.faults = vec![FaultKind::KillWorker, FaultKind::KillAll];
+        options.requirements = vec!["kill-worker>=1".parse().unwrap()];
+        options.fault_interval = Duration::from_secs(1);
+        (options.lead_in, options.duration) = (Duration::from_secs(4), Duration::from_secs(4));
+    })
+    .await;
+    assert_no_problems(&run);
+    let faults: Vec<Fault> = read_lines(&run, NEMESIS);
+    assert!(faults.iter().all(|fault| fault.fault == "kill-worker"));
+    assert_eq!(installed_faults(&run), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn under_killed_leaders_and_cuts_every_acknowledged_start_ends_once_on_every_node() {
     let store = tempfile::tempdir().unwrap();
     let run = run(store.path(), "mix", |options| {

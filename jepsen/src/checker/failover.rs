@@ -1,11 +1,12 @@
 //! Finds the leaders that faults have taken, and measures each failover.
 //!
 //! A leader may keep working during a fault, for example if only one follower stops hearing it. It
-//! counts as lost from the last step that it completed. If no new leader followed a fault, and none
-//! had to, there was no failover.
+//! counts as lost from the last step that it completed, or from its last commit while no worker could
+//! complete one. If no new leader followed a fault, and none had to, there was no failover.
 
 use serde::{Deserialize, Serialize};
 
+use crate::checker::excuses;
 use crate::checker::fault_windows::FaultWindow;
 use crate::checker::impact::{Process, Reach};
 use crate::checker::log::{Leader, index_of_grant};
@@ -131,7 +132,7 @@ fn lost_leader<'t>(
     let lost_at = if has_ended || is_silent {
         window.from
     } else {
-        last_completion(test, &leader, group, leaderless_until).max(window.from)
+        last_progress(test, &leader, group, leaderless_until).max(window.from)
     };
     Some(LostLeader {
         window,
@@ -156,17 +157,19 @@ fn first_step_under(test: &TestRun<'_>, group: u32, next: &Leader) -> Option<u64
 }
 
 /// When a leader itself last applied a completed step in its own epoch, before the next leader was
-/// elected; 0 if never.
-fn last_completion(test: &TestRun<'_>, leader: &Leader, group: u32, next_elected: u64) -> u64 {
+/// elected; 0 if never. While faults keep all workers away, any entry counts.
+fn last_progress(test: &TestRun<'_>, leader: &Leader, group: u32, next_elected: u64) -> u64 {
     let completes_step = |record: &AppliedEntry| {
         let mut results = record.commands.iter().flat_map(|command| &command.results);
         results.any(|result| result.outcome == "done")
     };
+    let without_workers = excuses::of_all_workers(test);
     let records = test.recorded.taps.get(&format!("n{}", leader.node));
     let records = records.into_iter().flatten();
     records
         .filter(|record| record.group == group && record.epoch == leader.epoch)
-        .filter(|record| record.t < next_elected && completes_step(record))
+        .filter(|record| record.t < next_elected)
+        .filter(|record| completes_step(record) || without_workers.overlaps(record.t, record.t))
         .map(|record| record.t)
         .max()
         .unwrap_or_default()

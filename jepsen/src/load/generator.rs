@@ -159,7 +159,7 @@ impl Generator {
             },
             _ => Call::SetLimit {
                 limit: LIMIT.to_string(),
-                rate: Some(self.number(20, 60)),
+                rate: Some(self.limit_rate()),
                 burst: Some(self.number(1, 10)),
                 concurrency: self.dice.chance(50).then_some(8),
             },
@@ -170,6 +170,14 @@ impl Generator {
             input,
             needs_fresh_read,
         }
+    }
+
+    /// A rate that keeps steps waiting, but lets them all pass soon after the load has ended. Throttled steps keep the limit
+    /// at a quarter of its rate, so the rate has to grow with the share of the steps that use it.
+    fn limit_rate(&mut self) -> u32 {
+        let share = u32::try_from(self.workload.programs.limit).unwrap_or_default();
+        let lowest = share.max(20);
+        self.number(lowest, 3 * lowest)
     }
 
     fn number(&mut self, from: u32, to: u32) -> u32 {

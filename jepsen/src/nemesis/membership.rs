@@ -216,18 +216,20 @@ async fn start_new_member(testbed: &Testbed) -> Result<Arc<Member>, String> {
 /// Replaces a node that must not serve again, and records that the fault is repaired.
 pub(super) async fn replace(testbed: &Testbed, fault: &Injection, old: &Arc<Member>) {
     match replace_with_new_member(testbed, old).await {
-        Ok(new) => {
+        Ok(Some(new)) => {
             let targets = [old.name.as_str(), new.name.as_str()];
             fault.record(&targets, Healed, "replaced by a node with a new id");
         }
+        Ok(None) => fault.record(&[&old.name], Healed, "removed by another fault"),
         Err(error) => fault.record(&[&old.name], Unrepaired, &error),
     }
 }
 
+/// Returns the new member, or `None` if the fault `membership` has removed the old one first.
 async fn replace_with_new_member(
     testbed: &Testbed,
     old: &Arc<Member>,
-) -> Result<Arc<Member>, String> {
+) -> Result<Option<Arc<Member>>, String> {
     let new = start_new_member(testbed).await?;
     let request = v1::ReplaceNodeRequest {
         old: u64::from(old.id),
@@ -244,7 +246,12 @@ async fn replace_with_new_member(
             Err(_) => tokio::time::sleep(RETRY_DELAY).await,
         }
     }
-    stop_and_forget(testbed, old, Some(Arc::clone(&new))).await;
+    let has_joined = is_member(testbed, new.id).await;
+    if !has_joined {
+        let _ = new.process.kill9(); // an error means that it has ended
+    }
+    let new = has_joined.then_some(new);
+    stop_and_forget(testbed, old, new.clone()).await;
     Ok(new)
 }
 

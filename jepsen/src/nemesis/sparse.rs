@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
 
-use super::{FaultKind, inject};
+use super::{FaultKind, Turns, inject};
 use crate::dice::Dice;
 use crate::load::Clients;
 use crate::run::Testbed;
@@ -18,16 +18,20 @@ const POLL_INTERVAL: Duration = Duration::from_millis(400);
 
 pub(super) async fn inject_in_turn(
     mut kinds: Vec<(FaultKind, Dice)>,
-    testbed: Arc<Testbed>,
+    turns: Arc<Turns>,
     clients: Arc<Clients>,
 ) {
+    let testbed = &turns.testbed;
     for turn in (0..kinds.len()).cycle() {
-        if !testbed.is_fault_phase() {
+        if !kinds.iter().any(|(kind, _)| turns.allows(*kind)) {
             return;
         }
         let (kind, dice) = &mut kinds[turn];
-        inject(*kind, &testbed, &clients, dice).await;
-        wait_until_caught_up(&testbed).await;
+        if !turns.allows(*kind) {
+            continue;
+        }
+        inject(*kind, testbed, &clients, dice).await;
+        wait_until_caught_up(testbed).await;
         let interval = testbed.options.fault_interval;
         testbed.sleep_in_fault_phase(interval).await;
     }

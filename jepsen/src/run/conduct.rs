@@ -100,6 +100,10 @@ async fn go_through_phases(
     let faults = nemesis::start(&testbed, &clients, &Dice::new(options.seed));
     let fault_time = options.duration.saturating_sub(options.lead_in);
     sleep_unless(&mut interrupted, fault_time).await;
+    tokio::select! {
+        () = faults.wait_for_required() => {}
+        () = sleep_unless(&mut interrupted, options.duration) => {}
+    }
     testbed.end_fault_phase();
     if tokio::time::timeout(FAULTS_END_TIMEOUT, faults.wait_for_end())
         .await

@@ -1,5 +1,6 @@
 //! Records faults in `nemesis.jsonl`, so that each one has an ID, a beginning and an end.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -14,6 +15,8 @@ use crate::store::JsonLines;
 pub(super) struct FaultLog {
     file: JsonLines,
     next_id: AtomicU64,
+    /// How often each kind of fault was installed, by its name.
+    installed: Mutex<BTreeMap<String, u32>>,
     on_progress: ProgressFn,
 }
 
@@ -22,11 +25,19 @@ impl FaultLog {
         Arc::new(Self {
             file,
             next_id: AtomicU64::new(1),
+            installed: Mutex::default(),
             on_progress,
         })
     }
 
+    pub(super) fn times_installed(&self, name: &str) -> u32 {
+        self.installed.lock().get(name).copied().unwrap_or_default()
+    }
+
     fn append(&self, line: &Fault) {
+        if line.status == FaultStatus::Installed {
+            *self.installed.lock().entry(line.fault.clone()).or_default() += 1;
+        }
         let written = self.file.append(line);
         let prefix = match line.status {
             FaultStatus::Installed => "",

@@ -253,6 +253,13 @@ impl Testbed {
         Injection::new(&self.fault_log, name)
     }
 
+    /// Whether the kind of fault with this name has occurred less often than the test run requires.
+    pub fn lacks_fault(&self, name: &str) -> bool {
+        let installed = self.fault_log.times_installed(name);
+        let mut requirements = self.options.requirements.iter();
+        requirements.any(|required| required.name == name && installed < required.count)
+    }
+
     /// Records that a node did something that no node may do. The same text is recorded once.
     pub fn report_violation(&self, text: &str) {
         let mut violations = self.violations.lock();

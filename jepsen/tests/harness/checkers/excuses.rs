@@ -84,6 +84,17 @@ fn a_slow_failover_is_excused_only_by_the_loss_of_the_majority_or_of_all_workers
 }
 
 #[test]
+fn a_slow_leader_that_commits_is_not_lost_while_no_worker_can_complete_a_step() {
+    let without_steps = || {
+        let cluster = SteadyCluster::new().fault("slow-net", "n1", 10_000..17_000);
+        cluster.without_results(10_000..17_000).elect(2, 17_000)
+    };
+    without_steps().assert_violates("L1", "n2 became leader after 7000 ms");
+    let without_workers = without_steps().fault("cut-workers", "workers", 9_000..18_000);
+    without_workers.assert_excuses("L1");
+}
+
+#[test]
 fn the_limit_of_l1_begins_again_when_the_majority_has_returned() {
     let restarted = || {
         let cluster = SteadyCluster::new().fault("kill-all", "n1", 10_000..14_000);
