@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use holdfast::{Status, wire};
 use holdfast_proto::resources::{
     cluster::{DiskMark, Group},
-    format,
+    cluster_warnings, format,
     payload::Payload,
 };
 use serde::{Serialize, Serializer, ser::Error};
@@ -145,6 +145,7 @@ pub fn cluster(cluster: &wire::ClusterStatusReply) -> Value {
         "cluster": cluster.cluster, "cluster_id": cluster.cluster_id, "partitions": cluster.partitions,
         "version": cluster.version, "level_held_by": held_by.collect::<Vec<_>>(), "nodes": nodes.collect::<Vec<_>>(),
         "last_backup": format::optional_time(cluster.last_backup_unix_ms()),
+        "warnings": cluster_warnings::of(cluster),
         "groups": cluster.groups.iter().map(resource::<Group, _>).collect::<Vec<_>>(),
     })
 }

@@ -6,6 +6,7 @@ use std::{
 };
 
 use holdfast_proto::forms::format_duration;
+pub use holdfast_proto::resources::format::in_two_units;
 use jiff::{Timestamp, tz::TimeZone};
 
 // The help texts of these values are part of the released interface.
@@ -18,6 +19,9 @@ pub enum TimeFormat {
     /// In this machine's time zone
     Local,
 }
+
+/// How far the clock of a node may be ahead before its times are shown as dates.
+const CLOCK_DIFFERENCE_MAX_MS: u64 = 60_000;
 
 static FORMAT: OnceLock<TimeFormat> = OnceLock::new();
 
@@ -87,23 +91,6 @@ pub fn rounded(ms: u64) -> String {
     }
 }
 
-/// A duration in its two largest units, rounded: `2 h`, `1 h 30 min`.
-pub fn in_two_units(ms: u64) -> String {
-    let secs = ms.saturating_add(500) / 1000;
-    let (unit_secs, unit, part_secs, part) = match secs {
-        0..60 => return format!("{secs} s"),
-        60..3600 => (60, "min", 1, "s"),
-        3600..86_400 => (3600, "h", 60, "min"),
-        _ => (86_400, "d", 3600, "h"),
-    };
-    let parts = (secs + part_secs / 2) / part_secs;
-    let parts_of_unit = unit_secs / part_secs;
-    match (parts / parts_of_unit, parts % parts_of_unit) {
-        (units, 0) => format!("{units} {unit}"),
-        (units, rest) => format!("{units} {unit} {rest} {part}"),
-    }
-}
-
 fn timestamp(unix_ms: u64) -> Option<Timestamp> {
     Timestamp::from_millisecond(i64::try_from(unix_ms).ok()?).ok()
 }
@@ -118,6 +105,10 @@ fn format_time(format: TimeFormat, unix_ms: u64, now_ms: u64) -> String {
         (TimeFormat::Local, Some(time)) => {
             let time = time.to_zoned_datetime(TimeZone::system());
             time.strftime("%Y-%m-%d %H:%M:%S %Z").to_string()
+        }
+        // It comes from a clock that is ahead, and "0 s ago" would hide that.
+        (TimeFormat::Relative, Some(time)) if unix_ms > now_ms + CLOCK_DIFFERENCE_MAX_MS => {
+            time.strftime("at %Y-%m-%d %H:%M UTC").to_string()
         }
         // A time outside of the calendar is shown as an age in any format.
         (TimeFormat::Relative, _) | (_, None) => {
@@ -160,9 +151,13 @@ mod tests {
         assert_eq!(format(TimeFormat::Iso), "2023-11-14T22:13:20.123Z");
         assert!(format(TimeFormat::Local).starts_with("2023-11-1"));
         assert_eq!(
-            format_time(TimeFormat::Relative, now, then),
+            format_time(TimeFormat::Relative, then + 5_000, then),
             "0 s ago",
-            "the clocks of two machines differ"
+            "the clocks of two machines differ a little"
+        );
+        assert_eq!(
+            format_time(TimeFormat::Relative, now, then),
+            "at 2023-11-14 22:18 UTC"
         );
     }
 }

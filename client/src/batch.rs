@@ -39,6 +39,7 @@ pub enum Each {
 enum Change {
     Each(Each),
     Pause(String),
+    Delete(String),
     RestartFromFailure,
     RestartFrom(String),
     Restart,
@@ -50,7 +51,7 @@ impl Change {
             Self::RestartFromFailure => Some(RestartFrom::Failure),
             Self::RestartFrom(step) => Some(RestartFrom::Step(step)),
             Self::Restart => Some(RestartFrom::Beginning),
-            Self::Each(_) | Self::Pause(_) => None,
+            Self::Each(_) | Self::Pause(_) | Self::Delete(_) => None,
         }
     }
 }
@@ -88,6 +89,12 @@ impl Client {
         self.batch_of(id.into(), Change::Pause(reason.to_owned()))
     }
 
+    /// Creates a [batch](Self::batch) that deletes finished runs with their children, for this reason. It also selects
+    /// open runs, which refuse the change, so that none of them is overlooked.
+    pub fn delete_batch(&self, id: impl Into<String>, reason: &str) -> Batch {
+        self.batch_of(id.into(), Change::Delete(reason.to_owned()))
+    }
+
     /// Creates a [batch](Self::batch) that restarts finished runs.
     pub fn restart_batch(&self, id: impl Into<String>, from: RestartFrom<'_>) -> Batch {
         let change = match from {
@@ -115,6 +122,7 @@ impl Batch {
             Change::RestartFromFailure | Change::RestartFrom(_) | Change::Restart => {
                 status.is_final()
             }
+            Change::Delete(_) => true,
             Change::Each(_) => !status.is_final(),
         }
     }
@@ -122,7 +130,8 @@ impl Batch {
     /// Returns the ids of the runs in a list that the change makes sense for, up to this number.
     ///
     /// A restart selects only runs that have failed or timed out, unless the list is limited to other statuses. It leaves
-    /// out a child whose parent it selects, because the parent starts its child again.
+    /// out a child whose parent it selects, because the parent starts its child again. So does a deletion, because the
+    /// child is deleted with its parent.
     ///
     /// # Errors
     /// Returns `Refused` if the list is limited by an empty name, to no statuses or to version 0, since that would select
@@ -136,19 +145,20 @@ impl Batch {
             });
         }
         let is_restart = self.each.restart_point().is_some();
+        let includes_children = is_restart || matches!(self.each, Change::Delete(_));
         let needs_failure = is_restart && !runs.has_status_filter();
         let mut runs = runs.page_size(500);
         if needs_failure {
             runs = runs.statuses([Status::Failed, Status::TimedOut]);
         }
         let (mut found, mut ids) = (Vec::new(), HashSet::new());
-        // A parent is older than its children, so a restart has to read the list to its end.
-        while (is_restart || found.len() < at_most)
+        // A parent is older than its children, so the list has to be read to its end.
+        while (includes_children || found.len() < at_most)
             && let Some(page) = runs.page().await?
         {
             let fitting = page.into_iter().filter(|run| self.fits(run.status));
             for run in fitting.filter(|run| ids.insert(run.id.clone())) {
-                found.push((run.id, run.parent.filter(|_| is_restart)));
+                found.push((run.id, run.parent.filter(|_| includes_children)));
             }
         }
         found.retain(|(_, parent)| parent.as_ref().is_none_or(|parent| !ids.contains(parent)));
@@ -201,6 +211,7 @@ impl Batch {
                 run.signal_text(name, value).send().await
             }
             Change::Pause(reason) => run("pause").pause(reason).await,
+            Change::Delete(reason) => run("delete").delete(reason).await,
             Change::RestartFromFailure => {
                 let run = run("restart");
                 verify_knows_failures(&run).await?;

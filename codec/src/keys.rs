@@ -86,6 +86,7 @@ keys! {
     101 => SignalNumbers(run),
     102 => NumberedSignal(run, number),
     110 => StoppingAttempt(fence),
+    120 => EndedRuns(minute, workflow),
 }
 
 pub fn encode(key: &Key) -> Bytes {

@@ -68,7 +68,8 @@ impl Message for ScheduleSpec {
             6 => catch_up,
             7 => jitter,
             8 => from,
-            9 => input_is_template
+            9 => input_is_template,
+            10 => is_partitioned
         });
         Ok(Self {
             start,
@@ -77,6 +78,7 @@ impl Message for ScheduleSpec {
             catch_up,
             jitter,
             input_is_template,
+            is_partitioned,
         })
     }
 
@@ -88,6 +90,7 @@ impl Message for ScheduleSpec {
         out.field(7, &self.jitter);
         write_first_time(out, 8, &self.timing);
         out.field(9, &self.input_is_template);
+        out.field(10, &self.is_partitioned);
     }
 }
 

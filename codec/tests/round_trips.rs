@@ -174,6 +174,7 @@ proptest! {
             Key::Token(_) => QuestionRow, Key::Call(..) => CallRow,
             Key::SignalNumbers(_) => SignalNumbersRow, Key::NumberedSignal(..) => NumberedSignalRow,
             Key::StoppingAttempt(_) => StoppingAttemptRow, Key::RecentSignal(..) => ReceivedSignalRow,
+            Key::EndedRuns(..) => EndedRunsRow,
             Key::ReceivedSignal(..) => ReceivedSignalRow, Key::ApiKeys => ApiKeysRow,
             Key::Audit(..) | Key::AuditOfRun(..) => AuditRow, Key::Schedule(_) => ScheduleRow,
             Key::ClusterCall(..) => ClusterCallRow, Key::ClusterCallCount(..) => ClusterCallCountRow,

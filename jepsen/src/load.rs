@@ -21,6 +21,6 @@ pub use self::worker::{WorkerConfig, run_worker, run_worker_herd};
 pub use self::workload::{PROVE, WORKLOADS, Workload};
 
 pub(crate) use self::api_client::{CALL_TIMEOUT, serial_in_output, status_name};
-pub(crate) use self::generator::first_serial;
+pub(crate) use self::generator::{first_serial, root_of};
 pub(crate) use self::node_client::with_timeout;
 pub(crate) use self::play::{ASIDE, MOVED, PATCHED, PLAY, TIMED, UNUSED};

@@ -27,6 +27,7 @@ mod restore;
 mod rolled_back_worker;
 mod schedules;
 mod sparse;
+mod spreading;
 mod targets;
 mod wrong_payload;
 
@@ -46,6 +47,7 @@ use self::network::{Direction, cut_off};
 use self::operator::remove_while_down;
 pub(crate) use self::process::restore_settings;
 use self::rolled_back_worker::connect_old_worker;
+pub(crate) use self::spreading::{keep_leaders, verify_that_leaders_spread};
 use crate::dice::Dice;
 use crate::load::Clients;
 use crate::network::{NetworkKind, missing_for_namespaces};
@@ -295,9 +297,6 @@ impl FaultKind {
             }
             _ if self.needs_hosts() && testbed.options.worker_command.is_none() => {
                 Some("needs --worker-cmd with a worker in another language")
-            }
-            _ if self == Self::Schedule && testbed.options.partitions > 1 => {
-                Some("needs one partition")
             }
             _ if self == Self::MixedCluster => mixed_cluster::missing_in(testbed),
             _ => self.missing_requirement(),

@@ -137,6 +137,8 @@ pub enum Call {
         rate: Option<u32>,
         burst: Option<u32>,
         concurrency: Option<u32>,
+        #[serde(default)]
+        whole_cluster: bool,
     },
 }
 

@@ -7,14 +7,14 @@
 pub mod changes;
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
 };
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use holdfast_scheduler::time::Timestamp;
+use holdfast_scheduler::{ids::RunId, time::Timestamp};
 
 pub use changes::{Change, RunRef};
 
@@ -120,6 +120,13 @@ impl Ring {
         if has_changes {
             self.changed.notify_waiters();
         }
+    }
+
+    /// Removes the events of runs that a person has deleted. The other events keep their positions.
+    pub fn forget(&self, runs: &BTreeSet<RunId>) {
+        let is_deleted =
+            |event: &Event| event.change.run().is_some_and(|run| runs.contains(&run.id));
+        self.buffer.lock().events.retain(|event| !is_deleted(event));
     }
 
     /// The position before the oldest event in the buffer.

@@ -202,6 +202,12 @@ impl Machine for Engine {
         if let Some(events) = &mut self.events {
             let changes = events.changes.changes.drain(..);
             events.ring.append(at, events.clock, changes);
+            let deleted = events.changes.take_deleted_runs();
+            if !deleted.is_empty() {
+                events.ring.forget(&deleted);
+                #[cfg(not(holdfast_sim))]
+                crate::telemetry::recent_log::forget(&deleted);
+            }
         }
     }
 

@@ -8,6 +8,7 @@ mod health;
 mod leadership_log;
 mod listeners;
 mod shutdown;
+mod spread_leaders;
 mod system;
 mod systemd;
 mod tls;
@@ -228,7 +229,15 @@ impl Node {
             }
         };
         let (stop, stopped) = watch::channel(false);
-        let api = new_api(&settings, addresses, groups, events, tls.clone(), &stopped);
+        let api = new_api(
+            &settings,
+            addresses,
+            groups,
+            events,
+            tls.clone(),
+            &clock,
+            &stopped,
+        );
         let node = Self {
             id: settings.node,
             addresses,
@@ -374,6 +383,10 @@ impl Node {
             Arc::clone(&self.api),
             stopped.clone(),
         ));
+        self.spawn(spread_leaders::follow(
+            Arc::clone(&self.api),
+            stopped.clone(),
+        ));
         self.spawn(telemetry::upkeep(stopped.clone()));
         self.spawn(counters::follow(
             Arc::clone(&self.partitions),
@@ -421,6 +434,7 @@ fn new_api(
     groups: Arc<Groups<Engine>>,
     events: Arc<Events>,
     tls: Option<Arc<NodeTls>>,
+    clock: &Arc<dyn Clock>,
     stopped: &watch::Receiver<bool>,
 ) -> Arc<Api> {
     let partitions = Arc::new(Partitions::default());
@@ -435,6 +449,7 @@ fn new_api(
         access: Arc::new(Access::new(keyring, Arc::clone(&partitions))),
         partitions,
         disk: Arc::new(Disk::new(&settings.data, settings.disk)),
+        clock: Arc::clone(clock),
         lease: settings.lease,
         worker_memory: WorkerMemory::default(),
         stop_margin: settings.profile.lease() + STOP_MARGIN_ABOVE_LEASE,

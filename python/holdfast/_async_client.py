@@ -512,7 +512,7 @@ class AsyncRun(_AsyncChanges[Status], Generic[Out]):
         return list(map(JournalRow, await self._ask({"journal": {"generation": generation}})))
 
     async def failed_attempts(self, generation: int | None = None) -> list[FailedAttempt]:
-        """Returns the last ten failed attempts of each step, with their errors and tracebacks.
+        """Returns the first three and the last ten failed attempts of each step, with their errors and tracebacks.
 
         Args:
             generation: The generation before a restart. By default it is the newest one.

@@ -511,7 +511,7 @@ class Run(_Changes[Status], Generic[Out]):
         return list(map(JournalRow, self._ask({"journal": {"generation": generation}})))
 
     def failed_attempts(self, generation: int | None = None) -> list[FailedAttempt]:
-        """Returns the last ten failed attempts of each step, with their errors and tracebacks.
+        """Returns the first three and the last ten failed attempts of each step, with their errors and tracebacks.
 
         Args:
             generation: The generation before a restart. By default it is the newest one.

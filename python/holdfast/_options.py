@@ -71,15 +71,19 @@ class Limit:
         per: The time that `rate` refers to, a second by default.
         burst: How many steps may begin at once after a quiet time, 1 by default. It needs a `rate`.
         concurrency: How many steps may run at the same time.
+        whole_cluster: Whether these numbers are for all partitions of the cluster together, and not for each of them.
+            `burst` and `concurrency` must then be at least the number of partitions, which is also the default burst.
     """
 
     rate: int | None = None
     per: Duration = 1
     burst: int | None = None
     concurrency: int | None = None
+    whole_cluster: bool = False
 
     def _request(self) -> dict[str, Any]:
-        return {"rate": self.rate, "per_ms": ms(self.per), "burst": self.burst, "concurrency": self.concurrency}
+        numbers = {"rate": self.rate, "per_ms": ms(self.per), "burst": self.burst, "concurrency": self.concurrency}
+        return {**numbers, "whole_cluster": self.whole_cluster}
 
 
 class MapOptions(TypedDict, total=False):

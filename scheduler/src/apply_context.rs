@@ -15,7 +15,7 @@ use crate::{
     commands::signal,
     effect::Effect,
     entry::{Requester, Work},
-    ids::{FeatureLevel, Fence, LimitName, LogIndex, RunId, Seq, Slot, Ticket},
+    ids::{FeatureLevel, Fence, LimitName, LogIndex, Name, RunId, Seq, Slot, Ticket},
     index_rows, levels,
     memory_indexes::MemoryIndexes,
     pending_rows::PendingRows,
@@ -24,6 +24,7 @@ use crate::{
     serial_queue,
     time::Timestamp,
     values::{
+        ended_runs::{EndedRuns, minute_of_day},
         limit::Limit,
         run::{FinishedRun, PartitionRow, RestartData, Run},
     },
@@ -300,6 +301,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
         signal::delete_unread(self, &mut run)?;
         self.delete(Key::Run(run.id.clone()));
         serial_queue::begin_next(self, &run)?;
+        self.count_end(&run.workflow, &end)?;
         let kept_for_parent = self.level >= levels::THIRD && run.is_undone_with_parent(&end);
         if kept_for_parent {
             self.keep_for_parent(&run);
@@ -350,6 +352,18 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
             forgotten: false,
         };
         self.put(Key::Finished(run.id), Row::Finished(Arc::new(finished)));
+        Ok(())
+    }
+
+    fn count_end(&mut self, workflow: &Name, end: &End) -> Result<(), Fault> {
+        if self.level >= levels::FOURTH {
+            let minute = minute_of_day(self.now);
+            let runs = EndedRuns::with_end(self.ended_runs(minute, workflow)?, end, self.now);
+            self.put(
+                Key::EndedRuns(minute, workflow.clone()),
+                Row::EndedRuns(runs),
+            );
+        }
         Ok(())
     }
 

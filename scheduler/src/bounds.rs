@@ -115,8 +115,12 @@ pub const ERROR_TEXT_BYTES_MAX: usize = 2 * 1024;
 pub const TRACEBACK_BYTES_MAX: usize = 4 * 1024;
 /// In a list of failed attempts, only the newest ones have their tracebacks, so that it fits into one message.
 pub const TRACEBACKS_LISTED_MAX: usize = 100;
-/// The failed attempts that a run keeps of one step, and of one undo.
-pub const FAILED_ATTEMPTS_PER_STEP_MAX: usize = 10;
+/// The newest failed attempts that a run keeps of one step, and of one undo.
+pub const LAST_FAILED_ATTEMPTS_MAX: usize = 10;
+/// The first ones are kept as well, because they often have the cause of the later ones.
+pub const FIRST_FAILED_ATTEMPTS_MAX: usize = 3;
+pub const FAILED_ATTEMPTS_PER_STEP_MAX: usize =
+    FIRST_FAILED_ATTEMPTS_MAX + LAST_FAILED_ATTEMPTS_MAX;
 /// The failed attempts that one generation of a run keeps of all steps. One command deletes them, and one message has
 /// all of them: 3 MB with the longest errors.
 pub const FAILED_ATTEMPTS_PER_RUN_MAX: u32 = 1_000;

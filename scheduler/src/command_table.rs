@@ -226,12 +226,11 @@ fn of_ramp(ramp: &RampVersion) -> CommandInfo<'_> {
 fn of_limit(set: &SetLimit) -> CommandInfo<'_> {
     let (count, per) = set.spec.reduced_rate();
     let concurrency = set.spec.concurrency.unwrap_or_default();
-    let arguments = [
-        &count.to_be_bytes()[..],
-        &per.to_be_bytes()[..],
-        &set.spec.burst.to_be_bytes()[..],
-        &concurrency.to_be_bytes()[..],
-    ];
+    let (count, per) = (count.to_be_bytes(), per.to_be_bytes());
+    let (burst, concurrency) = (set.spec.burst.to_be_bytes(), concurrency.to_be_bytes());
+    let mut arguments = vec![&count[..], &per[..], &burst[..], &concurrency[..]];
+    // Left out unless it was chosen, so that earlier calls keep their digests.
+    arguments.extend(set.spec.share.map(|_| &b"whole cluster"[..]));
     of_part("set-limit", ClusterPart::Limit(set.name.clone()))
         .recorded(describe_limit(&set.spec))
         .once(CallKind::SetLimit, &set.request, &arguments)
@@ -243,7 +242,8 @@ fn describe_limit(spec: &LimitSpec) -> String {
         format!("{count} in {per_ms} ms, burst {burst}")
     });
     let concurrency = spec.concurrency.map(|count| format!("{count} at a time"));
-    let parts: Vec<String> = rate.into_iter().chain(concurrency).collect();
+    let scope = spec.share.map(|_| "for the whole cluster".to_owned());
+    let parts: Vec<String> = rate.into_iter().chain(concurrency).chain(scope).collect();
     if parts.is_empty() {
         "removed".to_owned()
     } else {
@@ -504,6 +504,7 @@ mod tests {
             rate: Some((10, Millis(1_000))),
             burst: 20,
             concurrency: Some(5),
+            share: None,
         });
         let expected = [
             (

@@ -1,6 +1,7 @@
 //! Explains in one sentence why a run does not move, with details as evidence.
 
 mod for_log;
+mod for_reader;
 mod pause;
 mod signals;
 mod undoing;
@@ -24,7 +25,7 @@ use crate::{
         run_order::QueuePlace,
         step::{AttemptState, Attempts, Phase, Step},
     },
-    views::{self, AnyRun, OpenView},
+    views::{self, AnyRun, OpenView, Reader},
 };
 
 pub use self::{for_log::for_log, pause::pause_reason};
@@ -55,7 +56,19 @@ impl Queues for MemoryIndexes {
     }
 }
 
+/// Explains a run to a reader who may see all workflows.
 pub fn run<R: ReadRows + ?Sized>(
+    rows: &R,
+    queues: &dyn Queues,
+    run: &AnyRun,
+    now: Timestamp,
+) -> Result<Explanation, Fault> {
+    run_for(&Reader::default(), rows, queues, run, now)
+}
+
+/// Explains a run, and names nothing that belongs to workflows which the reader may not see.
+pub fn run_for<R: ReadRows + ?Sized>(
+    reader: &Reader,
     rows: &R,
     queues: &dyn Queues,
     run: &AnyRun,
@@ -67,11 +80,11 @@ pub fn run<R: ReadRows + ?Sized>(
             evidence: Vec::new(),
         }),
         AnyRun::Live(run) => {
-            let sentence = explain_open_run(rows, queues, run, now)?;
+            let sentence = for_reader::sentence(reader, rows, queues, run, now)?;
             let mut evidence = evidence(run, now);
             evidence.extend(signals::ignored(run));
             evidence.extend(signals::unread(rows, run)?);
-            evidence.extend(unserved_steps(rows, run)?);
+            evidence.extend(unserved_steps(reader, rows, run)?);
             Ok(Explanation { sentence, evidence })
         }
     }
@@ -270,8 +283,12 @@ fn is_served<R: ReadRows + ?Sized>(rows: &R, needs: &Needs) -> Result<bool, Faul
 }
 
 /// For each queue whose workers do not serve a step, lists the steps that they have registered. Most
-/// often the name is misspelt.
-fn unserved_steps<R: ReadRows + ?Sized>(rows: &R, run: &Run) -> Result<Vec<String>, Fault> {
+/// often the name is misspelt. A queue with workflows that the reader may not see has their steps, too.
+fn unserved_steps<R: ReadRows + ?Sized>(
+    reader: &Reader,
+    rows: &R,
+    run: &Run,
+) -> Result<Vec<String>, Fault> {
     let mut scheduled: BTreeMap<&Name, BTreeSet<&Name>> = BTreeMap::new();
     for (_, step) in run.steps() {
         if let AttemptState::Scheduled { .. } = &step.attempts.state {
@@ -286,9 +303,13 @@ fn unserved_steps<R: ReadRows + ?Sized>(rows: &R, run: &Run) -> Result<Vec<Strin
     let sessions = views::sessions(rows)?;
     let mut lines = Vec::new();
     for (queue, steps) in scheduled {
-        let of_queue = sessions.iter().filter(|session| session.queue == *queue);
-        let registered: BTreeSet<&Name> = of_queue.flat_map(|session| &session.steps).collect();
-        if steps.is_subset(&registered) {
+        let of_queue = || sessions.iter().filter(|session| session.queue == *queue);
+        let registered: BTreeSet<&Name> = of_queue().flat_map(|session| &session.steps).collect();
+        let is_shared = of_queue().any(|session| {
+            let mut workflows = session.workflows.iter();
+            workflows.any(|(workflow, _)| !reader.sees(workflow))
+        });
+        if steps.is_subset(&registered) || is_shared {
             continue;
         }
         let registered: Vec<&str> = registered.iter().map(|step| step.as_str()).collect();
@@ -466,7 +487,7 @@ fn explain_limit(limit: &Limit, position: Option<usize>, now: Timestamp) -> Stri
     if let Some(at) = limit.next_admission(now) {
         return format!("next admission in {}", span_until(at));
     }
-    let concurrency = limit.spec.and_then(|spec| spec.concurrency);
+    let concurrency = limit.enforced().and_then(|spec| spec.concurrency);
     format!("{} of {} in use", limit.held, concurrency.unwrap_or(0))
 }
 

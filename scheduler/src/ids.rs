@@ -304,11 +304,14 @@ names! {
 }
 
 impl RunId {
-    /// The partition of this run, from 1 to `partitions`. Everything before the first `~` decides
-    /// it.
+    /// The part before the first `~`. Runs in which it is the same are in the same partition.
+    pub fn root(&self) -> &str {
+        self.0.split('~').next().unwrap_or_default()
+    }
+
+    /// The partition of this run, from 1 to `partitions`. Its root decides it.
     pub fn partition(&self, partitions: u32) -> PartitionId {
-        let root = self.0.split('~').next().unwrap_or_default();
-        let remainder = XxHash3_64::oneshot(root.as_bytes()) % u64::from(partitions.max(1));
+        let remainder = XxHash3_64::oneshot(self.root().as_bytes()) % u64::from(partitions.max(1));
         PartitionId(u32::try_from(remainder).expect("a remainder of a u32") + 1)
     }
 

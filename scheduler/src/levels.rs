@@ -106,7 +106,10 @@ pub const THIRD: FeatureLevel = FeatureLevel(5);
 /// - an attempt that has to stop keeps its places at limits until it has stopped (`StoppingAttempt`);
 /// - a run with many signals forgets the older ones, and retention deletes them in several commands;
 /// - the function of a run that times out learns it as it learns of a cancellation;
-/// - failed attempts keep their tracebacks.
+/// - failed attempts keep their tracebacks, and the first three of a step stay;
+/// - runs are counted by the minute in which they end (`EndedRuns`);
+/// - limits can apply to the whole cluster (`LimitShare`), and clusters with several partitions have schedules;
+/// - a run whose ID only looks like that of a child is not deleted with the supposed parent.
 pub const FOURTH: FeatureLevel = FeatureLevel(6);
 /// The newest level that this release supports.
 pub const NEWEST: FeatureLevel = FOURTH;

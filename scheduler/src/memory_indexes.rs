@@ -78,6 +78,12 @@ impl IndexedRun {
 }
 
 impl MemoryIndexes {
+    /// Whether a session has a lease with this fence.
+    pub fn is_live(&self, session: SessionId, fence: Fence) -> bool {
+        let leases = self.leases.get(&session);
+        leases.is_some_and(|leases| leases.contains_key(&fence))
+    }
+
     /// Builds the indexes from the deadlines of all open runs and the ids of the active ones.
     pub fn build<R: ReadRows + ?Sized>(
         rows: &R,

@@ -20,6 +20,7 @@ use crate::{
         attribute::Attribute,
         audit::AuditRecord,
         cluster_call::{ClusterCall, ClusterPart, Day},
+        ended_runs::EndedRuns,
         failed_attempt::FailedAttempt,
         limit::Limit,
         run::{
@@ -114,6 +115,8 @@ pub enum Key {
     NumberedSignal(RunId, u64),
     /// An attempt that has lost the lease with this fence, and keeps its places at limits until it has stopped.
     StoppingAttempt(Fence),
+    /// The runs of a workflow that have ended in this minute of the day.
+    EndedRuns(u32, Name),
 }
 
 /// For errors, which get into logs: without the value of an attribute.
@@ -234,6 +237,7 @@ pub enum Row {
     SignalNumbers(SignalNumbers),
     NumberedSignal(NumberedSignal),
     StoppingAttempt(StoppingAttempt),
+    EndedRuns(EndedRuns),
 }
 
 /// This replica cannot continue: it cannot decode a row, or does not know a command or a level.
@@ -334,6 +338,7 @@ impl KeyRange {
             (Key::SignalNumbers(a), Key::SignalNumbers(b)) => (a == b, true),
             (Key::NumberedSignal(a, x), Key::NumberedSignal(b, y)) => (a == b, x == y),
             (Key::StoppingAttempt(a), Key::StoppingAttempt(b)) => (a == b, true),
+            (Key::EndedRuns(a, x), Key::EndedRuns(b, y)) => (a == b, x == y),
             _ => return false, // of another kind
         };
         match self.depth {
@@ -451,6 +456,7 @@ typed! {
     numbered_signal(run: &RunId, number: u64) -> NumberedSignal(NumberedSignal)
         = Key::NumberedSignal(run.clone(), number);
     stopping_attempt(fence: Fence) -> StoppingAttempt(StoppingAttempt) = Key::StoppingAttempt(fence);
+    ended_runs(minute: u32, workflow: &Name) -> EndedRuns(EndedRuns) = Key::EndedRuns(minute, workflow.clone());
     undoable_child(parent: &RunId, generation: Generation, operation: OperationNo) -> UndoableChild(Arc<Run>)
         = Key::UndoableChild(parent.clone(), generation, Reverse(operation));
     setting(name: &Name) -> Bytes(Bytes) = Key::Setting(name.clone());

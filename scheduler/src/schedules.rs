@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::{
     apply_context::ApplyContext,
     effect::Effect,
-    entry::Overlap,
+    entry::{Overlap, ScheduleSpec},
     ids::{Name, RunId},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
     time::Timestamp,
@@ -34,8 +34,9 @@ pub fn all<R: ReadRows + ?Sized>(rows: &R) -> Result<Vec<Arc<Schedule>>, Fault> 
 
 /// The open runs whose ids have the name of this schedule and a time. An earlier schedule with the
 /// same name may have started them.
-pub fn open_runs<R: ReadRows + ?Sized>(rows: &R, schedule: &Name) -> Result<Vec<RunId>, Fault> {
-    let prefix = format!("{schedule}/");
+pub fn open_runs<R: ReadRows + ?Sized>(rows: &R, spec: &ScheduleSpec) -> Result<Vec<RunId>, Fault> {
+    let schedule = &Name::from_stored(spec.start.run.as_str());
+    let prefix = format!("{}/", spec.run_prefix());
     let first = Key::Run(RunId::from_stored(&prefix));
     let (mut runs, mut looked_at) = (Vec::new(), 0);
     let all = KeyRange::starting_at(first, PrefixDepth::Kind);
@@ -44,7 +45,7 @@ pub fn open_runs<R: ReadRows + ?Sized>(rows: &R, schedule: &Name) -> Result<Vec<
             return false;
         };
         let has_prefix = run.as_str().starts_with(&prefix);
-        if schedule_of(&run).as_ref() == Some(schedule) {
+        if has_prefix && schedule_of(&run).as_ref() == Some(schedule) {
             runs.push(run);
         }
         looked_at += 1;

@@ -4,6 +4,7 @@
 //! in progress across all runs.
 
 mod children;
+mod ended_runs;
 mod limits;
 mod open_operations;
 mod open_runs;
@@ -34,7 +35,8 @@ use crate::{
 
 pub use self::{
     children::newest_open_child,
-    limits::{LimitView, leave_out_keys, limit, limits, limits_after},
+    ended_runs::ended_runs,
+    limits::{LimitView, leave_out_keys, limit, limits, limits_after, limits_of_open_steps},
     open_operations::{ItemCounts, OpenView, attempt_state, open_operations, undo_state},
     open_runs::{open_runs, open_runs_after},
     questions::{QuestionStart, QuestionView, question, questions, questions_of},
@@ -99,6 +101,7 @@ impl AnyRun {
                 version: run.version,
                 status: run.status(),
                 is_retrying: run.is_retrying(),
+                has_diverged: run.has_diverged(),
                 error: None,
                 started: run.started,
                 starts: run.starts_at(),
@@ -114,6 +117,7 @@ impl AnyRun {
                 version: run.version,
                 status: run.end.status(),
                 is_retrying: false,
+                has_diverged: false,
                 error: None,
                 started: run.started,
                 starts: None,
@@ -136,6 +140,8 @@ pub struct Summary {
     pub status: Status,
     /// Whether a step or an undo has failed and is retried.
     pub is_retrying: bool,
+    /// Whether it is quarantined because the code of its workers does not fit its journal.
+    pub has_diverged: bool,
     /// Set only in lists, which know what their reader may see of it.
     pub error: Option<RunError>,
     /// For a run that has not begun, the time at which it was created.

@@ -91,6 +91,17 @@ pub enum Batch {
         #[command(flatten)]
         selection: Selection,
     },
+    /// Delete finished runs and their child runs, with all of their data and their ids
+    #[command(
+        after_help = "Examples:\n  holdfast batch delete --attr customer=ada --dry-run\n  holdfast batch delete --attr customer=ada --reason 'ticket 4711' --yes"
+    )]
+    Delete {
+        /// Stored in the audit log
+        #[arg(long, default_value = "", hide_default_value = true)]
+        reason: String,
+        #[command(flatten)]
+        selection: Selection,
+    },
     /// Send a signal to runs
     #[command(
         after_help = "Examples:\n  holdfast batch signal reload --workflow order\n  holdfast batch signal price '{\"cents\":4200}' --attr sku=widget"
@@ -214,6 +225,7 @@ impl Batch {
                 ("resume", client.batch(&id, Each::Resume(reason.clone())))
             }
             Self::Pause { reason, .. } => ("pause", client.pause_batch(&id, reason)),
+            Self::Delete { reason, .. } => ("delete", client.delete_batch(&id, reason)),
             Self::Retry { selection } => {
                 let step = selection.filter.step.clone();
                 ("retry", client.batch(&id, Each::Retry(step)))
@@ -249,6 +261,7 @@ impl Batch {
             | Self::Resume { selection, .. }
             | Self::Retry { selection }
             | Self::Restart { selection, .. }
+            | Self::Delete { selection, .. }
             | Self::Signal { selection, .. } => selection,
         }
     }

@@ -323,7 +323,8 @@ async fn show_lag(client: &Client, progress: &Progress) -> Infallible {
         let Ok(status) = status::read(client).await else {
             continue;
         };
-        if let Some(problem) = status::silent_new_node(&status) {
+        if let Some(problem) = holdfast_proto::resources::cluster_warnings::silent_new_node(&status)
+        {
             progress.set_message(problem);
             continue;
         }

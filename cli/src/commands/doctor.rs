@@ -1,4 +1,4 @@
-//! `holdfast doctor`: checks this machine for problems, and prints nothing if there are none.
+//! `holdfast doctor`: checks this machine and its cluster for problems, and prints nothing if there are none.
 
 #[cfg(feature = "server")]
 mod disk;
@@ -11,6 +11,7 @@ use std::{
 };
 
 use holdfast::ClientError;
+use holdfast_proto::resources::cluster_warnings::{self, ClusterWarning, WarningKind};
 
 use super::cluster::status;
 use crate::{
@@ -20,8 +21,8 @@ use crate::{
 
 /// A node that does not respond for this long is not healthy.
 const HEALTHY_WITHIN: Duration = Duration::from_secs(4);
-/// Without a node, the other checks are enough.
-const STATUS_WITHIN: Duration = Duration::from_secs(1);
+/// Without a node, the other checks are enough. A node waits a second for one that does not answer.
+const STATUS_WITHIN: Duration = Duration::from_secs(2);
 /// An attempt that takes longer has failed because no answer came, and not because the connection was refused.
 const SILENT_FOR: Duration = Duration::from_millis(400);
 /// A slower sync makes every step slow.
@@ -91,10 +92,19 @@ impl Doctor {
             }
             problems.push(check_ports(self.port));
         }
-        problems.push(check_cluster_clock(globals, self.port).await);
         let problems: Vec<String> = problems.into_iter().flatten().collect();
         problems.iter().for_each(output::print);
-        if problems.is_empty() {
+        let warnings = warnings_of_cluster(globals, self.port)
+            .await
+            .unwrap_or_default();
+        for warning in &warnings {
+            output::print(format!("warning: {}", warning.message));
+        }
+        // Scripts check a machine before its node starts, so most warnings about the cluster do not fail the command.
+        let is_clock_wrong = warnings
+            .iter()
+            .any(|warning| warning.kind == WarningKind::ClusterClock);
+        if problems.is_empty() && !is_clock_wrong {
             Ok(())
         } else {
             Err(Failure::new(Exit::Error, ""))
@@ -217,15 +227,15 @@ fn check_clock_synchronized() -> Option<String> {
     })
 }
 
-/// Asks the cluster, or otherwise the node of this machine, whether timers follow the clocks of the nodes.
-async fn check_cluster_clock(globals: &Globals, port: u16) -> Option<String> {
+/// Asks the cluster, or otherwise the node of this machine, for its warnings. `None` if no node answers.
+async fn warnings_of_cluster(globals: &Globals, port: u16) -> Option<Vec<ClusterWarning>> {
     let mut globals = globals.clone();
     if globals.endpoints.is_empty() {
         globals.endpoints.push(format!("127.0.0.1:{port}"));
     }
     let client = super::client_without_notice(&globals).await.ok()?;
     let reading = tokio::time::timeout(STATUS_WITHIN, status::read(&client));
-    status::clock_problem(&reading.await.ok()?.ok()?)
+    Some(cluster_warnings::of(&reading.await.ok()?.ok()?))
 }
 
 /// Whether Holdfast may be built here; on other machines no compiler is needed.

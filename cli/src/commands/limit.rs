@@ -28,11 +28,18 @@ pub enum Limit {
         #[arg(long, value_parser = forms::rate)]
         rate: Option<(u32, Duration)>,
         /// Steps that may start at once after an idle period
-        #[arg(long, default_value_t = 1)]
+        #[arg(
+            long,
+            default_value_t = 1,
+            default_value_if("whole_cluster", "true", "0")
+        )]
         burst: u32,
         /// Steps that may run at the same time
         #[arg(long)]
         concurrency: Option<u32>,
+        /// Apply the limit to all partitions together; the default burst is then 1 for each
+        #[arg(long)]
+        whole_cluster: bool,
     },
     /// Remove a limit, and open it if steps have closed it
     #[command(
@@ -65,6 +72,7 @@ impl Limit {
                 rate,
                 burst,
                 concurrency,
+                whole_cluster,
             } => {
                 // A concurrency of 0 would remove the limit, although it looks as if no step may run.
                 match concurrency {
@@ -80,6 +88,7 @@ impl Limit {
                     rate_per_ms: rate.map_or(0, |(_, per)| time::to_ms(per)),
                     burst,
                     concurrency: concurrency.unwrap_or_default(),
+                    whole_cluster,
                 };
                 set(&client, &name, spec).await
             }
@@ -106,8 +115,13 @@ fn request(name: &str, spec: wire::LimitSpec) -> wire::SetLimitRequest {
     }
 }
 
-async fn set(client: &Client, name: &str, spec: wire::LimitSpec) -> Result<(), Failure> {
+async fn set(client: &Client, name: &str, mut spec: wire::LimitSpec) -> Result<(), Failure> {
     let reply = client.set_limit(request(name, spec)).await?;
+    let partitions = u32::try_from(reply.positions.len()).unwrap_or(u32::MAX);
+    let applies_to_each = partitions > 1 && !spec.whole_cluster;
+    if spec.whole_cluster && spec.burst == 0 {
+        spec.burst = partitions;
+    }
     let previous = reply.previous.filter(|_| reply.existed);
     let previous = previous.map(|previous| (describe(&previous), command(name, &previous)));
     if let Some(warning) = holdfast::LimitSpec::explain_small_burst(name, &spec) {
@@ -127,8 +141,10 @@ async fn set(client: &Client, name: &str, spec: wire::LimitSpec) -> Result<(), F
             "The limit applies to each key separately, e.g. to {family}:a and {family}:b"
         ));
     }
-    if reply.positions.len() > 1 {
-        output::eprint("The limit applies to each partition separately");
+    if applies_to_each {
+        output::eprint(format!(
+            "The limit applies to each partition separately, so the cluster admits {partitions} times as much; add --whole-cluster for one limit"
+        ));
     }
     Ok(())
 }
@@ -187,7 +203,8 @@ fn command(name: &str, spec: &wire::LimitSpec) -> String {
     let concurrency = spec
         .concurrency
         .map(|count| format!("--concurrency {count}"));
-    let options: Vec<String> = rate.into_iter().chain(concurrency).collect();
+    let scope = spec.whole_cluster.then(|| "--whole-cluster".to_owned());
+    let options: Vec<String> = rate.into_iter().chain(concurrency).chain(scope).collect();
     let name = shell_word(name);
     format!("holdfast limit set {name} {}", options.join(" "))
 }
@@ -257,6 +274,7 @@ mod tests {
             rate_per_ms: 1_000,
             burst: 0,
             concurrency: 2,
+            whole_cluster: false,
         };
         assert_eq!(describe(&spec), "5/s, burst 1, 2 at a time");
         assert_eq!(

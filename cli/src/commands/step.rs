@@ -33,7 +33,7 @@ pub enum Step {
         #[command(flatten)]
         limit: Limit,
     },
-    /// List the failed attempts of a run, the last ten of each step
+    /// List the failed attempts of a run, the first three and the last ten of each step
     #[command(
         after_help = "Examples:\n  holdfast step attempts order-17\n  holdfast step attempts order-17 charge-payment --generation 1 -o json"
     )]

@@ -83,19 +83,19 @@ async fn a_setting_of_the_cluster_can_be_set_listed_and_removed() {
     };
     call(&["set", "retention.complete=3d"]).exits_with(2, &["did you mean retention.completed?"]);
     call(&["set", "retention.completed=long"]).exits_with(2, &["duration"]);
-    call(&["settings"]).exits_with(0, &["retention.completed  7d", "nodes"]);
+    call(&["settings"]).exits_with(0, &["retention.completed   7d", "nodes"]);
     let deadline = Instant::now() + TIMEOUT;
     // The cluster accepts settings as soon as it knows that every node supports them.
     while call(&["set", "retention.completed=3d"]).code != Some(0) {
         assert!(Instant::now() < deadline, "the setting is refused");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    call(&["settings"]).exits_with(0, &["retention.completed  3d", "cluster"]);
+    call(&["settings"]).exits_with(0, &["retention.completed   3d", "cluster"]);
     call(&["set", "raft.snapshot_rate=20MB"]).exits_with(0, &["raft.snapshot_rate"]);
     call(&["settings"]).exits_with(0, &["raft.snapshot_rate", "20MB"]);
     let without_value = call(&["set", "retention.completed="]);
     without_value.exits_with(2, &["holdfast cluster unset retention.completed"]);
-    call(&["settings"]).exits_with(0, &["retention.completed  3d", "cluster"]);
+    call(&["settings"]).exits_with(0, &["retention.completed   3d", "cluster"]);
     let short = ["set", "retention.completed=7s"];
     call(&short).exits_with(
         2,
@@ -103,7 +103,7 @@ async fn a_setting_of_the_cluster_can_be_set_listed_and_removed() {
     );
     call(&[&short[..], &["--yes"]].concat()).exits_with(0, &["7 seconds on all nodes"]);
     call(&["unset", "retention.completed"]).exits_with(0, &["retention.completed"]);
-    call(&["settings"]).exits_with(0, &["retention.completed  7d"]);
+    call(&["settings"]).exits_with(0, &["retention.completed   7d"]);
     call(&["unset", "retention.completed"]).exits_with(3, &["is not set in the cluster"]);
     node.stop();
 }

@@ -93,7 +93,7 @@ impl RunHistory {
         }
     }
 
-    /// Returns the last ten failed attempts of each step and undo, and at most 1,000. They are sorted by step, and then
+    /// Returns the first three and the last ten failed attempts of each step and undo, and at most 1,000. They are sorted by step, and then
     /// the oldest first.
     ///
     /// # Errors

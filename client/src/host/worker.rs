@@ -57,6 +57,8 @@ struct Limit {
     per_ms: Ms,
     burst: Option<u32>,
     concurrency: Option<u32>,
+    #[serde(default)]
+    whole_cluster: bool,
 }
 
 impl Limit {
@@ -64,6 +66,11 @@ impl Limit {
         let spec = match self.rate {
             Some(count) => LimitSpec::rate(count, self.per_ms.into()),
             None => LimitSpec::with_concurrency(1),
+        };
+        let spec = if self.whole_cluster {
+            spec.whole_cluster()
+        } else {
+            spec
         };
         spec.with(self.burst, LimitSpec::burst)
             .with(self.concurrency, LimitSpec::concurrency)

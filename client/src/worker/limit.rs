@@ -31,8 +31,9 @@ impl LimitSpec {
         Self(v1::LimitSpec {
             rate_count: count,
             rate_per_ms: millis(per).max(1),
-            burst: 1,
+            burst: 0,
             concurrency: 0,
+            whole_cluster: false,
         })
     }
 
@@ -48,8 +49,9 @@ impl LimitSpec {
         Self(v1::LimitSpec {
             rate_count: 0,
             rate_per_ms: 0,
-            burst: 1,
+            burst: 0,
             concurrency: n.max(1),
+            whole_cluster: false,
         })
     }
 
@@ -67,6 +69,16 @@ impl LimitSpec {
     #[must_use]
     pub fn concurrency(mut self, n: u32) -> Self {
         self.0.concurrency = n;
+        self
+    }
+
+    /// Applies the limit to all partitions of the cluster together. By default, it applies to each of them separately.
+    ///
+    /// Each partition admits an equal share, so the limit is never exceeded. The burst is then 1 for each partition by
+    /// default. The cluster refuses a worker whose burst or concurrency is below the number of partitions.
+    #[must_use]
+    pub fn whole_cluster(mut self) -> Self {
+        self.0.whole_cluster = true;
         self
     }
 

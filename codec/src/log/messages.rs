@@ -12,7 +12,7 @@ use holdfast_scheduler::{
         WorkflowFailure,
     },
     ids::{Fence, LimitName, Name, OperationNo, RequestId, RunId, StepKey, Version},
-    values::{attribute::Attribute, child::ChildRefusal},
+    values::{attribute::Attribute, child::ChildRefusal, limit::LimitShare},
 };
 
 use bytes::Bytes;
@@ -385,12 +385,13 @@ impl Message for Attach {
 
 impl Message for LimitSpec {
     fn read_fields(reader: Reader<'_>) -> Result<Self, DecodeError> {
-        read_fields!(reader, "limit", { 1 => count, 2 => per, 3 => burst, 4 => concurrency });
+        read_fields!(reader, "limit", { 1 => count, 2 => per, 3 => burst, 4 => concurrency, 5 => share });
         let count: Option<u32> = count;
         Ok(Self {
             rate: count.map(|count| (count, per)),
             burst,
             concurrency,
+            share,
         })
     }
 
@@ -400,7 +401,12 @@ impl Message for LimitSpec {
         out.field(2, &per.unwrap_or_default());
         out.field(3, &self.burst);
         out.field(4, &self.concurrency);
+        out.field(5, &self.share);
     }
+}
+
+message! {
+    LimitShare { 1 => partition, 2 => partitions }
 }
 
 impl Message for Certainty {

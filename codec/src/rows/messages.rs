@@ -10,6 +10,7 @@ use holdfast_scheduler::{
         attribute::Attributes,
         child::{ChildrenToEnd, ParentRun},
         cluster_call::{ClusterCall, FirstReply},
+        ended_runs::EndedRuns,
         failed_attempt::{AttemptKind, FailedAttempt},
         limit::{Limit, Scope},
         map::Map,
@@ -327,6 +328,7 @@ message! {
     SignalNumbers { 1 => oldest, 2 => next }
     NumberedSignal { 1 => at, 2 => generation, 3 => identity }
     StoppingAttempt { 1 => session, 2 => limits, 3 => since, 4 => lease_ends, 5 => can_be_confirmed }
+    EndedRuns { 1 => minute, 2 => completed, 3 => failed, 4 => cancelled, 5 => terminated, 6 => timed_out }
 }
 
 numbered! {

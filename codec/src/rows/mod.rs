@@ -70,6 +70,7 @@ fn write_row(out: &mut Writer, row: &Row) {
         Row::SignalNumbers(numbers) => numbers.write_fields(out),
         Row::NumberedSignal(signal) => signal.write_fields(out),
         Row::StoppingAttempt(attempt) => attempt.write_fields(out),
+        Row::EndedRuns(runs) => runs.write_fields(out),
     }
 }
 
@@ -128,6 +129,7 @@ pub fn decode(key: &Key, bytes: &Bytes) -> Result<Row, DecodeError> {
         Key::SignalNumbers(_) => Row::SignalNumbers(Message::read_fields(reader)?),
         Key::NumberedSignal(..) => Row::NumberedSignal(Message::read_fields(reader)?),
         Key::StoppingAttempt(_) => Row::StoppingAttempt(Message::read_fields(reader)?),
+        Key::EndedRuns(..) => Row::EndedRuns(Message::read_fields(reader)?),
     })
 }
 

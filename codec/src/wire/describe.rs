@@ -1,5 +1,7 @@
 //! Converts runs, steps, workflows and limits to their wire form for replies.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 
 use holdfast_proto::v1;
@@ -7,7 +9,7 @@ use holdfast_scheduler::{
     commands::earlier_generation,
     explain,
     ids::{LimitName, Name, PayloadId, RunId, Token},
-    reply::End,
+    reply::{End, Status},
     rows::{Fault, ReadRows, TypedRows},
     steps::StepView,
     time::Timestamp,
@@ -18,7 +20,9 @@ use holdfast_scheduler::{
         step::Attempts,
         warning::Warning,
     },
-    views::{self, AnyRun, LimitView, OpenView, QuestionView, Summary, WorkflowView},
+    views::{
+        self, AnyRun, LimitView, MissingWorkflow, OpenView, QuestionView, Summary, WorkflowView,
+    },
 };
 
 use crate::wire::{self, large};
@@ -40,6 +44,7 @@ pub fn summary(run: &Summary) -> v1::RunSummary {
         parent_run_id: optional_text(run.parent.as_ref(), |parent| parent.run.to_string()),
         parent_entry: run.parent.as_ref().map_or(0, |parent| parent.operation.0),
         retrying: run.is_retrying,
+        diverged: run.has_diverged,
         error: run.error.as_ref().map(wire::lists::run_error),
         serial_key: serial_key(&run.order),
         priority: run.order.priority.0,
@@ -303,19 +308,13 @@ fn undos(run: &Run) -> Vec<v1::OwedUndo> {
 pub fn workflow(partition: u32, workflow: &WorkflowView, now: Timestamp) -> v1::WorkflowInfo {
     let versions = workflow.versions.iter().map(|(row, is_served)| {
         let open_runs = WorkflowView::open_runs(row);
-        let by_state = row.open.iter().map(|(status, count)| {
-            (
-                wire::status_to_wire(*status).as_str_name().to_owned(),
-                *count,
-            )
-        });
         v1::VersionInfo {
             version: row.version.0,
             queue: row.queue.to_string(),
             open_runs,
             served: *is_served,
             stranded: open_runs > 0 && !is_served,
-            by_state: by_state.collect(),
+            by_state: by_state(&row.open),
             input_shape: row.shape.to_string(),
         }
     });
@@ -328,6 +327,22 @@ pub fn workflow(partition: u32, workflow: &WorkflowView, now: Timestamp) -> v1::
         ramp_percent: workflow.ramp.map_or(0, |ramp| ramp.percent),
         failures_in_a_row: workflow.failures_in_a_row(now),
     }
+}
+
+/// A workflow that child runs of one partition wait for.
+pub fn missing_workflow(partition: u32, missing: &MissingWorkflow) -> v1::MissingWorkflow {
+    v1::MissingWorkflow {
+        partition,
+        name: missing.name.to_string(),
+        by_state: by_state(&missing.open),
+        nearest: missing.nearest.clone().unwrap_or_default(),
+    }
+}
+
+fn by_state<M: FromIterator<(String, u64)>>(open: &BTreeMap<Status, u64>) -> M {
+    let name = |status: Status| wire::status_to_wire(status).as_str_name().to_owned();
+    let counts = open.iter().map(|(status, count)| (name(*status), *count));
+    counts.collect()
 }
 
 /// A limit as one partition keeps it. `now` is the time of the group clock.

@@ -36,6 +36,7 @@ pub fn filter(request: &v1::ListRequest) -> Checked<Filter> {
         ended_after_unix_ms,
         ended_before_unix_ms,
         text,
+        diverged,
     } = request.filter.clone().unwrap_or_default();
     statuses.extend(Some(request.status).filter(|status| *status != 0));
     if request.version != 0 && request.workflow.is_empty() {
@@ -65,6 +66,7 @@ pub fn filter(request: &v1::ListRequest) -> Checked<Filter> {
             code: not_blank("code", code)?,
             cause: cause.map_err(|problem| invalid("cause", problem))?,
         },
+        has_diverged: diverged,
         text: not_blank("text", text)?.map(|text| names::normalize(text.trim()).to_lowercase()),
         reader: Reader::default(),
     })

@@ -218,7 +218,8 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
     fn schedule_zone(&self, id: &RunId) -> Result<String, Fault> {
         let parts = id.as_str().rsplit_once('/');
         let parts = parts.filter(|(_, time)| time.contains(':'));
-        let Some(name) = parts.and_then(|(name, _)| Name::new(name).ok()) else {
+        let Some(name) = parts.and_then(|(name, _)| Name::new(name.trim_end_matches('~')).ok())
+        else {
             return Ok(String::new());
         };
         let schedule = self.rows.schedule(&name)?;

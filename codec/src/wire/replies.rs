@@ -43,6 +43,7 @@ pub fn limit_spec_to_wire(spec: &LimitSpec) -> v1::LimitSpec {
         rate_per_ms: spec.rate.map_or(0, |(_, per)| per.0),
         burst: spec.burst,
         concurrency: spec.concurrency.unwrap_or_default(),
+        whole_cluster: spec.share.is_some(),
     }
 }
 

@@ -350,6 +350,7 @@ fn limit_spec(spec: &v1::LimitSpec) -> Checked<LimitSpec> {
         rate,
         burst: spec.burst.max(1),
         concurrency,
+        share: None,
     })
 }
 

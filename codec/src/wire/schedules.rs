@@ -68,6 +68,7 @@ pub fn schedule(request: v1::CreateScheduleRequest) -> Checked<ScheduleSpec> {
         catch_up,
         jitter: Millis(request.jitter_ms),
         input_is_template: request.input_is_template,
+        is_partitioned: false,
     })
 }
 

@@ -269,6 +269,7 @@ fn client_commands() -> Vec<ClientCommand> {
                 rate: None,
                 burst: 1,
                 concurrency: None,
+                share: None,
             },
             request: request(),
         }),

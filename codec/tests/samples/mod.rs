@@ -11,6 +11,7 @@ mod limit_families;
 mod log_names;
 mod maps;
 mod outside;
+mod partitions;
 mod payloads;
 mod races;
 mod random;
@@ -82,6 +83,7 @@ pub fn limit_spec() -> LimitSpec {
         rate: Some((10, Millis(1_000))),
         burst: 20,
         concurrency: Some(5),
+        share: None,
     }
 }
 

@@ -59,6 +59,7 @@ named!(KINDS, kind(Key),
     Key::SignalNumbers(_) => "signal-numbers",
     Key::NumberedSignal(..) => "numbered-signal",
     Key::StoppingAttempt(_) => "stopping-attempt",
+    Key::EndedRuns(..) => "ended-runs",
 );
 named!(MODES, mode(Mode),
     Mode::Scheduled { .. } => "mode scheduled",
@@ -231,6 +232,7 @@ pub fn row_names(key: &Key, row: &Row) -> Vec<&'static str> {
         | Row::SignalNumbers(_)
         | Row::NumberedSignal(_)
         | Row::StoppingAttempt(_)
+        | Row::EndedRuns(_)
         | Row::Audit(_) => {}
     }
     names

@@ -211,6 +211,7 @@ pub fn rows() -> Vec<(Key, Row)> {
     rows.extend(super::failing_steps::rows());
     rows.extend(super::history::rows());
     rows.extend(super::stops_and_signals::rows());
+    rows.extend(super::partitions::rows());
     rows
 }
 

@@ -69,6 +69,7 @@ fn spec(timing: Timing, overlap: Overlap) -> ScheduleSpec {
         catch_up: Millis(600_000),
         jitter: Millis(30_000),
         input_is_template: false,
+        is_partitioned: false,
     }
 }
 
@@ -80,7 +81,7 @@ fn weekdays(overlap: Overlap) -> ScheduleSpec {
     spec(cron, overlap)
 }
 
-fn hourly(overlap: Overlap) -> ScheduleSpec {
+pub fn hourly(overlap: Overlap) -> ScheduleSpec {
     spec(Timing::Every(Millis(3_600_000)), overlap)
 }
 

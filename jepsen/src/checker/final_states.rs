@@ -6,6 +6,7 @@ use crate::checker::evidence::{self, describe_work};
 use crate::checker::findings::Findings;
 use crate::checker::log::{EventKind, Timeline, is_final};
 use crate::checker::test_run::TestRun;
+use crate::load::root_of;
 use crate::records::{Answer, Call, TapEvent, Verdict, Work};
 
 /// The final status of a run and the log index at which the run reached it.
@@ -28,7 +29,7 @@ fn ended_too_often(run: &str, timeline: &Timeline<'_>) -> bool {
     let ends: Vec<&str> = ends_of(timeline).map(|(status, _)| status).collect();
     match ends[..] {
         [] | [_] => false,
-        ["COMPLETED", _] => !run.contains('~'),
+        ["COMPLETED", _] => root_of(run) == run,
         _ => true,
     }
 }

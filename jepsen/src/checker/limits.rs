@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 use crate::checker::findings::Findings;
 use crate::checker::log::LogEntry;
 use crate::checker::test_run::TestRun;
-use crate::records::{Call, TapEvent, Verdict, Work};
+use crate::records::{Call, TapEvent, TapLimit, Verdict, Work};
 
 /// Admissions that a violation of a rate lists.
 const LISTED_MAX: usize = 40;
@@ -27,6 +27,26 @@ struct Setting {
     from: Place,
     rate: Option<Rate>,
     concurrency: Option<u32>,
+}
+
+impl Setting {
+    /// What a group may admit. Of a limit for the whole cluster, that is its share, and the shares add up to the limit.
+    fn of(limit: &TapLimit, group: u32, from: Place) -> Self {
+        let share = |all: u32| match limit.partitions {
+            Some(partitions) => (all + partitions - group) / partitions,
+            None => all,
+        };
+        let rate = limit.rate_count.map(|count| Rate {
+            count,
+            per_ms: limit.rate_per_ms.max(1) * u64::from(limit.partitions.unwrap_or(1)),
+            burst: share(limit.burst).max(1),
+        });
+        Self {
+            from,
+            rate,
+            concurrency: limit.concurrency.map(share),
+        }
+    }
 }
 
 /// `count` admissions in each `per_ms`, and up to `burst` at once.
@@ -96,15 +116,7 @@ fn settings<'a>(test: &TestRun<'a>, log: &GroupLog<'a>) -> BTreeMap<&'a str, Vec
                 let of_limit = settings.entry(&limit.name).or_default();
                 // A worker that attaches declares a limit only if it does not exist yet.
                 if is_set || of_limit.is_empty() {
-                    of_limit.push(Setting {
-                        from,
-                        rate: limit.rate_count.map(|count| Rate {
-                            count,
-                            per_ms: limit.rate_per_ms.max(1),
-                            burst: limit.burst.max(1),
-                        }),
-                        concurrency: limit.concurrency,
-                    });
+                    of_limit.push(Setting::of(limit, entry.record.group, from));
                 }
             }
             if let Some(name) = &command.name

@@ -7,6 +7,7 @@ use crate::checker::final_states::final_status;
 use crate::checker::findings::Findings;
 use crate::checker::log::EventKind;
 use crate::checker::test_run::TestRun;
+use crate::load::root_of;
 use crate::records::{Answer, Call, Op, Outcome, Verdict};
 
 /// Run, workflow and serial of a start request.
@@ -19,11 +20,6 @@ fn start(op: &Op) -> Option<(&str, &str, u64)> {
         } => Some((run, workflow, *serial)),
         _ => None,
     }
-}
-
-/// The run that a client started: the id of a child run continues that of its parent after a `~`.
-fn root(run: &str) -> &str {
-    run.split('~').next().unwrap_or(run)
 }
 
 /// Detached children that do not exist although their parents have started them, each with its parent.
@@ -203,7 +199,7 @@ pub fn s4(test: &TestRun<'_>) -> Verdict {
     runs.extend(test.final_runs().map(|(_, run)| run.run.as_str()));
     for run in runs {
         findings.checked();
-        let headline = match starts.get(root(run)) {
+        let headline = match starts.get(root_of(run)) {
             None => format!("S4: {run} exists, but no client started it"),
             Some(ops) if ops.iter().all(|op| op.outcome == Outcome::Fail) => {
                 format!("S4: {run} exists, but every start of it was refused")

@@ -12,6 +12,7 @@ use crate::records::{TapEvent, Verdict, Work};
 /// The time from the first worker of a run to its end, as log indexes.
 struct WorkTime<'a> {
     run: &'a str,
+    group: u32,
     /// The command that started the run: log index and slot.
     started: (u64, u32),
     /// When a worker first drove the run.
@@ -25,22 +26,23 @@ pub fn turns(test: &TestRun<'_>) -> Verdict {
         return Verdict::NotExercised;
     }
     let mut findings = Findings::default();
-    let mut times_by_key: BTreeMap<(u32, &str), Vec<WorkTime<'_>>> = BTreeMap::new();
+    let mut times_by_key: BTreeMap<&str, Vec<WorkTime<'_>>> = BTreeMap::new();
     for ((run, generation), final_run) in test.runs() {
         if let Some(key) = &final_run.serial_key
             && let Some(timeline) = test.timelines.get(&(run.to_owned(), generation))
             && let Some(time) = WorkTime::of(run, timeline)
         {
-            let times = times_by_key.entry((timeline.group, key.as_str()));
-            times.or_default().push(time);
+            times_by_key.entry(key).or_default().push(time);
         }
     }
-    for ((_, key), mut times) in times_by_key {
+    for (key, mut times) in times_by_key {
         times.sort_by_key(|time| time.began);
         for pair in times.windows(2) {
             findings.checked();
             let [first, second] = pair else { continue };
-            let problem = if second.began < first.ended {
+            let problem = if second.group != first.group {
+                "is in another partition"
+            } else if second.began < first.ended {
                 "began before it had ended"
             } else if second.started < first.started {
                 "had been started before it"
@@ -81,6 +83,7 @@ impl<'a> WorkTime<'a> {
             .find(|event| matches!(event.kind, EventKind::Change(change) if is_drive(change)))?;
         Some(Self {
             run,
+            group: timeline.group,
             started: started?,
             began: began.index(),
             ended: final_status(timeline).map_or(u64::MAX, |(_, index)| index),

@@ -14,7 +14,7 @@ use serde_json::Value;
 /// long election timeouts keep a busy machine from deposing a leader, and do not delay the takeover from a killed one.
 const CI: [&str; 6] = [
     "--workload mix --nemesis none --duration 5s",
-    "--workload mix --nemesis kill-leader,partition --nemesis-interval 4s --duration 45s --partitions 3 --require kill-leader>=2,partition>=2",
+    "--workload mix --nemesis kill-leader,partition,schedule --nemesis-interval 4s --duration 45s --partitions 3 --require kill-leader>=2,partition>=2",
     "--workload mix --nemesis kill-all,kill-worker,pause-worker --sink fenced --nodes 1 --nemesis-interval 5s --duration 25s",
     "--workload mix --nemesis half-open,loss --net netns --nemesis-interval 5s --duration 25s --rate 25",
     "--workload mix --nemesis restored-copy,remove-while-down,changed-setting,interrupted-batch,mixed-workers,wrong-payload,deploy,schedule --nemesis-interval 4s --duration 45s --rate 25 --require restored-copy>=1,wrong-payload>=1",
@@ -41,7 +41,10 @@ const KINDS_PER_RUN_OF_REST: usize = 3;
 pub fn lines(profile: &str, store: &Path) -> Option<Vec<String>> {
     match profile {
         "ci" => Some(CI.map(ToString::to_string).to_vec()),
-        "night" => Some(other_workloads().chain(all_faults_and_pairs()).collect()),
+        "night" => {
+            let lines = other_workloads().chain(all_faults_and_pairs());
+            Some(lines.chain(with_three_partitions()).collect())
+        }
         "rest" => Some(remaining_pairs(&pairs_in_store(store))),
         "release" => Some(RELEASE.map(ToString::to_string).to_vec()),
         _ => None,
@@ -96,6 +99,15 @@ fn other_workloads() -> impl Iterator<Item = String> {
         let name = workload.name;
         format!(
             "--workload {name} --nemesis kill-leader,kill-worker --nemesis-interval 7s --duration 45s"
+        )
+    })
+}
+
+/// Serial keys, limits for the whole cluster and schedules, while leaders die and spread again.
+fn with_three_partitions() -> [String; 3] {
+    ["turns", "ratelimit", "mix"].map(|workload| {
+        format!(
+            "--workload {workload} --nemesis kill-leader,partition,transfer,schedule --nemesis-interval 6s --duration 45s --rate 25 --partitions 3"
         )
     })
 }

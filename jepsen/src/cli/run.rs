@@ -347,12 +347,6 @@ impl Run {
     fn options(&self, seed: u64) -> Result<Options, String> {
         let workload = Workload::by_name(&self.workload)
             .ok_or_else(|| format!("unknown workload {}; see `jepsen list`", self.workload))?;
-        if self.partitions > 1 && workload.needs_one_partition() {
-            let name = workload.name;
-            return Err(format!(
-                "workload {name} has serial keys, which need a cluster with one partition; remove --partitions"
-            ));
-        }
         let child = ChildCommand {
             program: std::env::current_exe().map_err(|cause| cause.to_string())?,
             args: vec![OsString::from("part")],

@@ -119,12 +119,14 @@ impl ApiClient {
                 rate,
                 burst,
                 concurrency,
+                whole_cluster,
             } => {
                 let spec = v1::LimitSpec {
                     rate_count: rate.unwrap_or_default(),
                     rate_per_ms: rate.map_or(0, |_| 1000),
                     burst: burst.unwrap_or_default(),
                     concurrency: concurrency.unwrap_or_default(),
+                    whole_cluster: *whole_cluster,
                 };
                 let request = v1::SetLimitRequest {
                     name: limit.clone(),

@@ -24,22 +24,35 @@ const REPEATABLE_SIGNALS_MAX: usize = 32;
 
 /// The runs of the workload `turns` share this many serial keys.
 const SERIAL_KEYS: u64 = 8;
+const SERIAL_KEY_PREFIX: &str = "key-";
 
 /// The serial key and the priority of a run, if its workload has them. They follow from its id, so that a repeated
 /// start has the same.
 pub(super) fn order_of(run: &str) -> Option<(Option<String>, i32)> {
+    let (key, run) = split_serial_key(run);
     let (workload, rest) = run.split_once('-')?;
-    let (client, number) = rest.split_once('-')?;
-    let (client, number): (u64, u64) = (client.parse().ok()?, number.parse().ok()?);
+    let number: u64 = rest.split_once('-')?.1.parse().ok()?;
     let priority = i32::try_from(number % 3).ok()? * 50 - 50;
-    match workload {
-        TURNS => {
-            let key = format!("key-{}", (client + number) % SERIAL_KEYS);
-            Some((Some(key), priority))
-        }
-        PRIORITIES => Some((None, priority)),
-        _ => None,
+    let has_order = [TURNS, PRIORITIES].contains(&workload);
+    has_order.then(|| (key.map(str::to_owned), priority))
+}
+
+/// The serial key with which an ID begins, so that the runs of the key share a partition, and the rest of the ID.
+fn split_serial_key(run: &str) -> (Option<&str>, &str) {
+    match run.split_once('~') {
+        Some((key, rest)) if key.starts_with(SERIAL_KEY_PREFIX) => (Some(key), rest),
+        _ => (None, run),
     }
+}
+
+/// The run that a client or a schedule has started. The ID of a child continues that of its parent after a `~`.
+pub(crate) fn root_of(run: &str) -> &str {
+    let own = match run.split_once("~/") {
+        Some((_, time)) => time,
+        None => split_serial_key(run).1,
+    };
+    let children = own.find('~').map_or(0, |at| own.len() - at);
+    &run[..run.len() - children]
 }
 
 /// The first serial of a client. The ones after it belong to the same run.
@@ -157,18 +170,25 @@ impl Generator {
             9 => Call::GetCurrent {
                 workflow: self.register(),
             },
-            _ => Call::SetLimit {
-                limit: LIMIT.to_string(),
-                rate: Some(self.limit_rate()),
-                burst: Some(self.number(1, 10)),
-                concurrency: self.dice.chance(50).then_some(8),
-            },
+            _ => self.set_limit(),
         };
         PlannedCall {
             node,
             call,
             input,
             needs_fresh_read,
+        }
+    }
+
+    fn set_limit(&mut self) -> Call {
+        let (rate, burst) = (self.limit_rate(), self.number(1, 10));
+        Call::SetLimit {
+            limit: LIMIT.to_string(),
+            rate: Some(rate),
+            burst: Some(burst),
+            concurrency: self.dice.chance(50).then_some(8),
+            // A smaller burst cannot be divided among the partitions.
+            whole_cluster: burst > 5,
         }
     }
 
@@ -222,7 +242,11 @@ impl Generator {
     }
 
     fn run_id(&self, client: u64, run: u64) -> String {
-        format!("{}-{client}-{run}", self.workload.name)
+        let id = format!("{}-{client}-{run}", self.workload.name);
+        if self.workload.name == TURNS {
+            return format!("{SERIAL_KEY_PREFIX}{}~{id}", (client + run) % SERIAL_KEYS);
+        }
+        id
     }
 
     /// A recent run of this client, or of another one that has probably started about as many.
@@ -276,10 +300,22 @@ mod tests {
     #[test]
     fn the_order_of_a_run_follows_from_its_id() {
         let key = |key: &str| Some(key.to_owned());
-        assert_eq!(order_of("turns-3-7"), Some((key("key-2"), 0)));
-        assert_eq!(order_of("turns-0-9"), Some((key("key-1"), -50)));
+        assert_eq!(order_of("key-2~turns-3-7"), Some((key("key-2"), 0)));
+        assert_eq!(order_of("key-1~turns-0-9"), Some((key("key-1"), -50)));
         assert_eq!(order_of("priorities-3-8"), Some((None, 50)));
-        assert_eq!(order_of("turns-3-7~play"), None);
+        assert_eq!(order_of("key-2~turns-3-7~play"), None);
         assert_eq!(order_of("mix-3-7"), None);
+    }
+
+    #[test]
+    fn a_serial_key_and_the_name_of_a_schedule_belong_to_the_root_of_a_run() {
+        for root in [
+            "mix-3-7",
+            "key-2~turns-3-7",
+            "second-7~/2026-12-21T09:00:00Z",
+        ] {
+            assert_eq!(root_of(root), root);
+            assert_eq!(root_of(&format!("{root}~play~play")), root);
+        }
     }
 }

@@ -384,9 +384,4 @@ impl Workload {
     pub(crate) fn worker_slots(&self) -> usize {
         if self.name == PRIORITIES { 1 } else { 64 }
     }
-
-    /// Whether clusters with several partitions would refuse all starts.
-    pub fn needs_one_partition(&self) -> bool {
-        self.name == TURNS
-    }
 }

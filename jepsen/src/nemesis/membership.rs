@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use holdfast::wire as v1;
 
 use super::process::{ENDED_BEFORE, ExitPermission, restart};
+use super::spreading::spread_leaders;
 use super::targets::{find_leader, random_follower, reserve_follower};
 use crate::clock::monotonic_ns;
 use crate::dice::Dice;
@@ -61,6 +62,7 @@ pub(super) async fn transfer_leadership(
         Some(name) => {
             let note = format!("{name} leads group {group}");
             fault.record_at(t, &targets, Installed, &note);
+            spread_leaders(testbed).await;
             fault.record(&targets, Healed, "");
         }
         None => fault.record_at(t, &targets, Indeterminate, "it is still the leader"),

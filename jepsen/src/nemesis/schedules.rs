@@ -14,7 +14,7 @@ use crate::clock::monotonic_ns;
 use crate::load::{Action, CALL_TIMEOUT, Clients, Program, TIMED, first_serial, with_timeout};
 use crate::records::Call;
 use crate::records::FaultStatus::{Healed, Indeterminate, Installed};
-use crate::run::{Injection, Testbed};
+use crate::run::{Injection, ListOrder, Testbed};
 
 const FAULT: &str = "schedule";
 /// How long the schedule exists.
@@ -120,13 +120,15 @@ async fn list_runs(testbed: &Testbed, name: &str) -> Result<Vec<v1::RunSummary>,
     });
     // The newest runs come first, so those of this schedule are on the first page.
     let mut runs = listed.await?.runs;
+    ListOrder::default().verify(testbed, &runs);
     runs.retain(|run| time_of(name, &run.run_id).is_some());
     Ok(runs)
 }
 
-/// The time in the id of a run, such as `second-7/2026-12-21T09:00:00Z`.
+/// The time in the id of a run, such as `second-7/2026-12-21T09:00:00Z`. With several partitions, a `~` follows the name.
 fn time_of(name: &str, run: &str) -> Option<Timestamp> {
-    let time = run.strip_prefix(name)?.strip_prefix('/')?;
+    let time = run.strip_prefix(name)?;
+    let time = time.strip_prefix("~/").or(time.strip_prefix('/'))?;
     time.parse().ok()
 }
 
@@ -190,6 +192,16 @@ mod tests {
         );
         let early = problem(&[("01", 999)]).unwrap();
         assert!(early.contains("before its time"), "{early}");
+    }
+
+    #[test]
+    fn the_time_of_a_run_is_read_with_one_partition_and_with_several() {
+        for run in [
+            "s/1970-01-01T00:00:07+00:00",
+            "s~/1970-01-01T00:00:07+00:00",
+        ] {
+            assert_eq!(time_of("s", run).map(Timestamp::as_second), Some(7));
+        }
     }
 
     #[test]

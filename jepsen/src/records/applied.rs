@@ -71,6 +71,9 @@ pub struct TapLimit {
     pub rate_per_ms: u64,
     pub burst: u32,
     pub concurrency: Option<u32>,
+    /// Set if the numbers are for this many partitions together.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub partitions: Option<u32>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -125,6 +125,13 @@ async fn go_through_phases(
     }
     heal::query_every_node(&testbed, &clients).await;
     let open_runs = heal::wait_for_open_runs(&testbed, &clients).await;
+    if errors.is_empty() {
+        errors.extend(
+            crate::nemesis::verify_that_leaders_spread(&testbed)
+                .await
+                .err(),
+        );
+    }
     errors.extend(journals::write_journals(&testbed).await);
     sampling.shutdown().await;
     setup.phases[3] = monotonic_ns();

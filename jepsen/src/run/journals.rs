@@ -15,7 +15,7 @@ use tonic::{Code, Status};
 use v1::runs_client::RunsClient;
 use v1::{intent, outcome};
 
-use super::{Member, Testbed};
+use super::{ListOrder, Member, Testbed};
 use crate::load::{serial_in_output, status_name, with_timeout};
 use crate::records::{FinalRun, IntentDetail, JOURNAL_PREFIX, JournalLine};
 
@@ -47,7 +47,7 @@ async fn write_journal(testbed: &Testbed, member: &Member) -> Result<(), String>
     let file = testbed.store.json_lines(&incomplete_name);
     let file = file.map_err(|cause| cause.to_string())?;
     let client = member.client.runs();
-    let mut page_token = String::new();
+    let (mut page_token, mut order) = (String::new(), ListOrder::default());
     loop {
         let request = v1::ListRequest {
             page_size: PAGE_SIZE,
@@ -60,6 +60,7 @@ async fn write_journal(testbed: &Testbed, member: &Member) -> Result<(), String>
             async move { with_timeout(CALL_TIMEOUT, client.list(request)).await }
         })
         .await?;
+        order.verify(testbed, &page.runs);
         let mut runs = stream::iter(page.runs)
             .map(|summary| read_run(client.clone(), summary))
             .buffered(CONCURRENT_READS);

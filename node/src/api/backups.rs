@@ -1,5 +1,7 @@
 //! Implements the `Backups` service: backups, and clusters of nodes that were restored from one.
 
+pub(super) mod routes;
+
 use std::{
     sync::{Arc, atomic::Ordering},
     time::Duration,

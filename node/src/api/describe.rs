@@ -3,7 +3,7 @@
 use holdfast_scheduler::{ids::RunId, reply::Rejected};
 
 pub use holdfast_codec::wire::describe::{
-    limit, question, requested_run, run, step, summary, workflow,
+    limit, missing_workflow, question, requested_run, run, step, summary, workflow,
 };
 
 pub fn no_such_run(id: &RunId) -> tonic::Status {

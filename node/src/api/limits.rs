@@ -1,6 +1,7 @@
 //! Implements the `Limits` service: the rate and concurrency limits that steps share.
 
 pub(super) mod routes;
+mod shares;
 
 use std::sync::Arc;
 
@@ -10,7 +11,7 @@ use holdfast_codec::wire;
 use holdfast_proto::{codes, v1};
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
-    entry::ClientCommand,
+    entry::{ClientCommand, SetLimit},
     levels,
     reply::Reply,
     rows::TypedRows,
@@ -45,6 +46,20 @@ impl LimitsApi {
                 self.0.verify_level(partition, levels::SECOND, what).await?;
             }
         }
+        let declared = call.message.spec.unwrap_or_default();
+        let mut commands = Vec::new();
+        for partition in &partitions {
+            if declared.whole_cluster {
+                self.0.verify_shares(partition).await?;
+            }
+            let spec = self
+                .0
+                .share_of(partition, &set_limit.name, set_limit.spec, &declared)?;
+            commands.push(ClientCommand::SetLimit(SetLimit {
+                spec,
+                ..set_limit.clone()
+            }));
+        }
         let convert = |reply, position| {
             let previous = match reply {
                 Reply::LimitSet { previous } => previous,
@@ -57,12 +72,12 @@ impl LimitsApi {
                 previous: previous.as_ref().map(wire::limit_spec_to_wire),
             })
         };
-        let command = ClientCommand::SetLimit(set_limit);
-        let proposed = self
-            .0
-            .propose_to_each(&partitions, &command, &call, convert);
         let mut reply = v1::SetLimitReply::default();
-        for part in proposed.await? {
+        for (partition, command) in partitions.iter().zip(commands) {
+            let proposed = self.0.propose(partition, command, &call, convert).await;
+            let part =
+                proposed.map_err(|error| status::partly_changed(reply.positions.len(), error))?;
+            let part = part.into_inner();
             reply.positions.extend(part.positions);
             reply.existed |= part.existed;
             reply.previous = reply.previous.or(part.previous);
@@ -78,9 +93,12 @@ impl LimitsApi {
         let hop = Call::new(request).hop;
         let mut reply = v1::ListLimitsReply::default();
         for partition in self.0.partitions_for(hop)? {
+            let own = self.0.limits_of_caller(&partition).await?;
+            let is_visible =
+                |limit: &LimitView| own.as_ref().is_none_or(|own| own.contains(&limit.name));
             let (mut limits, mut left_out) = (Vec::new(), 0);
             let take = |part: Vec<LimitView>| {
-                limits.extend(part);
+                limits.extend(part.into_iter().filter(is_visible));
                 left_out += views::leave_out_keys(&mut limits);
             };
             let read = self.0.read_limits(&partition, freshness, take);

@@ -41,7 +41,7 @@ use tonic::{Request, Status};
 
 use holdfast_codec::wire;
 use holdfast_proto::v1;
-use holdfast_raft::{Freshness, Groups, Position, StampSource};
+use holdfast_raft::{Clock, Freshness, Groups, Position, StampSource};
 use holdfast_scheduler::{
     commands::idempotency::find_cluster_call,
     entry::ClientCommand,
@@ -75,6 +75,7 @@ pub struct Api {
     pub forwarder: Forwarder,
     pub access: Arc<Access>,
     pub disk: Arc<Disk>,
+    pub clock: Arc<dyn Clock>,
     pub lease: LeaseSettings,
     pub worker_memory: WorkerMemory,
     /// How long before the end of its lease a worker stops its steps.
@@ -184,12 +185,12 @@ impl Api {
         if !caller.has_workflow_limits() {
             return Ok(());
         }
-        let id = id.clone();
+        let wanted = id.clone();
         let read = self.read(partition, Freshness::Linear, move |rows| {
-            views::run(rows, &id)
+            views::run(rows, &wanted)
         });
         match read.await? {
-            (Some(run), _) => caller.verify_workflow(run.workflow().as_str()),
+            (Some(run), _) => caller.verify_workflow_of(format_args!("run {id}"), run.workflow()),
             (None, _) => Ok(()), // the change is refused anyway
         }
     }

@@ -1,6 +1,6 @@
-//! Page sizes and page tokens of lists.
+//! Page sizes and page tokens of lists, and pages that are merged from those of all partitions.
 //!
-//! A token contains the partition and the last item of the previous page.
+//! A token contains the place of the last item of the previous page.
 
 use std::{collections::BTreeMap, str::FromStr};
 
@@ -8,13 +8,18 @@ use tonic::Status;
 
 use holdfast_scheduler::{
     audit_log::Place,
+    entry::NodeSecret,
     ids::{OperationNo, RunId},
     steps,
     time::Timestamp,
     views::{self, QuestionStart},
 };
 
-use super::status;
+use super::{
+    Api,
+    access::{Caller, signature},
+    status,
+};
 
 const PAGE_SIZE_DEFAULT: u32 = 50;
 const PAGE_SIZE_MAX: u32 = 500;
@@ -28,27 +33,129 @@ pub fn page_size(requested: u32) -> usize {
     usize::try_from(size).unwrap_or(usize::MAX)
 }
 
-/// The token of the next page of runs: `partition:started:run`.
-pub fn runs_token(partition: u32, started: Timestamp, run: &RunId) -> String {
-    format!("{partition}:{}:{run}", started.0)
+/// A page of a list whose items are in all partitions. `P` is the place of an item in the list.
+pub struct MergedPage<P, T> {
+    items: Vec<(P, T)>,
+    /// Behind this place, the items of some partition are missing.
+    end: Option<P>,
 }
 
-/// The token of a page that begins with the first run of a partition.
-pub fn partition_token(partition: u32) -> String {
-    format!("{partition}::")
+impl<P: Ord + Clone, T> MergedPage<P, T> {
+    pub fn new() -> Self {
+        let items = Vec::new();
+        Self { items, end: None }
+    }
+
+    /// Adds the page of a partition. `end` is set if the partition may have items behind that place.
+    pub fn add(&mut self, items: impl IntoIterator<Item = (P, T)>, end: Option<P>) {
+        self.items.extend(items);
+        self.end = self.end.take().into_iter().chain(end).min();
+    }
+
+    /// The first items, and the place after which the next page begins.
+    pub fn finish(mut self, limit: usize) -> (Vec<T>, Option<P>) {
+        self.items.sort_by(|(one, _), (other, _)| one.cmp(other));
+        if self.items.len() > limit {
+            let last = self.items[limit - 1].0.clone();
+            self.add([], Some(last));
+        }
+        let Self { items, end } = self;
+        let known = items
+            .into_iter()
+            .take_while(|(place, _)| end.as_ref().is_none_or(|end| place <= end));
+        let items = known.map(|(_, item)| item).collect();
+        (items, end)
+    }
 }
 
-/// The partition that a page of runs begins in, and the run before its first one.
-pub fn runs_start(token: &str) -> Result<(u32, views::PageStart), Status> {
-    if token.is_empty() {
-        return Ok((0, None));
+/// Writes and reads the tokens of merged lists.
+pub struct PageTokens {
+    /// The first field of a token. Nodes of earlier releases list one partition after the other, and have its number
+    /// there. With several partitions, they refuse these tokens instead of misreading them.
+    first_field: &'static str,
+    /// Set for a caller whose key is limited to workflows. The last item that was looked at may belong to another one, so
+    /// its tokens are encrypted.
+    secret: Option<NodeSecret>,
+}
+
+impl Api {
+    pub(super) fn page_tokens(&self) -> PageTokens {
+        let keys = self.access.keyring.keys();
+        let keys = keys.filter(|_| Caller::current().has_workflow_limits());
+        PageTokens {
+            first_field: if self.partitions.all().len() > 1 {
+                "all"
+            } else {
+                "1"
+            },
+            secret: keys.map(|keys| keys.node_secret),
+        }
     }
-    let [partition, started, run] = split::<3>(token)?;
-    let partition = parse(partition)?;
-    if run.is_empty() {
-        return Ok((partition, None));
+}
+
+impl PageTokens {
+    pub fn of_runs(&self, (started, run): &(Timestamp, RunId)) -> String {
+        self.write(&format!("{}:{run}", started.0))
     }
-    Ok((partition, Some((Timestamp(parse(started)?), run_id(run)?))))
+
+    pub fn runs_start(&self, token: &str) -> Result<views::PageStart, Status> {
+        self.read(token, |place| {
+            let [started, run] = split(place)?;
+            Ok((Timestamp(parse(started)?), run_id(run)?))
+        })
+    }
+
+    pub fn of_steps(&self, (run, operation): &(RunId, OperationNo)) -> String {
+        self.write(&format!("{operation}:{run}"))
+    }
+
+    pub fn steps_start(&self, token: &str) -> Result<steps::PageStart, Status> {
+        self.read(token, |place| {
+            let [operation, run] = split(place)?;
+            Ok((run_id(run)?, OperationNo(parse(operation)?)))
+        })
+    }
+
+    pub fn of_waits(&self, (since, run, operation): &(Timestamp, RunId, OperationNo)) -> String {
+        self.write(&format!("{}:{operation}:{run}", since.0))
+    }
+
+    pub fn waits_start(&self, token: &str) -> Result<QuestionStart, Status> {
+        self.read(token, |place| {
+            let [since, operation, run] = split(place)?;
+            Ok((
+                Timestamp(parse(since)?),
+                run_id(run)?,
+                OperationNo(parse(operation)?),
+            ))
+        })
+    }
+
+    fn write(&self, place: &str) -> String {
+        let token = format!("{}:{place}", self.first_field);
+        match &self.secret {
+            Some(secret) => signature::seal(secret, &token),
+            None => token,
+        }
+    }
+
+    fn read<P>(
+        &self,
+        token: &str,
+        parse_place: impl Fn(&str) -> Result<P, Status>,
+    ) -> Result<Option<P>, Status> {
+        if token.is_empty() {
+            return Ok(None);
+        }
+        let opened = self
+            .secret
+            .and_then(|secret| signature::open(&secret, token));
+        let [first_field, place] = split(opened.as_deref().unwrap_or(token))?;
+        if first_field != self.first_field {
+            return Err(invalid_token());
+        }
+        parse_place(place).map(Some)
+    }
 }
 
 /// The token of the next page of replayed runs: `partition:run`. Without a run, the page begins
@@ -65,42 +172,6 @@ pub fn replays_start(token: &str) -> Result<(u32, Option<RunId>), Status> {
     let [partition, run] = split::<2>(token)?;
     let last = (!run.is_empty()).then(|| run_id(run)).transpose()?;
     Ok((parse(partition)?, last))
-}
-
-/// The token of the next page of steps: `partition:operation:run`.
-pub fn steps_token(partition: u32, run: &RunId, operation: OperationNo) -> String {
-    format!("{partition}:{operation}:{run}")
-}
-
-/// The partition that a page of steps begins in, and the step before its first one.
-pub fn steps_start(token: &str) -> Result<(u32, steps::PageStart), Status> {
-    if token.is_empty() {
-        return Ok((0, None));
-    }
-    let [partition, operation, run] = split::<3>(token)?;
-    let after = (run_id(run)?, OperationNo(parse(operation)?));
-    Ok((parse(partition)?, Some(after)))
-}
-
-/// The token of the next page of waits: `partition:since:operation:run`.
-pub fn waits_token(
-    partition: u32,
-    since: Timestamp,
-    run: &RunId,
-    operation: OperationNo,
-) -> String {
-    format!("{partition}:{}:{operation}:{run}", since.0)
-}
-
-/// The partition that a page of waits begins in, and the wait before its first one.
-pub fn waits_start(token: &str) -> Result<(u32, QuestionStart), Status> {
-    if token.is_empty() {
-        return Ok((0, None));
-    }
-    let [partition, since, operation, run] = split::<4>(token)?;
-    let operation = OperationNo(parse(operation)?);
-    let after = (Timestamp(parse(since)?), run_id(run)?, operation);
-    Ok((parse(partition)?, Some(after)))
 }
 
 /// The token of the next page of audit records: `partition:time:index:number`, once for each
@@ -152,15 +223,75 @@ mod tests {
         RunId::new("order:1").unwrap()
     }
 
+    fn tokens(first_field: &'static str) -> PageTokens {
+        PageTokens {
+            first_field,
+            secret: None,
+        }
+    }
+
     #[test]
-    fn a_token_of_runs_leads_to_the_next_page_and_other_texts_are_refused() {
-        let token = runs_token(2, Timestamp(17), &order());
-        assert_eq!(token, "2:17:order:1");
-        let after = Some((Timestamp(17), order()));
-        assert_eq!(runs_start(&token).unwrap(), (2, after));
-        assert_eq!(runs_start(&partition_token(3)).unwrap(), (3, None));
-        assert_eq!(runs_start("").unwrap(), (0, None));
-        assert!(runs_start("x").is_err() && runs_start("x:17:order").is_err());
+    fn with_one_partition_tokens_have_the_form_of_earlier_releases() {
+        let (tokens, since, step) = (tokens("1"), Timestamp(17), OperationNo(3));
+        assert_eq!(tokens.of_runs(&(since, order())), "1:17:order:1");
+        assert_eq!(
+            tokens.runs_start("1:17:order:1").unwrap(),
+            Some((since, order()))
+        );
+        assert_eq!(tokens.of_steps(&(order(), step)), "1:3:order:1");
+        assert_eq!(
+            tokens.steps_start("1:3:order:1").unwrap(),
+            Some((order(), step))
+        );
+        assert_eq!(tokens.of_waits(&(since, order(), step)), "1:17:3:order:1");
+        assert_eq!(
+            tokens.waits_start("1:17:3:order:1").unwrap(),
+            Some((since, order(), step))
+        );
+        assert_eq!(tokens.runs_start("").unwrap(), None);
+    }
+
+    #[test]
+    fn a_damaged_token_and_one_of_a_single_partition_among_several_are_refused() {
+        for token in ["x", "all:x:order", "all:17:", "2:17:order"] {
+            assert!(tokens("all").runs_start(token).is_err(), "{token}");
+        }
+    }
+
+    #[test]
+    fn the_token_of_a_limited_key_does_not_show_its_run() {
+        let tokens = PageTokens {
+            secret: Some(NodeSecret([7; 32])),
+            ..tokens("1")
+        };
+        let place = (Timestamp(17), order());
+        let token = tokens.of_runs(&place);
+        assert!(!token.contains("order:"), "{token}");
+        assert_eq!(tokens.runs_start(&token).unwrap(), Some(place));
+        assert!(tokens.runs_start(&token[1..]).is_err());
+    }
+
+    #[test]
+    fn a_merged_page_ends_where_the_items_of_one_partition_are_missing() {
+        let merged = |parts: &[(&[u32], Option<u32>)], limit| {
+            let mut page = MergedPage::new();
+            for (items, end) in parts {
+                page.add(items.iter().map(|item| (*item, *item)), *end);
+            }
+            page.finish(limit)
+        };
+        assert_eq!(
+            merged(&[(&[1, 4], None), (&[2, 3], None)], 4),
+            (vec![1, 2, 3, 4], None)
+        );
+        assert_eq!(
+            merged(&[(&[1, 4], None), (&[2, 3], None)], 3),
+            (vec![1, 2, 3], Some(3))
+        );
+        assert_eq!(
+            merged(&[(&[1, 9], None), (&[2], Some(5))], 3),
+            (vec![1, 2], Some(5))
+        );
     }
 
     #[test]
@@ -171,26 +302,6 @@ mod tests {
         assert_eq!(replays_start(&replays_token(3, None)).unwrap(), (3, None));
         assert_eq!(replays_start("").unwrap(), (0, None));
         assert!(replays_start("2").is_err() && replays_start("x:order").is_err());
-    }
-
-    #[test]
-    fn a_token_of_steps_leads_to_the_next_page_and_other_texts_are_refused() {
-        let token = steps_token(2, &order(), OperationNo(3));
-        assert_eq!(token, "2:3:order:1");
-        let after = Some((order(), OperationNo(3)));
-        assert_eq!(steps_start(&token).unwrap(), (2, after));
-        assert_eq!(steps_start("").unwrap(), (0, None));
-        assert!(steps_start("2:x:order").is_err() && steps_start("2:3:").is_err());
-    }
-
-    #[test]
-    fn a_token_of_waits_leads_to_the_next_page_and_other_texts_are_refused() {
-        let token = waits_token(2, Timestamp(17), &order(), OperationNo(3));
-        assert_eq!(token, "2:17:3:order:1");
-        let after = Some((Timestamp(17), order(), OperationNo(3)));
-        assert_eq!(waits_start(&token).unwrap(), (2, after));
-        assert_eq!(waits_start("").unwrap(), (0, None));
-        assert!(waits_start("2:x:3:order").is_err() && waits_start("2:17:3:").is_err());
     }
 
     #[test]

@@ -215,8 +215,11 @@ pub(super) fn audited(partition: &Partition, command: ClientCommand) -> Command 
         return Command::Client(command);
     };
     // A change of the whole cluster is made in every partition. The first one records it.
-    let is_made_once =
-        partition.number == FIRST_PARTITION.0 || matches!(command, ClientCommand::RecordChange(_));
+    let is_made_once = partition.number == FIRST_PARTITION.0
+        || matches!(
+            command,
+            ClientCommand::RecordChange(_) | ClientCommand::ChangeSchedule(_)
+        );
     let is_recorded = command.info().detail.is_some();
     if is_recorded && (command.run().is_some() || is_made_once) && knows_audit_records(partition) {
         Command::Audited(Audited { requester, command })

@@ -35,7 +35,11 @@ use self::{
     watch::RunWatch,
 };
 use super::{
-    Api, Call, Hop, access::Caller, describe, freshness, pages, requested_freshness, run_id, status,
+    Api, Call, Hop,
+    access::Caller,
+    describe, freshness,
+    pages::{self, MergedPage},
+    requested_freshness, run_id, status,
 };
 
 pub use self::start::ExactStartTime;
@@ -133,16 +137,22 @@ impl RunsApi {
         let id = run_id(&request.into_inner().run_id)?;
         let partition = self.0.partition_of(&id)?;
         let (queues, now) = (partition.queues(), partition.approximate_now());
+        let caller = Caller::current();
+        let reader = caller.reader();
         let read = self.read_run(&partition, &id, freshness, move |rows, run| {
-            let explanation = explain::run(rows, &queues, run, latest_time(rows, now)?)?;
+            let explanation =
+                explain::run_for(&reader, rows, &queues, run, latest_time(rows, now)?)?;
             Ok((explanation, explain::lacks_worker(rows, run)?))
         });
         let ((mut explanation, lacks_worker), position) = read.await?;
         if lacks_worker {
-            let refused = self.0.access.refused_clients.describe(Instant::now());
+            let refused = self
+                .0
+                .access
+                .refused_clients
+                .describe_for(&caller, Instant::now());
             explanation.evidence.extend(refused);
         }
-        let caller = Caller::current();
         caller.hide_quotes(&mut explanation.sentence);
         caller.hide_quotes(&mut explanation.evidence);
         Ok(Response::new(v1::ExplainReply {
@@ -311,26 +321,30 @@ impl RunsApi {
         let request = request.into_inner();
         let (filter, caller) = (step_filter(request.filter)?, Caller::current());
         let limit = pages::page_size(request.page_size);
-        let (first, mut after) = pages::steps_start(&request.page_token)?;
-        let mut reply = v1::ListStepsReply::default();
-        let partitions = self.0.partitions_for(Hop::First)?;
-        for partition in partitions.iter().filter(|p| p.number >= first) {
-            let (from, room) = (after.take(), limit - reply.steps.len());
-            let now = partition.approximate_now();
-            let read = self.0.read(partition, freshness, move |rows| {
-                steps::list(rows, filter, latest_time(rows, now)?, &from, room)
+        let tokens = self.0.page_tokens();
+        let after = tokens.steps_start(&request.page_token)?;
+        let (mut page, mut positions) = (MergedPage::new(), Vec::new());
+        for partition in self.0.partitions_for(Hop::First)? {
+            let (after, now) = (after.clone(), partition.approximate_now());
+            let read = self.0.read(&partition, freshness, move |rows| {
+                steps::list(rows, filter, latest_time(rows, now)?, &after, limit)
             });
-            let ((page, next), position) = read.await?;
-            reply.positions.push(position);
-            let page = page
-                .into_iter()
-                .filter(|step| caller.permits_workflow(step.workflow.as_str()));
-            reply.steps.extend(page.map(describe::step));
-            if let Some((run, operation)) = next {
-                reply.next_page_token = pages::steps_token(partition.number, &run, operation);
-                break;
-            }
+            let ((mut steps, end), position) = read.await?;
+            positions.push(position);
+            steps.retain(|step| caller.permits_workflow(step.workflow.as_str()));
+            page.add(
+                steps
+                    .into_iter()
+                    .map(|step| ((step.run.clone(), step.open.operation), step)),
+                end,
+            );
         }
+        let (steps, end) = page.finish(limit);
+        let mut reply = v1::ListStepsReply {
+            positions,
+            steps: steps.into_iter().map(describe::step).collect(),
+            next_page_token: end.map(|end| tokens.of_steps(&end)).unwrap_or_default(),
+        };
         caller.hide_quotes(&mut reply.steps);
         Ok(Response::new(reply))
     }

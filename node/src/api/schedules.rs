@@ -14,16 +14,16 @@ use holdfast_proto::v1;
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
     entry::{ChangeSchedule, ClientCommand, ScheduleChange, ScheduledTime, Timing},
-    ids::{Name, RequestId},
+    ids::{Name, RequestId, RunId},
     reply::{Rejected, Reply},
     rows::TypedRows,
     schedules,
     values::schedule::{Schedule, ScheduleState, TimeOutcome},
 };
 
-use super::{Api, Call, access::Caller, freshness, requested_freshness, status};
+use super::{Api, Call, Hop, access::Caller, freshness, requested_freshness, status};
 use crate::{
-    partitions::{FIRST_PARTITION, Partition},
+    partitions::Partition,
     schedule_times::{BadTiming, Overdue, ScheduleTimes, last_missed},
 };
 
@@ -52,23 +52,27 @@ impl SchedulesApi {
         request: Request<v1::ListSchedulesRequest>,
     ) -> Result<Response<v1::ListSchedulesReply>, Status> {
         let (freshness, caller) = (requested_freshness(&request), Caller::current());
-        let partition = self.partition()?;
-        let now = partition.approximate_now();
-        let read = self.0.read(&partition, freshness, move |rows| {
-            let schedules = schedules::all(rows)?;
-            let permitted = schedules.iter().filter(|schedule| {
-                let workflow = &schedule.spec.start.workflow;
-                caller.permits_workflow(workflow.as_str())
+        let mut reply = v1::ListSchedulesReply::default();
+        for partition in self.0.partitions_for(Hop::First)? {
+            let (now, caller) = (partition.approximate_now(), caller.clone());
+            let read = self.0.read(&partition, freshness, move |rows| {
+                let schedules = schedules::all(rows)?;
+                let permitted = schedules.iter().filter(|schedule| {
+                    let workflow = &schedule.spec.start.workflow;
+                    caller.permits_workflow(workflow.as_str())
+                });
+                let summaries = permitted
+                    .map(|schedule| Ok(summary(schedule, Overdue::find(rows, schedule, now)?)));
+                summaries.collect::<Result<Vec<_>, _>>()
             });
-            let summaries = permitted
-                .map(|schedule| Ok(summary(schedule, Overdue::find(rows, schedule, now)?)));
-            summaries.collect()
-        });
-        let (schedules, position) = read.await?;
-        Ok(Response::new(v1::ListSchedulesReply {
-            position: Some(position),
-            schedules,
-        }))
+            let (schedules, position) = read.await?;
+            reply.schedules.extend(schedules);
+            reply.position.get_or_insert(position);
+        }
+        reply
+            .schedules
+            .sort_by(|one, other| one.name.cmp(&other.name));
+        Ok(Response::new(reply))
     }
 
     async fn get(
@@ -77,7 +81,7 @@ impl SchedulesApi {
     ) -> Result<Response<v1::ScheduleReply>, Status> {
         let freshness = requested_freshness(&request);
         let name = name(&request.get_ref().name)?;
-        let partition = self.partition()?;
+        let partition = self.partition_of(&name)?;
         let reply = self.describe(&partition, name, freshness).await?;
         Ok(Response::new(reply))
     }
@@ -88,7 +92,7 @@ impl SchedulesApi {
     ) -> Result<Response<v1::ScheduleReply>, Status> {
         let call = Call::new(request);
         let schedule = name(&call.message.name)?;
-        let partition = self.partition()?;
+        let partition = self.partition_of(&schedule)?;
         let reason = call.message.reason.clone();
         let paused = v1::ScheduleInfo {
             name: schedule.to_string(),
@@ -110,7 +114,7 @@ impl SchedulesApi {
     ) -> Result<Response<v1::ScheduleReply>, Status> {
         let call = Call::new(request);
         let (name, request) = (name(&call.message.name)?, key(&call.message.request_id)?);
-        let partition = self.partition()?;
+        let partition = self.partition_of(&name)?;
         let now = partition.approximate_now();
         let resume = |next| ChangeSchedule {
             change: ScheduleChange::Resume {
@@ -141,7 +145,7 @@ impl SchedulesApi {
     ) -> Result<Response<v1::DeleteScheduleReply>, Status> {
         let call = Call::new(request);
         let name = name(&call.message.name)?;
-        let partition = self.partition()?;
+        let partition = self.partition_of(&name)?;
         let change = ChangeSchedule {
             change: ScheduleChange::Delete(name),
             request: key(&call.message.request_id)?,
@@ -157,15 +161,13 @@ impl SchedulesApi {
         self.0.propose(&partition, command, &call, convert).await
     }
 
-    /// The only partition of the cluster. With several, the id of each run would decide its partition, and a schedule
-    /// could not see whether its last run is open.
-    fn partition(&self) -> Result<Arc<Partition>, Status> {
-        if self.0.partitions.all().len() > 1 {
-            let why = "this cluster has several partitions, and schedules need a cluster with one; start the runs with another program";
-            return Err(status::invalid("schedule", why));
-        }
-        let partition = self.0.partitions.get(FIRST_PARTITION);
-        partition.ok_or_else(status::not_formed)
+    /// The partition of a schedule, which is also that of its runs.
+    fn partition_of(&self, schedule: &Name) -> Result<Arc<Partition>, Status> {
+        self.0.partition_of(&RunId::from_stored(schedule.as_str()))
+    }
+
+    fn is_partitioned(&self) -> bool {
+        self.0.partitions.all().len() > 1
     }
 
     /// Returns the schedule if it exists and the caller's API key is meant for its workflow.
@@ -182,7 +184,7 @@ impl SchedulesApi {
         let (schedule, position) = read.await?;
         let missing = || status::rejected(&Rejected::NoSuchSchedule(name.clone()));
         let schedule = schedule.ok_or_else(missing)?;
-        Caller::current().verify_workflow(schedule.spec.start.workflow.as_str())?;
+        verify_access(&schedule)?;
         Ok((schedule, position))
     }
 
@@ -258,6 +260,12 @@ impl SchedulesApi {
             Err(error) => Err(error),
         }
     }
+}
+
+/// Refuses a schedule of a workflow that the caller's API key is not meant for.
+fn verify_access(schedule: &Schedule) -> Result<(), Status> {
+    let what = format_args!("schedule {}", schedule.name());
+    Caller::current().verify_workflow_of(what, &schedule.spec.start.workflow)
 }
 
 fn name(text: &str) -> Result<Name, Status> {

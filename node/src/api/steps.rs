@@ -60,7 +60,7 @@ impl StepsApi {
         call.message.queue = names::normalize(&call.message.queue).into_owned();
         let caller = Caller::current();
         caller.verify_queue(&call.message.queue)?;
-        caller.verify_steps_alone(&call.message.queue)?;
+        caller.verify_steps_alone(Some(&call.message.queue))?;
         let number = call.message.partition;
         let partition = self.0.numbered_partition("partition", number)?;
         let what = "steps in other languages need";

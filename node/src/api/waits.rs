@@ -19,7 +19,13 @@ use holdfast_scheduler::{
     views,
 };
 
-use super::{Api, Call, Hop, access::Caller, describe, freshness, pages, run_id, status};
+use super::{
+    Api, Call, Hop,
+    access::Caller,
+    describe, freshness,
+    pages::{self, MergedPage},
+    run_id, status,
+};
 
 pub struct WaitsApi(pub Arc<Api>);
 
@@ -37,35 +43,39 @@ impl WaitsApi {
     ) -> Result<Response<v1::ListWaitsReply>, Status> {
         let request = request.into_inner();
         let limit = pages::page_size(request.page_size);
-        let (first, mut after) = pages::waits_start(&request.page_token)?;
+        let tokens = self.0.page_tokens();
+        let after = tokens.waits_start(&request.page_token)?;
         let run = (!request.run_id.is_empty()).then(|| run_id(&request.run_id));
         let run = run.transpose()?;
         let caller = Caller::current();
-        let mut reply = v1::ListWaitsReply::default();
         let partitions = match &run {
             Some(run) => vec![self.0.partition_of(run)?],
             None => self.0.partitions_for(Hop::First)?,
         };
-        for partition in partitions.iter().filter(|p| p.number >= first) {
-            let (from, room) = (after.take(), limit - reply.waits.len());
+        let (mut page, mut positions) = (MergedPage::new(), Vec::new());
+        for partition in &partitions {
             let freshness = freshness(partition.number, request.stale, None);
-            let run = run.clone();
+            let (run, after) = (run.clone(), after.clone());
             let read = self.0.read(partition, freshness, move |rows| match &run {
-                Some(run) => views::questions_of(rows, run, &from, room),
-                None => views::questions(rows, &from, room),
+                Some(run) => views::questions_of(rows, run, &after, limit),
+                None => views::questions(rows, &after, limit),
             });
-            let ((page, next), position) = read.await?;
-            reply.positions.push(position);
-            let page = page
-                .into_iter()
-                .filter(|wait| caller.permits_workflow(wait.workflow.as_str()));
-            reply.waits.extend(page.map(describe::question));
-            if let Some((since, run, operation)) = next {
-                reply.next_page_token =
-                    pages::waits_token(partition.number, since, &run, operation);
-                break;
-            }
+            let ((mut waits, end), position) = read.await?;
+            positions.push(position);
+            waits.retain(|wait| caller.permits_workflow(wait.workflow.as_str()));
+            page.add(
+                waits
+                    .into_iter()
+                    .map(|wait| ((wait.since, wait.run.clone(), wait.operation), wait)),
+                end,
+            );
         }
+        let (waits, end) = page.finish(limit);
+        let mut reply = v1::ListWaitsReply {
+            positions,
+            waits: waits.into_iter().map(describe::question).collect(),
+            next_page_token: end.map(|end| tokens.of_waits(&end)).unwrap_or_default(),
+        };
         if !caller.sees_tokens() {
             for wait in &mut reply.waits {
                 wait.token.clear();

@@ -86,6 +86,17 @@ impl WorkApi {
         let partition = self
             .0
             .numbered_partition("hello.partition", hello.partition)?;
+        let caller = Caller::current();
+        self.0
+            .verify_workflows_of_worker(&partition, &caller, &hello)
+            .await?;
+        if hello
+            .limits
+            .iter()
+            .any(|limit| limit.spec.is_some_and(|spec| spec.whole_cluster))
+        {
+            self.0.verify_shares(&partition).await?;
+        }
         // The worker tries again after this refusal. `greet` refuses for good what is invalid.
         if let Ok(attach) = wire::attach(&hello, Protocol::FIRST) {
             let mut attach = ClientCommand::Attach(attach);
@@ -95,7 +106,7 @@ impl WorkApi {
         let protocol = agree_on_protocol(&hello, level);
         let mut held = held_leases(&hello).map_err(status::bad_request)?;
         held.speaks_newer = protocol < agree_on_protocol(&hello, levels::NEWEST);
-        held.limited_to = Caller::current().workflow_limits();
+        held.limited_to = caller.workflow_limits();
         let (stream, queue) = Stream::open(held);
         let parts = hello.accepts_parts.then(PartSender::default);
         let is_delayed = Arc::<AtomicBool>::default();
@@ -103,7 +114,7 @@ impl WorkApi {
             api: Arc::clone(&self.0),
             partition: Arc::clone(&partition),
             protocol,
-            caller: Caller::current(),
+            caller,
             stream,
             in_flight: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
             is_delayed: Arc::clone(&is_delayed),
@@ -133,10 +144,17 @@ fn verify_limits(hello: &v1::Hello) -> Result<(), Status> {
     let caller = Caller::current();
     caller.verify_queue(&hello.queue)?;
     if hello.workflows.is_empty() && !hello.steps.is_empty() {
-        caller.verify_steps_alone(&hello.queue)?;
+        caller.verify_steps_alone(Some(&hello.queue))?;
     }
     let mut workflows = hello.workflows.iter();
     workflows.try_for_each(|workflow| caller.verify_workflow(&workflow.name))
+}
+
+fn refused(error: &Status) -> ToWorker {
+    ToWorker::Refused(v1::Refused {
+        code: codes::INVALID_INPUT.id.to_owned(),
+        message: error.message().to_owned(),
+    })
 }
 
 /// What a worker reports about itself, with the leases that it still holds when it attaches again.
@@ -217,7 +235,14 @@ impl StreamReader {
         let Some(protocol) = self.protocol else {
             return Err(unsupported_protocol(hello));
         };
-        let attach = wire::attach(hello, protocol).map_err(|error| wire::refusal(&error))?;
+        let mut attach = wire::attach(hello, protocol).map_err(|error| wire::refusal(&error))?;
+        for ((name, spec), declared) in attach.limits.iter_mut().zip(&hello.limits) {
+            let declared = declared.spec.unwrap_or_default();
+            *spec = self
+                .api
+                .share_of(&self.partition, name, *spec, &declared)
+                .map_err(|error| refused(&error))?;
+        }
         let requested = attach.session;
         let replica = &self.partition.replica;
         if replica.is_cut_off() {
@@ -230,6 +255,9 @@ impl StreamReader {
             .await;
         match attached {
             Ok((Reply::Attached { session, warnings }, at)) => {
+                if self.has_lost_workflow(hello).await {
+                    return Err(self.partition.moved_message()); // it is refused when it attaches again
+                }
                 let mut welcome = self.welcome(session, protocol, warnings, at);
                 if requested.is_none() {
                     welcome.warnings.extend(self.warn_of_shared_versions());
@@ -259,6 +287,14 @@ impl StreamReader {
             // The worker attaches at the new leader, with the same session.
             Err(_) => Err(self.partition.moved_message()),
         }
+    }
+
+    /// Whether a worker of another queue may have registered one of the workflows since this worker was checked.
+    async fn has_lost_workflow(&self, hello: &v1::Hello) -> bool {
+        let verified = self
+            .api
+            .verify_workflows_of_worker(&self.partition, &self.caller, hello);
+        verified.await.is_err()
     }
 
     /// Two programs may have different workflows of the same name by mistake, and would execute each other's runs.

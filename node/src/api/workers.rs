@@ -30,7 +30,7 @@ use holdfast_scheduler::{
 
 use super::{
     Api, Call, Hop,
-    access::Caller,
+    access::{Caller, teams::visible_worker},
     audit,
     change_once::{NodeChange, Outcome},
     requested_freshness, status,
@@ -76,10 +76,11 @@ impl WorkersApi {
         reply
             .workers
             .retain(|worker| caller.permits_queue(&worker.queue));
-        if caller.has_workflow_limits() {
-            for worker in &mut reply.workers {
-                worker.holds.clear(); // these are runs of any workflow
-            }
+        if let Some(queues) = self.0.queues_of_caller().await? {
+            let workers = reply.workers.into_iter();
+            reply.workers = workers
+                .filter_map(|worker| visible_worker(&caller, &queues, worker))
+                .collect();
         }
         Ok(Response::new(reply))
     }
@@ -193,6 +194,9 @@ impl QueuesApi {
         reply
             .queues
             .retain(|queue| caller.permits_queue(&queue.name));
+        if let Some(own) = self.0.queues_of_caller().await? {
+            reply.queues.retain(|queue| own.contains(&queue.name));
+        }
         Ok(Response::new(reply))
     }
 }

@@ -67,10 +67,19 @@ impl WorkflowsApi {
         let freshness = requested_freshness(&request);
         let caller = Caller::current();
         for partition in self.0.partitions_for(Call::new(request).hop)? {
-            let read = self
-                .0
-                .read(&partition, freshness, |rows| views::workflows(rows));
-            let (workflows, position) = read.await?;
+            let read = self.0.read(&partition, freshness, |rows| {
+                Ok((views::workflows(rows)?, views::missing_workflows(rows)?))
+            });
+            let ((workflows, mut missing), position) = read.await?;
+            missing.retain(|workflow| caller.permits_workflow(workflow.name.as_str()));
+            for workflow in &mut missing {
+                workflow
+                    .nearest
+                    .take_if(|name| !caller.permits_workflow(name));
+                reply
+                    .missing
+                    .push(describe::missing_workflow(partition.number, workflow));
+            }
             let (group, now) = (partition.number, partition.approximate_now());
             let workflows = workflows
                 .iter()

@@ -55,7 +55,8 @@ pub(super) async fn known_place(
     in_time(place, trial).await
 }
 
-async fn open(api: &Api, place: &Place) -> Result<Repository, BackupError> {
+/// Opens a place for an operator who waits for the answer.
+pub(crate) async fn open(api: &Api, place: &Place) -> Result<Repository, BackupError> {
     let (to, s3) = (place.clone(), api.backups.s3.clone());
     blocking(move || to.open_with(&s3, RETRY_MAX)).await?
 }

@@ -2,7 +2,10 @@
 //!
 //! The state machine (`machine`) passes in each row before and after it is written.
 
+use std::collections::BTreeSet;
+
 use holdfast_scheduler::{
+    commands::change_run::delete::digest_of,
     entry::{Operation, OperationKind},
     ids::{Generation, LimitName, Name, NodeId, OperationNo, RunId, SessionId, Version},
     reply::{JournalRow, Outcome, Status},
@@ -103,6 +106,8 @@ pub enum Change {
         session: SessionId,
         name: Name,
         queue: Name,
+        /// The workflows that it drives.
+        workflows: Vec<Name>,
         is_attached: bool,
     },
 }
@@ -144,9 +149,21 @@ pub struct ChangeRecorder {
     /// Timers that the last write of a run row removed.
     /// The journal row that follows says which of them fired.
     removed_timers: Vec<(OperationNo, Timestamp)>,
+    /// Finished runs whose rows were removed, for whatever reason.
+    pub removed_runs: Vec<RunId>,
+    /// The digests of the IDs of the runs that a person has deleted.
+    pub deleted_digests: BTreeSet<RunId>,
 }
 
 impl ChangeRecorder {
+    /// Returns the runs that a person has deleted in this entry, and starts over.
+    pub fn take_deleted_runs(&mut self) -> BTreeSet<RunId> {
+        let digests = std::mem::take(&mut self.deleted_digests);
+        let is_deleted =
+            |run: &RunId| !digests.is_empty() && digests.contains(&digest_of(run.as_str()));
+        self.removed_runs.drain(..).filter(is_deleted).collect()
+    }
+
     /// Records a write of a live run's row.
     pub fn record_run(&mut self, before: Option<&Run>, after: Option<&Run>) {
         let Some(run) = after.or(before) else { return };
@@ -314,6 +331,11 @@ impl ChangeRecorder {
             session: session.id,
             name: session.worker.clone(),
             queue: session.queue.clone(),
+            workflows: session
+                .workflows
+                .iter()
+                .map(|(name, _)| name.clone())
+                .collect(),
             is_attached,
         });
     }

@@ -7,9 +7,11 @@ use std::{
 };
 
 use holdfast_codec::wire::offers::{HeldLease, Offers, is_recent_drive};
+use holdfast_proto::v1::to_worker::Message as ToWorker;
 use holdfast_scheduler::{
     ids::{Fence, RunId, SessionId},
     leader::Output,
+    memory_indexes::MemoryIndexes,
     rows::{Fault, Key, KeyRange, ReadRows, Row, TypedRows},
     time::Timestamp,
 };
@@ -115,8 +117,7 @@ impl LeaderTask {
         };
         // The worker has attached, so this replica has applied every grant that the worker knows.
         let indexes = self.partition.indexes.read();
-        let live = indexes.leases.get(&session);
-        let is_live = |fence: Fence| live.is_some_and(|live| live.contains_key(&fence));
+        let is_live = |fence: Fence| indexes.is_live(session, fence);
         let ended = stream.worker().leases.ended(is_live).into_iter();
         ended.map(|lease| Offer::Ended(session, lease)).collect()
     }
@@ -128,9 +129,12 @@ impl LeaderTask {
         while !offers.is_empty() {
             let count = offers.len().min(OFFERS_PER_READ);
             let part = offers.drain(..count).collect();
-            for (session, message) in self.make_messages(part).await {
-                self.partition.streams.send(session, message);
-            }
+            let messages = self.make_messages(part).await;
+            send(
+                messages,
+                &self.partition.indexes.read(),
+                &self.partition.streams,
+            );
             while let Ok((id, result)) = self.fired.try_recv() {
                 let outputs = self.decide(command_done(id, &result));
                 offers.extend(self.perform_at_once(outputs));
@@ -160,6 +164,21 @@ impl LeaderTask {
             tracing::error!(group, run, %fault, "cannot decode the rows of a run, so its worker does not get a message");
         }
         made.messages
+    }
+}
+
+/// Sends the messages, except for attempts whose leases have ended since the rows were read.
+///
+/// A worker forgets a fence when its report is answered, so an attempt that arrived after the answer would run again. No
+/// report is applied, and so none is answered, while the indexes are locked.
+fn send(messages: Vec<(SessionId, Outgoing)>, indexes: &MemoryIndexes, streams: &Streams) {
+    for (session, message) in messages {
+        if let Outgoing::Message(ToWorker::Execute(execute)) = &message
+            && !indexes.is_live(session, Fence::from_wire(execute.fence))
+        {
+            continue;
+        }
+        streams.send(session, message);
     }
 }
 
@@ -233,13 +252,16 @@ fn make_each<R: ReadRows + ?Sized>(
 
 #[cfg(test)]
 mod tests {
+    use holdfast_proto::v1;
     use holdfast_scheduler::{
-        ids::{DeliveryNo, Generation, Name, Seq, Version},
+        entry::Work,
+        ids::{DeliveryNo, Generation, Name, OperationNo, Seq, Version},
         rows::{MemRows, Rows},
-        values::run::{DriverLease, Run, VersionRow},
+        values::run::{DriverLease, LiveLease, Run, VersionRow},
     };
 
     use super::*;
+    use crate::streams::{AttachedWorker, Stream};
 
     /// Rows of which one cannot be decoded.
     struct DamagedRows {
@@ -284,6 +306,37 @@ mod tests {
             shown_from: Seq(0),
         });
         run
+    }
+
+    #[test]
+    fn an_attempt_whose_report_was_applied_after_its_message_was_made_is_not_sent() {
+        let (session, reported, live) = (SessionId(7), 9, 10);
+        let (stream, mut queue) = Stream::open(AttachedWorker::default());
+        let streams = Streams::default();
+        streams.insert(session, stream);
+        let lease = LiveLease {
+            session,
+            fence: Fence::from_wire(live),
+            timeout: None,
+            heartbeat: None,
+        };
+        let work = Work::Step(RunId::from_stored("order-1"), OperationNo(0));
+        let mut indexes = MemoryIndexes::default();
+        let leases = BTreeMap::from([(lease.fence, (work, lease))]);
+        indexes.leases.insert(session, leases);
+        let messages = [reported, live].map(|fence| {
+            let execute = v1::Execute {
+                fence,
+                ..v1::Execute::default()
+            };
+            (session, Outgoing::Message(ToWorker::Execute(execute)))
+        });
+        send(messages.into(), &indexes, &streams);
+        let sent = std::iter::from_fn(|| queue.try_recv().ok()).map(|message| match message {
+            Outgoing::Message(ToWorker::Execute(execute)) => execute.fence,
+            _ => panic!("only attempts were to be sent"),
+        });
+        assert_eq!(sent.collect::<Vec<_>>(), [live]);
     }
 
     #[test]

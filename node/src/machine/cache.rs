@@ -36,6 +36,7 @@ impl Cache {
                 | Key::Limit(_)
                 | Key::Workflow(_)
                 | Key::Version(..)
+                | Key::EndedRuns(..)
         )
     }
 

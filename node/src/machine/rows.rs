@@ -126,6 +126,10 @@ impl OverlayRows<'_, '_> {
                 changes.record_run(before.and_then(run_in), after.and_then(run_in));
             }
             (Key::Finished(_), Some(Row::Finished(run)), _) => changes.record_finished(run),
+            (Key::Finished(run), None, _) => changes.removed_runs.push(run.clone()),
+            (Key::Deleted(digest), Some(_), _) => {
+                changes.deleted_digests.insert(digest.clone());
+            }
             (Key::Journal(..), Some(Row::Journal(row)), Some(run)) => {
                 changes.record_journal(row, &run);
             }

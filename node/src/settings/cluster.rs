@@ -44,6 +44,11 @@ type Setting = (&'static str, fn(&Retention) -> Duration);
 /// The time up to which a person lets the clock of the cluster jump, although no node knows whether its own is right.
 pub const CLOCK_JUMP: &str = "clock.jump_to";
 
+/// How long nodes and leaders stay as they are before the leaders spread over the nodes.
+pub const SPREAD_AFTER: &str = "leaders.spread_after";
+pub const SPREAD_AFTER_DEFAULT: &str = "30s";
+const NEVER: &str = "never";
+
 const SETTINGS: [Setting; 3] = [
     ("retention.completed", |retention| retention.completed),
     ("retention.failed", |retention| retention.failed),
@@ -64,6 +69,9 @@ pub fn description(name: &str) -> &'static str {
     if name == CLOCK_JUMP {
         return "the clock of the cluster may jump forward up to this time, although the nodes do not know whether theirs are right";
     }
+    if name == SPREAD_AFTER {
+        return "leaders spread over the nodes when neither has changed for this time; never: they stay where they are";
+    }
     let key = KEYS.iter().find(|key| key.name == name);
     key.map_or(backups::describe(name).0, |key| key.about)
 }
@@ -78,7 +86,13 @@ pub fn verify(name: &str, value: &str) -> Result<(), String> {
     let names = [
         &names()[..],
         &at_start::NAMES[..],
-        &[SNAPSHOT_RATE, LOG_FILTER, LEVEL_HOLD, CLOCK_JUMP],
+        &[
+            SNAPSHOT_RATE,
+            LOG_FILTER,
+            LEVEL_HOLD,
+            CLOCK_JUMP,
+            SPREAD_AFTER,
+        ],
         &backups::NAMES[..],
     ]
     .concat();
@@ -103,6 +117,7 @@ pub fn verify(name: &str, value: &str) -> Result<(), String> {
         LOG_FILTER => log_filter::parse_strictly(value).map(drop),
         LEVEL_HOLD => flag(value).map(drop),
         CLOCK_JUMP => point_in_time(value).map(drop),
+        SPREAD_AFTER if value.eq_ignore_ascii_case(NEVER) => Ok(()),
         name if backups::NAMES.contains(&name) => backups::verify(name, value),
         name if SETTINGS.iter().any(|(known, _)| *known == name) => {
             lifetime_in_cluster(value).map(drop)
@@ -137,6 +152,13 @@ pub fn describe_change(name: &str, value: &str) -> String {
         }
         value if name == CLOCK_JUMP => {
             format!("the clock of the cluster may follow the clocks of most nodes up to {value}")
+        }
+        value if name == SPREAD_AFTER && value.eq_ignore_ascii_case(NEVER) => {
+            "leaders stay where they are".to_owned()
+        }
+        value if name == SPREAD_AFTER => {
+            let time = if value.is_empty() { SPREAD_AFTER_DEFAULT } else { value };
+            format!("leaders spread over the nodes when neither has changed for {time}")
         }
         value if name.starts_with("backup.") => backups::describe_change(name, value),
         value if name == LOG_FILTER && !value.is_empty() => {
@@ -260,6 +282,12 @@ pub fn accepted_jump<R: ReadRows + ?Sized>(rows: &R) -> Result<Timestamp, Fault>
     let accepted = stored_value(rows, CLOCK_JUMP)?;
     let accepted = accepted.and_then(|value| point_in_time(&value).ok());
     Ok(accepted.unwrap_or_default())
+}
+
+/// Reads the time after which leaders spread. `None` if they never do.
+pub fn spread_after<R: ReadRows + ?Sized>(rows: &R) -> Result<Option<Duration>, Fault> {
+    let stored = stored_value(rows, SPREAD_AFTER)?;
+    Ok(duration_or_seconds(stored.as_deref().unwrap_or(SPREAD_AFTER_DEFAULT)).ok())
 }
 
 /// Reads the log filter of the cluster, in the form of the logger. One that only a newer release can read does not count.

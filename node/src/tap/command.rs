@@ -73,6 +73,9 @@ pub(super) struct TapLimit {
     rate_per_ms: u64,
     burst: u32,
     concurrency: Option<u32>,
+    /// Set if the numbers are for this many partitions together.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    partitions: Option<u32>,
 }
 
 impl TapLimit {
@@ -83,6 +86,7 @@ impl TapLimit {
             rate_per_ms: spec.rate.map_or(0, |(_, per)| per.0),
             burst: spec.burst,
             concurrency: spec.concurrency,
+            partitions: spec.share.map(|share| share.partitions),
         }
     }
 }

@@ -1,7 +1,11 @@
 //! The last log lines of this process, in memory, for `holdfast debug bundle`.
 
-use std::{collections::VecDeque, io};
+use std::{
+    collections::{BTreeSet, VecDeque},
+    io,
+};
 
+use holdfast_scheduler::ids::RunId;
 use parking_lot::Mutex;
 
 /// About 5,000 lines. One gRPC message can carry them.
@@ -42,6 +46,16 @@ impl io::Write for Writer {
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
+}
+
+/// Removes the lines that contain the IDs of runs that a person has deleted.
+pub fn forget(runs: &BTreeSet<RunId>) {
+    let mut kept = LINES.lock();
+    kept.lines.retain(|line| {
+        let line = String::from_utf8_lossy(line);
+        !runs.iter().any(|run| line.contains(run.as_str()))
+    });
+    kept.bytes = kept.lines.iter().map(Vec::len).sum();
 }
 
 /// The last lines, the newest last, without the colours of a terminal.

@@ -3,6 +3,8 @@
 mod permissions;
 mod records;
 mod sessions;
+mod teams;
+mod walk;
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 

@@ -182,3 +182,25 @@ async fn a_backup_is_made_in_a_locked_bucket_whose_folders_a_person_has_created(
     let ids: Vec<&str> = backups.iter().map(|backup| backup.id.as_str()).collect();
     assert_eq!(ids, [made.backup]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_backups_in_the_place_of_the_cluster_are_listed_over_http() {
+    let s3 = S3::start(Quirks::default());
+    let cluster = cluster_with(&settings(&s3)).await;
+    let url = format!("http://{}/api/v1/backups", cluster.nodes[0].node().api());
+    let list = async || -> serde_json::Value {
+        let response = reqwest::get(&url).await.unwrap();
+        response.error_for_status().unwrap().json().await.unwrap()
+    };
+    back_up(&cluster, "first").await.unwrap();
+    assert!(list().await["place"].is_null());
+    let request = v1::SetSettingRequest {
+        name: "backup.to".to_owned(),
+        value: TO.to_owned(),
+        request_id: "to".to_owned(),
+    };
+    cluster.admin(0).set(request).await.unwrap();
+    let listed = list().await;
+    assert_eq!(listed["place"], TO);
+    assert_eq!(listed["backups"][0]["cluster"], "test", "{listed}");
+}

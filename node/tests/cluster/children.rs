@@ -74,3 +74,27 @@ async fn a_child_starts_in_the_partition_of_its_parent_and_is_refused_for_anothe
         ("order-1", 1)
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_child_of_a_misspelled_workflow_counts_as_an_open_run_without_a_worker() {
+    let cluster = Cluster::formed(1).await;
+    let mut worker = worker_with_protocol_3(&cluster, hello(1)).await;
+    cluster.start("order-1").await;
+    let drive = worker.drive().await;
+    let mut misspelled = child(0, "order-1~kid");
+    if let Some(v1::intent::Kind::Child(child)) = &mut misspelled.kind {
+        child.workflow = "orderr".into();
+    }
+    let advance = v1::Advance {
+        protocol: 3,
+        ..advance(&drive, 1, vec![], vec![misspelled])
+    };
+    worker.advance(advance).await;
+    let url = format!("http://{}/api/v1/overview", cluster.nodes[0].node().api());
+    let overview: serde_json::Value = reqwest::get(url).await.unwrap().json().await.unwrap();
+    let missing = serde_json::json!([{ "name": "orderr", "open_runs": "1", "nearest": "order" }]);
+    assert_eq!(overview["missing_workflows"], missing);
+    let mut admin = cluster.admin(0);
+    let status = admin.status(v1::ClusterStatusRequest::default());
+    assert_eq!(status.await.unwrap().get_ref().groups[0].open_runs, 2);
+}

@@ -13,6 +13,7 @@ mod failover;
 mod large_values;
 mod members;
 mod node;
+mod partitions;
 mod parts;
 mod remote_steps;
 mod run_order;

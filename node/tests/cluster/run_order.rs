@@ -50,11 +50,3 @@ async fn the_next_run_of_a_serial_key_begins_when_the_one_before_has_ended() {
     let run = cluster.result("order-2").await;
     assert_eq!(status_of(&run), v1::RunStatus::Completed);
 }
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_with_several_partitions_refuses_a_serial_key_by_name() {
-    let cluster = Cluster::formed(2).await;
-    let refused = start_with_key(&cluster, "order-1").await.unwrap_err();
-    assert_eq!(refused.code(), Code::InvalidArgument);
-    assert!(refused.message().contains("customer-7"), "{refused:?}");
-}

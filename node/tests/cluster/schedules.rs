@@ -136,11 +136,3 @@ async fn a_schedule_that_could_never_start_a_run_is_refused_with_what_to_do() {
     assert_eq!(code, (Code::AlreadyExists, "HF2100".to_owned()));
     assert!(message.contains("schedule tick"), "{message}");
 }
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_with_several_partitions_refuses_schedules() {
-    let cluster = Cluster::formed(2).await;
-    let refused = schedules(&cluster).create(every_second()).await;
-    let refused = refused.unwrap_err();
-    assert!(refused.message().contains("partitions"), "{refused:?}");
-}

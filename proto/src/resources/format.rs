@@ -30,6 +30,23 @@ pub fn optional_duration(ms: u64) -> Option<String> {
     (ms > 0).then(|| duration(ms))
 }
 
+/// A duration in its two largest units, rounded: `2 h`, `1 h 30 min`.
+pub fn in_two_units(ms: u64) -> String {
+    let secs = ms.saturating_add(500) / 1000;
+    let (unit_secs, unit, part_secs, part) = match secs {
+        0..60 => return format!("{secs} s"),
+        60..3600 => (60, "min", 1, "s"),
+        3600..86_400 => (3600, "h", 60, "min"),
+        _ => (86_400, "d", 3600, "h"),
+    };
+    let parts = (secs + part_secs / 2) / part_secs;
+    let parts_of_unit = unit_secs / part_secs;
+    match (parts / parts_of_unit, parts % parts_of_unit) {
+        (units, 0) => format!("{units} {unit}"),
+        (units, rest) => format!("{units} {unit} {rest} {part}"),
+    }
+}
+
 /// Formats a rate, such as `10/s` or `5/250ms`. `None` if the count is 0.
 pub fn rate(count: u32, per_ms: u64) -> Option<String> {
     let per = duration(per_ms);

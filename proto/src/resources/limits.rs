@@ -21,6 +21,8 @@ pub struct Limit {
     burst: u32,
     /// Steps that may run at the same time. `null` if unlimited.
     concurrency: Option<u32>,
+    /// Whether the three numbers are for all partitions together. This partition then admits an equal share of them.
+    whole_cluster: bool,
     /// The three numbers in words, such as `10/s, burst 20, 5 at a time`.
     description: String,
     /// Steps that the rate allows to start now.
@@ -58,6 +60,7 @@ impl From<v1::LimitInfo> for Limit {
             rate: spec.rate,
             burst: spec.burst,
             concurrency: spec.concurrency,
+            whole_cluster: spec.whole_cluster,
             available: f64::from(available_milli) / 1_000.0,
             held: limit.held,
             waiting: limit.waiting.to_string(),
@@ -81,6 +84,8 @@ pub struct LimitSpec {
     pub burst: u32,
     /// Steps that may run at the same time. `null` if unlimited.
     pub concurrency: Option<u32>,
+    /// Whether the numbers are for all partitions together.
+    pub whole_cluster: bool,
 }
 
 impl From<v1::LimitSpec> for LimitSpec {
@@ -89,6 +94,7 @@ impl From<v1::LimitSpec> for LimitSpec {
             rate: format::rate(spec.rate_count, spec.rate_per_ms),
             burst: spec.burst,
             concurrency: (spec.concurrency > 0).then_some(spec.concurrency),
+            whole_cluster: spec.whole_cluster,
         }
     }
 }
@@ -102,6 +108,10 @@ impl fmt::Display for LimitSpec {
             (Some(rate), None) => write!(f, "{rate}, burst {burst}"),
             (None, Some(count)) => write!(f, "{count} at a time"),
             (None, None) => f.write_str("unlimited"),
+        }?;
+        if self.whole_cluster {
+            f.write_str(" in the whole cluster")?;
         }
+        Ok(())
     }
 }

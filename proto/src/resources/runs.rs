@@ -24,6 +24,8 @@ pub struct RunSummary {
     status: Status,
     /// Whether a step or an undo has failed and is retried. That includes the time of its next attempt.
     retrying: bool,
+    /// Whether the run is quarantined because the code of its workers does not fit its journal.
+    diverged: bool,
     /// Start time.
     #[schema(format = DateTime)]
     started: String,
@@ -63,6 +65,7 @@ impl From<v1::RunSummary> for RunSummary {
             serial_key: format::optional_text(run.serial_key),
             priority: run.priority,
             retrying: run.retrying,
+            diverged: run.diverged,
             error: run.error.map(RunError::from),
             sentence: None,
         }
@@ -114,6 +117,8 @@ pub struct Run {
     status: Status,
     /// Whether a step or an undo has failed and is retried. That includes the time of its next attempt.
     retrying: bool,
+    /// Whether the run is quarantined because the code of its workers does not fit its journal.
+    diverged: bool,
     /// Start time.
     #[schema(format = DateTime)]
     started: String,
@@ -187,6 +192,7 @@ impl From<v1::RunDescription> for Run {
             version: summary.version,
             status: summary.status,
             retrying: summary.retrying,
+            diverged: summary.diverged,
             started: summary.started,
             starts: summary.starts,
             ended: summary.ended,

@@ -92,7 +92,12 @@ fn create<R: Rows>(context: &mut ApplyContext<'_, R>, new: &NewSchedule) -> Resu
     let count = schedules::all(context)?.len() + 1;
     if count > bounds::SCHEDULES_MAX {
         return Ok(Rejected::TooLarge {
-            what: "schedules of the cluster".to_owned(),
+            what: if spec.is_partitioned {
+                "schedules of one partition"
+            } else {
+                "schedules of the cluster"
+            }
+            .to_owned(),
             size: count as u64,
             max: bounds::SCHEDULES_MAX as u64,
             advice: "delete some, or start several runs from the workflow of one".to_owned(),

@@ -1,15 +1,16 @@
-//! Keeps the errors of the newest failed attempts with their run, in rows that only a failure writes.
+//! Keeps the errors of the first and the newest failed attempts with their run, in rows that only a failure writes.
 //!
 //! A generation numbers these rows, and each step knows its own numbers. So no command searches for rows. A step that has
-//! enough of them overwrites its oldest one, and each new number beyond the maximum of a run deletes the smallest one.
+//! enough of them overwrites the oldest one after its first three, and each new number beyond the maximum of a run deletes
+//! the smallest one.
 
 use std::sync::Arc;
 
 use crate::{
     apply_context::ApplyContext,
     bounds::{
-        FAILED_ATTEMPTS_PER_RUN_MAX, FAILED_ATTEMPTS_PER_STEP_MAX, NAME_BYTES_MAX,
-        TRACEBACK_BYTES_MAX,
+        FAILED_ATTEMPTS_PER_RUN_MAX, FIRST_FAILED_ATTEMPTS_MAX, LAST_FAILED_ATTEMPTS_MAX,
+        NAME_BYTES_MAX, TRACEBACK_BYTES_MAX,
     },
     entry::{AttemptOutcome, StepResult, Work},
     ids::{Generation, RunId},
@@ -183,8 +184,13 @@ pub fn store<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run, failure:
         return;
     };
     rows.retain(|row| *row >= first_row(run.failure_rows));
-    let row = if rows.len() >= FAILED_ATTEMPTS_PER_STEP_MAX {
-        rows.remove(0)
+    let first_kept = if context.level >= levels::FOURTH {
+        FIRST_FAILED_ATTEMPTS_MAX
+    } else {
+        0
+    };
+    let row = if rows.len() >= first_kept + LAST_FAILED_ATTEMPTS_MAX {
+        rows.remove(first_kept)
     } else {
         new_row(context, run)
     };

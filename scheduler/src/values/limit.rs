@@ -26,9 +26,43 @@ pub struct LimitSpec {
     pub burst: u32,
     /// How many steps may hold a place at the same time. `None` means any number.
     pub concurrency: Option<u32>,
+    /// Set if these numbers are for the whole cluster, so that this partition admits only its share of them.
+    pub share: Option<LimitShare>,
+}
+
+/// Which of the equal shares of a limit a partition has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LimitShare {
+    /// The number of the partition, from 1.
+    pub partition: u32,
+    /// The number of all partitions.
+    pub partitions: u32,
+}
+
+impl LimitShare {
+    /// The shares of all partitions add up to `all`. The first ones get the remainder.
+    fn of(self, all: u32) -> u32 {
+        let partitions = self.partitions.max(1);
+        all / partitions + u32::from(self.partition <= all % partitions)
+    }
 }
 
 impl LimitSpec {
+    /// What this partition admits.
+    #[must_use]
+    pub fn enforced(self) -> Self {
+        let Some(share) = self.share else {
+            return self;
+        };
+        let times_as_long = |per: Millis| Millis(per.0.saturating_mul(share.partitions.into()));
+        Self {
+            rate: self.rate.map(|(count, per)| (count, times_as_long(per))),
+            burst: share.of(self.burst),
+            concurrency: self.concurrency.map(|all| share.of(all)),
+            share: None,
+        }
+    }
+
     pub fn is_restrictive(&self) -> bool {
         self.rate.is_some() || self.concurrency.is_some()
     }
@@ -96,6 +130,11 @@ impl Limit {
             waiting: 0,
             oldest: None,
         }
+    }
+
+    /// What the limit admits in this partition. `None` if it is not declared.
+    pub fn enforced(&self) -> Option<LimitSpec> {
+        self.spec.map(LimitSpec::enforced)
     }
 
     /// The declaration for this name, and not that of its family.
@@ -213,7 +252,7 @@ impl Limit {
     /// Estimates when the waiter at this position, from 1, is admitted. `None` if more than the
     /// declared rate decides that.
     pub fn estimated_admission(&self, position: usize, now: Timestamp) -> Option<Timestamp> {
-        let spec = self.spec.filter(|spec| spec.concurrency.is_none())?;
+        let spec = self.enforced().filter(|spec| spec.concurrency.is_none())?;
         let (count, per) = spec.rate?;
         let next = self.next_admission(now)?;
         if self.stage(next).is_some() {
@@ -269,7 +308,7 @@ impl Limit {
     }
 
     fn has_place(&self) -> bool {
-        self.spec
+        self.enforced()
             .and_then(|spec| spec.concurrency)
             .is_none_or(|max| self.held < max)
     }
@@ -294,7 +333,7 @@ impl Limit {
     /// How fast the bucket fills at this time. `None` if steps pass without a token.
     fn refill_rate(&self, at: Timestamp) -> Option<RefillRate> {
         let stage = self.stage(at);
-        let Some((count, per)) = self.spec.and_then(|spec| spec.rate) else {
+        let Some((count, per)) = self.enforced().and_then(|spec| spec.rate) else {
             return stage.map(|stage| RefillRate {
                 tokens_milli: MILLI << stage.min(12),
                 per: Millis(1000),
@@ -329,7 +368,7 @@ impl Limit {
     }
 
     fn capacity(&self) -> u64 {
-        self.spec
+        self.enforced()
             .map_or(MILLI, |spec| u64::from(spec.burst.max(1)) * MILLI)
     }
 

@@ -7,6 +7,7 @@ pub mod cause;
 pub mod child;
 pub mod cluster_call;
 pub mod ended_operations;
+pub mod ended_runs;
 pub mod failed_attempt;
 pub mod kept_journal;
 pub mod limit;

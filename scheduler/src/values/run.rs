@@ -388,6 +388,12 @@ impl Run {
         matches!(self.mode, Mode::Paused { .. } | Mode::Quarantined { .. })
     }
 
+    /// Whether the run is quarantined because the code of its workers does not fit its journal. Only the reason says so,
+    /// which is a stored text and never changes.
+    pub fn has_diverged(&self) -> bool {
+        matches!(&self.mode, Mode::Quarantined { evidence, .. } if evidence.starts_with("replay diverged"))
+    }
+
     /// Whether the run was paused without a request, usually because a step gave up.
     pub fn is_paused_by_system(&self) -> bool {
         matches!(

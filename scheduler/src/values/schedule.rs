@@ -33,9 +33,16 @@ pub struct ScheduledTime {
 
 impl ScheduledTime {
     /// The id of the run that this time of a schedule starts. So a time starts one run, whatever is repeated.
-    pub fn run_id(self, schedule: &str) -> RunId {
-        RunId::from_stored(&format!("{schedule}/{self}"))
+    /// `prefix` is the result of [`run_prefix`].
+    pub fn run_id(self, prefix: &str) -> RunId {
+        RunId::from_stored(&format!("{prefix}/{self}"))
     }
+}
+
+/// What the ids of a schedule's runs have before the `/` and their time.
+pub fn run_prefix(schedule: &str, is_partitioned: bool) -> String {
+    let separator = if is_partitioned { "~" } else { "" };
+    format!("{schedule}{separator}")
 }
 
 /// As in `2026-12-21T09:00:00+01:00`, or `2026-12-21T09:00:00.512+01:00`.
@@ -88,6 +95,9 @@ pub struct ScheduleSpec {
     pub jitter: Millis,
     /// Whether each run gets its time in place of the placeholders of the input (`template`).
     pub input_is_template: bool,
+    /// Whether the cluster has several partitions. The ids of the runs then have a `~` after the name of the schedule, so
+    /// that they are in its partition.
+    pub is_partitioned: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -156,6 +166,10 @@ pub enum Overlap {
 }
 
 impl ScheduleSpec {
+    pub fn run_prefix(&self) -> String {
+        run_prefix(self.start.run.as_str(), self.is_partitioned)
+    }
+
     /// Whether both define the same schedule. Inputs are compared by their digests, because a codec
     /// may encrypt the same input differently each time. The order of attributes does not matter.
     pub fn is_same(&self, other: &Self) -> bool {
@@ -250,7 +264,7 @@ impl Schedule {
     }
 
     pub fn run_id(&self, time: ScheduledTime) -> RunId {
-        time.run_id(self.spec.start.run.as_str())
+        time.run_id(&self.spec.run_prefix())
     }
 
     /// The start of the run for this time. It is not part of the trace in which the schedule was created.
@@ -451,6 +465,7 @@ impl Schedule {
 pub fn schedule_of(run: &RunId) -> Option<Name> {
     let (name, time) = run.as_str().rsplit_once('/')?;
     let is_time = TIME_TEXT_BYTES.contains(&time.len()) && time.as_bytes()[10] == b'T';
+    let name = name.strip_suffix('~').unwrap_or(name);
     is_time.then(|| Name::new(name).ok()).flatten()
 }
 

@@ -5,10 +5,11 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
+use super::{Reader, newest_of_class, run_indexes::CHECKED_MAX};
 use crate::{
     ids::LimitName,
     limit_families,
-    rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row},
+    rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, StatusClass, TypedRows},
     time::Timestamp,
     values::limit::{Limit, Scope},
 };
@@ -72,6 +73,23 @@ pub fn limit<R: ReadRows + ?Sized>(
 ) -> Result<Option<LimitView>, Fault> {
     let limit = limit_families::current(rows, name, now)?;
     Ok(limit.map(|limit| LimitView::new(name.clone(), limit)))
+}
+
+/// The limits that the open steps of a reader's runs have to pass, as far as these are among the newest runs.
+pub fn limits_of_open_steps<R: ReadRows + ?Sized>(
+    rows: &R,
+    reader: &Reader,
+) -> Result<BTreeSet<LimitName>, Fault> {
+    let mut limits = BTreeSet::new();
+    for id in newest_of_class(rows, StatusClass::Live, CHECKED_MAX)? {
+        if let Some(run) = rows.run(&id)?.filter(|run| reader.sees(&run.workflow)) {
+            limits.extend(
+                run.steps()
+                    .flat_map(|(_, step)| step.limits.iter().cloned()),
+            );
+        }
+    }
+    Ok(limits)
 }
 
 /// Shortens a list if a family has very many keys in use. The keys with the most waiting steps stay.

@@ -23,6 +23,8 @@ pub struct Filter {
     pub started: TimeRange,
     pub ended: TimeRange,
     pub error: ErrorFilter,
+    /// Only runs that are quarantined because the code of their workers does not fit their journals.
+    pub has_diverged: bool,
     /// A part of the ID or of an error message, in lower case.
     pub text: Option<String>,
     pub reader: Reader,
@@ -44,6 +46,13 @@ pub struct Reader {
     pub workflows: Option<BTreeSet<Name>>,
     /// Whether error messages end at their first quotation mark.
     pub hides_quotes: bool,
+}
+
+impl Reader {
+    pub fn sees(&self, workflow: &Name) -> bool {
+        let permitted = self.workflows.as_ref();
+        permitted.is_none_or(|permitted| permitted.contains(workflow))
+    }
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -96,6 +105,7 @@ impl Filter {
         let parent = run.parent.as_ref().map(|parent| &parent.run);
         self.has_status(run.status)
             && self.has_version(&run.workflow, run.version)
+            && (run.has_diverged || !self.has_diverged)
             && self.attributes.iter().all(has_attribute)
             && (self.parent.is_none() || self.parent.as_ref() == parent)
             && self.started.contains(run.started)
@@ -107,9 +117,7 @@ impl Filter {
     }
 
     pub(crate) fn has_workflow(&self, workflow: &Name) -> bool {
-        let permitted = self.reader.workflows.as_ref();
-        self.workflow.as_ref().is_none_or(|own| own == workflow)
-            && permitted.is_none_or(|permitted| permitted.contains(workflow))
+        self.workflow.as_ref().is_none_or(|own| own == workflow) && self.reader.sees(workflow)
     }
 
     pub(super) fn has_version(&self, workflow: &Name, version: Version) -> bool {

@@ -156,6 +156,7 @@ pub(super) fn classes<R: ReadRows + ?Sized>(
     classes.retain(|class| {
         let mut of_statuses = filter.statuses.iter().copied().map(StatusClass::from);
         (filter.statuses.is_empty() || of_statuses.any(|own| own == *class))
+            && (!filter.has_diverged || *class == Quarantined)
             && (!filter.ended.is_set() || !is_open(*class))
             && (!filter.error.is_set() || may_have_errors(*class))
             && (!filter.error.is_retried || may_retry(*class))

@@ -235,3 +235,16 @@ fn a_run_with_many_children_is_deleted_by_several_commands_also_after_their_data
         assert_eq!(rows_with(&story, "order-1"), [""; 0]);
     }
 }
+
+#[test]
+fn a_run_whose_id_only_looks_like_that_of_a_child_is_not_deleted() {
+    let (mut story, worker, mut driver) = started("account-7");
+    story.advance(&mut driver, vec![], vec![complete()]);
+    let other = story.start("account-7~deposit-1");
+    let mut driver = story.drive(&other, worker);
+    story.advance(&mut driver, vec![], vec![complete()]);
+    let rows = rows_with(&story, "deposit-1");
+    let deleted = delete(&mut story, "account-7");
+    assert_eq!(deleted, Reply::Changed(Status::Completed));
+    assert_eq!(rows_with(&story, "deposit-1"), rows);
+}

@@ -130,6 +130,7 @@ fn a_resumed_run_has_its_earlier_place_at_a_limit() {
             rate: None,
             burst: 1,
             concurrency: Some(1),
+            share: None,
         },
         request: RequestId::new("1").unwrap(),
     }));
@@ -207,6 +208,7 @@ fn the_leader_learns_when_time_alone_admits_the_next_step_but_does_not_wait_for_
         rate: Some((1, Millis(10_000))),
         burst: 1,
         concurrency: None,
+        share: None,
     };
     story.send(set(one_in_ten_seconds, "1"));
     for id in ["passes", "second", "third"] {

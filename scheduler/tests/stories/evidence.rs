@@ -151,6 +151,7 @@ fn a_step_at_a_limit_is_explained_without_its_position_if_that_is_unknown() {
             rate: Some((1, Millis(10_000))),
             burst: 1,
             concurrency: None,
+            share: None,
         },
         request: RequestId::new("1").unwrap(),
     }));

@@ -139,7 +139,7 @@ fn a_failed_attempt_keeps_the_beginning_of_its_traceback_from_the_fourth_level_o
 }
 
 #[test]
-fn a_step_that_keeps_failing_has_its_last_ten_errors_and_displaces_no_others() {
+fn a_step_that_keeps_failing_has_its_first_three_and_last_ten_errors_and_displaces_no_others() {
     let (mut story, id, worker) = begin(remote("mail"));
     attempt(&mut story, (&id, 0), worker, declined());
     let charge = OperationKind::Step(remote("charge"));
@@ -148,7 +148,8 @@ fn a_step_that_keeps_failing_has_its_last_ten_errors_and_displaces_no_others() {
         attempt(&mut story, (&id, 1), worker, retryable("refused"));
     }
     let mut expected = vec!["mail 1 DECLINED".to_owned()];
-    expected.extend((1_001..=1_010).map(|number| format!("charge {number} RETRYABLE")));
+    let kept = (1..=3).chain(1_001..=1_010);
+    expected.extend(kept.map(|number| format!("charge {number} RETRYABLE")));
     assert_eq!(listed(&story, &id), expected);
     assert_eq!(attempts(&story, &id)[0].wait, None);
 }

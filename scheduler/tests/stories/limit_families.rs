@@ -12,6 +12,7 @@ const ONE_IN_TEN_SECONDS: LimitSpec = LimitSpec {
     rate: Some((1, Millis(10_000))),
     burst: 1,
     concurrency: None,
+    share: None,
 };
 
 fn limit(name: &str) -> LimitName {

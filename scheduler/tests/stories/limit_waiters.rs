@@ -93,6 +93,7 @@ fn a_search_for_waiters_reports_when_a_blocking_limit_admits_again() {
         rate: Some((1, Millis(10_000))),
         burst: 1,
         concurrency: None,
+        share: None,
     };
     story.send(ClientCommand::SetLimit(SetLimit {
         name: slow.clone(),

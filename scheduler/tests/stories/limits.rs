@@ -53,6 +53,7 @@ pub const ONE_AT_A_TIME: LimitSpec = LimitSpec {
     rate: None,
     burst: 1,
     concurrency: Some(1),
+    share: None,
 };
 
 #[test]
@@ -114,6 +115,7 @@ fn a_limit_of_one_step_an_hour_admits_the_next_one_an_hour_after_it_was_closed()
         rate: Some((1, hour)),
         burst: 1,
         concurrency: None,
+        share: None,
     };
     for (level, admitted) in [(levels::FIRST, 0), (levels::SECOND, 1)] {
         let mut story = Story::with_level(level);
@@ -438,6 +440,7 @@ fn a_limit_that_would_never_admit_a_step_is_refused() {
         rate: Some((count, per)),
         burst: 1,
         concurrency: None,
+        share: None,
     };
     let year = Millis::from_secs(366 * 24 * 3600);
     let nothing_at_a_time = LimitSpec {
@@ -473,6 +476,7 @@ fn explain_says_why_a_limit_does_not_admit_a_step() {
         rate: Some((1, Millis(10_000))),
         burst: 1,
         concurrency: None,
+        share: None,
     };
     story.send(set(one_in_ten_seconds, "1"));
     let [mut first, mut second] = ["a", "b"].map(|id| {
@@ -519,6 +523,7 @@ fn explain_gives_the_position_at_a_limit_and_the_estimated_wait() {
         rate: Some((2, Millis(1_000))),
         burst: 1,
         concurrency: None,
+        share: None,
     };
     story.send(set(two_a_second, "1"));
     for id in ["now", "first", "gone", "second"] {

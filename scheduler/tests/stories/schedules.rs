@@ -29,6 +29,7 @@ pub fn new_schedule(overlap: Overlap) -> NewSchedule {
             catch_up: Millis(600_000),
             jitter: Millis(0),
             input_is_template: false,
+            is_partitioned: false,
         },
         next: time(0),
         open_run: None,
@@ -268,10 +269,11 @@ fn a_schedule_that_is_created_again_awaits_the_open_run_of_the_earlier_one() {
     for other in ["report/0", "report/other", "reports"] {
         story.start(other);
     }
+    let spec = schedule(&story).spec;
     let delete = ScheduleChange::Delete(name("report"));
     assert_eq!(change(&mut story, delete), Reply::Done);
     let id = run_id("report/1970-01-01T00:20:00+00:00");
-    let open = schedules::open_runs(&story.rows, &name("report")).unwrap();
+    let open = schedules::open_runs(&story.rows, &spec).unwrap();
     assert_eq!(open, [id]);
 
     let again = NewSchedule {
@@ -301,7 +303,8 @@ fn a_search_for_the_open_runs_of_a_schedule_reads_a_limited_number_of_rows() {
         rows: &story.rows,
         count: Cell::new(0),
     };
-    let open = schedules::open_runs(&rows, &name("report")).unwrap();
+    let spec = new_schedule(Overlap::Allow).spec;
+    let open = schedules::open_runs(&rows, &spec).unwrap();
     assert_eq!((open.len(), rows.count.get()), (0, 10_000));
 }
 

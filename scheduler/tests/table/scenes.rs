@@ -7,6 +7,7 @@ pub fn one_at_a_time(name: LimitName) -> SetLimit {
         rate: None,
         burst: 1,
         concurrency: Some(1),
+        share: None,
     };
     let request = request("l");
     SetLimit {

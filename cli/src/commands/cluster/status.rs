@@ -1,18 +1,13 @@
 //! `holdfast cluster status`: shows the nodes, the leaders, and how far each replica lags behind.
 
 use holdfast::{Client, ClientError, wire};
+use holdfast_proto::resources::cluster_warnings;
 
 use crate::{
     json,
     output::{self, Exit, Failure, Format},
     terminal, time, words,
 };
-
-/// How long an operator may take to run the command that lets the clock of the cluster jump.
-const ACCEPTED_WITHIN_MS: u64 = 3_600_000;
-
-/// A new node that does not respond for longer is down, and does not just restart.
-const RESTARTED_WITHIN_MS: u64 = 3_000;
 
 /// Reads the status of the cluster.
 pub(crate) async fn read(client: &Client) -> Result<wire::ClusterStatusReply, ClientError> {
@@ -66,103 +61,15 @@ fn status_lines(status: &wire::ClusterStatusReply) -> Vec<String> {
     lines.extend(health(status));
     lines.extend(status.nodes.iter().map(|node| node_line(status, node)));
     lines.extend(status.groups.iter().map(partition_line));
-    lines.extend(stopped_replicas(status));
-    lines.extend(silent_new_node(status));
-    lines.extend(status.nodes.iter().filter_map(low_space));
-    lines.extend(level_hold(status));
-    lines.extend(last_backup(status));
-    lines.extend(clock_problem(status));
+    let last_backup = status.last_backup_unix_ms.filter(|made| *made > 0);
+    lines.extend(last_backup.map(|made| format!("last backup {}", time::display(made))));
+    let warnings = cluster_warnings::of(status).into_iter();
+    lines.extend(warnings.map(|warning| format!("warning: {}", warning.message)));
     lines
-}
-
-/// Why timers do not follow the clocks of the nodes, and what to do.
-pub fn clock_problem(status: &wire::ClusterStatusReply) -> Option<String> {
-    let mut groups = status.groups.iter();
-    let group = groups.find(|group| group.ignored_clock_unix_ms > 0)?;
-    let ignored_ms = group.ignored_clock_unix_ms;
-    let behind = time::in_two_units(ignored_ms.saturating_sub(group.clock_unix_ms));
-    let accepted = time::rfc3339(ignored_ms + ACCEPTED_WITHIN_MS).unwrap_or_default();
-    Some(format!(
-        "the clock of the cluster is {behind} behind the clocks of most nodes, and timers follow it: the nodes may be wrong. It \
-         follows them by itself when a time service has kept them right for a minute. If they show the right time now ({}), \
-         you can also run `holdfast cluster set clock.jump_to={accepted}`",
-        time::display(ignored_ms)
-    ))
-}
-
-/// When the last backup was made, or how to let the cluster make them. `None` from nodes of an older release.
-fn last_backup(status: &wire::ClusterStatusReply) -> Option<String> {
-    Some(match status.last_backup_unix_ms? {
-        0 => "no backup: if the disks of a majority are lost, so are all runs; `holdfast cluster set backup.to=PLACE` lets the \
-             cluster make backups"
-            .to_owned(),
-        made => format!("last backup {}", time::display(made)),
-    })
-}
-
-/// The new node that all changes of the members wait for although it does not respond, and what to do.
-pub(super) fn silent_new_node(status: &wire::ClusterStatusReply) -> Option<String> {
-    let mut groups = status.groups.iter();
-    let group = groups.find(|group| group.joining_silent_ms > RESTARTED_WITHIN_MS)?;
-    let (node, silent) = (
-        group.joining_node,
-        time::in_two_units(group.joining_silent_ms),
-    );
-    Some(format!(
-        "node {node} is joining the cluster, but has not responded for {silent}: start it, or run `holdfast cluster remove --abort`; \
-         no other member can change before, or until the change is given up after 30 s"
-    ))
-}
-
-/// Which nodes hold the feature level after an upgrade, and how to continue.
-fn level_hold(status: &wire::ClusterStatusReply) -> Option<String> {
-    let holders = status.level_held_by.iter();
-    let holders: Vec<String> = holders.map(|node| format!("node {node}")).collect();
-    (!holders.is_empty()).then(|| {
-        format!(
-            "feature level held by {}: it does not rise, so nodes can return to the older release; to complete the upgrade, run \
-             `holdfast cluster set upgrade.hold=false`",
-            holders.join(", ")
-        )
-    })
-}
-
-/// Why each replica has stopped whose node works, and what to do. This is the message of that node.
-fn stopped_replicas(status: &wire::ClusterStatusReply) -> impl Iterator<Item = String> {
-    status.groups.iter().flat_map(|group| {
-        let stopped = group.replicas.iter().filter(|replica| has_stopped(replica));
-        stopped.map(move |replica| {
-            let (node, partition, failure) = (replica.node, group.group, &replica.failure);
-            format!(
-                "the replica of partition {partition} on node {node} has stopped, and node {node} reports: {failure}"
-            )
-        })
-    })
 }
 
 fn has_stopped(replica: &wire::ReplicaStatus) -> bool {
     !replica.failure.is_empty()
-}
-
-/// What a node refuses because its disk is nearly full, and what to do.
-fn low_space(node: &wire::NodeInfo) -> Option<String> {
-    let (mark, effect) = match node.disk_mark() {
-        wire::DiskMark::Unspecified => return None,
-        wire::DiskMark::Soft => (
-            "soft",
-            "another node with enough space leads, and if there is none, the cluster refuses new runs; free space there, or \
-             keep finished runs for a shorter time, for example with `holdfast cluster set retention.completed=3d`",
-        ),
-        wire::DiskMark::Hard => (
-            "hard",
-            "if no other node can lead, the cluster refuses all changes that free no space; free space there at once, or keep \
-             finished runs for a shorter time, for example with `holdfast cluster set retention.completed=1d`",
-        ),
-    };
-    let (node, free) = (node.node, node.disk_free_percent.unwrap_or_default());
-    Some(format!(
-        "the disk of node {node} is nearly full: {free} % is free, which is below the {mark} mark (disk.{mark}): {effect}"
-    ))
 }
 
 /// A replica of the node, if it is known whether the node is up. One that is down comes first.
@@ -333,7 +240,7 @@ mod tests {
         let mut status = without_quorum();
         status.groups[0].joining_node = 4;
         status.groups[0].joining_silent_ms = 1_000;
-        assert_eq!(silent_new_node(&status), None);
+        assert_eq!(cluster_warnings::silent_new_node(&status), None);
         status.groups[0].joining_silent_ms = 12_000;
         let text = status_lines(&status).join("\n");
         assert!(text.contains("node 4 is joining"), "{text}");
@@ -409,7 +316,6 @@ mod tests {
     #[test]
     fn a_cluster_without_a_backup_says_so_with_the_setting_that_makes_them() {
         let mut status = without_quorum();
-        assert_eq!(last_backup(&status), None, "an older node does not know");
         status.last_backup_unix_ms = Some(0);
         let text = status_lines(&status).join("\n");
         let missing = text.contains("no backup: ") && text.contains("cluster set backup.to=PLACE");
@@ -420,18 +326,6 @@ mod tests {
             text.contains("last backup ") && text.contains(" ago"),
             "{text}"
         );
-    }
-
-    #[test]
-    fn a_clock_that_does_not_follow_the_nodes_is_shown_with_the_command_that_lets_it() {
-        let mut status = without_quorum();
-        assert_eq!(clock_problem(&status), None);
-        status.groups[0].clock_unix_ms = 1_772_357_400_000;
-        status.groups[0].ignored_clock_unix_ms = 1_772_357_400_000 + 9 * 3_600_000;
-        let text = status_lines(&status).join("\n");
-        let behind = "the clock of the cluster is 9 h behind the clocks of most nodes";
-        let command = "`holdfast cluster set clock.jump_to=2026-03-01T19:30:00";
-        assert!(text.contains(behind) && text.contains(command), "{text}");
     }
 
     #[test]

@@ -68,3 +68,22 @@ async fn a_finished_run_is_deleted_with_its_child_and_does_not_start_again() {
     test.call("run delete eve --yes")
         .exits_with(3, &["no run eve"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_batch_deletes_the_finished_runs_of_a_customer_and_names_the_open_ones() {
+    let (test, _worker) = cluster_with_worker().await;
+    test.wait_newest_level().await;
+    for (id, customer) in [("o-1", "ada"), ("o-2", "ada"), ("o-3", "eve")] {
+        let start =
+            format!("run start order ships --id {id} --attr customer={customer} --at 2099-01-01");
+        test.call(&start).exits_with(0, &[]);
+    }
+    for id in ["o-1", "o-3"] {
+        test.call(&format!("run cancel {id}")).exits_with(0, &[]);
+        test.wait_status(id, holdfast::Status::Cancelled).await;
+    }
+    let batch = test.call("batch delete --attr customer=ada --yes");
+    assert!((batch.stdout + &batch.stderr).contains("o-2"));
+    let left = test.call("run list -o id").stdout;
+    assert_eq!(left.lines().collect::<Vec<_>>(), ["o-3", "o-2"]);
+}

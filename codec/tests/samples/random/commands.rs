@@ -1,6 +1,6 @@
 //! Random log entries with their commands.
 
-use holdfast_scheduler::{entry::*, ids::*};
+use holdfast_scheduler::{entry::*, ids::*, values::limit::LimitShare};
 
 use super::super::entries;
 use super::Choices;
@@ -311,6 +311,10 @@ impl Choices {
             rate: self.maybe(|choices| (choices.n32(), choices.span())),
             burst: self.n32(),
             concurrency: self.maybe(Self::n32),
+            share: self.maybe(|choices| LimitShare {
+                partition: choices.n32(),
+                partitions: choices.n32(),
+            }),
         }
     }
 

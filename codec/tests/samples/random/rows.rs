@@ -14,6 +14,7 @@ use holdfast_scheduler::{
         audit::AuditRecord,
         child::{ChildrenToEnd, ParentRun},
         cluster_call::{ClusterCall, ClusterPart, Day, FirstReply},
+        ended_runs::EndedRuns,
         failed_attempt::{AttemptKind, FailedAttempt},
         limit::{Limit, Scope},
         map::Map,
@@ -114,6 +115,7 @@ impl Choices {
             Key::SignalNumbers(_) => Key::SignalNumbers(self.run_id()),
             Key::NumberedSignal(..) => Key::NumberedSignal(self.run_id(), self.n64()),
             Key::StoppingAttempt(_) => Key::StoppingAttempt(self.fence()),
+            Key::EndedRuns(..) => Key::EndedRuns(self.n32(), self.name()),
         }
     }
 
@@ -308,6 +310,14 @@ impl Choices {
                 since: self.time(),
                 lease_ends: self.maybe(Self::time),
                 can_be_confirmed: self.flag(),
+            }),
+            Key::EndedRuns(..) => Row::EndedRuns(EndedRuns {
+                minute: self.time(),
+                completed: self.n64(),
+                failed: self.n64(),
+                cancelled: self.n64(),
+                terminated: self.n64(),
+                timed_out: self.n64(),
             }),
             Key::Deleted(_) => Row::Deleted(self.one_of(&[Status::Completed, Status::TimedOut])),
             Key::NumberedCall(..) => Row::NumberedCall(NumberedCall {

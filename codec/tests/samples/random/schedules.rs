@@ -94,6 +94,7 @@ impl Choices {
             catch_up: self.span(),
             jitter: self.span(),
             input_is_template: self.flag(),
+            is_partitioned: self.flag(),
         }
     }
 

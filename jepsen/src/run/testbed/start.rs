@@ -86,6 +86,7 @@ impl Testbed {
             self.wait_until_ok(&member, "/livez", START_TIMEOUT).await?;
         }
         self.form_cluster().await?;
+        crate::nemesis::keep_leaders(self).await;
         for number in 1..=self.options.workers {
             let spec = self.worker_spec(number)?;
             // A proxy that wants to know who connects waits for this lock.

@@ -187,6 +187,7 @@ impl Cluster {
             rate_per_ms: 1000,
             burst: 2,
             concurrency: Some(2),
+            partitions: None,
         };
         let command = AppliedCommand {
             session: Some(session),

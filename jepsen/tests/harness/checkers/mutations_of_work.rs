@@ -341,6 +341,17 @@ fn more_admissions_than_the_rate_allows_violate_s14() {
 }
 
 #[test]
+fn a_partition_that_admits_more_than_its_share_of_a_limit_violates_s14() {
+    violates("S14", "idempotent", |recorded, _| {
+        if entries_with_command(recorded, admits).len() < 2 {
+            return None;
+        }
+        change_limit(recorded, |limit| limit.partitions = Some(10_000));
+        Some(())
+    });
+}
+
+#[test]
 fn a_lower_rate_does_not_apply_to_an_earlier_admission_in_the_same_entry() {
     keeps("S14", "idempotent", |recorded, _| {
         let attached = *entries_with_command(recorded, attaches).first()?;
@@ -383,6 +394,7 @@ fn more_admissions_than_a_client_allowed_violate_s14() {
             rate: Some(1),
             burst: None,
             concurrency: None,
+            whole_cluster: false,
         };
         op.answer = Some(Answer::Done { already: false });
         op.position.as_mut()?.index = set_at;

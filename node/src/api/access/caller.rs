@@ -5,6 +5,7 @@
 
 use std::{
     collections::BTreeSet,
+    fmt::Display,
     net::{IpAddr, SocketAddr},
     sync::Arc,
 };
@@ -17,6 +18,7 @@ use holdfast_scheduler::{
     entry::{Requester, Role},
     ids::Name,
     values::api_keys::ApiKey,
+    views::Reader,
 };
 
 use crate::api::status;
@@ -174,30 +176,59 @@ impl Caller {
         self.key().is_some_and(|key| !key.queues.is_empty())
     }
 
-    /// Refuses a request about a workflow that the key is not meant for.
+    /// Whether the key is limited to some workflows or queues.
+    pub fn is_limited(&self) -> bool {
+        self.has_workflow_limits() || self.has_queue_limits()
+    }
+
+    /// What lists and explanations may show to this caller.
+    pub fn reader(&self) -> Reader {
+        Reader {
+            workflows: self.workflow_limits(),
+            hides_quotes: !self.sees_payloads(),
+        }
+    }
+
+    /// Refuses a request about something of a workflow that the key is not meant for. The refusal names only `what`, such
+    /// as `run order-1`, because the caller may not learn the names of other workflows.
+    pub fn verify_workflow_of(&self, what: impl Display, workflow: &Name) -> Result<(), Status> {
+        self.verify(
+            "workflow of",
+            what,
+            self.permits_workflow(workflow.as_str()),
+        )
+    }
+
+    /// Works like `verify_workflow_of`, for a queue.
+    pub fn verify_queue_of(&self, what: impl Display, queue: &Name) -> Result<(), Status> {
+        self.verify("queue of", what, self.permits_queue(queue.as_str()))
+    }
+
+    /// Refuses a request that names a workflow that the key is not meant for.
     pub fn verify_workflow(&self, workflow: &str) -> Result<(), Status> {
         self.verify("workflow", workflow, self.permits_workflow(workflow))
     }
 
-    /// Refuses a request about a queue that the key is not meant for.
+    /// Refuses a request that names a queue that the key is not meant for.
     pub fn verify_queue(&self, queue: &str) -> Result<(), Status> {
         self.verify("queue", queue, self.permits_queue(queue))
     }
 
     /// Refuses a worker that executes only the steps of a queue, if the key is limited to workflows: runs of all
-    /// workflows can have steps in a queue.
-    pub fn verify_steps_alone(&self, queue: &str) -> Result<(), Status> {
+    /// workflows can have steps in a queue. `queue` is set if the request names it.
+    pub fn verify_steps_alone(&self, queue: Option<&str>) -> Result<(), Status> {
         if !self.has_workflow_limits() {
             return Ok(());
         }
         let key = self.key_name().map(Name::as_str).unwrap_or_default();
+        let queue = queue.unwrap_or("QUEUE");
         let message = format!(
-            "the API key {key} is limited to workflows, but a worker without workflows gets the steps of all workflows in the queue {queue}; use a key that is limited to this queue instead (`holdfast key create NAME --role worker --queue {queue}`)"
+            "the API key {key} is limited to workflows, but a worker without workflows gets the steps of all workflows in its queue; use a key that is limited to this queue instead (`holdfast key create NAME --role worker --queue {queue}`)"
         );
         Err(status::with_code(codes::OUTSIDE_LIMITS, message))
     }
 
-    fn verify(&self, kind: &str, name: &str, is_permitted: bool) -> Result<(), Status> {
+    fn verify(&self, kind: &str, name: impl Display, is_permitted: bool) -> Result<(), Status> {
         if is_permitted {
             return Ok(());
         }

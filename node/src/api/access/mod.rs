@@ -14,7 +14,8 @@ mod refusals;
 pub mod refused_clients;
 pub(super) mod routes;
 pub mod session;
-mod signature;
+pub(super) mod signature;
+pub(super) mod teams;
 
 use std::{sync::Arc, time::Instant};
 

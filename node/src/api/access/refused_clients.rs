@@ -11,6 +11,8 @@ use std::{
 use holdfast_scheduler::time::{Millis, format_span};
 use parking_lot::Mutex;
 
+use super::Caller;
+
 /// A worker that is refused tries again many times in this time.
 const REMEMBERED_FOR: Duration = Duration::from_mins(2);
 /// More of them would not help to find a worker.
@@ -32,8 +34,18 @@ impl RefusedClients {
         }
     }
 
+    /// The lines that a caller may see. They name API keys, which may belong to other teams.
+    pub fn describe_for(&self, caller: &Caller, now: Instant) -> Vec<String> {
+        let lines = self.describe(now);
+        if lines.is_empty() || !caller.is_limited() {
+            return lines;
+        }
+        let line = "a client that may be a worker was refused because of its API key; the log of the worker says why";
+        vec![line.to_owned()]
+    }
+
     /// A line for each client, which says what to do.
-    pub fn describe(&self, now: Instant) -> Vec<String> {
+    fn describe(&self, now: Instant) -> Vec<String> {
         let mut clients = self.0.lock();
         clients.retain(|_, at| now.duration_since(*at) < REMEMBERED_FOR);
         let lines = clients.iter().map(|((address, why), at)| {

@@ -53,6 +53,8 @@ pub struct Session {
     role: Role,
     /// Whether the key shows payloads.
     payloads: bool,
+    /// Whether the key is limited to some workflows.
+    limited: bool,
 }
 
 impl Session {
@@ -62,6 +64,7 @@ impl Session {
             key: key.name.to_string(),
             role: role_to_wire(key.role).into(),
             payloads: key.sees_payloads(),
+            limited: !key.workflows.is_empty(),
         }
     }
 }

@@ -99,6 +99,7 @@ impl ClusterApi {
             problem: self.0.membership.problem().unwrap_or_default(),
             last_backup_unix_ms: last_backup
                 .map(|last| last.map_or(0, |backup| backup.made_unix_ms)),
+            wall_clock_unix_ms: self.0.clock.wall_ms(),
             ..v1::ClusterStatusReply::default()
         };
         let own = reply.nodes.iter_mut().find(|node| node.node == this);
@@ -107,6 +108,7 @@ impl ClusterApi {
             own.newest_level = reply.newest_level;
             own.disk_free_percent = Some(reply.disk_free_percent);
             own.disk_mark = reply.disk_mark;
+            own.wall_clock_unix_ms = reply.wall_clock_unix_ms;
         }
         summarize_quorums(&mut reply);
         Ok(reply)
@@ -135,7 +137,17 @@ impl ClusterApi {
             let workflows = views::workflows(rows)?;
             let versions = workflows.iter().flat_map(|workflow| &workflow.versions);
             let open_runs: u64 = versions.map(|(row, _)| WorkflowView::open_runs(row)).sum();
-            Ok((open_runs, rows.partition()?.unwrap_or_default()))
+            let missing = views::missing_workflows(rows)?;
+            let waiting: u64 = missing
+                .iter()
+                .flat_map(|workflow| workflow.open.values())
+                .sum();
+            let workers = views::sessions(rows)?.len();
+            Ok((
+                open_runs + waiting,
+                u32::try_from(workers).ok(),
+                rows.partition()?.unwrap_or_default(),
+            ))
         });
         let read = read.await;
         let status = partition.replica.status();
@@ -143,7 +155,7 @@ impl ClusterApi {
         let this = self.0.groups.this().id;
         let own = members.all.get(&this);
         let has_stopped = own.is_some_and(|own| own.failure.is_some());
-        let (open_runs, group) = match read {
+        let (open_runs, workers, group) = match read {
             Ok((found, _)) => found,
             // A replica with damaged rows answers no reads, but its node can say that it has stopped.
             Err(_) if has_stopped => <_>::default(),
@@ -173,6 +185,7 @@ impl ClusterApi {
             purged: status.purged.unwrap_or(0),
             replicas: replicas.collect(),
             open_runs,
+            workers,
             runs_without_wake_source: partition.without_wake_source.load(Ordering::Relaxed) as u64,
             quorum_ack_age_ms: u64::try_from(quorum_ack_age_ms).unwrap_or(u64::MAX),
             digest: format!("{digest:032x}"),
@@ -207,6 +220,7 @@ impl ClusterApi {
                 node.newest_level = status.newest_level.max(levels::FIRST.0);
                 node.disk_free_percent = Some(status.disk_free_percent);
                 node.disk_mark = status.disk_mark;
+                node.wall_clock_unix_ms = status.wall_clock_unix_ms;
             }
         }
         for group in &mut reply.groups {

@@ -10,7 +10,10 @@ use utoipa::ToSchema;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 use holdfast_proto::{
-    resources::cluster::{DiskMark, Group, Snapshot},
+    resources::{
+        cluster::{DiskMark, Group, Snapshot},
+        cluster_warnings::{self, ClusterWarning},
+    },
     v1,
 };
 
@@ -50,6 +53,8 @@ pub struct Cluster {
     level_held_by: Vec<String>,
     /// Time of the last backup. `null` if there is none.
     last_backup: Option<String>,
+    /// What needs the attention of an operator, the most urgent first. `holdfast cluster status` has the same list.
+    warnings: Vec<ClusterWarning>,
     groups: Vec<Group>,
 }
 
@@ -60,6 +65,7 @@ async fn cluster(State(http): State<Arc<Http>>) -> ApiResult<Cluster> {
     let status = http.cluster.status(request).await?.into_inner();
     let holders = status.level_held_by.iter();
     let body = Cluster {
+        warnings: cluster_warnings::of(&status),
         level_held_by: holders.map(ToString::to_string).collect(),
         last_backup: format::optional_time(status.last_backup_unix_ms()),
         groups: status.groups.into_iter().map(Group::from).collect(),

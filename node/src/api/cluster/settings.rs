@@ -22,7 +22,9 @@ use holdfast_scheduler::{
 use super::ClusterApi;
 use crate::{
     api::{
-        Call, Hop, audit,
+        Call, Hop,
+        access::Caller,
+        audit,
         backups::error_code,
         change_once::{NodeChange, Outcome},
         forward::Method,
@@ -34,6 +36,7 @@ use crate::{
         at_start, backups,
         cluster::{
             self, CLOCK_JUMP, EffectiveRetention, LEVEL_HOLD, LOG_FILTER, Notice, SNAPSHOT_RATE,
+            SPREAD_AFTER, SPREAD_AFTER_DEFAULT,
         },
         workflow_retention::{self, WorkflowRetention},
     },
@@ -101,12 +104,13 @@ fn backup_settings(stored: [Option<String>; 3]) -> impl Iterator<Item = v1::Clus
     })
 }
 
-fn clock_jump(accepted: Option<String>) -> v1::ClusterSetting {
+/// Describes a setting that nodes do not have by themselves.
+fn setting_of_cluster(name: &str, default: &str, stored: Option<String>) -> v1::ClusterSetting {
     v1::ClusterSetting {
-        name: CLOCK_JUMP.to_owned(),
-        is_set: accepted.is_some(),
-        value: accepted.unwrap_or_else(|| "none".to_owned()),
-        about: cluster::description(CLOCK_JUMP).to_owned(),
+        name: name.to_owned(),
+        is_set: stored.is_some(),
+        value: stored.unwrap_or_else(|| default.to_owned()),
+        about: cluster::description(name).to_owned(),
         others: Vec::new(),
     }
 }
@@ -182,13 +186,25 @@ impl ClusterApi {
                     (LOG_FILTER, cluster::stored_value(rows, LOG_FILTER)?),
                 ],
                 backups::stored(rows)?,
-                cluster::stored_value(rows, CLOCK_JUMP)?,
+                [
+                    (CLOCK_JUMP, "none", cluster::stored_value(rows, CLOCK_JUMP)?),
+                    (
+                        SPREAD_AFTER,
+                        SPREAD_AFTER_DEFAULT,
+                        cluster::stored_value(rows, SPREAD_AFTER)?,
+                    ),
+                ],
                 workflow_retention::stored(rows)?,
             ))
         });
         let (stored, position) = read.await?;
-        let (stored, stored_at_start, stored_at_once, schedule, accepted_jump, of_workflows) =
+        let (stored, stored_at_start, stored_at_once, schedule, of_cluster, mut of_workflows) =
             stored;
+        let caller = Caller::current();
+        of_workflows.retain(|(name, _)| {
+            let own = WorkflowRetention::of(name.as_str());
+            own.is_none_or(|own| caller.permits_workflow(own.workflow))
+        });
         let in_force = EffectiveRetention::new(&stored, &cluster::notices(&first.replica));
         let values = in_force.values().into_iter().zip(&stored);
         let settings = cluster::names().into_iter().zip(values);
@@ -226,7 +242,9 @@ impl ClusterApi {
         });
         let settings = settings.chain(settings_at_start).chain(settings_at_once);
         let settings = settings.chain(backup_settings(schedule));
-        let settings = settings.chain([clock_jump(accepted_jump), self.level_hold()]);
+        let of_cluster =
+            of_cluster.map(|(name, default, stored)| setting_of_cluster(name, default, stored));
+        let settings = settings.chain(of_cluster).chain([self.level_hold()]);
         Ok(Response::new(v1::SettingsReply {
             positions: vec![position],
             settings: settings.collect(),

@@ -68,7 +68,19 @@ impl Filter {
     fn is_permitted(&self, change: &Change) -> bool {
         match (change.run(), change) {
             (Some(run), _) => self.caller.permits_workflow(run.workflow.as_str()),
-            (None, Change::Worker { queue, .. }) => self.caller.permits_queue(queue.as_str()),
+            (
+                None,
+                Change::Worker {
+                    queue, workflows, ..
+                },
+            ) => {
+                let mut workflows = workflows.iter();
+                let drives_own = workflows.any(|name| self.caller.permits_workflow(name.as_str()));
+                self.caller.permits_queue(queue.as_str())
+                    && (drives_own || !self.caller.has_workflow_limits())
+            }
+            // A limit belongs to no workflow, and its name may be that of another team's customer.
+            (None, Change::LimitClosed { .. }) => !self.caller.has_workflow_limits(),
             (None, _) => true,
         }
     }
@@ -168,6 +180,7 @@ mod tests {
             name: Name::new("w1").unwrap(),
             queue: Name::new("mails").unwrap(),
             is_attached: true,
+            workflows: Vec::new(),
         };
         assert!(of_queue("mails").matches(&worker) && !of_queue("orders").matches(&worker));
         assert!(!of_queue("mails").matches(&view()));

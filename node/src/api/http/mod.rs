@@ -176,6 +176,7 @@ fn documented_routes() -> OpenApiRouter<Arc<Http>> {
         .merge(super::workers::routes::routes())
         .merge(super::steps::routes::routes())
         .merge(super::cluster::routes::routes())
+        .merge(super::backups::routes::routes())
         .merge(super::keys::routes::routes())
         .merge(super::audit::routes::routes())
         .merge(super::access::routes::routes())

@@ -77,10 +77,13 @@ async fn get(
 pub struct LimitRequest {
     /// Steps that may start in a time, such as `10/s`, `600/m` or `5/250ms`.
     rate: Option<String>,
-    /// Steps that may start at once after a quiet period. Defaults to 1.
+    /// Steps that may start at once after a quiet period. Defaults to 1, or with `whole_cluster` to the number of partitions.
     burst: Option<u32>,
     /// Steps that may run at the same time.
     concurrency: Option<u32>,
+    /// Whether the numbers are for all partitions together. By default, they apply to each partition separately.
+    #[serde(default)]
+    whole_cluster: bool,
 }
 
 /// A limit that was changed.
@@ -121,6 +124,7 @@ async fn put(
         rate_per_ms,
         burst: request.burst.unwrap_or_default(),
         concurrency,
+        whole_cluster: request.whole_cluster,
     };
     set(&http, name, spec, key).await
 }

@@ -5,10 +5,7 @@ use tonic::Status;
 use holdfast_codec::wire::lists;
 use holdfast_proto::v1;
 use holdfast_scheduler::{
-    reply::Status as RunStatus,
-    steps::StepFilter,
-    values::attribute::Attribute,
-    views::{Filter, Reader},
+    reply::Status as RunStatus, steps::StepFilter, values::attribute::Attribute, views::Filter,
 };
 
 use crate::api::{access::Caller, status};
@@ -54,10 +51,7 @@ pub(super) fn filter(request: &v1::ListRequest) -> Result<Filter, Status> {
     } else if let Some([only]) = caller.key().map(|key| &key.workflows[..]) {
         filter.workflow = Some(only.clone()); // a workflow has an index of its own
     }
-    filter.reader = Reader {
-        workflows: caller.workflow_limits(),
-        hides_quotes: !caller.sees_payloads(),
-    };
+    filter.reader = caller.reader();
     Ok(filter)
 }
 

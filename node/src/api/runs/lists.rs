@@ -17,7 +17,13 @@ use super::{
     filters::{filter, filters},
 };
 use crate::{
-    api::{Hop, access::Caller, describe, freshness, pages, requested_freshness},
+    api::{
+        Hop,
+        access::Caller,
+        describe, freshness,
+        pages::{self, MergedPage},
+        requested_freshness,
+    },
     partitions::Partition,
 };
 
@@ -29,33 +35,30 @@ impl RunsApi {
         let request = request.into_inner();
         let filters = filters(&request)?;
         let limit = pages::page_size(request.page_size);
-        let (first, mut after) = pages::runs_start(&request.page_token)?;
-        let mut reply = v1::ListReply {
-            filter: request.filter,
-            ..v1::ListReply::default()
-        };
-        let partitions = self.0.partitions_for(Hop::First)?;
-        let last = partitions.last().map_or(0, |partition| partition.number);
-        for partition in partitions.iter().filter(|p| p.number >= first) {
-            let room = limit - reply.runs.len();
-            let (filters, from) = (filters.clone(), after.take());
+        let tokens = self.0.page_tokens();
+        let after = tokens.runs_start(&request.page_token)?;
+        let (mut page, mut positions) = (MergedPage::new(), Vec::new());
+        for partition in self.0.partitions_for(Hop::First)? {
+            let (filters, after) = (filters.clone(), after.clone());
             let freshness = freshness(partition.number, request.stale, None);
-            let read = self.0.read(partition, freshness, move |rows| {
-                views::list_any(rows, &filters, &from, room)
+            let read = self.0.read(&partition, freshness, move |rows| {
+                views::list_any(rows, &filters, &after, limit)
             });
-            let ((page, next), position) = read.await?;
-            reply.positions.push(position);
-            reply.runs.extend(page.iter().map(describe::summary));
-            if let Some((started, run)) = next {
-                reply.next_page_token = pages::runs_token(partition.number, started, &run);
-                break;
-            }
-            if reply.runs.len() >= limit && partition.number != last {
-                reply.next_page_token = pages::partition_token(partition.number + 1);
-                break;
-            }
+            let ((runs, end), position) = read.await?;
+            positions.push(position);
+            let runs = runs
+                .into_iter()
+                .map(|run| ((Reverse(run.started), run.id.clone()), run));
+            page.add(runs, end.map(|(started, id)| (Reverse(started), id)));
         }
-        Ok(Response::new(reply))
+        let (runs, end) = page.finish(limit);
+        let next = end.map(|(Reverse(started), id)| tokens.of_runs(&(started, id)));
+        Ok(Response::new(v1::ListReply {
+            positions,
+            runs: runs.iter().map(describe::summary).collect(),
+            next_page_token: next.unwrap_or_default(),
+            filter: request.filter,
+        }))
     }
 
     pub(super) async fn count(

@@ -223,7 +223,7 @@ fn with_run<R: ReadRows + ?Sized, T>(
     let Some(run) = views::run(rows, id)? else {
         return Ok(Err(Missing::Unknown));
     };
-    if let Err(refusal) = caller.verify_workflow(run.workflow().as_str()) {
+    if let Err(refusal) = caller.verify_workflow_of(format_args!("run {id}"), run.workflow()) {
         return Ok(Err(Missing::Refused(refusal)));
     }
     match run {

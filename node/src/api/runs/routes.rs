@@ -4,6 +4,7 @@ pub(in crate::api) mod attributes;
 pub(in crate::api) mod changes;
 pub(in crate::api) mod counts;
 mod filters;
+mod history;
 mod journal;
 mod restart;
 mod start_request;
@@ -54,6 +55,7 @@ pub fn routes() -> OpenApiRouter<Arc<Http>> {
         .merge(restart::routes())
         .merge(changes::routes())
         .merge(counts::routes())
+        .merge(history::routes())
         .merge(journal::routes())
         .merge(steps::routes())
         .merge(views::routes())

@@ -1,6 +1,10 @@
 //! Refuses serial keys and priorities to which the cluster cannot keep.
 
-use holdfast_scheduler::{entry::RunOrder, levels};
+use holdfast_scheduler::{
+    entry::{RunOrder, Start},
+    ids::RunId,
+    levels,
+};
 use tonic::Status;
 
 use crate::{
@@ -9,22 +13,27 @@ use crate::{
 };
 
 impl Api {
-    /// The runs of a serial key must have a partition in common, because only there they can wait for each other. The
-    /// id of a run decides its partition, so with several of them no serial key is accepted.
+    /// The runs of a serial key must have a partition in common, because only there they can wait for each other. So
+    /// with several partitions, the key has to be the part of the ID that decides the partition.
     pub(in crate::api) async fn verify_order(
         &self,
         partition: &Partition,
-        order: &RunOrder,
+        start: &Start,
     ) -> Result<(), Status> {
-        if *order == RunOrder::default() {
+        if start.order == RunOrder::default() {
             return Ok(());
         }
-        let partitions = self.partitions.all().len();
-        if let Some(key) = order.serial_key.as_ref().filter(|_| partitions > 1) {
-            let why = format!(
-                "the runs of {key} would be spread over the {partitions} partitions of this cluster, where they cannot wait for each other; leave the key out, or use a cluster with one partition"
-            );
-            return Err(status::invalid("serial_key", why));
+        if let Some(key) = &start.order.serial_key
+            && self.partitions.all().len() > 1
+        {
+            let (id, key_as_id) = (&start.run, RunId::from_stored(key.as_str()));
+            let root = key_as_id.root();
+            if id.root() != root {
+                let why = format!(
+                    "runs can wait for each other only within a partition, so in this cluster their IDs have to begin with the key and a ~, as in {root}~{id}; a schedule has to have the name {root}"
+                );
+                return Err(status::invalid("serial_key", why));
+            }
         }
         let what = "serial keys and priorities need";
         self.verify_level(partition, levels::SECOND, what).await

@@ -12,7 +12,7 @@ use holdfast_scheduler::entry::{
 use tonic::Status;
 
 use crate::{
-    api::{Api, blocking, status},
+    api::{Api, access::Caller, blocking, status},
     input_shapes::WorkflowInputs,
     machine::SnapshotRows,
     partitions::Partition,
@@ -27,7 +27,10 @@ impl Api {
         partition: &Partition,
         start: &Start,
     ) -> Result<(), Status> {
-        self.verify_order(partition, &start.order).await?;
+        self.verify_order(partition, start).await?;
+        if Caller::current().is_limited() {
+            Box::pin(self.verify_registered(partition, &start.workflow)).await?;
+        }
         let (inputs, replica) = (&partition.input_shapes, &partition.replica);
         let read = || {
             replica.look(|rows| {

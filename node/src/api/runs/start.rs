@@ -87,12 +87,11 @@ impl RunsApi {
         });
         let (workflow, _) = read.await?;
         let caller = Caller::current();
-        let refused = workflow.filter(|workflow| !caller.permits_workflow(workflow.as_str()));
-        let Some(workflow) = refused else {
+        if workflow.is_none_or(|workflow| caller.permits_workflow(workflow.as_str())) {
             return Ok(());
-        };
+        }
         let message = format!(
-            "run {} belongs to the workflow {workflow}, for which the API key is not meant; choose another ID",
+            "run {} belongs to a workflow for which the API key is not meant; choose another ID",
             start.run
         );
         Err(status::with_code(codes::OUTSIDE_LIMITS, message))

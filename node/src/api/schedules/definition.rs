@@ -21,7 +21,7 @@ use holdfast_scheduler::{
     values::schedule::Schedule,
 };
 
-use super::{SchedulesApi, details, invalid, key, name, times};
+use super::{SchedulesApi, details, invalid, key, name, times, verify_access};
 use crate::{
     api::{Call, access::Caller, status},
     partitions::Partition,
@@ -62,21 +62,27 @@ impl SchedulesApi {
     async fn try_create(&self, call: &Call<v1::CreateScheduleRequest>) -> Reply {
         let mut spec = wire::schedule(call.message.clone()).map_err(status::bad_request)?;
         Caller::current().verify_workflow(spec.start.workflow.as_str())?;
-        let partition = self.partition()?;
-        let what = "schedules need";
-        self.0
-            .verify_level(&partition, levels::SECOND, what)
-            .await?;
+        spec.is_partitioned = self.is_partitioned();
         let name = Name::from_stored(spec.start.run.as_str());
-        let existing = self.read_schedule(&partition, name.clone()).await?;
+        let partition = self.partition_of(&name)?;
+        let (level, what) = if spec.is_partitioned {
+            (
+                levels::FOURTH,
+                "schedules in a cluster with several partitions need",
+            )
+        } else {
+            (levels::SECOND, "schedules need")
+        };
+        self.0.verify_level(&partition, level, what).await?;
+        let existing = self.read_schedule(&partition, name).await?;
         prepare_timing(&mut spec.timing, existing.as_deref())?;
         let is_replaced =
             |existing: &Arc<Schedule>| call.message.or_update && !existing.spec.is_same(&spec);
         let change = if let Some(existing) = existing.filter(is_replaced) {
-            Caller::current().verify_workflow(existing.spec.start.workflow.as_str())?;
+            verify_access(&existing)?;
             self.plan_update(&partition, &existing, spec, None).await?
         } else {
-            self.plan_creation(&partition, name, spec).await?
+            self.plan_creation(&partition, spec).await?
         };
         self.define(&partition, change, &call.message.request_id, call)
             .await
@@ -86,10 +92,11 @@ impl SchedulesApi {
         let given = call.message.schedule.clone().unwrap_or_default();
         let name = name(&given.name)?;
         let changes = wire::schedule_changes_digest(&call.message).map_err(status::bad_request)?;
-        let partition = self.partition()?;
+        let partition = self.partition_of(&name)?;
         let (existing, _) = self.find(&partition, &name, Freshness::Linear).await?;
         let spec = wire::updated_schedule(&existing.spec, &call.message);
         let mut spec = spec.map_err(status::bad_request)?;
+        spec.is_partitioned = existing.spec.is_partitioned;
         Caller::current().verify_workflow(spec.start.workflow.as_str())?;
         prepare_timing(&mut spec.timing, Some(&existing))?;
         let change = self
@@ -102,7 +109,6 @@ impl SchedulesApi {
     async fn plan_creation(
         &self,
         partition: &Partition,
-        name: Name,
         spec: ScheduleSpec,
     ) -> Result<Plan, Status> {
         if spec.input_is_template || !spec.timing.first_time().is_empty() {
@@ -114,7 +120,7 @@ impl SchedulesApi {
             .after(now)
             .map_err(|error| invalid(&error))?;
         let schedule = Schedule::new(spec.clone(), next, now);
-        let open_run = self.find_open_run(partition, name).await?;
+        let open_run = self.find_open_run(partition, spec.clone()).await?;
         let change = ScheduleChange::Create(Box::new(NewSchedule {
             spec,
             next,
@@ -189,7 +195,7 @@ impl SchedulesApi {
     async fn find_open_run(
         &self,
         partition: &Partition,
-        schedule: Name,
+        schedule: ScheduleSpec,
     ) -> Result<Option<ScheduledTime>, Status> {
         let read = self.0.read(partition, Freshness::Linear, move |rows| {
             schedules::open_runs(rows, &schedule)

@@ -13,13 +13,13 @@ use holdfast_scheduler::{
     reply::{Rejected, Reply},
     rows::{Fault, ReadRows, TypedRows},
     time::Timestamp,
-    values::cluster_call::FirstReply,
+    values::{cluster_call::FirstReply, schedule::run_prefix},
     views,
 };
 
-use super::{SchedulesApi, invalid, key, name, times};
+use super::{SchedulesApi, invalid, key, name, times, verify_access};
 use crate::{
-    api::{Call, access::Caller, status},
+    api::{Call, status},
     partitions::Partition,
 };
 
@@ -49,13 +49,6 @@ struct RequestedTimes {
 }
 
 impl RequestedTimes {
-    fn runs(&self) -> Vec<RunId> {
-        let times = self.times.iter();
-        times
-            .map(|time| time.run_id(self.schedule.as_str()))
-            .collect()
-    }
-
     fn into_command(self) -> ClientCommand {
         ClientCommand::ChangeSchedule(ChangeSchedule {
             change: ScheduleChange::Request {
@@ -76,7 +69,7 @@ impl SchedulesApi {
     ) -> Result<Response<v1::RequestedRunsReply>, Status> {
         let call = Call::new(request);
         let (schedule, request) = (name(&call.message.name)?, key(&call.message.request_id)?);
-        let partition = self.partition()?;
+        let partition = self.partition_of(&schedule)?;
         let now = partition.approximate_now().0;
         let at_ms = match call.message.at_unix_ms {
             0 if request.is_some() => {
@@ -114,7 +107,7 @@ impl SchedulesApi {
         let call = Call::new(request);
         let schedule = name(&call.message.name)?;
         let (from, to) = (call.message.from_unix_ms, call.message.to_unix_ms);
-        let partition = self.partition()?;
+        let partition = self.partition_of(&schedule)?;
         let now = partition.approximate_now().0;
         for (field, time) in [("from", from), ("to", to)] {
             if time > now.saturating_add(CLOCK_DIFFERENCE_MAX_MS) {
@@ -159,8 +152,8 @@ impl SchedulesApi {
         let ((schedule, first), _) = read.await?;
         let spec = schedule.as_ref().map(|schedule| &schedule.spec);
         let workflow = spec.map(|spec| spec.start.workflow.clone());
-        if let Some(workflow) = &workflow {
-            Caller::current().verify_workflow(workflow.as_str())?;
+        if let Some(schedule) = &schedule {
+            verify_access(schedule)?;
         }
         let first_at = first.as_ref().map(|first| first.at);
         let timing = match first.map(|first| first.reply) {
@@ -181,13 +174,22 @@ impl SchedulesApi {
         })
     }
 
+    fn runs_of(&self, requested: &RequestedTimes) -> Vec<RunId> {
+        let prefix = run_prefix(requested.schedule.as_str(), self.is_partitioned());
+        requested
+            .times
+            .iter()
+            .map(|time| time.run_id(&prefix))
+            .collect()
+    }
+
     /// Replies like `request_runs`, and requests nothing.
     async fn preview_runs(
         &self,
         partition: &Partition,
         requested: &RequestedTimes,
     ) -> Result<Response<v1::RequestedRunsReply>, Status> {
-        let runs = requested.runs();
+        let runs = self.runs_of(requested);
         let run_ids = runs.iter().map(RunId::to_string).collect();
         let read = self.0.read(partition, Freshness::Stale, move |rows| {
             existing_runs(rows, &runs, None)
@@ -210,7 +212,7 @@ impl SchedulesApi {
         let Origin {
             workflow, first_at, ..
         } = origin;
-        let runs = requested.runs();
+        let runs = self.runs_of(&requested);
         let run_ids = runs.iter().map(RunId::to_string).collect();
         // The search for the schedule has waited until this replica was up to date.
         let read = self.0.read(partition, Freshness::Stale, move |rows| {

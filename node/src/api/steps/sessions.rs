@@ -29,14 +29,14 @@ impl StepsApi {
         let number = session.partition.0;
         let partition = self.0.numbered_partition("session", number)?;
         let caller = Caller::current();
-        if caller.has_queue_limits() || caller.has_workflow_limits() {
+        if caller.is_limited() {
             let id = session.id;
             let read = self
                 .0
                 .read(&partition, Freshness::Linear, move |rows| rows.session(id));
             if let (Some(known), _) = read.await? {
-                caller.verify_queue(known.queue.as_str())?;
-                caller.verify_steps_alone(known.queue.as_str())?;
+                caller.verify_queue_of("this session", &known.queue)?;
+                caller.verify_steps_alone(None)?;
             }
         }
         Ok((partition, session))
@@ -49,7 +49,7 @@ impl StepsApi {
         lease: &LeaseName,
     ) -> Result<(), Status> {
         let caller = Caller::current();
-        if !caller.has_queue_limits() && !caller.has_workflow_limits() {
+        if !caller.is_limited() {
             return Ok(());
         }
         let (run, operation) = (lease.run.clone(), lease.operation);
@@ -59,8 +59,8 @@ impl StepsApi {
         });
         match read.await? {
             (Some((workflow, queue)), _) => {
-                caller.verify_workflow(workflow.as_str())?;
-                caller.verify_queue(queue.as_str())
+                caller.verify_workflow_of("this step", &workflow)?;
+                caller.verify_queue_of("this step", &queue)
             }
             (None, _) => Ok(()), // the report changes nothing
         }

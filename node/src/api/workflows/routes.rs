@@ -133,6 +133,17 @@ pub struct Overview {
     workflows: Vec<WorkflowVersion>,
     /// Workflows whose last three runs or more have failed or timed out, with the number of these runs.
     failing_workflows: BTreeMap<String, u32>,
+    /// Workflows that no worker has registered, although child runs wait for them. `open_runs` counts these runs, too.
+    missing_workflows: Vec<MissingWorkflow>,
+}
+
+/// A workflow that child runs wait for, over all partitions. Its worker is not deployed yet, or its name is misspelled.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct MissingWorkflow {
+    name: String,
+    open_runs: String,
+    /// The registered workflow with the most similar name.
+    nearest: Option<String>,
 }
 
 /// A workflow needs attention after this many failures in a row. The alert in `docker/alerts.yml` has the same number.
@@ -188,13 +199,18 @@ impl Http {
         request.extensions_mut().insert(freshness);
         let reply = self.workflows.list(request).await?.into_inner();
         let retrying = self.count_retrying(freshness).await?;
-        Ok((Overview::new(reply.workflows, retrying), reply.positions))
+        let overview = Overview::new(reply.workflows, &reply.missing, retrying);
+        Ok((overview, reply.positions))
     }
 }
 
 impl Overview {
     /// Adds up the counters of all partitions.
-    fn new(workflows: Vec<v1::WorkflowInfo>, retrying: Count) -> Self {
+    fn new(
+        workflows: Vec<v1::WorkflowInfo>,
+        missing: &[v1::MissingWorkflow],
+        retrying: Count,
+    ) -> Self {
         let mut versions: BTreeMap<(String, u32), v1::VersionInfo> = BTreeMap::new();
         let mut current = BTreeMap::new();
         let mut failing_workflows = BTreeMap::new();
@@ -212,7 +228,10 @@ impl Overview {
         let all = versions
             .values()
             .flat_map(|version| version.by_state.clone());
-        let all = by_status(all);
+        let without_workflow = missing
+            .iter()
+            .flat_map(|workflow| workflow.by_state.clone());
+        let all = by_status(all.chain(without_workflow));
         let count = |status: &str| all.get(status).copied().unwrap_or_default().to_string();
         let open_runs = OpenRuns {
             scheduled: count("scheduled"),
@@ -241,8 +260,25 @@ impl Overview {
             retrying,
             workflows: workflows.collect(),
             failing_workflows,
+            missing_workflows: add_up_missing(missing),
         }
     }
+}
+
+fn add_up_missing(parts: &[v1::MissingWorkflow]) -> Vec<MissingWorkflow> {
+    let mut sums: BTreeMap<&str, (u64, &str)> = BTreeMap::new();
+    for part in parts {
+        let (open_runs, _) = sums.entry(&part.name).or_insert((0, &part.nearest));
+        *open_runs += part.by_state.values().sum::<u64>();
+    }
+    let workflows = sums
+        .into_iter()
+        .map(|(name, (open_runs, nearest))| MissingWorkflow {
+            name: name.to_owned(),
+            open_runs: open_runs.to_string(),
+            nearest: format::optional_text(nearest.to_owned()),
+        });
+    workflows.collect()
 }
 
 /// Adds the counters that one partition has of a version.

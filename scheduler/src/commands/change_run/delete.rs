@@ -15,7 +15,7 @@ use crate::{
         completed_children::refuse_if_undoable,
         store_part,
     },
-    ids::RunId,
+    ids::{FeatureLevel, RunId},
     levels,
     reply::{Rejected, Reply, Status},
     rows::{
@@ -96,7 +96,7 @@ fn next_runs<R: Rows>(
         && runs.len() < bounds::RUNS_PER_COMMAND_MAX
         && rows < ROWS_MAX
     {
-        let Some(child) = next_child(context, &parent.id, &seen)? else {
+        let Some(child) = next_child(context, &parent.id, &seen, context.level)? else {
             rows += rows_of(parent);
             runs.extend(path.pop());
             continue;
@@ -115,6 +115,7 @@ fn next_child<R: ReadRows>(
     rows: &R,
     parent: &RunId,
     seen: &BTreeSet<RunId>,
+    level: FeatureLevel,
 ) -> Result<Option<RunId>, Fault> {
     let prefix = format!("{parent}~");
     let first = Key::ByParent(
@@ -130,12 +131,17 @@ fn next_child<R: ReadRows>(
             PrefixDepth::Kind,
         ),
     ] {
-        rows.scan(&range, &mut |key, _| {
+        rows.scan(&range, &mut |key, row| {
             let child = match key {
                 Key::ByParent(.., child) => child,
                 Key::Finished(child) if child.as_str().starts_with(&prefix) => child,
                 _ => return false,
             };
+            // Clients also choose IDs with `~`, so that runs share a partition.
+            let has_no_parent = |run: &FinishedRun| !run.forgotten && run.parent_run.is_none();
+            if matches!(&row, Row::Finished(run) if has_no_parent(run)) && level >= levels::FOURTH {
+                return true;
+            }
             found = found
                 .take()
                 .or(Some(child).filter(|child| !seen.contains(child)));

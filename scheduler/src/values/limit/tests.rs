@@ -9,6 +9,7 @@ fn per_second(count: u32, burst: u32) -> LimitSpec {
         rate: Some((count, Millis(1000))),
         burst,
         concurrency: None,
+        share: None,
     }
 }
 
@@ -56,6 +57,7 @@ fn a_rate_of_one_step_an_hour_loses_nothing_to_rounding() {
         rate: Some((1, Millis(3_600_000))),
         burst: 1,
         concurrency: None,
+        share: None,
     };
     let mut limit = declared(spec);
     limit.take(T0);
@@ -74,6 +76,7 @@ fn a_concurrency_limit_admits_the_next_step_once_a_place_is_released() {
         rate: None,
         burst: 1,
         concurrency: Some(2),
+        share: None,
     };
     let mut limit = declared(spec);
     limit.take(T0);
@@ -204,6 +207,7 @@ fn a_throttled_member_keeps_its_row_until_it_is_fully_open() {
         concurrency: Some(1),
         burst: 1,
         rate: None,
+        share: None,
     };
     for spec in [per_second(100, 1), one_at_a_time] {
         let mut limit = Limit::undeclared(T0);
@@ -231,6 +235,7 @@ fn next_admission_is_exact_after_a_throttle_too() {
         rate: None,
         burst: 1,
         concurrency: Some(1),
+        share: None,
     };
     let one_an_hour = LimitSpec {
         rate: Some((1, Millis(3_600_000))),
@@ -261,6 +266,7 @@ fn a_limit_without_a_rate_needs_no_token_once_it_is_fully_open_again() {
         rate: None,
         burst: 1,
         concurrency: Some(1),
+        share: None,
     });
     limit.close(T0, Millis(2_000));
     let now = T0.after(Millis(11_900));
@@ -275,6 +281,7 @@ fn a_slow_limit_that_loses_its_rate_while_it_reopens_admits_steps_once_it_is_ful
         rate: Some((1, Millis(3_600_000))),
         burst: 1,
         concurrency: None,
+        share: None,
     });
     limit.close(T0, Millis(2_000));
     limit.skip_stages_if_slow();
@@ -283,6 +290,7 @@ fn a_slow_limit_that_loses_its_rate_while_it_reopens_admits_steps_once_it_is_ful
         rate: None,
         burst: 1,
         concurrency: Some(1),
+        share: None,
     };
     limit.declare(Some(one_at_a_time), now);
     let opened = T0.after(Millis(12_000));
@@ -311,6 +319,7 @@ fn the_next_token_comes_no_earlier_because_the_bucket_was_full_for_a_while() {
         rate: Some((1, hour)),
         burst: 1,
         concurrency: None,
+        share: None,
     });
     let now = T0.after(Millis(3_000));
     limit.take(now);
@@ -334,4 +343,29 @@ fn an_admission_is_estimated_only_if_the_declared_rate_alone_decides() {
     };
     limit.declare(Some(with_concurrency), T0);
     assert_eq!(third(&limit), None);
+}
+
+#[test]
+fn the_shares_of_all_partitions_add_up_to_a_limit_for_the_whole_cluster() {
+    for partitions in 2..=8 {
+        for number in partitions..=40 {
+            let shares = (1..=partitions).map(|partition| {
+                let whole = LimitSpec {
+                    concurrency: Some(number),
+                    share: Some(LimitShare {
+                        partition,
+                        partitions,
+                    }),
+                    ..per_second(10, number)
+                };
+                whole.enforced()
+            });
+            let shares: Vec<LimitSpec> = shares.collect();
+            let bursts = shares.iter().map(|share| share.burst);
+            let places = shares.iter().map(|share| share.concurrency.unwrap());
+            assert_eq!((bursts.sum(), places.sum()), (number, number));
+            let rate = Some((10, Millis(1000 * u64::from(partitions))));
+            assert!(shares.iter().all(|share| share.rate == rate));
+        }
+    }
 }

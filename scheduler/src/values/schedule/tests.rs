@@ -44,6 +44,7 @@ fn schedule(overlap: Overlap) -> Schedule {
         catch_up: Millis(HOUR),
         jitter: Millis(0),
         input_is_template: false,
+        is_partitioned: false,
     };
     Schedule::new(spec, time(0), Timestamp(0))
 }

@@ -350,6 +350,7 @@ impl Generator {
             rate: *self.dice.pick(&rates),
             burst: *self.dice.pick(&[1, 2, 4]),
             concurrency: *self.dice.pick(&[None, Some(1), Some(2)]),
+            share: None,
         }
     }
 

@@ -54,6 +54,7 @@ impl Generator {
                     rate: Some((0, Millis(1_000))),
                     burst: 1,
                     concurrency: None,
+                    share: None,
                 },
                 request: self.request(),
             }),
@@ -85,6 +86,7 @@ impl Generator {
                 rate: None,
                 burst: 1,
                 concurrency: Some(0),
+                share: None,
             };
             worker.limits.push((limit_name("erp"), spec));
         }

@@ -176,6 +176,7 @@ impl Generator {
                 catch_up: CATCH_UP,
                 jitter: Millis(0),
                 input_is_template: false,
+                is_partitioned: false,
             },
             next: time_after(self.now),
             open_run: None,

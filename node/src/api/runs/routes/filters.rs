@@ -23,6 +23,9 @@ macro_rules! with_filters {
             /// Only runs in which a step or an undo has failed and is retried. That includes the time of its next attempt.
             #[param(value_type = Option<String>, pattern = "^retrying$")]
             activity: [Option<Activity>],
+            /// Only runs that are quarantined because the code of their workers does not fit their journals.
+            #[serde(default)]
+            diverged: [bool],
             /// Only runs of this workflow.
             workflow: [Option<String>],
             /// Only runs of this version. Requires `workflow`.
@@ -113,6 +116,7 @@ impl Http {
             ended_after_unix_ms: time("ended_after", params.ended_after)?,
             ended_before_unix_ms: time("ended_before", params.ended_before)?,
             text: params.text,
+            diverged: params.diverged,
         };
         let freshness = self.freshness(params.stale, params.at_least.as_deref());
         let stale = freshness.await? == Freshness::Stale;

@@ -116,7 +116,7 @@ struct AttemptsParams {
     at_least: Option<String>,
 }
 
-/// List the failed attempts of a run: the last ten of each step and undo, and at most 1,000.
+/// List the failed attempts of a run: the first three and the last ten of each step and undo, and at most 1,000.
 #[utoipa::path(get, operation_id = "list_attempts", path = "/runs/{id}/attempts", tag = "runs", params(("id" = String, Path), AttemptsParams), responses((status = 200, body = FailedAttempts)))]
 async fn attempts(
     State(http): State<Arc<Http>>,

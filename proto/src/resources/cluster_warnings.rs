@@ -1,0 +1,315 @@
+//! What needs the attention of an operator.
+//!
+//! `cluster status`, `doctor` and the console show this one list.
+
+use jiff::Timestamp;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::format::{self, in_two_units};
+use crate::v1;
+
+/// How long an operator may take to run the command that lets the clock of the cluster jump.
+const ACCEPTED_WITHIN_MS: u64 = 3_600_000;
+/// A new node that does not respond for longer is down, and does not just restart.
+const RESTARTED_WITHIN_MS: u64 = 3_000;
+/// The nodes report their clocks within a few seconds of each other.
+const CLOCK_DIFFERENCE_MAX_MS: u64 = 60_000;
+
+/// Something that needs the attention of an operator.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+pub struct ClusterWarning {
+    pub kind: WarningKind,
+    /// What is wrong, and what to do. Commands stand between backticks.
+    pub message: String,
+}
+
+/// What a warning is about. Later releases may add kinds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum WarningKind {
+    NoQuorum,
+    NodeDown,
+    ReplicaStopped,
+    JoiningNodeSilent,
+    DiskFull,
+    ClusterClock,
+    NodeClock,
+    NoWorker,
+    LevelHeld,
+    NoBackup,
+}
+
+/// The warnings about a cluster, the most urgent first.
+pub fn of(status: &v1::ClusterStatusReply) -> Vec<ClusterWarning> {
+    let mut warnings = Vec::new();
+    let mut add = |kind, messages: Vec<String>| {
+        warnings.extend(
+            messages
+                .into_iter()
+                .map(|message| ClusterWarning { kind, message }),
+        );
+    };
+    add(WarningKind::NoQuorum, Vec::from_iter(no_quorum(status)));
+    // A node that the cluster goes on without knows nothing about the others.
+    if status.problem.is_empty() || status.has_quorum != Some(false) {
+        add(WarningKind::NodeDown, nodes_down(status));
+    }
+    add(WarningKind::ReplicaStopped, stopped_replicas(status));
+    add(
+        WarningKind::JoiningNodeSilent,
+        Vec::from_iter(silent_new_node(status)),
+    );
+    add(
+        WarningKind::DiskFull,
+        status.nodes.iter().filter_map(low_space).collect(),
+    );
+    add(
+        WarningKind::ClusterClock,
+        Vec::from_iter(cluster_clock(status)),
+    );
+    add(WarningKind::NodeClock, wrong_clocks(status));
+    add(WarningKind::NoWorker, Vec::from_iter(no_worker(status)));
+    add(WarningKind::LevelHeld, Vec::from_iter(level_hold(status)));
+    add(WarningKind::NoBackup, Vec::from_iter(no_backup(status)));
+    warnings
+}
+
+fn no_quorum(status: &v1::ClusterStatusReply) -> Option<String> {
+    (status.has_quorum == Some(false)).then(|| match status.problem.as_str() {
+        "" => "no quorum: nothing can be changed until a majority of the nodes is up".to_owned(),
+        problem => problem.to_owned(),
+    })
+}
+
+fn replicas(status: &v1::ClusterStatusReply) -> impl Iterator<Item = (u32, &v1::ReplicaStatus)> {
+    let groups = status.groups.iter();
+    groups.flat_map(|group| group.replicas.iter().map(|replica| (group.group, replica)))
+}
+
+fn nodes_down(status: &v1::ClusterStatusReply) -> Vec<String> {
+    let is_down = |node: &&v1::NodeInfo| {
+        replicas(status).any(|(_, replica)| {
+            replica.node == node.node && replica.up == Some(false) && replica.failure.is_empty()
+        })
+    };
+    let consequence = match (status.has_quorum, status.may_fail) {
+        (Some(true), 0) => ", and the cluster stops if another one fails",
+        _ => "",
+    };
+    let down = status.nodes.iter().filter(is_down);
+    down.map(|node| {
+        format!(
+            "node {} is down{consequence}; start it, or check its network",
+            node.node
+        )
+    })
+    .collect()
+}
+
+/// Why each replica has stopped whose node works, and what to do. This is the message of that node.
+fn stopped_replicas(status: &v1::ClusterStatusReply) -> Vec<String> {
+    let stopped = replicas(status).filter(|(_, replica)| !replica.failure.is_empty());
+    let messages = stopped.map(|(partition, replica)| {
+        let (node, failure) = (replica.node, &replica.failure);
+        format!("the replica of partition {partition} on node {node} has stopped, and node {node} reports: {failure}")
+    });
+    messages.collect()
+}
+
+/// The new node that all changes of the members wait for although it does not respond, and what to do.
+pub fn silent_new_node(status: &v1::ClusterStatusReply) -> Option<String> {
+    let mut groups = status.groups.iter();
+    let group = groups.find(|group| group.joining_silent_ms > RESTARTED_WITHIN_MS)?;
+    let (node, silent) = (group.joining_node, in_two_units(group.joining_silent_ms));
+    Some(format!(
+        "node {node} is joining the cluster, but has not responded for {silent}: start it, or run `holdfast cluster remove --abort`; \
+         no other member can change before, or until the change is given up after 30 s"
+    ))
+}
+
+/// What a node refuses because its disk is nearly full, and what to do.
+fn low_space(node: &v1::NodeInfo) -> Option<String> {
+    let (mark, effect) = match node.disk_mark() {
+        v1::DiskMark::Unspecified => return None,
+        v1::DiskMark::Soft => (
+            "soft",
+            "another node with enough space leads, and if there is none, the cluster refuses new runs; free space there, or \
+             keep finished runs for a shorter time, for example with `holdfast cluster set retention.completed=3d`",
+        ),
+        v1::DiskMark::Hard => (
+            "hard",
+            "if no other node can lead, the cluster refuses all changes that free no space; free space there at once, or keep \
+             finished runs for a shorter time, for example with `holdfast cluster set retention.completed=1d`",
+        ),
+    };
+    let (node, free) = (node.node, node.disk_free_percent.unwrap_or_default());
+    Some(format!(
+        "the disk of node {node} is nearly full: {free} % is free, which is below the {mark} mark (disk.{mark}): {effect}"
+    ))
+}
+
+/// Why timers do not follow the clocks of the nodes, and what to do. It has dates, because an age would be computed with
+/// one of the clocks in question.
+fn cluster_clock(status: &v1::ClusterStatusReply) -> Option<String> {
+    let mut groups = status.groups.iter();
+    let group = groups.find(|group| group.ignored_clock_unix_ms > 0)?;
+    let (ignored_ms, own_ms) = (group.ignored_clock_unix_ms, group.clock_unix_ms);
+    let behind = in_two_units(ignored_ms.saturating_sub(own_ms));
+    let (ignored, own) = (date(ignored_ms), date(own_ms));
+    let accepted = format::time(ignored_ms + ACCEPTED_WITHIN_MS);
+    Some(format!(
+        "the clock of the cluster is {behind} behind the clocks of most nodes, and timers follow it: it shows {own}, and they show \
+         {ignored}. If they are wrong, correct them. The cluster follows them by itself when a time service has kept them right for \
+         a minute. Only if it really is {ignored} now, you can also run `holdfast cluster set clock.jump_to={accepted}`, which \
+         fires all timers up to then and cannot be taken back"
+    ))
+}
+
+/// Nodes whose clocks differ from that of the cluster, unless most of them do.
+fn wrong_clocks(status: &v1::ClusterStatusReply) -> Vec<String> {
+    let is_known =
+        |group: &&v1::GroupStatus| group.clock_unix_ms > 0 && group.leader == group.told_by;
+    let group = status.groups.iter().find(is_known);
+    let Some(group) = group.filter(|_| cluster_clock(status).is_none()) else {
+        return Vec::new();
+    };
+    let cluster_ms = group.clock_unix_ms;
+    let nodes = status
+        .nodes
+        .iter()
+        .filter(|node| node.wall_clock_unix_ms > 0);
+    let wrong =
+        nodes.filter(|node| node.wall_clock_unix_ms.abs_diff(cluster_ms) > CLOCK_DIFFERENCE_MAX_MS);
+    let messages = wrong.map(|node| {
+        let (id, own, cluster) = (node.node, date(node.wall_clock_unix_ms), date(cluster_ms));
+        format!("the clock of node {id} shows {own}, and that of the cluster, which timers follow, shows {cluster}; check the time service of the node")
+    });
+    messages.collect()
+}
+
+fn no_worker(status: &v1::ClusterStatusReply) -> Option<String> {
+    let groups = &status.groups;
+    if groups.is_empty() || groups.iter().any(|group| group.workers != Some(0)) {
+        return None;
+    }
+    let waiting = match groups.iter().map(|group| group.open_runs).sum() {
+        0_u64 => "no run can make progress".to_owned(),
+        1 => "the 1 open run cannot make progress".to_owned(),
+        open => format!("the {open} open runs cannot make progress"),
+    };
+    Some(format!(
+        "no worker is connected, so {waiting}; start a worker"
+    ))
+}
+
+/// Which nodes hold the feature level after an upgrade, and how to continue.
+fn level_hold(status: &v1::ClusterStatusReply) -> Option<String> {
+    let holders = status.level_held_by.iter();
+    let holders: Vec<String> = holders.map(|node| format!("node {node}")).collect();
+    (!holders.is_empty()).then(|| {
+        format!(
+            "feature level held by {}: it does not rise, so nodes can return to the older release; to complete the upgrade, run \
+             `holdfast cluster set upgrade.hold=false`",
+            holders.join(", ")
+        )
+    })
+}
+
+/// Nodes of an older release do not say whether there is a backup.
+fn no_backup(status: &v1::ClusterStatusReply) -> Option<String> {
+    (status.last_backup_unix_ms == Some(0)).then(|| {
+        "no backup: if the disks of a majority are lost, so are all runs; `holdfast cluster set backup.to=PLACE` lets the cluster \
+         make backups"
+            .to_owned()
+    })
+}
+
+/// As in `2027-02-14 19:30 UTC`.
+fn date(unix_ms: u64) -> String {
+    let ms = i64::try_from(unix_ms).unwrap_or(i64::MAX);
+    let time = Timestamp::from_millisecond(ms).unwrap_or(Timestamp::MAX);
+    time.strftime("%Y-%m-%d %H:%M UTC").to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// 2026-03-01 09:30 UTC
+    const NOW_MS: u64 = 1_772_357_400_000;
+    const DAY_MS: u64 = 86_400_000;
+
+    fn healthy() -> v1::ClusterStatusReply {
+        let nodes = (1..4).map(|node| v1::NodeInfo {
+            node,
+            wall_clock_unix_ms: NOW_MS + node,
+            ..Default::default()
+        });
+        let replicas = (1..4).map(|node| v1::ReplicaStatus {
+            node,
+            up: Some(true),
+            ..Default::default()
+        });
+        let group = v1::GroupStatus {
+            replicas: replicas.collect(),
+            clock_unix_ms: NOW_MS,
+            workers: Some(1),
+            ..Default::default()
+        };
+        v1::ClusterStatusReply {
+            nodes: nodes.collect(),
+            groups: vec![group],
+            has_quorum: Some(true),
+            last_backup_unix_ms: Some(NOW_MS),
+            ..Default::default()
+        }
+    }
+
+    #[test]
+    fn a_dead_node_a_wrong_clock_no_worker_and_no_backup_are_one_list() {
+        let mut status = healthy();
+        assert_eq!(of(&status), []);
+        status.groups[0].replicas[2].up = Some(false);
+        status.nodes[1].wall_clock_unix_ms += DAY_MS;
+        (status.groups[0].workers, status.groups[0].open_runs) = (Some(0), 13);
+        status.last_backup_unix_ms = Some(0);
+        let beginnings = [
+            "node 3 is down, and the cluster stops if another one fails",
+            "the clock of node 2 shows 2026-03-02 09:30 UTC",
+            "no worker is connected, so the 13 open runs",
+            "no backup: ",
+        ];
+        let warnings = of(&status);
+        assert_eq!(warnings.len(), beginnings.len(), "{warnings:?}");
+        for (warning, beginning) in warnings.iter().zip(beginnings) {
+            assert!(warning.message.starts_with(beginning), "{warning:?}");
+        }
+    }
+
+    #[test]
+    fn the_advice_about_most_clocks_has_the_date_that_the_operator_has_to_check() {
+        let mut status = healthy();
+        status.groups[0].ignored_clock_unix_ms = NOW_MS + 50 * DAY_MS;
+        status.nodes[0].wall_clock_unix_ms += 50 * DAY_MS;
+        let [warning] = &of(&status)[..] else {
+            panic!("{:?}", of(&status));
+        };
+        for part in [
+            "is 50 d behind the clocks of most nodes",
+            "Only if it really is 2026-04-20 09:30 UTC now",
+            "`holdfast cluster set clock.jump_to=2026-04-20T10:30:00",
+            "cannot be taken back",
+        ] {
+            assert!(warning.message.contains(part), "{part}: {warning:?}");
+        }
+    }
+
+    #[test]
+    fn a_node_of_an_older_release_gives_no_warning_about_what_it_does_not_report() {
+        let mut status = healthy();
+        (status.last_backup_unix_ms, status.groups[0].workers) = (None, None);
+        status.nodes[0].wall_clock_unix_ms = 0;
+        assert_eq!(of(&status), []);
+    }
+}
