@@ -172,6 +172,13 @@ class KubernetesTest(unittest.TestCase):
         self.assertEqual(machines["labelSelector"], nodes["spec"]["selector"])
         self.assertEqual(zones, {**machines, "topologyKey": "topology.kubernetes.io/zone", "minDomains": 3})
 
+    def test_no_two_nodes_share_a_machine_even_if_there_are_too_few_machines(self) -> None:
+        for objects in (DEFAULT, EVERYTHING):
+            nodes = named(objects, "StatefulSet")
+            machines = pod_of(nodes)["topologySpreadConstraints"][0]
+            self.assertEqual((machines["maxSkew"], machines["whenUnsatisfiable"]), (1, "DoNotSchedule"))
+            self.assertEqual(machines.get("minDomains"), nodes["spec"]["replicas"])
+
     def test_prometheus_reads_all_nodes_as_the_job_that_the_alerts_expect(self) -> None:
         nodes, monitor = named(EVERYTHING, "StatefulSet"), named(EVERYTHING, "PodMonitor")["spec"]
         self.assertEqual(monitor["selector"], nodes["spec"]["selector"])
