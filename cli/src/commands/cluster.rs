@@ -3,6 +3,7 @@
 mod from_restore;
 mod settings;
 pub(super) mod status;
+mod survey;
 mod transfer;
 
 use std::{convert::Infallible, time::Duration};
@@ -159,8 +160,8 @@ impl Cluster {
         let client = super::client(globals).await?;
         let reply = match self {
             Self::Init(init) => return init.call(&client, globals).await,
-            Self::Status { watch: true } => return status::watch(&client).await,
-            Self::Status { watch: false } => return status::print(&client, globals.output).await,
+            Self::Status { watch: true } => return status::watch(&client, globals).await,
+            Self::Status { watch: false } => return status::print(&client, globals).await,
             Self::Set { setting, yes } => return settings::set(&client, &setting, yes).await,
             Self::Unset { setting } => return settings::unset(&client, setting).await,
             Self::Settings => return settings::print(&client, globals.output).await,

@@ -72,6 +72,16 @@ async fn restart(test: &TestCluster, id: u16) {
     test.cluster.wait_live(TIMEOUT).await.unwrap();
 }
 
+/// Calls `cluster status` with all endpoints, of which this node is the first.
+fn status_beginning_with(test: &TestCluster, id: u16) -> CommandOutput {
+    let mut endpoints = test.cluster.endpoints();
+    endpoints.swap(0, usize::from(id) - 1);
+    test.call(&format!(
+        "--endpoints {} cluster status",
+        endpoints.join(",")
+    ))
+}
+
 /// Starts a lost node with an empty folder, and adds it to the cluster.
 async fn add_empty(test: &TestCluster, id: u16) {
     restart(test, id).await;
@@ -149,6 +159,7 @@ async fn a_lost_node_that_returns_with_its_old_data_is_refused_and_says_what_to_
     let stop = format!("stop node {old}");
     test.call(&format!("--endpoints {endpoint} cluster status"))
         .exits_with(7, &[&problem, &stop]);
+    status_beginning_with(&test, old).exits_with(0, &["1 of 1 nodes up", &problem]);
     assert_eq!(test.cluster.leader().await, Some(survivor));
 
     test.cluster.node(old).kill9().unwrap();
@@ -258,6 +269,23 @@ async fn a_node_that_was_recovered_while_the_others_worked_stops_when_they_meet_
     assert_done(&test, "majority").await;
     start(&test, "later").await;
     assert_done(&test, "later").await;
+    assert_status_names_stopped_node(&test, cut_off).await;
+}
+
+/// After a restart, a node that has stopped does not even know its members.
+async fn assert_status_names_stopped_node(test: &TestCluster, stopped: u16) {
+    test.cluster.node(stopped).kill9().unwrap();
+    restart(test, stopped).await;
+    let endpoint = &test.cluster.endpoints()[usize::from(stopped) - 1];
+    let alone = test
+        .wait_until("the node says why it has stopped", async |test| {
+            let status = test.call(&format!("--endpoints {endpoint} cluster status"));
+            status.stderr.contains("HF6005").then_some(status)
+        })
+        .await;
+    alone.exits_with(7, &["cannot tell whether a majority works"]);
+    let reason = format!("node {stopped} at {endpoint} reports: HF6005");
+    status_beginning_with(test, stopped).exits_with(0, &["2 of 3 nodes up", &reason]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -228,6 +228,12 @@ impl<M: Machine> Replica<M> {
         leader.as_ref().map(|(_, heard)| heard.elapsed())
     }
 
+    /// Why this replica has stopped, and what to do. A replica that stops at its start does not know its members.
+    pub fn failure(&self) -> Option<String> {
+        let core = &self.consensus;
+        core.peers.failure(core.this, core.group)
+    }
+
     /// What this node knows about the members of the group. Call this regularly, because each call stores which
     /// members are up.
     pub fn member_health(&self) -> Vec<MemberHealth> {

@@ -2,9 +2,11 @@
 
 use holdfast::{Client, ClientError, wire};
 
+use super::survey::{Endpoints, Survey};
 use crate::{
     json,
     output::{self, Exit, Failure, Format},
+    settings::Globals,
     terminal, time, words,
 };
 
@@ -20,13 +22,19 @@ pub(crate) async fn read(client: &Client) -> Result<wire::ClusterStatusReply, Cl
     client.cluster_status(request).await
 }
 
-pub(super) async fn watch(client: &Client) -> Result<(), Failure> {
-    let lines = async || Ok::<_, Failure>(status_lines(&read(client).await?));
+pub(super) async fn watch(client: &Client, globals: &Globals) -> Result<(), Failure> {
+    let endpoints = Endpoints::new(client, globals).await?;
+    let lines = async || {
+        let Survey { status, outsiders } = endpoints.survey().await?;
+        Ok::<_, Failure>([status_lines(&status), outsiders].concat())
+    };
     terminal::refresh(lines).await
 }
 
-pub(super) async fn print(client: &Client, format: Format) -> Result<(), Failure> {
-    let status = read(client).await?;
+pub(super) async fn print(client: &Client, globals: &Globals) -> Result<(), Failure> {
+    let endpoints = Endpoints::new(client, globals).await?;
+    let Survey { status, outsiders } = endpoints.survey().await?;
+    let format = globals.output;
     if format == Format::Table {
         output::until_closed(|| status_lines(&status).iter().for_each(output::print));
     } else {
@@ -34,6 +42,7 @@ pub(super) async fn print(client: &Client, format: Format) -> Result<(), Failure
         let ids: Vec<String> = ids.collect();
         output::print_item(format, &ids.join("\n"), &json::cluster(&status));
     }
+    outsiders.iter().for_each(output::eprint);
     // Nodes of an older release do not report whether there is a quorum.
     if status.has_quorum == Some(false) {
         return Err(Failure::new(Exit::NoCluster, quorum_advice(&status)));
@@ -45,6 +54,10 @@ pub(super) async fn print(client: &Client, format: Format) -> Result<(), Failure
 fn quorum_advice(status: &wire::ClusterStatusReply) -> &str {
     if !status.problem.is_empty() {
         return &status.problem;
+    }
+    if status.nodes.is_empty() {
+        return "this node does not know the members of its cluster, which may work without it; ask the other nodes with \
+                --endpoints, and read the log of this one";
     }
     "no quorum: nothing can be changed until a majority of the nodes is up; start the missing nodes, or check the network \
      between them; if they are up, their logs say whether one refuses the calls of another, and why"
@@ -175,6 +188,13 @@ fn replica(status: &wire::ClusterStatusReply, node: u64) -> Option<&wire::Replic
 /// How many nodes are up and may still fail; `None` from nodes of an older release.
 fn health(status: &wire::ClusterStatusReply) -> Option<String> {
     let has_quorum = status.has_quorum?;
+    // A node that is shut out counts the others as down, or does not know them.
+    if !has_quorum && (status.nodes.is_empty() || !status.problem.is_empty()) {
+        let node = status.answering_node;
+        return Some(format!(
+            "node {node} takes no part in the cluster, and cannot tell whether a majority works without it"
+        ));
+    }
     let replicas = status.nodes.iter();
     let replicas = replicas.filter_map(|node| replica(status, node.node));
     let up = replicas.filter(|replica| replica.up == Some(true)).count();
@@ -304,6 +324,25 @@ mod tests {
             assert!(text.contains(part), "{part}: {text}");
         }
         assert!(!text.contains("lag 0"), "{text}");
+    }
+
+    #[test]
+    fn a_node_that_is_shut_out_does_not_claim_that_the_majority_is_lost() {
+        let mut returned = without_quorum();
+        returned.problem = "the cluster was recovered without node 1".to_owned();
+        let mut stopped = without_quorum();
+        stopped.nodes.clear();
+        for status in [returned, stopped] {
+            let text = status_lines(&status).join("\n") + quorum_advice(&status);
+            assert!(
+                text.contains("cannot tell whether a majority works"),
+                "{text}"
+            );
+            assert!(
+                !text.contains("no quorum") && !text.contains("missing"),
+                "{text}"
+            );
+        }
     }
 
     #[test]

@@ -96,7 +96,7 @@ impl ClusterApi {
             disk_free_percent: self.0.disk.free_percent(),
             disk_mark: disk_mark(&self.0.disk).into(),
             fsync_p99_ms: telemetry::fsync_p99_ms(),
-            problem: self.0.membership.problem().unwrap_or_default(),
+            problem: self.problem().unwrap_or_default(),
             last_backup_unix_ms: last_backup
                 .map(|last| last.map_or(0, |backup| backup.made_unix_ms)),
             ..v1::ClusterStatusReply::default()
@@ -110,6 +110,14 @@ impl ClusterApi {
         }
         summarize_quorums(&mut reply);
         Ok(reply)
+    }
+
+    /// Why the cluster does not work with this node, and what to do.
+    fn problem(&self) -> Option<String> {
+        let partitions = self.0.partitions.all();
+        let mut replicas = partitions.iter().map(|partition| &partition.replica);
+        let failure = replicas.find_map(holdfast_raft::Replica::failure);
+        failure.or_else(|| self.0.membership.problem())
     }
 
     /// A new cluster begins at the first feature level, and its leaders raise it once they have heard from every member.
