@@ -14,6 +14,8 @@ use serde::Serialize;
 
 use crate::{json, terminal};
 
+pub use holdfast_proto::shell::{operand as shell_operand, word as shell_word};
+
 // The help texts of these values are part of the released interface, as is the heading that they stand under in
 // docs/cli.md.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -240,26 +242,6 @@ pub fn one_line(text: impl Display) -> String {
     line.trim_end_matches([':', ' ']).to_owned()
 }
 
-/// Writes an option's value for a command that people copy into their shell, which interprets some characters.
-pub fn shell_word(text: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-./:@%+,".contains(c);
-    if !text.is_empty() && text.chars().all(is_plain) {
-        return text.to_owned();
-    }
-    format!("'{}'", text.replace('\'', r"'\''"))
-}
-
-/// Writes an argument without an option, such as a run id, for a command that people copy into their shell. Behind `--`, an id
-/// that begins with a dash is not taken for an option.
-pub fn shell_operand(text: &str) -> String {
-    let word = shell_word(text);
-    if text.starts_with('-') {
-        format!("-- {word}")
-    } else {
-        word
-    }
-}
-
 /// Prints a list in the given format. `Format::Id` prints the first cell of each row.
 pub fn print_rows<T: Serialize>(
     format: Format,
@@ -414,6 +396,9 @@ mod tests {
             ("order-17", "order-17"),
             ("signup/ada+shop@example.com", "signup/ada+shop@example.com"),
             ("order-1&7", "'order-1&7'"),
+            ("order 17", "'order 17'"),
+            ("customer=ada", "customer=ada"),
+            ("=ls", "'=ls'"),
             ("$HOME", "'$HOME'"),
             ("it's", r"'it'\''s'"),
             ("-7", "-- -7"),

@@ -356,6 +356,7 @@ pub fn json(typed: &str) -> Result<String, String> {
     }
     match payload::value(typed) {
         Ok(value) => Ok(value.get().to_owned()),
+        Err(error) if error.contains(payload::TRAILING_COMMA) => Err(format!("{typed}: {error}")),
         Err(error) if is_meant_as_json(typed) => Err(format!("{typed}: {error}; {QUOTES_HINT}")),
         Err(_) => text(typed),
     }
@@ -408,6 +409,12 @@ fn json_of_file(bytes: &[u8]) -> Result<String, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_trailing_comma_gets_no_advice_on_quotes() {
+        let refused = json("{\"id\":1001,}").unwrap_err();
+        assert!(refused.ends_with("JSON has no comma before }"), "{refused}");
+    }
 
     #[test]
     fn a_version_has_a_workflow_and_a_number() {
@@ -561,7 +568,6 @@ mod tests {
     fn invalid_json_is_refused_with_the_position_of_the_error() {
         for (typed, position) in [
             ("{id:1001}", "line 1 column 2"),
-            (r#"{"id":1001,}"#, "line 1 column 12"),
             ("[1,2", "line 1 column 4"),
             ("“1001”", "line 1 column 1"),
             ("„1001“", "line 1 column 1"),

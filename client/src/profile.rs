@@ -4,7 +4,7 @@
 
 use std::path::{Path, PathBuf};
 
-use holdfast_proto::json;
+use holdfast_proto::{blanks, json};
 use toml::{Table, Value};
 
 use crate::error::ClientError;
@@ -87,8 +87,8 @@ impl Profile {
         path: PathBuf,
         name: Option<&str>,
     ) -> Result<Self, ClientError> {
-        let file: Table =
-            toml::from_str(text).map_err(|cause| refused(&path, &cause.to_string()))?;
+        let file: Table = toml::from_str(text)
+            .map_err(|cause| refused(&path, &blanks::explain(text, cause.span(), &cause)))?;
         let in_use = file.get("profile").and_then(Value::as_str);
         let name = name.filter(|name| !name.is_empty()).or(in_use);
         let name = name.unwrap_or(DEFAULT).to_owned();

@@ -11,6 +11,8 @@ use serde::{
 use serde_json::value::RawValue;
 use twox_hash::XxHash3_64;
 
+use crate::blanks;
+
 /// How deep arrays and objects may be nested. JSON parsers stop at 128 levels, and payloads are
 /// embedded in other values.
 pub const DEPTH_MAX: usize = 100;
@@ -61,22 +63,36 @@ pub fn value(text: &str) -> Result<&RawValue, String> {
     serde_json::from_str(text).map_err(|cause| format!("it is not JSON: {}", explain(text, &cause)))
 }
 
+/// How messages name a comma that no value follows. The command line looks for it, and leaves out its advice on quotes.
+pub const TRAILING_COMMA: &str = "trailing comma";
+
 /// Describes an error in a JSON text. Many languages have numbers, quotes and commas that JSON does not have.
 pub fn explain(text: &str, cause: &serde_json::Error) -> String {
-    let line = text.lines().nth(cause.line().saturating_sub(1));
-    let rest = line.and_then(|line| line.get(cause.column().saturating_sub(1)..));
-    let (rest, cause_text) = (rest.unwrap_or_default(), cause.to_string());
-    let is_quote = |c: char| "'‘’‚“”„«»".contains(c);
-    let hint = if rest.starts_with("NaN") || rest.starts_with("Infinity") {
-        "JSON has neither NaN nor Infinity"
-    } else if cause.is_syntax() && rest.starts_with(is_quote) {
-        "JSON has only straight double quotes (\")"
-    } else if rest.starts_with(']') && cause_text.starts_with("expected value") {
-        "JSON has no comma before ]"
-    } else {
-        return cause_text;
+    let (line, column) = (cause.line(), cause.column());
+    let lines_before = text.split_inclusive('\n').take(line.saturating_sub(1));
+    let offset = lines_before.map(str::len).sum::<usize>() + column.saturating_sub(1);
+    let (before, rest) = text.split_at_checked(offset).unwrap_or_default();
+    let found = rest.chars().next().filter(|_| cause.is_syntax());
+    let position = format!("at line {line} column {column}");
+    if let Some(blank) = found.and_then(blanks::name) {
+        return format!("{blank} {position}; delete it, or type a plain space instead");
+    }
+    let hint = match found {
+        Some(bracket @ (']' | '}')) if before.trim_end().ends_with(',') => {
+            return format!("{TRAILING_COMMA} {position}; JSON has no comma before {bracket}");
+        }
+        Some(',') if rest.trim_end() == "," && cause.to_string().starts_with("trailing") => {
+            return format!("{TRAILING_COMMA} {position}; JSON has no comma after the value");
+        }
+        Some(quote) if "'‘’‚“”„«»".contains(quote) => {
+            "JSON has only straight double quotes (\")"
+        }
+        _ if rest.starts_with("NaN") || rest.starts_with("Infinity") => {
+            "JSON has neither NaN nor Infinity"
+        }
+        _ => return cause.to_string(),
     };
-    format!("{cause_text}; {hint}")
+    format!("{cause}; {hint}")
 }
 
 /// Refuses a payload whose arrays and objects are nested too deeply. Bytes that are no array and no
@@ -321,6 +337,32 @@ mod tests {
                 refused.contains("UTF-16 without a byte order mark"),
                 "{refused}"
             );
+        }
+    }
+
+    #[test]
+    fn a_trailing_comma_and_a_no_break_space_are_named_instead_of_what_the_parser_expected() {
+        for (json, expected) in [
+            (
+                "{\"id\":1001,}",
+                "trailing comma at line 1 column 12; JSON has no comma before }",
+            ),
+            (
+                "{\r\n\"a\": [1,\r\n]}",
+                "trailing comma at line 3 column 1; JSON has no comma before ]",
+            ),
+            (
+                "{\"id\":1},\n",
+                "trailing comma at line 1 column 9; JSON has no comma after the value",
+            ),
+            (
+                "{\"id\":\u{a0}1}",
+                "a no-break space (U+00A0) at line 1 column 7; delete it, or type a plain space instead",
+            ),
+            ("{\"id\":]", "expected value at line 1 column 7"),
+        ] {
+            let refused = value(json).unwrap_err();
+            assert_eq!(refused, format!("it is not JSON: {expected}"));
         }
     }
 

@@ -38,6 +38,7 @@ pub mod stored {
 pub mod address;
 #[cfg(feature = "keys")]
 pub mod api_key;
+pub mod blanks;
 pub mod codes;
 pub mod error_texts;
 pub mod flag;
@@ -52,6 +53,7 @@ pub mod path;
 pub mod resources;
 #[cfg(feature = "values")]
 pub mod shape;
+pub mod shell;
 #[cfg(feature = "spans")]
 pub mod spans;
 #[cfg(feature = "tls")]

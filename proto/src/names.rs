@@ -82,7 +82,7 @@ fn of_allowed_size<'a>(what: &str, text: &'a str) -> Result<Cow<'a, str>, String
 /// Characters that come with copied text, and make two names look the same: soft hyphens, spaces without width, byte
 /// order marks, separators of lines, and marks of direction. Joiners are not among them, because scripts and emojis need
 /// them.
-fn is_invisible(c: char) -> bool {
+pub(crate) fn is_invisible(c: char) -> bool {
     matches!(
         c,
         '\u{ad}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}' | '\u{2066}'..='\u{2069}' | '\u{feff}'

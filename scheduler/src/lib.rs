@@ -38,6 +38,8 @@ pub mod reply;
 pub mod rows;
 pub mod schedules;
 pub mod serial_queue;
+#[path = "../../proto/src/shell.rs"]
+mod shell;
 pub mod steps;
 pub mod time;
 pub mod values;

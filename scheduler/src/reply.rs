@@ -11,6 +11,7 @@ use crate::{
         AdvanceNo, DeliveryNo, Fence, Generation, Name, OperationNo, PayloadId, RequestId, RunId,
         Seq, SessionId, Version,
     },
+    shell,
     time::{Millis, Timestamp, format_span},
     values::{cluster_call::CallTarget, limit::LimitSpec, run::KeySource},
 };
@@ -268,7 +269,10 @@ pub enum Rejected {
     #[error("no approval or question has this token; `holdfast wait list` shows the open ones")]
     NoSuchToken,
     /// The wait of this token was answered or is over.
-    #[error("run {run} {why}; `holdfast run explain {run}` shows its state")]
+    #[error(
+        "run {run} {why}; `holdfast run explain {}` shows its state",
+        shell::operand(run.as_str())
+    )]
     TokenSpent { run: RunId, why: String },
     /// The idempotency key was used for another call of the same kind.
     #[error("key {request} was already used for another request about {target}; use a new key")]

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use clap::builder::NonEmptyStringValueParser;
 use holdfast::Profile;
-use holdfast_proto::address::split_list;
+use holdfast_proto::{address::split_list, blanks};
 use serde::Serialize;
-use toml_edit::{Array, DocumentMut, Item, Table, Value, value};
+use toml_edit::{Array, DocumentMut, Item, Table, TomlError, Value, value};
 
 use super::write_atomically;
 use crate::{
@@ -175,7 +175,9 @@ impl ProfileFile {
             Err(cause) if cause.kind() == std::io::ErrorKind::NotFound => String::new(),
             Err(cause) => return Err(file_error(&path, &cause)),
         };
-        let document = text.parse().map_err(|cause| file_error(&path, &cause))?;
+        let document = text.parse().map_err(|cause: TomlError| {
+            file_error(&path, &blanks::explain(&text, cause.span(), &cause))
+        })?;
         Ok(Self { path, document })
     }
 

@@ -193,7 +193,8 @@ impl Filter {
                     alternative: None,
                 };
                 output::eprint(format!(
-                    "Other runs have this value with another type; they match --attr '{alternative}'"
+                    "Other runs have this value with another type; they match --attr {}",
+                    shell_word(&alternative.to_string())
                 ));
             } else {
                 self.attr[index].value = text;
@@ -232,6 +233,7 @@ impl fmt::Display for Filter {
         let others = others.map(|(flag, value)| format!("--{flag} {}", shell_word(value)));
         let version = self.version.map(|version| format!("--version {version}"));
         let attributes = self.attr.iter();
+        let attributes = attributes.map(|attribute| shell_word(&attribute.to_string()));
         let attributes = attributes.map(|attribute| format!("--attr {attribute}"));
         let flags: Vec<String> = status
             .chain(others)
@@ -243,7 +245,7 @@ impl fmt::Display for Filter {
 }
 
 /// Says what to type instead of a workflow that is not registered.
-fn correct_workflow(typed: &str, registered: &[String]) -> String {
+pub(super) fn correct_workflow(typed: &str, registered: &[String]) -> String {
     let (name, has_version) = match parse::version(typed) {
         Ok((name, _)) => (name, true),
         Err(_) => (typed.to_owned(), false),

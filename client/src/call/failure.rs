@@ -124,6 +124,10 @@ fn code_of(status: &Status) -> Option<String> {
     status.get_details_error_info().map(|info| info.reason)
 }
 
+fn run_named_by(status: &Status) -> Option<String> {
+    status.get_details_error_info()?.metadata.remove("run_id")
+}
+
 /// The address of the leader, if the node has refused the call because it does not lead the partition.
 fn leader_named_by(status: &Status) -> Option<String> {
     let mut info = status.get_details_error_info()?;
@@ -136,9 +140,9 @@ fn client_error(status: &Status) -> ClientError {
     let code = code_of(status).unwrap_or_default();
     match (code.as_str(), status.code()) {
         ("HF2001", _) => {
-            // The message begins with "run ID".
-            let run = message.split_whitespace().nth(1).unwrap_or_default();
-            let run = run.to_owned();
+            // Nodes of an older release name the run only in the message, which begins with "run ID".
+            let in_message = message.split_whitespace().nth(1).unwrap_or_default();
+            let run = run_named_by(status).unwrap_or_else(|| in_message.to_owned());
             ClientError::IdConflict { run }
         }
         ("HF3003" | "HF2005", _) => ClientError::NotFound(message),

@@ -12,7 +12,7 @@ use std::{
     sync::atomic::Ordering,
 };
 
-use holdfast_proto::v1;
+use holdfast_proto::{shell, v1};
 use holdfast_scheduler::levels;
 
 use super::{
@@ -110,7 +110,8 @@ pub(super) async fn choose(
     }
     let Some(oldest) = ids.first() else {
         return Err(BackupError::Refused(format!(
-            "there is no backup in {place}; check the place, or make a backup with `holdfast backup create --to {place}`"
+            "there is no backup in {place}; check the place, or make a backup with `holdfast backup create --to {}`",
+            shell::word(&place.to_string())
         )));
     };
     let oldest = repository.manifest(oldest).await?;

@@ -6,7 +6,10 @@ use std::{
 };
 
 use bytes::Bytes;
-use holdfast_proto::forms::{duration, format_duration};
+use holdfast_proto::{
+    forms::{duration, format_duration},
+    shell,
+};
 use holdfast_raft::{StampSource, Verdict, failpoints};
 use holdfast_scheduler::{
     bounds,
@@ -249,7 +252,7 @@ impl LeaderTask {
                 fence = attempt.and_then(|attempt| attempt.fence).map(Fence::number),
                 code = stalled.code.as_deref(),
                 "run is stuck: {why}; `holdfast run explain {}` has the details",
-                stalled.run
+                shell::operand(stalled.run.as_str())
             );
         }
     }

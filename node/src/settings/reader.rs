@@ -11,7 +11,7 @@ use std::{
 use holdfast_proto::{
     address::{self, split_list},
     api_key::unhex,
-    forms, json, path,
+    blanks, forms, json, path,
 };
 use holdfast_raft::{LogRetention, Profile, log::Durability};
 use holdfast_scheduler::{edit_distance::edit_distance, entry::KeyHash};
@@ -109,6 +109,7 @@ impl Reader {
             Ok(table) => self.read_table("", &table, path),
             Err(cause) => {
                 self.lacks_file = true;
+                let cause = blanks::explain(text, cause.span(), &cause);
                 self.error(format!("{} is not valid TOML: {cause}", path.display()));
             }
         }

@@ -74,6 +74,28 @@ fn a_settings_file_may_be_utf16_as_some_shells_write_it() {
 }
 
 #[test]
+fn a_no_break_space_in_the_settings_file_is_named_with_its_line_and_column() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let overrides = Overrides {
+        file: Some(file.path().to_owned()),
+        ..Overrides::default()
+    };
+    for (line, column) in [
+        ("id\u{a0}= 7", 3),
+        ("id =\u{a0}7", 5),
+        ("id = 7\u{a0}", 7),
+        ("\u{a0}id = 7", 1),
+        ("\u{a0}", 1),
+        ("data = \"d\"\u{a0}# the disk", 11),
+    ] {
+        std::fs::write(file.path(), format!("[node]\n{line}\n")).unwrap();
+        let expected = format!("line 2 has a no-break space (U+00A0) in column {column};");
+        let errors = errors(&overrides);
+        assert!(errors[0].contains(&expected), "{line}: {errors:?}");
+    }
+}
+
+#[test]
 fn an_empty_variable_counts_as_not_set() {
     let variables = ["HOLDFAST_LISTEN__API", "HOLDFAST_RAFT__PROFILE"];
     let overrides = Overrides {

@@ -24,6 +24,7 @@ use crate::{
     levels,
     reply::{Rejected, Reply},
     rows::{Fault, Rows, TypedRows},
+    shell,
     values::{
         run::Run,
         step::{Attempts, Phase, truncated},
@@ -174,7 +175,7 @@ fn select(run: &Run, command: &CompleteStep, level: FeatureLevel) -> Result<Sele
         [] => {
             // `run show` has one line for all items of a map.
             let lists_them = if run.maps.is_empty() {
-                format!("holdfast run show {}", run.id)
+                format!("holdfast run show {}", shell::operand(run.id.as_str()))
             } else {
                 "holdfast step list".to_owned()
             };

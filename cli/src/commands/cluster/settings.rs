@@ -22,7 +22,8 @@ pub(super) async fn set(client: &Client, setting: &str, is_confirmed: bool) -> R
     if value.is_empty() {
         // Usually a variable with the value is not set.
         return Err(Failure::usage(format!(
-            "{name} needs a value; to remove the setting: holdfast cluster unset {name}"
+            "{name} needs a value; to remove the setting: holdfast cluster unset {}",
+            output::shell_operand(name)
         )));
     }
     if !is_confirmed && !confirm_lifetime(name, value)? {

@@ -7,7 +7,10 @@ use std::{
 
 use holdfast::{Client, RunSummary};
 
-use crate::{output::Failure, terminal, words};
+use crate::{
+    output::{Failure, shell_word},
+    terminal, words,
+};
 
 /// The children that the whole tree has. A run can have thousands, and each may have some of its own.
 const SHOWN_MAX: usize = 20;
@@ -32,6 +35,7 @@ pub(crate) async fn lines(client: &Client, run: &str) -> Result<Vec<String>, Fai
         newest.sort_by_cached_key(|child| place(child.started, &child.id));
         let mut children: Vec<_> = newest.into_iter().map(describe).collect();
         if has_more {
+            let parent = shell_word(&parent);
             let all = format!("older ones: holdfast run list --parent {parent}");
             children.insert(0, ("…".to_owned(), all));
         }

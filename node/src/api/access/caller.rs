@@ -12,7 +12,7 @@ use std::{
 use bytes::Bytes;
 use tonic::Status;
 
-use holdfast_proto::{codes, error_texts::ErrorTexts};
+use holdfast_proto::{codes, error_texts::ErrorTexts, shell};
 use holdfast_scheduler::{
     entry::{Requester, Role},
     ids::Name,
@@ -192,7 +192,8 @@ impl Caller {
         }
         let key = self.key_name().map(Name::as_str).unwrap_or_default();
         let message = format!(
-            "the API key {key} is limited to workflows, but a worker without workflows gets the steps of all workflows in the queue {queue}; use a key that is limited to this queue instead (`holdfast key create NAME --role worker --queue {queue}`)"
+            "the API key {key} is limited to workflows, but a worker without workflows gets the steps of all workflows in the queue {queue}; use a key that is limited to this queue instead (`holdfast key create NAME --role worker --queue {}`)",
+            shell::word(&queue.to_string())
         );
         Err(status::with_code(codes::OUTSIDE_LIMITS, message))
     }

@@ -170,7 +170,7 @@ fn parse<T: DeserializeOwned>(text: &str) -> Result<T, Problem> {
         }
     })?;
     let ended = deserializer.end();
-    ended.map_err(|error| invalid_value("", &not_json(&error.to_string())))?;
+    ended.map_err(|error| invalid_value("", &not_json(&json::explain(text, &error))))?;
     Ok(value)
 }
 
