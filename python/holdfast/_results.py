@@ -359,12 +359,15 @@ class RepeatedEffect(Resource):
     entry: int
     count: int
     child_run: str | None
+    failed_items: list[int]
 
 
 class RestartPreview(Resource):
     """What happens again if a run is restarted. If it is `incomplete`, parts of the journal are deleted."""
 
     repeated: list[RepeatedEffect]
+    kept_child_runs: list[str]
+    open_child_runs: list[str]
     incomplete: bool
     earlier_version: int
     version: int

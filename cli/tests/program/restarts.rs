@@ -91,7 +91,12 @@ async fn of_40_mails_only_the_refused_one_is_sent_again() {
             .exits_with(0, &[]);
         test.wait_status(run, Status::Failed).await;
         let restarted = format!("Restarted {run} from what had failed with v1 (generation 2)");
-        let expected = ["These steps run again:", "): failed", &restarted];
+        let failed = if is_map {
+            "(#0), item 17: failed"
+        } else {
+            "(#17): failed"
+        };
+        let expected = ["These steps run again:", failed, &restarted];
         test.call(&format!("run restart {run}"))
             .exits_with(0, &expected);
         test.wait_status(run, Status::Completed).await;

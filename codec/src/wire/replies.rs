@@ -95,8 +95,12 @@ pub fn restart_preview_to_wire(preview: RestartPreview) -> v1::RestartPreview {
         entry: effect.first.0,
         count: effect.count,
         child_run: effect.child.map_or_else(String::new, |run| run.to_string()),
+        failed_items: effect.failed_items,
     });
+    let (kept, open) = (preview.kept_children.iter(), preview.open_children.iter());
     v1::RestartPreview {
+        kept_child_runs: kept.map(ToString::to_string).collect(),
+        open_child_runs: open.map(ToString::to_string).collect(),
         position: None,
         repeated: repeated.collect(),
         incomplete: preview.is_incomplete,

@@ -36,6 +36,22 @@ fn operations(api: &Value) -> Vec<(String, &Value)> {
 }
 
 #[test]
+fn a_parameter_that_may_be_repeated_is_a_list() {
+    let api = document();
+    let mut repeated = BTreeSet::new();
+    for (route, operation) in operations(&api) {
+        for parameter in operation["parameters"].as_array().into_iter().flatten() {
+            let description = parameter["description"].as_str().unwrap_or_default();
+            if description.contains("May be repeated") {
+                assert_eq!(parameter["schema"]["type"], "array", "{route}: {parameter}");
+                repeated.insert(parameter["name"].as_str().unwrap());
+            }
+        }
+    }
+    assert!(repeated.contains("status") && repeated.contains("attribute"));
+}
+
+#[test]
 fn every_operation_has_a_unique_id() {
     let api = document();
     let mut ids = BTreeSet::new();

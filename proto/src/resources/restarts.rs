@@ -10,6 +10,10 @@ use crate::v1;
 #[derive(Debug, Serialize, ToSchema)]
 pub struct RestartPreview {
     repeated: Vec<RepeatedEffect>,
+    /// Up to 10 child runs that do not run again, because they were repaired, or are detached and still open.
+    kept_child_runs: Vec<String>,
+    /// Up to 10 child runs that cannot start again, because they are still open.
+    open_child_runs: Vec<String>,
     /// Whether parts of the journal are deleted, so that other effects may happen again as well.
     incomplete: bool,
     /// The version of the workflow that the run had.
@@ -29,6 +33,8 @@ pub struct RepeatedEffect {
     count: u32,
     /// The first child run. `null` for steps.
     child_run: Option<String>,
+    /// If the entry is a map: the positions of up to 10 of its items that have failed, counted from 0.
+    failed_items: Vec<u32>,
 }
 
 /// What is known about an effect that happens again.
@@ -58,6 +64,7 @@ impl From<v1::RepeatedEffect> for RepeatedEffect {
             entry: effect.entry,
             count: effect.count,
             child_run: format::optional_text(effect.child_run),
+            failed_items: effect.failed_items,
         }
     }
 }
@@ -66,6 +73,8 @@ impl From<v1::RestartPreview> for RestartPreview {
     fn from(preview: v1::RestartPreview) -> Self {
         Self {
             repeated: preview.repeated.into_iter().map(Into::into).collect(),
+            kept_child_runs: preview.kept_child_runs,
+            open_child_runs: preview.open_child_runs,
             incomplete: preview.incomplete,
             earlier_version: preview.earlier_version,
             version: preview.version,

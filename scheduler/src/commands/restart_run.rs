@@ -4,6 +4,7 @@
 //! that the undos of kept steps find inputs and outputs there. Further rows have the results that came later. Timers and
 //! waits that have none begin again. Everything else is requested again by the workflow.
 
+mod children;
 pub mod plan;
 
 use std::{collections::BTreeMap, sync::Arc};

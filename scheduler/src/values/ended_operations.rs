@@ -14,6 +14,9 @@ use crate::{
 /// Codes of failures after which the step may have happened nevertheless.
 const UNCLEAR_CODES: [&str; 4] = ["GAVE_UP", "OUTPUT_TYPE", "PANICKED", "UNSURE"];
 
+/// A preview names this many failed items of a map.
+const ITEMS_NAMED_MAX: usize = 10;
+
 /// Collects the operations from the rows of a journal in their order.
 #[derive(Debug, Default)]
 pub struct EndedOperations {
@@ -80,6 +83,8 @@ pub struct RepeatedEffect {
     pub count: u32,
     /// The child run that belongs to `first`.
     pub child: Option<RunId>,
+    /// If `first` is a map: the positions of its first items that have failed.
+    pub failed_items: Vec<u32>,
 }
 
 impl EndedOperations {
@@ -309,17 +314,16 @@ impl EndedOperations {
             .collect()
     }
 
-    /// What happens again if the function requests everything from `first` on again, and repeats these earlier
-    /// operations. Completed items of a repeated map are kept.
+    /// What happens again if these operations are repeated. A map before `first` keeps its completed items.
     pub fn repeated(
         &self,
         first: OperationNo,
-        lost: &BTreeSet<OperationNo>,
+        is_repeated: impl Fn(OperationNo) -> bool,
     ) -> Vec<RepeatedEffect> {
         let mut repeated: Vec<RepeatedEffect> = Vec::new();
         let mut positions = BTreeMap::new();
         for (operation, known) in &self.all {
-            if *operation < first && !lost.contains(operation) {
+            if !is_repeated(*operation) {
                 continue;
             }
             let (name, child) = match &known.kind {
@@ -340,6 +344,7 @@ impl EndedOperations {
                     first: *operation,
                     count,
                     child: child.cloned(),
+                    failed_items: known.failed_items(state),
                 });
             }
         }
@@ -369,6 +374,16 @@ impl EndedOperation {
             Kind::Step { .. } | Kind::Child { .. } => true,
         };
         is_item_done && self.result == EffectState::Done
+    }
+
+    /// The positions of the first failed items of a map, for the effect that counts them.
+    fn failed_items(&self, state: EffectState) -> Vec<u32> {
+        let (Kind::Map { items, .. }, EffectState::Failed) = (&self.kind, state) else {
+            return Vec::new();
+        };
+        let failed = (0..).zip(items).filter(|(_, item)| **item == state);
+        let positions = failed.map(|(position, _)| position);
+        positions.take(ITEMS_NAMED_MAX).collect()
     }
 
     /// The effects that happen again, with their numbers.

@@ -157,6 +157,9 @@ fn a_map_goes_on_with_the_items_that_have_no_output() {
         again.contains(&effect("mail", EffectState::Failed, 0, 1)),
         "{again:?}"
     );
+    let named = preview_restart(&story.rows, &id, &RestartPoint::Failure);
+    let effects = named.unwrap().unwrap().repeated.into_iter();
+    assert!(effects.flat_map(|effect| effect.failed_items).eq([1]));
     assert!(
         again
             .iter()
@@ -371,7 +374,17 @@ fn a_child_that_was_undone_begins_again_and_one_that_a_person_has_repaired_does_
         request: story.next_request(),
     };
     story.send(ClientCommand::RestartRun(beginning));
+    let children_in_preview = |story: &Story| {
+        let preview = preview_restart(&story.rows, &id, &RestartPoint::Failure);
+        let preview = preview.unwrap().unwrap();
+        let repeated = preview.repeated.into_iter();
+        let repeated = repeated.filter_map(|effect| effect.child).collect();
+        [repeated, preview.kept_children, preview.open_children]
+    };
+    let (book, fly) = (|| vec![run_id("book")], || vec![run_id("fly")]);
+    assert_eq!(children_in_preview(&story), [book(), vec![], fly()]);
     complete_with_step(&mut story, "fly", worker);
+    assert_eq!(children_in_preview(&story), [book(), fly(), vec![]]);
     repaired(&mut story, &id);
     let mut driver = story.drive(&id, worker);
     request_again(&mut story, &mut driver, children());
@@ -382,6 +395,27 @@ fn a_child_that_was_undone_begins_again_and_one_that_a_person_has_repaired_does_
         last.outcomes[..],
         [(OperationNo(1), Outcome::Done(_))]
     ));
+}
+
+#[test]
+fn a_command_in_a_refusal_quotes_an_id_with_spaces() {
+    let mut story = Story::new();
+    let worker = story.worker("w1");
+    let id = story.start("order 1");
+    let mut driver = story.drive(&id, worker);
+    story.advance(&mut driver, vec![], vec![fail("NO")]);
+    let from = RestartPoint::Step(StepSelector::Name(name("ship")));
+    let no_step = preview_restart(&story.rows, &id, &from)
+        .unwrap()
+        .unwrap_err();
+    let command = "`holdfast run show --journal 'order 1'`";
+    assert!(no_step.to_string().contains(command), "{no_step}");
+    let why = "has ended".to_owned();
+    let spent = Rejected::TokenSpent { run: id, why }.to_string();
+    assert!(
+        spent.contains("`holdfast run explain 'order 1'`"),
+        "{spent}"
+    );
 }
 
 #[test]

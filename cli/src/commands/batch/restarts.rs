@@ -26,6 +26,7 @@ pub(super) async fn describe(
 ) -> Result<Vec<String>, ClientError> {
     let mut steps: BTreeMap<String, Repeats> = BTreeMap::new();
     let (mut incomplete, mut other_version, mut refusals) = (0, 0, Vec::new());
+    let (mut kept_children, mut open_children) = (Vec::new(), Vec::new());
     while let Some((run, preview)) = previews.next().await {
         let preview = match preview {
             Ok(preview) => preview,
@@ -37,6 +38,8 @@ pub(super) async fn describe(
         };
         incomplete += usize::from(preview.incomplete);
         other_version += usize::from(preview.earlier_version != preview.version);
+        kept_children.extend(preview.kept_child_runs.first().cloned());
+        open_children.extend(preview.open_child_runs.first().cloned());
         let mut of_run: BTreeMap<&str, Vec<EffectState>> = BTreeMap::new();
         for effect in &preview.repeated {
             of_run.entry(&effect.name).or_default().push(effect.state());
@@ -57,6 +60,18 @@ pub(super) async fn describe(
     let deleted = ", because parts of the journal are deleted";
     warn(incomplete, "Other steps may run again for", deleted);
     warn(other_version, "The version of the workflow changes for", "");
+    if let Some(first) = kept_children.first() {
+        let example = format!(", such as {first}");
+        warn(kept_children.len(), "Child runs are kept for", &example);
+    }
+    if let Some(first) = open_children.first() {
+        let why = format!(", because they are still open, such as {first}");
+        warn(
+            open_children.len(),
+            "Child runs cannot start again for",
+            &why,
+        );
+    }
     if let Some(first) = refusals.first() {
         let example = format!(", such as {first}");
         warn(refusals.len(), "The restart is not possible for", &example);

@@ -116,7 +116,8 @@ impl RestartOptions {
         for line in describe(from, preview) {
             output::eprint(line);
         }
-        if self.yes || preview.repeated.is_empty() || !terminal::is_interactive() {
+        let is_harmless = preview.repeated.is_empty() && preview.open_child_runs.is_empty();
+        if self.yes || is_harmless || !terminal::is_interactive() {
             return Ok(true);
         }
         terminal::confirm(&format!("Restart {}?", run.id()))
@@ -133,6 +134,12 @@ fn describe(from: RestartFrom<'_>, preview: &wire::RestartPreview) -> Vec<String
         _ => "These steps run again:".to_owned(),
     }];
     lines.extend(preview.repeated.iter().map(describe_effect));
+    lines.extend(preview.kept_child_runs.iter().map(|child| {
+        format!("Child run {child} is kept and does not run again, unless it gets another input.")
+    }));
+    lines.extend(preview.open_child_runs.iter().map(|child| {
+        format!("Child run {child} is still open, so it cannot start again; first wait for its end, or cancel it.")
+    }));
     if preview.incomplete {
         lines.push(
             "Others may run again as well, because a part of the journal is deleted.".to_owned(),
@@ -166,7 +173,22 @@ fn describe_effect(effect: &wire::RepeatedEffect) -> String {
         EffectState::Failed => "failed",
         EffectState::Undone => "undone, or not begun",
     };
-    format!("  {what}: {state}")
+    format!("  {what}{}: {state}", describe_items(effect))
+}
+
+/// Names the failed items of a map, as in `, items 3, 17`.
+fn describe_items(effect: &wire::RepeatedEffect) -> String {
+    let items = effect.failed_items.iter().map(ToString::to_string);
+    let mut items: Vec<String> = items.collect();
+    let noun = match items.len() {
+        0 => return String::new(),
+        1 => "item",
+        _ => "items",
+    };
+    if items.len() < effect.count as usize {
+        items.push("…".to_owned());
+    }
+    format!(", {noun} {}", items.join(", "))
 }
 
 async fn restart_from(run: &AnyRun, from: RestartFrom<'_>) -> Result<String, ClientError> {
@@ -254,4 +276,33 @@ async fn was_started_under(
     let start = client.start_text(workflow, id, input).under(request_id);
     let started = start.send().await;
     matches!(started, Err(ClientError::Refused { code, .. }) if code == codes::KEY_REUSED.id)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_preview_names_failed_items_and_the_children_that_do_not_run_again() {
+        let mails = wire::RepeatedEffect {
+            name: "mail".to_owned(),
+            state: wire::EffectState::Failed.into(),
+            count: 2,
+            failed_items: vec![3, 17],
+            ..Default::default()
+        };
+        let preview = wire::RestartPreview {
+            repeated: vec![mails],
+            kept_child_runs: vec!["fly".to_owned()],
+            open_child_runs: vec!["book".to_owned()],
+            ..Default::default()
+        };
+        let lines = describe(RestartFrom::Failure, &preview);
+        assert_eq!(lines[1], "  mail, 2 times (from #0), items 3, 17: failed");
+        assert!(lines[2].starts_with("Child run fly is kept"), "{lines:?}");
+        assert!(
+            lines[3].starts_with("Child run book is still open"),
+            "{lines:?}"
+        );
+    }
 }

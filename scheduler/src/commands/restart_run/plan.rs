@@ -4,6 +4,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use super::children::find_not_started;
 use crate::{
     bounds,
     commands::{completed_children::refuse_if_undoable, start::version_for},
@@ -11,12 +12,14 @@ use crate::{
     ids::{Name, OperationNo, RunId, Seq, Version},
     reply::{End, JournalRow, Rejected, Status},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, TypedRows},
+    shell,
     values::{
         ended_operations::{EndedOperations, RepeatedEffect},
         kept_journal::KeptJournal,
         map::Map,
         run::{FinishedRun, KeySource, RestartData, UnansweredStep},
     },
+    views,
 };
 
 /// What a restart needs. It exists only if all checks have passed.
@@ -48,6 +51,10 @@ pub struct Repair {
 pub struct RestartPreview {
     /// In the order of the journal.
     pub repeated: Vec<RepeatedEffect>,
+    /// The first child runs that do not run again, because they were repaired, or are detached and still open.
+    pub kept_children: Vec<RunId>,
+    /// The first child runs whose start is refused, because they are still open.
+    pub open_children: Vec<RunId>,
     /// Whether parts of the journal are deleted, so that other effects may happen again as well.
     pub is_incomplete: bool,
     pub earlier_version: Version,
@@ -74,12 +81,20 @@ pub fn preview_restart<R: ReadRows>(
         RestartPoint::Beginning | RestartPoint::Step(_) => BTreeSet::new(),
     };
     let earlier = &plan.earlier;
-    let version = version_for(rows, &earlier.workflow, run)?;
+    let Some(version) = version_for(rows, &earlier.workflow, run)? else {
+        return Ok(Err(views::unknown_workflow(rows, &earlier.workflow)?));
+    };
+    let is_requested_again = |operation| operation >= first || lost.contains(&operation);
+    let children = find_not_started(rows, earlier, &version, is_requested_again)?;
+    let is_repeated =
+        |operation| is_requested_again(operation) && !children.operations.contains(&operation);
     Ok(Ok(RestartPreview {
-        repeated: operations.repeated(first, &lost),
+        repeated: operations.repeated(first, is_repeated),
+        kept_children: children.kept,
+        open_children: children.open,
         is_incomplete: earlier.restart.is_none(),
         earlier_version: earlier.version,
-        version: version.map_or(earlier.version, |version| version.version),
+        version: version.version,
     }))
 }
 
@@ -298,7 +313,7 @@ fn read_kept<R: ReadRows>(
     Ok(Ok(journal))
 }
 
-fn scan_journal<R: ReadRows>(
+pub(super) fn scan_journal<R: ReadRows>(
     rows: &R,
     run: &FinishedRun,
     each: &mut dyn FnMut(&JournalRow) -> bool,
@@ -366,7 +381,8 @@ fn no_such_step(run: &RunId, selector: &StepSelector, steps: &[OperationNo]) -> 
         let nearest = nearest.join(" or ");
         return format!("{selector} is not a step; restart from {nearest}");
     }
-    format!("it has no step {selector}; `holdfast run show {run} --journal` lists its steps")
+    let run = shell::operand(run.as_str());
+    format!("it has no step {selector}; `holdfast run show --journal {run}` lists its steps")
 }
 
 /// Says which step before the selected one prevents the restart. Without its result, the workflow

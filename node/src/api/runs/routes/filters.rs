@@ -18,7 +18,7 @@ macro_rules! with_filters {
         with_filters! { @declare $(#[$doc])* $vis struct $name { $($own)* }
             /// Only runs with this status, such as `failed`. May be repeated: a run then needs one of them.
             #[serde(default)]
-            #[param(value_type = Option<Status>)]
+            #[param(value_type = Option<Vec<Status>>)]
             status: [Vec<Status>],
             /// Only runs in which a step or an undo has failed and is retried. That includes the time of its next attempt.
             #[param(value_type = Option<String>, pattern = "^retrying$")]
@@ -29,7 +29,7 @@ macro_rules! with_filters {
             version: [Option<u32>],
             /// Only runs with this attribute, such as `customer=ada` or `cents=4200`. May be repeated: a run then needs all of them.
             #[serde(default)]
-            #[param(value_type = Option<String>)]
+            #[param(value_type = Option<Vec<String>>)]
             attribute: [Vec<String>],
             /// Only the children of this run.
             parent: [Option<String>],
