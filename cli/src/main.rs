@@ -70,7 +70,7 @@ enum Command {
         after_help = "Examples:\n  holdfast run start order '\"1001\"' --id order-1001\n  holdfast run explain order-1001"
     )]
     Run(commands::run::Run),
-    /// Change many runs at once
+    /// Start or change many runs at once
     #[command(
         subcommand,
         after_help = "Examples:\n  holdfast batch cancel --workflow order --dry-run\n  holdfast batch resume --status paused"

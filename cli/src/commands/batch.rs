@@ -1,11 +1,13 @@
-//! `holdfast batch`: applies one change to many runs, after it has counted them and asked for confirmation.
+//! `holdfast batch`: starts many runs or applies one change to them, after it has counted them and asked for confirmation.
 
+mod listed;
 mod restarts;
+mod start;
 
 use std::{collections::HashSet, path::PathBuf, pin::pin};
 
 use clap::builder::{NonEmptyStringValueParser, TypedValueParser};
-use futures::{Stream, StreamExt, TryStreamExt, stream};
+use futures::{Stream, StreamExt};
 use holdfast::{Client, ClientError, Each, RestartFrom, Status};
 use serde_json::Value;
 
@@ -22,16 +24,38 @@ use crate::{
     settings::Globals,
     signals, terminal, words,
 };
+use listed::Checked;
 
 /// Runs listed before the confirmation.
 const LISTED_MAX: usize = 3;
-/// Runs of a file whose status is requested at the same time.
-const CHECKED_AT_ONCE: usize = 32;
 /// Refusals that are printed one by one.
 const PRINTED_REFUSALS_MAX: usize = 10;
 
 #[derive(clap::Subcommand)]
 pub enum Batch {
+    /// Start a run for each row of a CSV file or of JSON Lines
+    #[command(
+        after_help = "Examples:\n  holdfast batch start invoices.csv --workflow invoice --dry-run\n  holdfast batch start orders.jsonl --workflow order --id-column number --id-prefix order- --yes"
+    )]
+    Start(Box<start::Start>),
+    #[command(flatten)]
+    Change(Box<Change>),
+}
+
+impl Batch {
+    pub async fn call(self, globals: &Globals) -> Result<(), Failure> {
+        match self {
+            Self::Start(start) => {
+                let client = super::client(globals).await?;
+                Box::pin(start.call(&client, globals.output)).await
+            }
+            Self::Change(change) => change.call(globals).await,
+        }
+    }
+}
+
+#[derive(clap::Subcommand)]
+pub enum Change {
     /// Cancel runs and undo their completed steps
     #[command(
         after_help = "Examples:\n  holdfast batch cancel --workflow order --attr customer=ada --dry-run\n  holdfast batch cancel --status waiting --reason 'shop closed' --yes"
@@ -157,7 +181,7 @@ impl Selection {
     /// The filter as it has to be typed.
     fn flags(&self) -> String {
         match &self.runs {
-            Some(file) => format!("--runs {}", file.display()),
+            Some(file) => format!("--runs {}", shell_word(&file.to_string_lossy())),
             None if self.filter.is_empty() => "--all".to_owned(),
             None => self.filter.to_string(),
         }
@@ -184,25 +208,8 @@ impl Selection {
     }
 }
 
-/// Those of the runs that exist, and that the change makes sense for.
-async fn matching(
-    client: &Client,
-    batch: &holdfast::Batch,
-    runs: Vec<String>,
-) -> Result<Vec<String>, ClientError> {
-    let checks = stream::iter(runs).map(|id| async move {
-        match client.run_json(&id).status().await {
-            Ok(status) => Ok(batch.fits(status).then_some(id)),
-            Err(ClientError::NotFound(_)) => Ok(None),
-            Err(error) => Err(error),
-        }
-    });
-    let checks: Vec<Option<String>> = checks.buffered(CHECKED_AT_ONCE).try_collect().await?;
-    Ok(checks.into_iter().flatten().collect())
-}
-
-impl Batch {
-    pub async fn call(self, globals: &Globals) -> Result<(), Failure> {
+impl Change {
+    async fn call(self, globals: &Globals) -> Result<(), Failure> {
         let client = super::client(globals).await?;
         let id = self.selection().id.clone();
         let id = id.unwrap_or_else(Client::request_id);
@@ -297,11 +304,14 @@ async fn apply(
     let flags = selection.flags();
     let has_more = runs.len() > selection.limit;
     runs.truncate(selection.limit);
-    if selection.dry_run && selection.runs.is_some() {
-        runs = matching(client, &batch, runs).await?;
-    }
+    // Listed runs that do not match get the change as well, because this batch may have changed them before it was cut off.
+    let checked = match selection.runs {
+        Some(_) => Checked::of_list(client, &batch, &runs).await?,
+        None => Checked::of_filter(runs.clone()),
+    };
     let count = runs.len();
-    output::eprint(format!("{verb}: {}", describe(&runs, &flags)));
+    output::eprint(format!("{verb}: {}", describe(&checked.matching, &flags)));
+    checked.describe_others().iter().for_each(output::eprint);
     if has_more {
         output::eprint(format!(
             "More runs match; --limit selects the first {count}"
@@ -310,14 +320,14 @@ async fn apply(
     if count == 0 {
         selection.filter.report_unknown_workflow(client).await;
     }
-    for line in restarts::describe(batch.preview_restarts(runs.clone())).await? {
+    for line in restarts::describe(batch.preview_restarts(checked.matching.clone())).await? {
         output::eprint(line);
     }
     if count == 0 || selection.dry_run {
         print_json(format, Vec::new());
         return Ok(());
     }
-    if !selection.yes && !terminal::confirm_runs(verb, count, "--dry-run")? {
+    if !selection.yes && !terminal::confirm_runs(verb, checked.matching.len(), "--dry-run")? {
         print_json(format, Vec::new());
         return Ok(());
     }
@@ -473,6 +483,7 @@ mod tests {
     use std::path::Path;
 
     use clap::Parser;
+    use futures::stream;
 
     use super::*;
     use crate::Cli;

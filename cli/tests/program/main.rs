@@ -6,6 +6,7 @@
 
 mod access;
 mod backup;
+mod batch_start;
 mod bench;
 mod clocks;
 mod config;

@@ -126,8 +126,17 @@ async fn a_batch_counts_the_matching_runs_and_changes_each_once() {
         .exits_with(2, &["an id may have letters"]);
     let left = test.folder().join("left.txt");
     std::fs::write(&left, "no-run\nada-1\n").unwrap();
-    test.call(&format!("batch cancel --dry-run --runs {}", left.display()))
-        .exits_with(0, &["cancel: 1 run matches"]);
+    // The preview and the command say the same about a run that does not exist.
+    let cancel = format!("batch cancel --runs {}", left.display());
+    let plan = [
+        "cancel: 1 run matches",
+        "no-run does not match: there is no such run",
+    ];
+    test.call(&format!("{cancel} --dry-run"))
+        .exits_with(0, &plan);
+    test.call(&cancel)
+        .exits_with(2, &plan)
+        .exits_with(2, &["this would cancel 1 run;"]);
     std::fs::write(&left, "ada-1\n").unwrap();
     let left = format!("--runs {}", left.display());
     test.call(&format!("batch signal note 7 {left} --yes --id b1"))

@@ -36,7 +36,10 @@ fn a_time_in_an_unknown_time_zone_is_refused() {
 fn a_flag_or_a_command_that_other_programs_have_gets_a_tip() {
     for (typed, tip) in [
         ("run list --json", "tip: for JSON, use '-o json'"),
-        ("start order", "tip: did you mean 'holdfast run start'?"),
+        (
+            "start order",
+            "tip: did you mean 'holdfast run start', 'holdfast batch start'?",
+        ),
         ("list", "'holdfast run list', 'holdfast step list'"),
         ("run show -dash-7", "use '-- -dash-7'"),
         ("limit set erp --concurrency -1", "need a positive number"),

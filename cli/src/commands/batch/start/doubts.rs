@@ -1,0 +1,78 @@
+//! Finds what would become a valid run, although the author of the table has probably meant something else.
+
+use super::{
+    dates, numbers,
+    plan::quoted,
+    table::{Table, folded},
+};
+use crate::output::shell_word;
+
+/// What spreadsheets and people write in the first cell of a row of sums.
+const TOTAL_WORDS: [&str; 9] = [
+    "total",
+    "totals",
+    "subtotal",
+    "grandtotal",
+    "sum",
+    "summe",
+    "gesamt",
+    "ergebnis",
+    "gesamtergebnis",
+];
+
+/// Values that a spreadsheet rewrites in the spelling of its user whenever it saves a file.
+pub(super) struct Spelling {
+    /// The type for `--type`.
+    name: &'static str,
+    example: &'static str,
+    is_plain: fn(&str) -> bool,
+    is_local: fn(&str) -> bool,
+}
+
+/// A shape does not tell a date from another text.
+pub(super) const DATES: Spelling = Spelling {
+    name: "date",
+    example: "2026-03-01",
+    is_plain: dates::is_iso,
+    is_local: dates::is_other_spelling,
+};
+
+/// A field of an unknown type may be a decimal number.
+pub(super) const NUMBERS: Spelling = Spelling {
+    name: "number",
+    example: "1234.5",
+    is_plain: numbers::is_number,
+    is_local: |cell| cell.contains(',') && numbers::is_number(cell),
+};
+
+impl Spelling {
+    /// Lets a person choose the type of a column that mostly has such values, unless all of them are written plainly.
+    pub(super) fn verify_plain(&self, table: &Table, index: usize) -> Result<(), String> {
+        let records = table.records.iter();
+        let cells = records.map(|record| (record.line, record.cell(index)));
+        let cells: Vec<(usize, &str)> = cells.filter(|(_, cell)| !cell.is_empty()).collect();
+        let Some((line, cell)) = cells.iter().find(|(_, cell)| (self.is_local)(cell)) else {
+            return Ok(());
+        };
+        let is_value = |cell: &str| (self.is_plain)(cell) || (self.is_local)(cell);
+        if cells.iter().filter(|(_, cell)| is_value(cell)).count() * 2 < cells.len() {
+            return Ok(());
+        }
+        let (column, Self { name, example, .. }) = (table.header.cell(index), self);
+        Err(format!(
+            "line {line}: {} in the column {} looks like a {name}; add --type {} to write it like {example}, or --type {} to leave it as it is",
+            quoted(cell),
+            quoted(column),
+            shell_word(&format!("{column}={name}")),
+            shell_word(&format!("{column}=text"))
+        ))
+    }
+}
+
+/// Refuses the id of a row of sums, whose other texts are empty. An error continues a sentence that begins with the id.
+pub(super) fn verify_no_total(id: &str, cells: &[String]) -> Result<(), String> {
+    if cells.iter().any(String::is_empty) && TOTAL_WORDS.contains(&folded(id).as_str()) {
+        return Err("looks like the start of a row of sums; remove the row".to_owned());
+    }
+    Ok(())
+}

@@ -1,0 +1,139 @@
+//! `holdfast batch start` with a real node: its preview, its report, and its repetition after a kill.
+
+use std::{
+    fmt::Write,
+    io::{BufRead, BufReader},
+    process::Stdio,
+};
+
+use holdfast::{Cx, Fail, Worker, Workflow};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::support::{TestCluster, worker_client};
+
+#[derive(Serialize, Deserialize)]
+struct Invoice {
+    customer_no: String,
+    amount: f64,
+    copies: Option<u8>,
+}
+
+const INVOICE: Workflow<Invoice, Invoice> = Workflow::new("invoice");
+
+#[test]
+#[ignore = "a worker process of the other tests"]
+fn worker_process() {
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    runtime.block_on(async {
+        let client = worker_client().await;
+        let echo = async |_: Cx, invoice: Invoice| Ok::<_, Fail>(invoice);
+        let worker = Worker::new(&client, "billing").workflow(INVOICE, echo);
+        worker.run().await.unwrap();
+    });
+}
+
+/// Writes a file, and returns the command that starts its rows.
+fn command_for(test: &TestCluster, rows: &str) -> String {
+    let file = test.folder().join("invoices.csv");
+    std::fs::write(&file, rows).unwrap();
+    format!("batch start {} --workflow invoice", file.display())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_row_of_a_file_starts_one_run_however_often_the_command_is_repeated() {
+    let test = TestCluster::one_node().await;
+    let worker = test.worker("billing");
+    test.wait_served("invoice", 1).await;
+    rows_are_previewed_started_and_reported(&test).await;
+    // The remaining runs need not be executed.
+    worker.kill9().unwrap();
+    a_killed_command_is_repeated(&test);
+}
+
+async fn rows_are_previewed_started_and_reported(test: &TestCluster) {
+    let rows = "\u{feff}ID;Customer No;Amount;Copies\r\na 1;007;12,50;2\r\na2;8;much;\r\n";
+    let start = command_for(test, rows);
+    let plan = [
+        "start: 2 rows for invoice: 1 new, 0 with a run already, 1 refused",
+        r#"line 2: a 1  {"amount":12.50,"copies":2,"customer_no":"007"}"#,
+        r#"line 3 is refused: "much" in the column "Amount" is not a number"#,
+    ];
+    test.call(&format!("{start} --dry-run"))
+        .exits_with(1, &plan);
+    test.call(&start)
+        .exits_with(2, &plan)
+        .exits_with(2, &["this would start 1 run;"]);
+    assert_eq!(test.call("run list -o id").stdout, "");
+
+    test.call(&format!("{start} --attr-column customer_no --yes"))
+        .exits_with(
+            1,
+            &[
+                "a 1 started",
+                "start: 1 started, 0 existed already, 1 refused",
+            ],
+        );
+    let input = json!({ "customer_no": "007", "amount": 12.5, "copies": 2 });
+    assert_eq!(test.result("a 1").await.unwrap(), input);
+    assert_eq!(
+        test.call("run list --attr customer_no=007 -o id").stdout,
+        "a 1\n"
+    );
+
+    // The refused row is corrected, and the other one is changed by mistake.
+    let start = command_for(test, &rows.replace("much", "3").replace("007", "7"));
+    let report = test.folder().join("refused.csv");
+    let repeated = test.call(&format!(
+        "{start} --yes -o json --report {}",
+        report.display()
+    ));
+    let started = repeated
+        .exits_with(1, &["1 new, 1 with a run already"])
+        .json();
+    assert_eq!(
+        (&started[0]["id"], &started[0]["line"]),
+        (&json!("a2"), &json!(3))
+    );
+    let report = std::fs::read_to_string(report).unwrap();
+    let conflict = "line,id,reason\n2,a 1,run a 1 already exists with a different input";
+    assert!(report.starts_with(conflict), "{report}");
+    test.call(&format!("{start}s"))
+        .exits_with(3, &["did you mean invoice?"]);
+}
+
+/// The output of all rows is larger than a pipe, so the command cannot end before it is killed.
+fn a_killed_command_is_repeated(test: &TestCluster) {
+    const ROWS: usize = 400;
+    let mut rows = "id,customer_no,amount\n".to_owned();
+    for number in 0..ROWS {
+        writeln!(rows, "{number:0190},{number},1").unwrap();
+    }
+    let start = format!(
+        "{} --attr import=march --yes -o jsonl",
+        command_for(test, &rows)
+    );
+    let mut command = test.holdfast(&start.split(' ').collect::<Vec<_>>());
+    let mut process = command
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
+    let mut output = BufReader::with_capacity(1, process.stdout.take().unwrap());
+    assert!(output.read_line(&mut String::new()).unwrap() > 0);
+    process.kill().unwrap();
+    assert_eq!(process.wait().unwrap().code(), None);
+
+    let repeated = test.call(&start);
+    let lines = repeated.exits_with(0, &[]).lines();
+    let started = lines
+        .iter()
+        .filter(|line| line.contains("\"created\":true"));
+    assert!((1..ROWS).contains(&started.count()), "{}", repeated.stderr);
+    let runs = test
+        .call("run list --attr import=march --limit 1000 -o json")
+        .json();
+    let runs = runs.as_array().unwrap();
+    assert_eq!((lines.len(), runs.len()), (ROWS, ROWS));
+    assert!(runs.iter().all(|run| run["generation"] == 1));
+}
