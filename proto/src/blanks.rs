@@ -19,8 +19,9 @@ pub fn name(c: char) -> Option<String> {
 /// would show a line that looks right, so this names the character instead.
 pub fn explain(text: &str, span: Option<Range<usize>>, cause: impl Display) -> String {
     let blank = span.and_then(|span| {
-        let at_error = text.char_indices();
-        let mut at_error = at_error.filter(|(at, _)| (span.start..=span.end).contains(at));
+        // The parser may have taken the character for a key, and then fails directly behind it.
+        let touches = |(at, c): &(usize, char)| at + c.len_utf8() >= span.start && *at <= span.end;
+        let mut at_error = text.char_indices().filter(touches);
         at_error.find_map(|(at, c)| Some((at, name(c)?)))
     });
     let Some((at, name)) = blank else {
