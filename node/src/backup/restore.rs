@@ -111,7 +111,7 @@ pub(super) async fn choose(
     let Some(oldest) = ids.first() else {
         return Err(BackupError::Refused(format!(
             "there is no backup in {place}; check the place, or make a backup with `holdfast backup create --to {}`",
-            shell::word(&place.to_string())
+            shell::word(place)
         )));
     };
     let oldest = repository.manifest(oldest).await?;

@@ -193,7 +193,7 @@ impl Caller {
         let key = self.key_name().map(Name::as_str).unwrap_or_default();
         let message = format!(
             "the API key {key} is limited to workflows, but a worker without workflows gets the steps of all workflows in the queue {queue}; use a key that is limited to this queue instead (`holdfast key create NAME --role worker --queue {}`)",
-            shell::word(&queue.to_string())
+            shell::word(queue)
         );
         Err(status::with_code(codes::OUTSIDE_LIMITS, message))
     }
