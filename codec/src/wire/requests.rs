@@ -98,11 +98,21 @@ pub fn queue(field: &'static str, text: &str) -> Checked<Name> {
     name_from_data(field, "the name of a queue", text).map(|name| Name::from_stored(&name))
 }
 
+/// Whether an ID is free of the `~` of a child run. One `~` may end a serial key, or the name of a schedule.
+fn may_be_started(request: &v1::StartRequest) -> bool {
+    let Some((root, rest)) = request.run_id.split_once('~') else {
+        return true;
+    };
+    let key = request.serial_key.as_deref();
+    let is_key = key.is_some_and(|key| key.split('~').next() == Some(root));
+    (is_key || rest.starts_with('/')) && !rest.contains('~')
+}
+
 pub fn start(request: &v1::StartRequest) -> Checked<Start> {
-    if request.run_id.contains('~') {
+    if !may_be_started(request) {
         return Err(invalid(
             "run_id",
-            "the character ~ is reserved for child runs",
+            "the character ~ is reserved for child runs, except after the serial key of the run",
         ));
     }
     // Runs of the first release have the digest of their input as it was sent.

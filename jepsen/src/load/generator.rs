@@ -29,19 +29,26 @@ const SERIAL_KEY_PREFIX: &str = "key-";
 /// The serial key and the priority of a run, if its workload has them. They follow from its id, so that a repeated
 /// start has the same.
 pub(super) fn order_of(run: &str) -> Option<(Option<String>, i32)> {
-    let (key, run) = split_serial_key(run);
-    let (workload, rest) = run.split_once('-')?;
-    let number: u64 = rest.split_once('-')?.1.parse().ok()?;
+    let (workload, rest) = without_serial_key(run).split_once('-')?;
+    let (client, number) = rest.split_once('-')?;
+    let (client, number): (u64, u64) = (client.parse().ok()?, number.parse().ok()?);
     let priority = i32::try_from(number % 3).ok()? * 50 - 50;
-    let has_order = [TURNS, PRIORITIES].contains(&workload);
-    has_order.then(|| (key.map(str::to_owned), priority))
+    match workload {
+        TURNS => Some((Some(serial_key(client, number)), priority)),
+        PRIORITIES => Some((None, priority)),
+        _ => None,
+    }
 }
 
-/// The serial key with which an ID begins, so that the runs of the key share a partition, and the rest of the ID.
-fn split_serial_key(run: &str) -> (Option<&str>, &str) {
+fn serial_key(client: u64, run: u64) -> String {
+    format!("{SERIAL_KEY_PREFIX}{}", (client + run) % SERIAL_KEYS)
+}
+
+/// With several partitions, an ID begins with its serial key, so that the runs of the key share one.
+fn without_serial_key(run: &str) -> &str {
     match run.split_once('~') {
-        Some((key, rest)) if key.starts_with(SERIAL_KEY_PREFIX) => (Some(key), rest),
-        _ => (None, run),
+        Some((key, rest)) if key.starts_with(SERIAL_KEY_PREFIX) => rest,
+        _ => run,
     }
 }
 
@@ -49,7 +56,7 @@ fn split_serial_key(run: &str) -> (Option<&str>, &str) {
 pub(crate) fn root_of(run: &str) -> &str {
     let own = match run.split_once("~/") {
         Some((_, time)) => time,
-        None => split_serial_key(run).1,
+        None => without_serial_key(run),
     };
     let children = own.find('~').map_or(0, |at| own.len() - at);
     &run[..run.len() - children]
@@ -81,6 +88,7 @@ pub struct Generator {
     user_workflow: Option<(String, String)>,
     client: u64,
     clients: u64,
+    partitions: u32,
     /// The number of runs that this client has started.
     runs: u64,
     /// The number of calls so far.
@@ -98,10 +106,18 @@ impl Generator {
             user_workflow: None,
             client: u64::from(client),
             clients: u64::from(clients),
+            partitions: 1,
             runs: 0,
             calls: 0,
             sent_signals: Vec::new(),
         }
+    }
+
+    /// Chooses IDs for a cluster with this number of partitions.
+    #[must_use]
+    pub fn with_partitions(mut self, partitions: u32) -> Self {
+        self.partitions = partitions;
+        self
     }
 
     /// Starts a user's own workflow, always with the same input.
@@ -243,8 +259,8 @@ impl Generator {
 
     fn run_id(&self, client: u64, run: u64) -> String {
         let id = format!("{}-{client}-{run}", self.workload.name);
-        if self.workload.name == TURNS {
-            return format!("{SERIAL_KEY_PREFIX}{}~{id}", (client + run) % SERIAL_KEYS);
+        if self.workload.name == TURNS && self.partitions > 1 {
+            return format!("{}~{id}", serial_key(client, run));
         }
         id
     }
@@ -301,7 +317,7 @@ mod tests {
     fn the_order_of_a_run_follows_from_its_id() {
         let key = |key: &str| Some(key.to_owned());
         assert_eq!(order_of("key-2~turns-3-7"), Some((key("key-2"), 0)));
-        assert_eq!(order_of("key-1~turns-0-9"), Some((key("key-1"), -50)));
+        assert_eq!(order_of("turns-0-9"), Some((key("key-1"), -50)));
         assert_eq!(order_of("priorities-3-8"), Some((None, 50)));
         assert_eq!(order_of("key-2~turns-3-7~play"), None);
         assert_eq!(order_of("mix-3-7"), None);

@@ -178,6 +178,7 @@ fn generators(options: &Options) -> Vec<Generator> {
 /// The generator of a client, which is one of this number of clients.
 pub(super) fn generator(options: &Options, client: u32, clients: u32) -> Generator {
     let generator = Generator::new(options.seed, options.workload, client, clients);
+    let generator = generator.with_partitions(options.partitions);
     match &options.user_workflow {
         Some((workflow, input)) => generator.with_user_workflow(workflow, input),
         None => generator,

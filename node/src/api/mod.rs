@@ -181,6 +181,16 @@ impl Api {
 
     /// Refuses to change a run of a workflow that the caller's API key is not meant for.
     async fn verify_run(&self, partition: &Partition, id: &RunId) -> Result<(), Status> {
+        self.verify_run_as(partition, id, "this run").await
+    }
+
+    /// Works like `verify_run`, for a request that does not have the ID. The refusal names only `what`.
+    async fn verify_run_as(
+        &self,
+        partition: &Partition,
+        id: &RunId,
+        what: &str,
+    ) -> Result<(), Status> {
         let caller = Caller::current();
         if !caller.has_workflow_limits() {
             return Ok(());
@@ -190,7 +200,7 @@ impl Api {
             views::run(rows, &wanted)
         });
         match read.await? {
-            (Some(run), _) => caller.verify_workflow_of(format_args!("run {id}"), run.workflow()),
+            (Some(run), _) => caller.verify_workflow_of(what, run.workflow()),
             (None, _) => Ok(()), // the change is refused anyway
         }
     }

@@ -99,11 +99,12 @@ impl WaitsApi {
             let (Some(found), _) = read.await? else {
                 continue;
             };
-            self.0.verify_run(&partition, &found.question.run).await?;
+            let run = &found.question.run;
+            self.0.verify_run_as(&partition, run, "this token").await?;
             let answer = found.interpret(&call.message);
             // If the call is forwarded, the leader gets the answer as it was interpreted here.
             call.message.answer = Some(answer.map_err(status::unreadable)?);
-            let run = found.question.run.clone();
+            let run = run.clone();
             let run_id = run.to_string();
             let answer = wire::answer_wait(run, token, call.message.clone());
             let answer = answer.map_err(status::bad_request)?;

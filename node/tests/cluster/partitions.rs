@@ -158,6 +158,11 @@ async fn runs_whose_ids_begin_with_their_serial_key_wait_for_each_other() {
         "{refused}"
     );
 
+    for child in ["customer-8~order-1", "customer-7~order-1~mail"] {
+        let refused = start_with_key(child).await.unwrap_err();
+        assert!(refused.message().contains("reserved"), "{refused}");
+    }
+
     let runs = [1, 2, 3, 4].map(|number| format!("customer-7~order-{number}"));
     for (nth, run) in runs.iter().enumerate() {
         let status = start_with_key(run).await.unwrap().status();

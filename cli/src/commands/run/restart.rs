@@ -232,7 +232,7 @@ async fn start_again(
         let message = format!("run {id} is {status}; only a finished run can be restarted");
         return Err(Failure::new(Exit::Conflict, message));
     }
-    if id.contains('~') {
+    if id.contains('~') && !summary.parent_run_id.is_empty() {
         let message = format!(
             "run {id} is a child run, which keeps the input and timeout that its parent has chosen; restart it without --input and --timeout"
         );

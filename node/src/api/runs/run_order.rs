@@ -20,6 +20,10 @@ impl Api {
         partition: &Partition,
         start: &Start,
     ) -> Result<(), Status> {
+        if start.run.root() != start.run.as_str() {
+            let what = "IDs with a ~ need";
+            self.verify_level(partition, levels::FOURTH, what).await?;
+        }
         if start.order == RunOrder::default() {
             return Ok(());
         }

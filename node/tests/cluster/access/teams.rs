@@ -2,7 +2,7 @@
 //!
 //! Everything of the other team has the word `zebra` in it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_proto::{
     api_key::ApiKey,
@@ -141,7 +141,7 @@ async fn begin_zebra_run(cluster: &Cluster, worker: &mut Worker, run: v1::StartR
 }
 
 /// Lets both teams work. The run `order-1` waits for a limit that `zebra-2` holds, `order-2` waits behind `zebra-1`, and
-/// `order-3` is a child of `zebra-4`.
+/// `order-3` is a child of their run `trip-4`. A child may know the ID of its parent.
 async fn two_teams(cluster: &Cluster) -> (Worker, Worker) {
     let mut theirs = worker_with_protocol_3(cluster, zebra_hello()).await;
     let mut ours = worker_with_protocol_3(cluster, hello(1)).await;
@@ -167,7 +167,7 @@ async fn two_teams(cluster: &Cluster) -> (Worker, Worker) {
         child(0, "order-3", "order"),
         child(1, "zebra-5", "zebra-missing"),
     ];
-    begin(cluster, &mut theirs, zebra_run("zebra-4"), children).await;
+    begin(cluster, &mut theirs, zebra_run("trip-4"), children).await;
     let drive = ours.drive().await;
     let waits = vec![wait_for_approval(0), charge(1)];
     ours.advance(advance(&drive, 1, vec![], waits)).await;
@@ -233,6 +233,18 @@ fn targets(ours: &Worker, theirs: &Worker, position: &str) -> Vec<Target> {
     ]
 }
 
+/// The place of the marker in each of these answers, by route.
+fn excerpts(answers: &[&Answer]) -> BTreeMap<String, String> {
+    let excerpts = answers.iter().map(|answer| {
+        let (before, after) = answer.text.rsplit_once(MARKER).unwrap();
+        let before = &before[before.floor_char_boundary(before.len().saturating_sub(200))..];
+        let asked = &answer.asked;
+        let excerpt = format!("{asked:?}: {before}{MARKER}{after:.100}");
+        (answer.route.clone(), excerpt)
+    });
+    excerpts.collect()
+}
+
 fn revealing(answers: &[Answer]) -> Vec<&Answer> {
     let answers = answers.iter();
     answers.filter(|answer| answer.reveals(MARKER)).collect()
@@ -261,7 +273,8 @@ async fn a_key_for_one_workflow_sees_and_changes_nothing_of_another_on_any_route
     let unlimited = key(2);
     let new = new_key("zebra-key", &unlimited, v1::Role::Viewer);
     limited_key(&cluster, &admin, new).await;
-    let answers = walk(&cluster, &unlimited, &targets[0]).await;
+    let without_token = targets[0].clone().with("token", "8".repeat(32));
+    let answers = walk(&cluster, &unlimited, &[without_token]).await;
     let routes: BTreeSet<_> = revealing(&answers).iter().map(|one| &one.route).collect();
     assert!(routes.len() >= 35, "the walk finds too little: {routes:#?}");
 
@@ -275,11 +288,8 @@ async fn a_key_for_one_workflow_sees_and_changes_nothing_of_another_on_any_route
             ..new_key(&format!("orders-{number}"), &limited, role)
         };
         limited_key(&cluster, &admin, new).await;
-        let mut answers = Vec::new();
-        for target in &targets {
-            answers.extend(walk(&cluster, &limited, target).await);
-        }
-        let revealing = revealing(&answers);
+        let answers = walk(&cluster, &limited, &targets).await;
+        let revealing = excerpts(&revealing(&answers));
         assert!(revealing.is_empty(), "{role:?}: {revealing:#?}");
     }
     assert_eq!(state_of_zebras(&cluster, &admin).await, before);
@@ -295,10 +305,7 @@ async fn a_key_for_one_queue_learns_nothing_of_another_team_but_results_that_it_
         ..new_key("orders", &limited, v1::Role::Worker)
     };
     limited_key(&cluster, &admin, new).await;
-    let mut answers = Vec::new();
-    for target in targets(&ours, &theirs, &position) {
-        answers.extend(walk(&cluster, &limited, &target).await);
-    }
+    let answers = walk(&cluster, &limited, &targets(&ours, &theirs, &position)).await;
     // Only `--workflow` limits which runs a key may start, signal, answer and get the result of.
     let is_about_a_named_run = |answer: &&Answer| {
         let route = answer.route.to_lowercase();
@@ -310,7 +317,7 @@ async fn a_key_for_one_queue_learns_nothing_of_another_team_but_results_that_it_
     };
     let mut revealing = revealing(&answers);
     revealing.retain(|answer| !is_about_a_named_run(answer));
-    assert!(revealing.is_empty(), "{revealing:#?}");
+    assert!(revealing.is_empty(), "{:#?}", excerpts(&revealing));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -374,12 +381,9 @@ async fn no_route_and_no_event_has_anything_of_a_run_after_it_was_deleted() {
     cluster.runs(0).terminate(change.clone()).await.unwrap();
     let targets = [id.as_str(), "another"].map(|run| target(run, MARKER, &worker, &position));
     let routes_with_customer = async || {
-        let mut routes = BTreeSet::new();
-        for target in &targets {
-            let answers = walk(&cluster, &viewer, target).await.into_iter();
-            let revealing = answers.filter(|answer| answer.reveals(CUSTOMER));
-            routes.extend(revealing.map(|answer| answer.route));
-        }
+        let answers = walk(&cluster, &viewer, &targets).await.into_iter();
+        let revealing = answers.filter(|answer| answer.reveals(CUSTOMER));
+        let mut routes: BTreeSet<_> = revealing.map(|answer| answer.route).collect();
         for node in 0..3 {
             for path in ["/audit".to_owned(), format!("/events?from={position}")] {
                 let mut response = http_get(&cluster, node, &path, admin.text()).await;

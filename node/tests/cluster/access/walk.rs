@@ -6,7 +6,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use bytes::{Buf, BufMut, Bytes};
-use futures::{StreamExt, stream};
+use futures::{FutureExt, StreamExt, stream};
 use holdfast_proto::{api_key::ApiKey, v1};
 use prost::{Message, encoding};
 use prost_types::{DescriptorProto, FileDescriptorSet, field_descriptor_proto::Type};
@@ -16,6 +16,7 @@ use tokio::time::timeout;
 use tonic::{
     Status,
     codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder},
+    transport::Channel,
 };
 
 use super::with_key;
@@ -56,7 +57,7 @@ pub struct Answer {
     pub route: String,
     /// The values that the request has named.
     pub asked: Vec<String>,
-    text: String,
+    pub text: String,
 }
 
 impl Answer {
@@ -70,32 +71,36 @@ impl Answer {
     }
 }
 
-/// Calls each route twice: with what it needs, and with all filters and flags that it has.
-pub async fn walk(cluster: &Cluster, key: &ApiKey, target: &Target) -> Vec<Answer> {
+/// Calls each route twice for each target: with what it needs, and with all filters that it has.
+pub async fn walk(cluster: &Cluster, key: &ApiKey, targets: &[Target]) -> Vec<Answer> {
     let node = cluster.leader(1).await;
     let base = format!("http://{}", cluster.nodes[node].node().api());
-    let document = reqwest::get(format!("{base}/api/openapi.json")).await;
+    let http = reqwest::Client::new();
+    let document = http.get(format!("{base}/api/openapi.json")).send().await;
     let document: Value = document.unwrap().json().await.unwrap();
     let descriptors = FileDescriptorSet::decode(holdfast_proto::DESCRIPTORS).unwrap();
-    let mut answers = Vec::new();
-    for is_full in [false, true] {
+    let channel = cluster.channel(node);
+    let mut calls = Vec::new();
+    for (target, is_full) in targets.iter().flat_map(|one| [(one, false), (one, true)]) {
         let call = Call {
+            http: &http,
             key,
             target,
             is_full,
         };
-        let paths = document["paths"].as_object().unwrap().iter();
-        let routes = paths.flat_map(|(path, methods)| {
-            let methods = methods.as_object().unwrap().keys();
-            methods.map(move |method| (path, method))
-        });
-        let http = routes.map(|(path, method)| call.http(&base, &document, path, method));
-        answers.extend(stream::iter(http).buffered(8).collect::<Vec<_>>().await);
-        let grpc = grpc_methods(&descriptors);
-        let grpc = grpc.map(|(route, input)| call.grpc(cluster, node, &descriptors, route, input));
-        answers.extend(stream::iter(grpc).buffered(8).collect::<Vec<_>>().await);
+        for (path, methods) in document["paths"].as_object().unwrap() {
+            for method in methods.as_object().unwrap().keys() {
+                calls.push(call.route(&base, &document, path, method).boxed_local());
+            }
+        }
+        for (route, input) in grpc_methods(&descriptors) {
+            calls.push(
+                call.grpc(&channel, &descriptors, route, input)
+                    .boxed_local(),
+            );
+        }
     }
-    answers
+    stream::iter(calls).buffer_unordered(8).collect().await
 }
 
 /// Each method with the name of its request.
@@ -112,6 +117,7 @@ fn grpc_methods(descriptors: &FileDescriptorSet) -> impl Iterator<Item = (String
 
 #[derive(Clone, Copy)]
 struct Call<'a> {
+    http: &'a reqwest::Client,
     key: &'a ApiKey,
     target: &'a Target,
     is_full: bool,
@@ -125,7 +131,7 @@ impl Call<'_> {
         Some(value)
     }
 
-    async fn http(self, base: &str, document: &Value, path: &str, method: &str) -> Answer {
+    async fn route(self, base: &str, document: &Value, path: &str, method: &str) -> Answer {
         let route = format!("{} {path}", method.to_uppercase());
         let operation = &document["paths"][path][method];
         let (mut url, mut query, mut asked) = (format!("{base}{path}"), Vec::new(), Vec::new());
@@ -142,7 +148,7 @@ impl Call<'_> {
             }
         }
         let method = Method::from_bytes(method.to_uppercase().as_bytes()).unwrap();
-        let request = reqwest::Client::new().request(method, url + "?" + &query.join("&"));
+        let request = self.http.request(method, url + "?" + &query.join("&"));
         let mut request = request.bearer_auth(self.key.text());
         let schema = &operation["requestBody"]["content"]["application/json"]["schema"];
         if !schema.is_null() {
@@ -184,8 +190,7 @@ impl Call<'_> {
 
     async fn grpc(
         self,
-        cluster: &Cluster,
-        node: usize,
+        channel: &Channel,
         descriptors: &FileDescriptorSet,
         route: String,
         input: &str,
@@ -196,7 +201,7 @@ impl Call<'_> {
         } else {
             self.message(descriptors, input, &route, &mut asked)
         };
-        let mut client = tonic::client::Grpc::new(cluster.channel(node));
+        let mut client = tonic::client::Grpc::new(channel.clone());
         client.ready().await.unwrap();
         let path = format!("/{route}").parse().unwrap();
         let request = with_key(Some(self.key), Bytes::from(request));
