@@ -91,6 +91,21 @@ async fn changes_of_a_run_that_has_ended_are_refused_with_how_it_ended() {
     test.call("run result done").exits_with(0, &["paid plain"]);
 }
 
+/// The preview and the command say the same about a listed run that does not exist.
+fn assert_unknown_run_is_named(test: &TestCluster, left: &std::path::Path) {
+    std::fs::write(left, "no-run\nada-1\n").unwrap();
+    let cancel = format!("batch cancel --runs {}", left.display());
+    let plan = [
+        "cancel: 1 run matches",
+        "no-run does not match: there is no such run",
+    ];
+    test.call(&format!("{cancel} --dry-run"))
+        .exits_with(0, &plan);
+    test.call(&cancel)
+        .exits_with(2, &plan)
+        .exits_with(2, &["this would cancel 1 run;"]);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_batch_counts_the_matching_runs_and_changes_each_once() {
     let (test, _worker) = cluster_with_worker().await;
@@ -125,18 +140,7 @@ async fn a_batch_counts_the_matching_runs_and_changes_each_once() {
     test.call_args(&["batch", "signal", "note", "7", "--all", "--id", "b 1"])
         .exits_with(2, &["an id may have letters"]);
     let left = test.folder().join("left.txt");
-    std::fs::write(&left, "no-run\nada-1\n").unwrap();
-    // The preview and the command say the same about a run that does not exist.
-    let cancel = format!("batch cancel --runs {}", left.display());
-    let plan = [
-        "cancel: 1 run matches",
-        "no-run does not match: there is no such run",
-    ];
-    test.call(&format!("{cancel} --dry-run"))
-        .exits_with(0, &plan);
-    test.call(&cancel)
-        .exits_with(2, &plan)
-        .exits_with(2, &["this would cancel 1 run;"]);
+    assert_unknown_run_is_named(&test, &left);
     std::fs::write(&left, "ada-1\n").unwrap();
     let left = format!("--runs {}", left.display());
     test.call(&format!("batch signal note 7 {left} --yes --id b1"))
