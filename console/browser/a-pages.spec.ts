@@ -20,6 +20,7 @@ const PAGES = [
   '/workflows',
   '/workflows/order',
   '/cluster',
+  '/cluster/audit',
 ];
 
 test.beforeAll(() => Promise.all([startWaitingOrder(RUN), addSchedule(SCHEDULE)]));

@@ -4,13 +4,14 @@ import type { Answer, Node, Run, Status } from '../src/api/types';
 
 export const API = process.env.HOLDFAST_API ?? '';
 
-export async function call<T>(address: string, path: string, body?: object): Promise<T> {
+export async function call<T>(address: string, path: string, body?: object, key?: string): Promise<T> {
+  const headers: Record<string, string> = key ? { authorization: `Bearer ${key}` } : {};
   const post = {
     method: 'POST',
-    headers: { 'content-type': 'application/json' },
+    headers: { ...headers, 'content-type': 'application/json' },
     body: JSON.stringify(body),
   };
-  const response = await fetch(`${address}/api/v1${path}`, body && post);
+  const response = await fetch(`${address}/api/v1${path}`, body ? post : { headers });
   if (!response.ok) throw new Error(`${path}: ${response.status} ${await response.text()}`);
   return response.json() as Promise<T>;
 }

@@ -59,7 +59,7 @@ test('a system that is down is one row, which leads to its runs and turns green 
   shop.breakStep('charge-card', 'connection refused at attempt {attempt}');
   await startAll(ids);
   await expect(rows(page)).toHaveText([
-    /charge-card · +connection refused.*8 checkouts retrying · since \d\d:\d\d · next try (in|now)/,
+    /charge-card · +connection refused.*8 runs of checkout retrying · since \d\d:\d\d · next try (in|now)/,
   ]);
   await expect(page.locator('.summary')).toHaveText('8 open runs. 8 are retrying.');
   await expectGoodLooks(page, 'overview-retrying');
@@ -73,12 +73,12 @@ test('a system that is down is one row, which leads to its runs and turns green 
   await page.goBack();
 
   await confirm(page, 'Pause all', /^Pause 8/);
-  await expect(rows(page)).toContainText(['8 checkouts paused']);
+  await expect(rows(page)).toContainText(['8 runs of checkout paused']);
   await nextReading(page);
   await expect(page.getByText('continued')).toHaveCount(0);
   shop.mendStep('charge-card');
   await confirm(page, 'Resume all', /^Resume 8/);
-  await expect(rows(page)).toHaveText([/charge-card.*8 checkouts continued$/], PATIENCE);
+  await expect(rows(page)).toHaveText([/charge-card.*8 runs of checkout continued$/], PATIENCE);
   await expect(page.locator('.summary')).toContainText(ALL_IS_WELL);
   await expectGoodLooks(page, 'overview-healed');
   await page.clock.setSystemTime(Date.now() + 61_000);
@@ -90,30 +90,30 @@ test('"Retry all" does not wait for the next attempt', async ({ page }) => {
   await shop.start('late');
   await page.goto(shop.api);
   // Each attempt doubles the wait.
-  await expect(rows(page)).toContainText([/1 checkout retrying.*next try in \d\d s/], PATIENCE);
+  await expect(rows(page)).toContainText([/1 run of checkout retrying.*next try in \d\d s/], PATIENCE);
   shop.mendStep('charge-card');
   const retried = page.waitForResponse('**/runs/late/retry');
   await confirm(page, 'Retry all', /^Retry 1/);
   expect((await retried).ok()).toBe(true);
-  await expect(rows(page)).toContainText(['1 checkout continued']);
+  await expect(rows(page)).toContainText(['1 run of checkout continued']);
 });
 
 test('a row does not turn green if its runs are cancelled or fail', async ({ page }) => {
   shop.breakStep('charge-card', 'connection reset');
   await shop.start('cancelled');
   await page.goto(shop.api);
-  await expect(rows(page)).toContainText(['1 checkout retrying']);
+  await expect(rows(page)).toContainText(['1 run of checkout retrying']);
   await call(shop.api, '/runs/cancelled/cancel', { reason: 'too late' });
   await shop.expectStatus('cancelled', 'cancelled');
   await nextReading(page);
   await expect(rows(page)).toHaveCount(0);
 
   await shop.start('declined');
-  await expect(rows(page)).toContainText(['1 checkout retrying']);
+  await expect(rows(page)).toContainText(['1 run of checkout retrying']);
   shop.breakStep('charge-card', 'the bank said no', 'CARD_DECLINED');
   await shop.expectStatus('declined', 'failed');
   await nextReading(page);
-  await expect(rows(page)).toHaveText([/CARD_DECLINED the bank said no.*1 checkout failed/]);
+  await expect(rows(page)).toHaveText([/CARD_DECLINED the bank said no.*1 run of checkout failed/]);
   await expect(page.locator('.summary')).toHaveText('No open runs. 1 failed in the last 15 minutes.');
 });
 
@@ -127,7 +127,7 @@ test('long errors take two lines, and each row of the Errors page leads to exact
   shop.breakStep('charge-card', long);
   await startAll(idsOf('long', 2));
   await page.goto(shop.api);
-  await expect(rows(page).first()).toContainText(/<b>Bad Gateway<\/b>.*2 checkouts retrying/);
+  await expect(rows(page).first()).toContainText(/<b>Bad Gateway<\/b>.*2 runs of checkout retrying/);
   await call(shop.api, '/runs/long-0/pause', { reason: long.slice(0, 250) });
   await expect(rows(page).first()).toContainText('(1 retrying · 1 paused)');
   await expect(page.locator('.items')).toContainText(/failing\s*checkout Its last 4 runs have failed/);
@@ -152,7 +152,7 @@ test('long errors take two lines, and each row of the Errors page leads to exact
 test('failed runs are restarted from their row', async ({ page }) => {
   await page.goto(shop.api);
   await rows(page)
-    .filter({ hasText: '3 checkouts failed' })
+    .filter({ hasText: '3 runs of checkout failed' })
     .getByRole('button', { name: 'Restart all' })
     .click();
   await page
@@ -160,7 +160,7 @@ test('failed runs are restarted from their row', async ({ page }) => {
     .getByRole('button', { name: /^Restart 3/ })
     .click();
   for (const id of idsOf('gateway', 3)) await shop.expectStatus(id, 'completed');
-  await expect(rows(page).filter({ hasText: '3 checkouts' })).toHaveCount(0);
+  await expect(rows(page).filter({ hasText: '3 runs of checkout' })).toHaveCount(0);
   expect((await shop.run('declined')).status).toBe('failed');
 });
 
@@ -184,10 +184,10 @@ test('hundreds of runs are one row, and all of them count as completed in the la
   shop.breakStep('ship-parcel', 'no courier for order {run}');
   await startAll(idsOf('many', 300));
   await page.goto(shop.api);
-  await expect(rows(page).first()).toContainText('300 checkouts retrying', PATIENCE);
+  await expect(rows(page).first()).toContainText('300 runs of checkout retrying', PATIENCE);
   shop.mendStep('ship-parcel');
   await Promise.all(idsOf('many', 300).map(retry));
-  await expect(rows(page).last()).toContainText('300 checkouts continued', PATIENCE);
+  await expect(rows(page).last()).toContainText('300 runs of checkout continued', PATIENCE);
   // A page that is opened afterwards has seen none of their events.
   await page.reload();
   await expect(page.locator('.chart')).toHaveText(/^3\d\d runs completed/);
@@ -207,6 +207,8 @@ test('a viewer sees the causes without what they quote, and no buttons', async (
   await page.goto(shop.api);
   await page.getByLabel('API key').fill(viewer);
   await page.getByRole('button', { name: 'Sign in' }).click();
-  await expect(rows(page).first()).toContainText(/no answer for card ….*1 checkout retrying.*View runs/);
+  await expect(rows(page).first()).toContainText(
+    /no answer for card ….*1 run of checkout retrying.*View runs/,
+  );
   await expect(rows(page).getByRole('button')).toHaveCount(0);
 });

@@ -135,8 +135,8 @@ test('Shift selects a range, and a selection says what its restart repeats', asy
   await expectGoodLooks(page, 'runs-selected');
   await button(page, 'Restart from the failed step').click();
   await expect(page.getByRole('dialog').getByRole('listitem')).toHaveText([
-    'charge-card runs again for 3 checkouts.',
-    'reserve-stock runs again for 1 checkout.',
+    'charge-card runs again for 3 runs.',
+    'reserve-stock runs again for 1 run.',
     'Leaves out oldest-Needle: the status is completed.',
   ]);
   await expectGoodLooks(page, 'runs-confirmation');
@@ -159,12 +159,12 @@ test('four clicks restart the nine failed orders of a customer from the failed s
   await page.keyboard.type('customer=acme\n');
   await tickAll(page).click();
   await button(page, 'Restart from the failed step').click();
-  await expect(page.getByText('charge-card runs again for 7 checkouts.')).toBeVisible();
-  await expect(page.getByText('reserve-stock runs again for 2 checkouts.')).toBeVisible();
+  await expect(page.getByText('charge-card runs again for 7 runs.')).toBeVisible();
+  await expect(page.getByText('reserve-stock runs again for 2 runs.')).toBeVisible();
   // A step that ran again although it had completed would fail the first seven.
   shop.breakStep('reserve-stock', 'sold out', 'SOLD_OUT');
-  await button(page, 'Restart 9 checkouts').click();
-  await expect(page.locator('.notice')).toContainText('Restarted 9 checkouts.');
+  await button(page, 'Restart 9 runs').click();
+  await expect(page.locator('.notice')).toContainText('Restarted 9 runs of checkout.');
   expect(await page.evaluate(() => sessionStorage.clicks)).toBe('4');
   for (const id of ids) await shop.expectStatus(id, id.includes('stock') ? 'failed' : 'completed');
   shop.mendStep('reserve-stock');
@@ -176,14 +176,14 @@ test('a confirmation covers neither new runs nor those that were restarted meanw
   await open(page, '?status=failed&attribute=customer%3Dbob');
   await tickAll(page).click();
   await button(page, 'Restart from the failed step').click();
-  await expect(button(page, 'Restart 3 checkouts')).toBeVisible();
+  await expect(button(page, 'Restart 3 runs')).toBeVisible();
   shop.breakStep('charge-card', 'declined', 'CARD_DECLINED');
   await call(shop.api, '/runs/bob-2/restart', { from_failure: true });
   await shop.expectStatus('bob-2', 'failed');
   await fail(['bob-4'], 'bob');
-  await button(page, 'Restart 3 checkouts').dblclick();
+  await button(page, 'Restart 3 runs').dblclick();
   await expect(page.locator('.notice')).toContainText(
-    'Restarted 2 checkouts. Left out bob-2: started again in the meantime.',
+    'Restarted 2 runs of checkout. Left out bob-2: started again in the meantime.',
   );
   expect(await generations(numbered('bob', 4))).toEqual([2, 2, 2, 1]);
   await expect(page.getByRole('link', { name: 'bob-1' })).toHaveCount(0);
@@ -202,8 +202,8 @@ test('a restart whose answer is lost takes effect once', async ({ page }) => {
     await shop.expectStatus('bob-4', 'failed');
     await route.abort();
   });
-  await button(page, 'Restart 1 checkout').click();
-  await expect(page.locator('.notice')).toContainText('Restarted 1 checkout.');
+  await button(page, 'Restart 1 run').click();
+  await expect(page.locator('.notice')).toContainText('Restarted 1 run of checkout.');
   shop.mendStep('charge-card');
   expect(await generations(['bob-4'])).toEqual([2]);
 });
@@ -214,7 +214,7 @@ test('an action that a node refuses says so', async ({ page }) => {
   await button(page, 'Restart from the failed step').click();
   const json = { code: 'HF4004', detail: 'the API key ada has expired' };
   await page.route(/\/restart$/, (route) => route.fulfill({ status: 401, json }));
-  await button(page, 'Restart 1 checkout').click();
+  await button(page, 'Restart 1 run').click();
   await expect(page.getByText('Could not restart all runs: the API key ada has expired')).toBeVisible();
 });
 
@@ -229,7 +229,7 @@ test('retrying runs are paused, resumed, retried and cancelled together', async 
   await tickAll(page).click();
   await button(page, 'Pause').click();
   await page.getByLabel('Reason').fill('the bank is down');
-  await button(page, 'Pause 3 checkouts').click();
+  await button(page, 'Pause 3 runs').click();
   for (const id of ids) await shop.expectStatus(id, 'paused');
   expect((await shop.run('eve-1')).reason).toBe('the bank is down');
 
@@ -238,13 +238,13 @@ test('retrying runs are paused, resumed, retried and cancelled together', async 
   await expect(rows(page)).toHaveCount(3);
   await tick(page, 'eve-1').click();
   await button(page, 'Cancel').click();
-  await button(page, 'Cancel 1 checkout').click();
+  await button(page, 'Cancel 1 run').click();
   await shop.expectStatus('eve-1', 'cancelled');
   await expect(rows(page)).toHaveCount(2);
   await tickAll(page).click();
   await button(page, 'Resume').click();
-  await button(page, 'Resume 2 checkouts').click();
-  await expect(page.getByText('Resumed 2 checkouts.')).toBeVisible();
+  await button(page, 'Resume 2 runs').click();
+  await expect(page.getByText('Resumed 2 runs of checkout.')).toBeVisible();
 
   // The step has to wait for so long that its next attempt does not come first.
   await expect
@@ -261,10 +261,10 @@ test('retrying runs are paused, resumed, retried and cancelled together', async 
   await open(page, '?activity=retrying');
   await tick(page, 'eve-2').click();
   await button(page, 'Retry now').click();
-  await expect(page.getByText('charge-card runs again for 1 checkout.')).toBeVisible();
+  await expect(page.getByText('charge-card runs again for 1 run.')).toBeVisible();
   shop.mendStep('charge-card');
-  await button(page, 'Retry 1 checkout').click();
-  await expect(page.getByText('Retried 1 checkout.')).toBeVisible();
+  await button(page, 'Retry 1 run').click();
+  await expect(page.getByText('Retried 1 run of checkout.')).toBeVisible();
   await shop.expectStatus('eve-2', 'completed');
 });
 
@@ -281,7 +281,7 @@ test('the keyboard is enough to filter, select and restart', async ({ page }) =>
   await expect(rows(page)).toHaveText(['kim-3', 'kim-2', 'kim-1']);
   for (const key of ['j', 'x', 'j', 'Shift+X']) await page.keyboard.press(key);
   await button(page, 'Restart from the failed step').press('Enter');
-  await expect(button(page, 'Restart 2 checkouts')).toBeVisible();
+  await expect(button(page, 'Restart 2 runs')).toBeVisible();
   await page.keyboard.press('Shift+Tab');
   await page.keyboard.press('Enter');
   await expect(tickAll(page)).toBeFocused();
@@ -326,7 +326,7 @@ test('among 5,000 runs, counts stay honest and a part of an ID finds the oldest'
   await page.getByRole('button', { name: /^Select all .* that match$/ }).click();
   await expectGoodLooks(page, 'runs-many');
   await button(page, 'Pause').click();
-  await expect(page.getByRole('button', { name: /^Pause 5,00\d checkouts$/ })).toBeVisible({
+  await expect(page.getByRole('button', { name: /^Pause 5,00\d runs$/ })).toBeVisible({
     timeout: 30_000,
   });
   await open(page, '?find=needle');
@@ -363,10 +363,10 @@ test('all runs that match can be selected, also those that are not shown', async
   await tickAll(page).click();
   await button(page, 'Select all 100 runs that match').click();
   await button(page, 'Pause').click();
-  await expect(button(page, 'Pause 100 checkouts')).toBeVisible();
+  await expect(button(page, 'Pause 100 runs')).toBeVisible();
   await shop.start('late', { customer: 'round' });
-  await button(page, 'Pause 100 checkouts').click();
-  await expect(page.getByText('Paused 100 checkouts.')).toBeVisible({ timeout: 30_000 });
+  await button(page, 'Pause 100 runs').click();
+  await expect(page.getByText('Paused 100 runs of checkout.')).toBeVisible({ timeout: 30_000 });
   await expect(count(page, 'paused 100')).toBeVisible();
   for (const id of ['late', 'many-51']) expect((await shop.run(id)).status).toBe('ready');
 });

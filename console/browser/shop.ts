@@ -5,6 +5,7 @@ import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, test } from '@playwright/test';
 import type { Run, Status } from '../src/api/types';
@@ -12,6 +13,9 @@ import { call } from './api';
 import { PROGRAM } from './cluster';
 
 const WORKER = join(dirname(PROGRAM), 'examples', 'checkout');
+const HOST = join(dirname(PROGRAM), 'holdfast-host');
+const TRIPS = fileURLToPath(new URL('trips.py', import.meta.url));
+const PYTHON_PACKAGE = fileURLToPath(new URL('../../python', import.meta.url));
 const PATIENCE = { timeout: 30_000 };
 
 export interface Cart {
@@ -58,10 +62,19 @@ export class Shop {
 
   /** Starts a worker with these versions of `checkout`, and returns once the cluster knows it. */
   async startWorker(...versions: ('1' | '2' | '2-as-1')[]) {
+    await this.addWorker(WORKER, [this.folder, ...versions]);
+  }
+
+  /** Starts the worker of `trips.py`, and returns once the cluster knows it. */
+  async startTripWorker() {
+    await this.addWorker('python3', ['-B', TRIPS], { PYTHONPATH: PYTHON_PACKAGE, HOLDFAST_HOST: HOST });
+  }
+
+  private async addWorker(program: string, options: string[], variables = {}) {
     const ids = async () => (await this.holdfast('worker', 'list', '-o', 'id')).split('\n');
     const before = await ids();
     this.workers.push(
-      spawn(WORKER, [this.folder, ...versions], { env: this.environment(), stdio: 'ignore' }),
+      spawn(program, options, { env: { ...this.environment(), ...variables }, stdio: 'ignore' }),
     );
     await expect
       .poll(async () => (await ids()).some((id) => id && !before.includes(id)), PATIENCE)

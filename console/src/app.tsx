@@ -14,11 +14,12 @@ import { Search } from './components/search';
 import { isHelpOpen, Shortcuts } from './components/shortcuts';
 import { ThemeButton } from './components/theme';
 import { href, pathOf } from './lib/base-path';
+import { AuditPage } from './pages/audit';
 import { ClusterPage } from './pages/cluster';
 import { ErrorsPage } from './pages/errors';
 import { InboxPage } from './pages/inbox';
 import { LimitsPage } from './pages/limits';
-import { PAGES, type Page } from './pages/menu';
+import { menuPageOf, menuPages, type Page } from './pages/menu';
 import { NotFoundPage } from './pages/not-found';
 import { OverviewPage } from './pages/overview';
 import { RunPage } from './pages/run';
@@ -62,6 +63,7 @@ export function App() {
           <Route path={href('/workflows')} component={WorkflowsPage} />
           <Route path={href('/workflows/:name')} component={WorkflowPage} />
           <Route path={href('/cluster')} component={ClusterPage} />
+          <Route path={href('/cluster/audit')} component={AuditPage} />
           <Route default component={NotFoundPage} />
         </Router>
       </main>
@@ -72,7 +74,7 @@ export function App() {
 }
 
 function Sidebar() {
-  const path = pathOf(useLocation().path);
+  const current = menuPageOf(pathOf(useLocation().path));
   return (
     <header class="side">
       <a class="brand" href={href('/')}>
@@ -81,12 +83,8 @@ function Sidebar() {
       <Search />
       <nav aria-label="Pages">
         <ul>
-          {PAGES.map((page) => (
-            <MenuItem
-              key={page.path}
-              page={page}
-              isCurrent={path === page.path || path.startsWith(`${page.path}/`)}
-            />
+          {menuPages().map((page) => (
+            <MenuItem key={page.path} page={page} isCurrent={page === current} />
           ))}
         </ul>
       </nav>

@@ -55,8 +55,8 @@ test('a plan counts each run once for a step, and keeps completed steps apart', 
   expect(
     [...bulk.effects.values()].map(({ about, runs }) => [about.text, countOf([...runs]), about.warning]),
   ).toEqual([
-    ['charge runs again', '2 orders', undefined],
-    ['charge runs again', '1 order', 'It had completed, so it happens twice.'],
+    ['charge runs again', '2 runs of order', undefined],
+    ['charge runs again', '1 run of order', 'It had completed, so it happens twice.'],
   ]);
   expect(leftOut(bulk)).toEqual(['c,d: run c is failed: no step has failed']);
   await bulk.apply('');

@@ -104,6 +104,14 @@ export function refreshReads() {
   for (const cached of cache.values()) if (cached.isUsed) cached.refresh();
 }
 
+/** Drops what the page remembers of runs that were deleted, so that the Back button shows nothing of them. */
+export function forgetRuns(ids: string[]) {
+  const paths = ids.map((id) => pathWith('/runs/{id}', { id }));
+  const isAboutOne = (key: string) =>
+    paths.some((path) => key.split('?')[0] === path || key.startsWith(`${path}/`));
+  for (const [key, cached] of cache) if (!cached.isUsed || isAboutOne(key)) cache.delete(key);
+}
+
 /** Another user may not be permitted to see the same data. */
 export function forgetReads() {
   cache.clear();

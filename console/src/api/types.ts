@@ -46,6 +46,7 @@ export type Schedule = Answer<'get', '/schedules/{name}'>;
 export type Worker = Answer<'get', '/workers'>['workers'][number];
 export type Queue = Answer<'get', '/queues'>['queues'][number];
 export type Workflow = Answer<'get', '/workflows'>['workflows'][number];
+export type AuditRecord = Answer<'get', '/audit'>['records'][number];
 export type Cluster = Answer<'get', '/cluster'>;
 export type Partition = Cluster['groups'][number];
 export type Node = Answer<'get', '/cluster/nodes'>['nodes'][number];

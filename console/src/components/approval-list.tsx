@@ -5,7 +5,7 @@ import { permits } from '../api/session';
 import type { Approval } from '../api/types';
 import { useRead } from '../api/use-read';
 import { runFacts } from '../lib/preview';
-import { DecisionButtons, type GivenAnswer, PAST_TENSE } from './approval';
+import { DecisionButtons, type GivenAnswer, isRefusal, PAST_TENSE } from './approval';
 import { Icon, StatusBadge } from './badge';
 import { Checkbox } from './fields';
 import { Empty, Loaded } from './loaded';
@@ -104,7 +104,7 @@ function AnsweredRow({ approval: { ask, run_id: id }, decision, by }: GivenAnswe
   const run = useRead('/runs/{id}', { id, without_output: true }, { on: isAbout(id) }).data;
   return (
     <div class="question">
-      <Icon name={decision === 'reject' ? 'cross' : 'check'} />
+      <Icon name={isRefusal(decision) ? 'cross' : 'check'} />
       <p class="faint">
         {ask} <RunLink id={id} />
       </p>
@@ -116,7 +116,9 @@ function AnsweredRow({ approval: { ask, run_id: id }, decision, by }: GivenAnswe
   );
 }
 
-/** The attributes and the input in one line, which unfolds. They are read once the row is near the screen. */
+const FACTS_MAX = 12;
+
+/** The attributes and the input in a few words, which unfold. They are read once the row is near the screen. */
 function RunData({ id }: { id: string }) {
   const details = useRef<HTMLDetailsElement>(null);
   const [isNear, setIsNear] = useState(false);
@@ -138,11 +140,12 @@ function RunData({ id }: { id: string }) {
   return (
     <details ref={details} onToggle={(event) => setIsOpen(event.currentTarget.open)}>
       <summary>
-        {facts.map(([name, value], index) => (
+        {facts.slice(0, FACTS_MAX).map(([name, value], index) => (
           <span key={index}>
             <span class="faint">{name}</span> {value}{' '}
           </span>
         ))}
+        {facts.length > FACTS_MAX && <span class="faint">and {facts.length - FACTS_MAX} more</span>}
         {!facts.length && <span class="faint">Input</span>}
       </summary>
       {isOpen && (

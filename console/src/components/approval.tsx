@@ -8,18 +8,26 @@ import { withResponder } from '../lib/responder';
 import { capitalize, plural } from '../lib/text';
 import { Icon } from './badge';
 import { Dialog, DialogButton } from './dialog';
-import { NameField, ReasonField, textOf } from './fields';
+import { NameField, ReasonField, TextField, textOf } from './fields';
 import { JsonField } from './json-field';
 import { perform } from './notice';
 import { Ago, Until } from './time';
 import { ValueForm, valueFrom } from './value-form';
 
-export type Decision = 'approve' | 'reject' | 'answer';
-export const PAST_TENSE = { approve: 'Approved', reject: 'Rejected', answer: 'Answered' };
+export type Decision = 'approve' | 'reject' | 'answer' | 'fail';
+export const PAST_TENSE = {
+  approve: 'Approved',
+  reject: 'Rejected',
+  answer: 'Answered',
+  fail: 'Answered with a failure',
+};
 
-/** A workflow that expects a value of its own takes neither a yes nor a no. */
-export function decisionsFor(approval: Approval): Decision[] {
-  return approval.yes_or_no ? ['approve', 'reject'] : ['answer'];
+export const isRefusal = (decision: Decision) => decision === 'reject' || decision === 'fail';
+
+/** A workflow that expects a value of its own takes neither a yes nor a no. Only a token can carry a failure. */
+export function decisionsFor({ yes_or_no, fallible, token }: Approval): Decision[] {
+  const decisions: Decision[] = yes_or_no ? ['approve', 'reject'] : ['answer'];
+  return fallible && token !== null ? [...decisions, 'fail'] : decisions;
 }
 
 export function ApprovalCard({ approval }: { approval: Approval }) {
@@ -61,18 +69,22 @@ interface ButtonsProps {
 export function DecisionButtons({ approvals, onAnswer }: ButtonsProps) {
   const [first] = approvals;
   if (!first || !permits('operator')) return null;
+  const fitsAll = (decision: Decision) =>
+    approvals.every((approval) => decisionsFor(approval).includes(decision));
   return (
     <div class="buttons">
-      {decisionsFor(first).map((decision) => (
-        <DialogButton
-          key={decision}
-          class={decision === 'reject' ? '' : 'primary'}
-          aria-keyshortcuts={decision[0]}
-          dialog={<DecisionDialog {...{ approvals, decision, onAnswer }} />}
-        >
-          {capitalize(decision)}…
-        </DialogButton>
-      ))}
+      {decisionsFor(first)
+        .filter(fitsAll)
+        .map((decision) => (
+          <DialogButton
+            key={decision}
+            class={isRefusal(decision) ? '' : 'primary'}
+            aria-keyshortcuts={decision[0]}
+            dialog={<DecisionDialog {...{ approvals, decision, onAnswer }} />}
+          >
+            {capitalize(decision)}…
+          </DialogButton>
+        ))}
     </div>
   );
 }
@@ -111,7 +123,11 @@ function DecisionDialog({ approvals, decision, onAnswer }: ButtonsProps & { deci
       setLeft(failed);
       throw new Error(`${left.length - failed.length} done, ${failed.length} left. ${reason}`);
     };
-    return perform(`${decision} all`, sendAll, () => `${PAST_TENSE[decision]} ${count} as ${by}.`);
+    return perform(`${decision} all`, sendAll, () =>
+      decision === 'fail'
+        ? `Answered ${count} with a failure as ${by}.`
+        : `${PAST_TENSE[decision]} ${count} as ${by}.`,
+    );
   };
   const submitOne = async (form: FormData) => {
     const isDone = await decide(first, decision, form);
@@ -122,8 +138,8 @@ function DecisionDialog({ approvals, decision, onAnswer }: ButtonsProps & { deci
   return (
     <Dialog
       title={isOne ? first.ask : `${verb} ${count}?`}
-      action={isOne ? verb : `${verb} ${count}`}
-      isDangerous={decision === 'reject'}
+      action={decision === 'fail' ? 'Answer with a failure' : isOne ? verb : `${verb} ${count}`}
+      isDangerous={isRefusal(decision)}
       onSubmit={isOne ? submitOne : submitAll}
     >
       <ul class="detail">
@@ -154,6 +170,18 @@ export function DecisionFields({ approval, decision }: DecisionProps) {
         </details>
       )}
       {decision === 'reject' && <ReasonField isFirst />}
+      {decision === 'fail' && (
+        <>
+          <TextField
+            required
+            name="code"
+            label="Error code"
+            spellcheck={false}
+            hint="The wait ends with this error, such as OUT_OF_STOCK. The run fails unless its workflow handles it."
+          />
+          <TextField required name="reason" label="Error message" hint="An explanation for people." />
+        </>
+      )}
     </>
   );
 }
@@ -162,7 +190,7 @@ export function DecisionFields({ approval, decision }: DecisionProps) {
 export function decide(approval: Approval, decision: Decision, form: FormData): Promise<boolean> {
   const by = textOf(form, 'by');
   return perform(
-    decision,
+    decision === 'fail' ? 'answer with a failure' : decision,
     () => send(approval, decision, form, by),
     () => `${PAST_TENSE[decision]} as ${by}: ${approval.ask}`,
   );
@@ -179,6 +207,8 @@ function send(approval: Approval, decision: Decision, form: FormData, by: string
     const body = { payload: payload ?? { approved: decision === 'approve', by, reason } };
     return change('post', '/runs/{id}/signals/{name}', { id, name }, body);
   }
+  if (decision === 'fail')
+    return change('post', '/waits/{token}/reject', { token }, { by, reason, code: textOf(form, 'code') });
   return decision === 'reject'
     ? change('post', '/waits/{token}/reject', { token }, { by, reason })
     : change('post', '/waits/{token}', { token }, { by, payload });

@@ -71,7 +71,7 @@ function Confirmation({ change, onDone }: Request) {
   return (
     <Dialog
       title={isReady ? `${verb} ${countOf(runs)}?` : ACTIONS[action].label}
-      action={remaining.length ? `${verb} ${countOf(remaining)}` : 'Finish'}
+      action={remaining.length ? `${verb} ${plural(remaining.length, 'run')}` : 'Finish'}
       dismiss="Close"
       isDangerous={action === 'restart' || action === 'cancel'}
       onSubmit={submit}
@@ -103,7 +103,7 @@ function Plan({
           .map(([key, { about, runs }]) => (
             <li key={key}>
               <strong>
-                {about.text} for {countOf([...runs])}.
+                {about.text} for {plural(runs.size, 'run')}.
               </strong>{' '}
               <span class="caution">{about.warning}</span>
             </li>

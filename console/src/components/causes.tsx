@@ -7,6 +7,7 @@ import type { Cause, Healed } from '../lib/causes';
 import { type Filters, runsHref } from '../lib/filters';
 import { capitalize, formatNumber, joined, plural } from '../lib/text';
 import { formatMoment } from '../lib/time';
+import { Affected } from './affected';
 import { Icon } from './badge';
 import { confirmForAll } from './bulk-actions';
 import { Button } from './button';
@@ -67,6 +68,7 @@ function BrokenRow({ cause, isComplete }: { cause: Cause; isComplete: boolean })
             </>
           )}
         </p>
+        <Affected cause={cause.cause} count={cause.count} />
       </div>
       <div class="buttons">
         <a data-row href={runsHref({ cause: cause.cause })}>

@@ -16,7 +16,8 @@ export function Field({
   hint,
   isChanged,
   control,
-}: Labels & { control: (id: string) => ComponentChildren }) {
+  children,
+}: Labels & { control: (id: string) => ComponentChildren; children?: ComponentChildren }) {
   const id = useId();
   return (
     <div class={isChanged ? 'field changed' : 'field'}>
@@ -27,6 +28,7 @@ export function Field({
           {hint}
         </p>
       )}
+      {children}
     </div>
   );
 }
@@ -39,6 +41,26 @@ export function TextField({
 }: Labels & InputHTMLAttributes<HTMLInputElement>) {
   const control = (id: string) => <input id={id} autocomplete="off" {...input} />;
   return <Field {...{ label, hint, isChanged, control }} />;
+}
+
+interface AttributesProps extends Omit<Labels, 'label'> {
+  text: string;
+  onText: (text: string) => void;
+}
+
+/** Has a line such as `customer=ada` for each attribute. */
+export function AttributesField({ text, onText, ...labels }: AttributesProps) {
+  const control = (id: string) => (
+    <textarea
+      id={id}
+      class="code"
+      rows={text.split('\n').length + 1}
+      spellcheck={false}
+      value={text}
+      onInput={(event) => onText(event.currentTarget.value)}
+    />
+  );
+  return <Field label="Attributes" {...labels} control={control} />;
 }
 
 /** The value and the label of a choice. */

@@ -1,6 +1,6 @@
 /** A field for JSON that shows syntax errors while the user types. */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { typedJson } from '../lib/json';
+import { jsonProblem } from '../lib/json-problem';
 import { Field, type Labels } from './fields';
 
 interface Props extends Labels {
@@ -17,7 +17,7 @@ export function JsonField({ name, required = false, text, onText, hint, ...label
   const field = useRef<HTMLTextAreaElement>(null);
   const [ownText, setOwnText] = useState('');
   const value = text ?? ownText;
-  const error = syntaxError(value);
+  const error = jsonProblem(value);
   useLayoutEffect(() => field.current?.setCustomValidity(error), [error]);
   const control = (id: string) => (
     <textarea
@@ -34,14 +34,4 @@ export function JsonField({ name, required = false, text, onText, hint, ...label
     />
   );
   return <Field {...labels} hint={error || hint || 'JSON'} control={control} />;
-}
-
-/** Empty if the JSON is valid. `required` decides whether the field may be empty. */
-function syntaxError(text: string): string {
-  try {
-    if (text) typedJson(text);
-    return '';
-  } catch (error) {
-    return `Invalid JSON: ${(error as Error).message}`;
-  }
 }

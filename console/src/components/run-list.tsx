@@ -7,6 +7,7 @@ import { isSelected, NO_SELECTION, toggled } from '../lib/selection';
 import { keepInPlace } from '../lib/stable-rows';
 import { plural } from '../lib/text';
 import { Button } from './button';
+import { attributeColumns } from './column-choice';
 import { RunTable } from './run-table';
 import { SelectionBar } from './selection-bar';
 import type { Column } from './table';
@@ -92,6 +93,7 @@ export function RunList({ filters, latest, allMatching }: Props) {
         </p>
         <RunTable
           caption="Runs"
+          attributes={attributeColumns(rows)}
           first={canChange ? checkboxes : undefined}
           runs={[
             { title: stuck.length > 0 && stuckTitle, rows: stuck },

@@ -3,7 +3,7 @@ import type { ComponentChildren } from 'preact';
 import { RUN_DETAILS } from '../api/refresh';
 import type { Params, RunSummary } from '../api/types';
 import { useRead } from '../api/use-read';
-import { runHref } from '../lib/filters';
+import { attributeFilter, runHref, runsHref } from '../lib/filters';
 import { shownStatus } from '../lib/status';
 import { capitalize } from '../lib/text';
 import { versionOf } from '../lib/versions';
@@ -11,16 +11,29 @@ import { StatusBadge } from './badge';
 import { Loaded } from './loaded';
 import { Section } from './section';
 import { type Column, type RowGroup, Table } from './table';
-import { Ago, Duration } from './time';
+import { Ago, Duration, Until } from './time';
 
-const COLUMNS: Column<RunSummary>[] = [
+/** With more attributes than this, the duration gives way to them. */
+const ATTRIBUTES_WITH_DURATION_MAX = 1;
+
+const columnsWith = (attributes: string[]): Column<RunSummary>[] => [
   { name: 'Status', kind: 'run-status', cell: (run) => <StatusBadge status={shownStatus(run)} /> },
   { name: 'Run', kind: 'run-id', cell: (run) => <RunLink id={run.id} /> },
   {
     name: 'Status detail',
     kind: 'long',
-    cell: (run) => <p class="detail">{capitalize(run.sentence ?? '')}</p>,
+    cell: (run) => (
+      <>
+        <StatusDetail run={run} />
+        <AttributeLine run={run} names={attributes} />
+      </>
+    ),
   },
+  ...attributes.map((name) => ({
+    name,
+    kind: 'run-attribute wide',
+    cell: (run: RunSummary) => <AttributeLink run={run} name={name} />,
+  })),
   { name: 'Workflow', kind: 'run-workflow wide faint', cell: versionOf },
   {
     name: 'Started',
@@ -32,12 +45,56 @@ const COLUMNS: Column<RunSummary>[] = [
       </a>
     ),
   },
-  {
-    name: 'Duration',
-    kind: 'number wide faint',
-    cell: (run) => <Duration from={run.started} to={run.ended} />,
-  },
+  ...(attributes.length > ATTRIBUTES_WITH_DURATION_MAX ? [] : [DURATION]),
 ];
+
+const DURATION: Column<RunSummary> = {
+  name: 'Duration',
+  kind: 'number wide faint',
+  cell: (run) => <Duration from={run.started} to={run.ended} />,
+};
+
+/** The badge says that a run retries or has failed, so its error comes first. */
+function StatusDetail({ run: { id, status, retrying, error, sentence } }: { run: RunSummary }) {
+  if (!error || !(retrying || status === 'failed')) return <p class="detail">{capitalize(sentence ?? '')}</p>;
+  const { message, code, step, next_try } = error;
+  return (
+    <p class="detail">
+      {/* The link that covers the row would hide the tooltip. */}
+      <a class="above message" href={runHref(id)} tabIndex={-1} title={message}>
+        {message || code}
+      </a>
+      {[message && code, step].map((part) => part && ` · ${part}`)}
+      {retrying && <> · next try {next_try ? <Until at={next_try} /> : 'now'}</>}
+    </p>
+  );
+}
+
+/** Takes the place of the columns of the attributes on narrow pages. */
+function AttributeLine({ run, names }: { run: RunSummary; names: string[] }) {
+  const present = names.filter((name) => Object.hasOwn(run.attributes, name));
+  if (!present.length) return null;
+  return (
+    <p class="attribute-line">
+      {present.map((name) => (
+        <span key={name}>
+          <span class="faint">{name}</span> <AttributeLink run={run} name={name} />
+        </span>
+      ))}
+    </p>
+  );
+}
+
+function AttributeLink({ run: { attributes }, name }: { run: RunSummary; name: string }) {
+  const value = Object.hasOwn(attributes, name) ? attributes[name] : undefined;
+  if (value === undefined) return null;
+  const filter = attributeFilter(name, value);
+  return (
+    <a class="above" href={runsHref({ attribute: filter })} tabIndex={-1} title={`All runs with ${filter}`}>
+      {String(value)}
+    </a>
+  );
+}
 
 interface Props {
   caption: string;
@@ -45,10 +102,12 @@ interface Props {
   empty?: string | undefined;
   /** A column before the others. */
   first?: Column<RunSummary>;
+  /** The names of the attributes that are columns. */
+  attributes?: string[];
 }
 
-export function RunTable({ runs, first, ...props }: Props) {
-  const columns = first ? [first, ...COLUMNS] : COLUMNS;
+export function RunTable({ runs, first, attributes = [], ...props }: Props) {
+  const columns = [...(first ? [first] : []), ...columnsWith(attributes)];
   return <Table kind="runs" columns={columns} rows={runs} keyOf={(run) => run.id} {...props} />;
 }
 

@@ -6,7 +6,7 @@ import { useLocation } from 'preact-iso/router';
 import { permits } from '../api/session';
 import { href } from '../lib/base-path';
 import { startHref } from '../lib/start-link';
-import { PAGES } from '../pages/menu';
+import { menuPages } from '../pages/menu';
 import { Button } from './button';
 import { Checkbox } from './fields';
 import { preference } from './preference';
@@ -31,7 +31,7 @@ export function Shortcuts() {
     const press = (event: KeyboardEvent) => {
       const { key, ctrlKey, metaKey, altKey, target } = event;
       if (ctrlKey || metaKey || altKey || isTyping(target) || setting.value !== 'on') return;
-      const page = Date.now() - lastG < SEQUENCE_MS && PAGES.find((page) => page.key === key);
+      const page = Date.now() - lastG < SEQUENCE_MS && menuPages().find((page) => page.key === key);
       lastG = 0;
       if (page) route(href(page.path));
       else if (key === 'g') lastG = Date.now();
@@ -103,8 +103,9 @@ function Help() {
         <Shortcut keys={['x']} action="Select a run or an approval" />
         <Shortcut keys={['a']} action="Approve or answer" />
         <Shortcut keys={['r']} action="Reject" />
+        <Shortcut keys={['f']} action="Answer with a failure" />
         <Shortcut keys={['n']} action="Start a run" />
-        {PAGES.map((page) => (
+        {menuPages().map((page) => (
           <Shortcut key={page.key} keys={['g', page.key]} action={`Go to ${page.name}`} />
         ))}
         <Shortcut keys={['?']} action="Show keyboard shortcuts" />

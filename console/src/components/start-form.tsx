@@ -14,7 +14,7 @@ import { type StartValues, startHref } from '../lib/start-link';
 import { joined } from '../lib/text';
 import { CopyButton } from './copy-button';
 import { SubmitButton } from './dialog';
-import { CHOOSE, Field, type Option, SelectField, TextField } from './fields';
+import { AttributesField, CHOOSE, type Option, SelectField, TextField } from './fields';
 import { FormError, notify } from './notice';
 import { ValueForm, valueFrom } from './value-form';
 
@@ -138,20 +138,11 @@ export function StartForm({ workflows, initial = {}, original, onAddress }: Prop
             value={values.id ?? ''}
             onInput={(event) => set({ id: event.currentTarget.value })}
           />
-          <Field
-            label="Attributes"
+          <AttributesField
             hint={`Optional. One on each line, such as customer=ada.${kept && ` The run keeps: ${kept}.`}`}
             isChanged={original && attributes.trim() !== originalAttributes}
-            control={(id) => (
-              <textarea
-                id={id}
-                class="code"
-                rows={attributes.split('\n').length + 1}
-                spellcheck={false}
-                value={attributes}
-                onInput={(event) => set({ attributes: event.currentTarget.value })}
-              />
-            )}
+            text={attributes}
+            onText={(attributes) => set({ attributes })}
           />
           {error && <FormError text={error} />}
           <div class="buttons">

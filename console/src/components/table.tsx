@@ -38,7 +38,7 @@ export function Table<T extends object>({ caption, columns, rows, keyOf, kind, e
       <thead>
         <tr>
           {columns.map((column) => (
-            <th key={column.name} scope="col" class={column.kind}>
+            <th key={keyOfColumn(column)} scope="col" class={column.kind}>
               {column.name}
             </th>
           ))}
@@ -56,7 +56,7 @@ export function Table<T extends object>({ caption, columns, rows, keyOf, kind, e
           {rows.map((row) => (
             <tr key={keyOf(row)}>
               {columns.map((column) => (
-                <td key={column.name} class={column.kind} data-name={column.name}>
+                <td key={keyOfColumn(column)} class={column.kind} data-name={column.name}>
                   {column.cell(row)}
                 </td>
               ))}
@@ -66,6 +66,11 @@ export function Table<T extends object>({ caption, columns, rows, keyOf, kind, e
       ))}
     </table>
   );
+}
+
+/** An attribute may have the name of another column. */
+function keyOfColumn<T>({ kind, name }: Column<T>): string {
+  return `${kind} ${name}`;
 }
 
 function isGrouped<T extends object>(rows: T[] | RowGroup<T>[]): rows is RowGroup<T>[] {

@@ -31,3 +31,12 @@ export function Duration({ from, to }: { from: string; to?: string | null }) {
   const end = to ? Date.parse(to) : now.value;
   return <span title={`since ${formatMoment(from)}`}>{formatDuration(end - Date.parse(from))}</span>;
 }
+
+/** `1 Mar 2026, 09:30:00`. */
+export function Moment({ at }: { at: string }) {
+  return (
+    <time dateTime={at} title={formatMoment(at)}>
+      {new Date(at).toLocaleString('en-GB', { dateStyle: 'medium', timeStyle: 'medium' })}
+    </time>
+  );
+}

@@ -21,6 +21,7 @@ import { plural } from '../lib/text';
 import { Button } from './button';
 import { CHOOSE, Checkbox, type Option, SelectField, TextField } from './fields';
 import { JsonField } from './json-field';
+import { NumberField } from './number-field';
 
 interface Props {
   schema: unknown;
@@ -142,11 +143,16 @@ function Part(props: PartProps) {
   if (control === 'boolean') {
     return <SelectField {...common} options={YES_OR_NO} value={text} onChoose={setter(fromText)} />;
   }
-  const onText = setter(control === 'text' ? String : (digits) => new JsonText(digits));
+  if (control === 'number') {
+    const kind = schema.type?.includes('number') ? 'number' : 'integer';
+    return (
+      <NumberField {...common} kind={kind} text={text} onText={setter((digits) => new JsonText(digits))} />
+    );
+  }
+  const onText = setter(String);
   return (
     <TextField
       {...common}
-      {...(control === 'number' && NUMBER)}
       required={required && value !== ''} // An empty text that was given is a value.
       value={text}
       onInput={(event) => onText(event.currentTarget.value)}
@@ -251,10 +257,3 @@ function List({ schema, label, value, was, onChange }: PartProps) {
 }
 
 const YES_OR_NO: Option[] = [CHOOSE, ['true', 'Yes'], ['false', 'No']];
-
-/** A text field, so that the digits are sent as typed. */
-const NUMBER = {
-  inputMode: 'decimal',
-  pattern: '-?(0|[1-9][0-9]*)([.][0-9]+)?([eE][+\\-]?[0-9]+)?',
-  title: 'A number such as 42 or 19.95',
-} as const;

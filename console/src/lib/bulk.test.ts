@@ -26,9 +26,9 @@ test('a restart says if the version changes, or if it cannot know all that runs 
   expect(effects.map(({ text }) => text)).toEqual(['Other steps may run again', 'v2 replaces v1']);
 });
 
-test('runs are called by their workflow only if its name has a simple plural', () => {
+test('the name of a workflow is never put into the plural', () => {
   const count = (...workflows: string[]) => countOf(workflows.map((workflow) => ({ workflow })));
-  expect(count('order', 'order')).toBe('2 orders');
+  expect(count('kid', 'kid', 'kid')).toBe('3 runs of kid');
   expect(count('delivery', 'delivery')).toBe('2 runs of delivery');
   expect(count('send-mail')).toBe('1 run of send-mail');
   expect(count('order', 'refund')).toBe('2 runs');

@@ -58,7 +58,7 @@ export function statusesFor(action: BulkAction, filters: Filters): Status[] {
   );
 }
 
-/** The sentence `charge-card runs again for 7 orders.` without its runs, and what follows it. */
+/** The sentence `charge-card runs again for 7 runs.` without its runs, and what follows it. */
 export interface Effect {
   text: string;
   warning?: string;
@@ -107,15 +107,14 @@ export function isSameRun(confirmed: RunSummary, now: Run): boolean {
   return confirmed.generation === now.generation && (!!confirmed.starts || confirmed.started === now.started);
 }
 
-/** `7 orders`. A name that may have no such plural gives `7 runs of send-mail`, and several workflows give `7 runs`. */
+/** `7 runs of order`, or `7 runs` if they have several workflows. */
 export function countOf(runs: Pick<RunSummary, 'workflow'>[]): string {
   const workflow = runs[0]?.workflow;
   const isOneWorkflow = workflow && runs.every((run) => run.workflow === workflow);
   return isOneWorkflow ? runsOf(runs.length, workflow) : plural(runs.length, 'run');
 }
 
+/** The name of a workflow is shown as it is, because it may be no English noun. */
 export function runsOf(count: number, workflow: string): string {
-  return /^[a-z]+[^hsxyz\W\d]$/.test(workflow)
-    ? plural(count, workflow)
-    : `${plural(count, 'run')} of ${workflow}`;
+  return `${plural(count, 'run')} of ${workflow}`;
 }

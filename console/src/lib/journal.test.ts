@@ -136,3 +136,19 @@ test('the journal shows the child runs that a run starts', () => {
     'Detached child run r~mail · ship',
   ]);
 });
+
+test('an answer with a failure has its code, its author and its message', () => {
+  const failed: Outcome = { entry: 3, kind: 'failed', code: 'NO_STOCK', message: 'sold out', attempts: 0 };
+  expect(textsOf(row('approval was rejected by Mia', [failed]))).toEqual([
+    'approval: answered with the failure NO_STOCK by Mia – “sold out”',
+  ]);
+});
+
+test('the line of a step that was undone later has no green tick', () => {
+  const completed = row(null, [{ entry: 2, kind: 'done', value: null }]);
+  const rows = [row(null, [], [CHARGE]), completed, row('refund-payment took back entry 2')];
+  const context = journalContext(rows, { answers: [] } as unknown as Run);
+  expect(journalLines(completed, context)).toMatchObject([
+    { icon: 'rewind', tone: 'neutral', detail: 'undone later' },
+  ]);
+});

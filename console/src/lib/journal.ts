@@ -4,6 +4,7 @@ import { attributeFilter } from './filters';
 import type { IconName, Look, Tone } from './status';
 import { capitalize, formatNumber, joined, plural } from './text';
 import { formatApiDuration, formatMoment } from './time';
+import { undoNote, undoneSteps } from './undone';
 
 export interface JournalLine {
   icon: IconName;
@@ -27,13 +28,19 @@ export interface JournalContext {
   answers: Run['answers'];
   /** Today's wording of texts that the cluster stored, by the stored text. */
   wording: Map<string, string>;
+  /** The entries of the steps and child runs that were undone. */
+  undone: Set<number>;
 }
 
 /**
  * Stored texts never change, and name steps by the number of their entry. They are not parsed: the text that a step can lead to is built
  * from its fields, and compared with the stored one.
  */
-export function journalContext(rows: JournalRow[], { answers }: Run): JournalContext {
+export function journalContext(
+  rows: JournalRow[],
+  { answers }: Run,
+  undone = undoneSteps(rows),
+): JournalContext {
   const intents = rows.flatMap((row) => row.intents);
   const wording = new Map([
     ["the run's own time ran out", 'Timed out (run timeout)'],
@@ -45,10 +52,10 @@ export function journalContext(rows: JournalRow[], { answers }: Run): JournalCon
     wording.set(`restarted from entry ${entry}, ${rest}`, `Restarted from ${intentName(intent)}, ${rest}`);
     if (intent.kind !== 'step' || !intent.undo) continue;
     const { step, undo } = intent;
-    wording.set(`${undo} took back entry ${entry}`, `${step} undone by ${undo}`);
+    wording.set(undoNote(undo, entry), `${step} undone by ${undo}`);
     wording.set(`${step} (entry ${entry}, by ${undo})`, `${step} (undo ${undo})`);
   }
-  return { intents: new Map(intents.map((intent) => [intent.entry, intent])), answers, wording };
+  return { intents: new Map(intents.map((intent) => [intent.entry, intent])), answers, wording, undone };
 }
 
 export function journalLines(row: JournalRow, context: JournalContext): JournalLine[] {
@@ -85,7 +92,9 @@ function answerIn(row: JournalRow, { answers }: JournalContext): GivenAnswer | u
 }
 
 function isAnsweredIn({ signal, by, at }: GivenAnswer, row: JournalRow): boolean {
-  return row.at === at && row.note === `${signal} was answered${by ? ` by ${by}` : ''}`;
+  // The cluster calls an answer with a failure a rejection.
+  const notes = ['answered', 'rejected'].map((verb) => `${signal} was ${verb}${by ? ` by ${by}` : ''}`);
+  return row.at === at && notes.includes(row.note ?? '');
 }
 
 export type Decision = 'approved' | 'rejected' | 'answered';
@@ -101,11 +110,11 @@ export const isQuestion = (intent: Intent | undefined) => intent?.kind === 'wait
 
 /** `Rejected by Mia – “out of stock”`, as far as the payload of the answer is known. */
 export function answerText(answer: GivenAnswer, rows: JournalRow[]): string {
-  const outcome = rows
-    .find((row) => isAnsweredIn(answer, row))
-    ?.outcomes.find((outcome) => outcome.kind === 'done');
-  const { reason } = (outcome?.value ?? {}) as { reason?: unknown };
-  const verb = capitalize(decisionIn(outcome?.value));
+  const outcomes = rows.find((row) => isAnsweredIn(answer, row))?.outcomes ?? [];
+  const value = outcomes.find((outcome) => outcome.kind === 'done')?.value;
+  const failure = outcomes.find((outcome) => outcome.kind === 'failed');
+  const reason = failure?.message ?? (value as { reason?: unknown } | null | undefined)?.reason;
+  const verb = failure ? `Answered with the failure ${failure.code}` : capitalize(decisionIn(value));
   const by = answer.by ? `${verb} by ${answer.by}` : `${verb} anonymously`;
   return typeof reason === 'string' && reason ? `${by} – “${reason}”` : by;
 }
@@ -129,6 +138,7 @@ const LOOKS = {
   paused: ['pause', 'neutral'],
   noted: ['check', 'neutral'],
   succeeded: ['check', 'success'],
+  undone: ['rewind', 'neutral'],
   stopped: ['cross', 'neutral'],
   failed: ['cross', 'error'],
 } satisfies Record<string, Look>;
@@ -204,9 +214,12 @@ function outcomeLine(outcome: Outcome, row: JournalRow, context: JournalContext)
       const decision = (answer || isQuestion(intent)) && decisionIn(outcome.value);
       const verb = intent?.kind === 'child' && intent.detached ? 'started' : 'completed';
       const text = answer ? decisionText(answer, row) : `${name} ${decision || verb}`;
+      if (context.undone.has(outcome.entry)) return line('undone', text, 'undone later', outcome.value);
       return line(decision || 'succeeded', text, '', outcome.value);
     }
     case 'failed': {
+      const answer = answerIn(row, context);
+      if (answer) return line('failed', decisionText(answer, row));
       const error = `${outcome.code}: ${outcome.message}`;
       return line('failed', `${name} failed`, joined([plural(outcome.attempts, 'attempt'), error]));
     }

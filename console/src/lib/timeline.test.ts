@@ -3,6 +3,7 @@ import type { ClusterEvent } from '../api/events';
 import type { Intent, JournalRow, Outcome, Run, RunSummary } from '../api/types';
 import { journalContext } from './journal';
 import { laneOfRun, laneStatus, lanesOf, markersOf } from './timeline';
+import { reopenedChildren } from './undone';
 
 const START = Date.parse('2026-03-01T09:30:00.000Z');
 const at = (ms: number) => new Date(START + ms).toISOString();
@@ -256,4 +257,55 @@ test('a step is retrying between its attempts and during the next one, until it 
     'stuck',
   ]);
   expect(labelIn('backoff', 'paused')).toEqual(['paused']);
+});
+
+const labelsOf = (...given: Parameters<typeof lanesOf>) =>
+  lanesOf(...given).map((lane) => laneStatus(lane).label);
+const BOOKED = [
+  row(0, [], [step(0, 'book', 'release'), step(1, 'book', 'release'), step(2, 'mail')]),
+  row(10, [done, { ...done, entry: 1 }, { ...done, entry: 2 }], []),
+];
+
+test('each step is marked once its own undo has completed', () => {
+  const rows = [...BOOKED, row(20, [], [], { note: 'release took back entry 1' })];
+  expect(labelsOf(rows, [], RUN)).toEqual(['completed', 'undone', 'completed']);
+});
+
+test('a step is undone if a person has marked its undo as completed, by its number or by its name', () => {
+  const notes = ['step #1 was completed by ada', 'step release was completed by ada: at the counter'];
+  const rows = [...BOOKED, ...notes.map((note) => row(20, [], [], { note }))];
+  expect(labelsOf(rows, [], RUN)).toEqual(['undone', 'undone', 'completed']);
+});
+
+test('a step that a person has marked as completed is not undone', () => {
+  const rows = [
+    row(0, [], [step(0, 'book', 'release')]),
+    row(10, [done], [], { note: 'step #0 was completed by ada' }),
+  ];
+  expect(labelsOf(rows, [], RUN)).toEqual(['completed']);
+});
+
+test('a step that has failed and was undone still shows its failure', () => {
+  const failed: Outcome = { entry: 0, kind: 'failed', code: 'FULL', message: '', attempts: 1 };
+  const rows = [
+    row(0, [], [step(0, 'book', 'release')]),
+    row(10, [failed], []),
+    row(20, [], [], { note: 'release took back entry 0' }),
+  ];
+  expect(lanesOf(rows, [], RUN).map(laneStatus)).toEqual([
+    { label: 'failed and undone', icon: 'cross', tone: 'error' },
+  ]);
+});
+
+test('a child that had completed is undone once it is cancelled, unless it was restarted or is detached', () => {
+  const labelWith = (changes: Partial<RunSummary>, intent: Intent = child) => {
+    const rows = [row(0, [], [intent]), row(10, [done], [])];
+    const summary = { id: 'r~ship', status: 'cancelled', started: at(0), ...changes } as RunSummary;
+    return labelsOf(rows, [], RUN, reopenedChildren(rows, [summary]))[0];
+  };
+  expect(labelWith({})).toBe('undone');
+  expect(labelWith({ id: 'r~ship+try2' })).toBe('undone');
+  expect(labelWith({ status: 'undoing' })).toBe('undoing');
+  expect(labelWith({ started: at(50) })).toBe('completed');
+  expect(labelWith({}, { ...child, detached: true } as Intent)).toBe('started');
 });

@@ -20,6 +20,7 @@ import {
 } from './journal';
 import { scheduleOf } from './schedules';
 import { type BadgeStyle, STUCK_STATUSES, statusStyle } from './status';
+import { undoneEntries } from './undone';
 
 /** The state of a period whose attempts are not remembered. */
 export const FORGOTTEN = 'forgotten';
@@ -62,6 +63,9 @@ export interface Lane {
   isDetached: boolean;
   /** Whether this is a child run that did not start. Another run may have its ID. */
   isRefused: boolean;
+  isUndone: boolean;
+  /** The status of a child run that had completed, and has begun to undo its steps since. */
+  reopenedAs?: Status | undefined;
 }
 
 /** How many items a map has, and how many of them are over. */
@@ -81,7 +85,12 @@ export function periodLabel(state: string): string {
   return state === FORGOTTEN ? 'all attempts together' : stateLabel(state);
 }
 
-export function laneStatus({ outcome, decision, to, periods, error, stuckAs, isDetached }: Lane): BadgeStyle {
+export function laneStatus(lane: Lane): BadgeStyle {
+  const { outcome, decision, to, periods, error, stuckAs, isDetached, isUndone, reopenedAs } = lane;
+  // A step that has failed is undone, too, and its failure is what people look for.
+  if (isUndone && outcome === 'failed') return { ...statusStyle(outcome), label: 'failed and undone' };
+  if (isUndone) return { label: 'undone', icon: 'rewind', tone: 'neutral' };
+  if (reopenedAs) return statusStyle(reopenedAs);
   if (decision) {
     const [icon, tone] = DECISION_LOOKS[decision];
     return { label: decision, icon, tone };
@@ -99,8 +108,14 @@ export function laneStatus({ outcome, decision, to, periods, error, stuckAs, isD
   return { label, icon: 'hourglass', tone: 'neutral' };
 }
 
-/** All lanes, in the order of their start, with the undos at the end. */
-export function lanesOf(rows: JournalRow[], events: ClusterEvent[], run: Run): Lane[] {
+/** All lanes, in the order of their start, with the undos at the end. `reopened` comes from `reopenedChildren`. */
+export function lanesOf(
+  rows: JournalRow[],
+  events: ClusterEvent[],
+  run: Run,
+  reopened = new Map<number, Status>(),
+): Lane[] {
+  const undone = undoneEntries(rows, reopened);
   const endedAt = run.ended ? Date.parse(run.ended) : null;
   // Other generations of the run have other operations.
   const attempts = attemptsByEntry(events.filter((event) => isDuring(run, event)));
@@ -124,6 +139,8 @@ export function lanesOf(rows: JournalRow[], events: ClusterEvent[], run: Run): L
     const open = openSteps.get(lane.entry);
     lane.to ??= endedAt;
     lane.stuckAs = stuckAs;
+    lane.isUndone = undone.has(lane.entry);
+    lane.reopenedAs = reopened.get(lane.entry);
     lane.attempts = Math.max(lane.attempts, open?.attempt ?? 0);
     lane.error ??= open?.last_error ?? null;
     lane.hasSavedValue = (open?.saved_bytes ?? 0) > 0;
@@ -192,6 +209,7 @@ function newLane(lane: Pick<Lane, 'entry' | 'name' | 'kind' | 'from'> & Partial<
     hasSavedValue: false,
     isDetached: false,
     isRefused: false,
+    isUndone: false,
     ...lane,
   };
 }

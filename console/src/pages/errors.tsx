@@ -3,6 +3,7 @@ import { useLocation } from 'preact-iso/router';
 import { RUN_DETAILS } from '../api/refresh';
 import type { ErrorReport } from '../api/types';
 import { useRead } from '../api/use-read';
+import { Affected } from '../components/affected';
 import { statesOf } from '../components/causes';
 import { Loaded } from '../components/loaded';
 import { PageHeader } from '../components/page-header';
@@ -12,7 +13,12 @@ import { Ago } from '../components/time';
 import { runsHref } from '../lib/filters';
 import { plural } from '../lib/text';
 
-const COLUMNS: Column<ErrorReport['errors'][number]>[] = [
+/** Each of these causes takes a search for its runs. */
+const CAUSES_WITH_ATTRIBUTES_MAX = 10;
+
+type ErrorKind = ErrorReport['errors'][number];
+
+const columnsFor = (errors: ErrorKind[]): Column<ErrorKind>[] => [
   {
     name: 'Runs',
     kind: 'whole',
@@ -40,10 +46,15 @@ const COLUMNS: Column<ErrorReport['errors'][number]>[] = [
   {
     name: 'Code and message',
     kind: 'long',
-    cell: ({ code, message }) => (
-      <p class="detail">
-        {code && <code>{code}</code>} {message}
-      </p>
+    cell: (error) => (
+      <>
+        <p class="detail">
+          {error.code && <code>{error.code}</code>} {error.message}
+        </p>
+        {error.cause && errors.indexOf(error) < CAUSES_WITH_ATTRIBUTES_MAX && (
+          <Affected cause={error.cause} count={error.count} />
+        )}
+      </>
     ),
   },
   { name: 'Latest run', cell: ({ example }) => <RunLink id={example} /> },
@@ -62,7 +73,7 @@ export function ErrorsPage() {
           {({ errors }) => (
             <Table
               caption="Errors, most frequent first"
-              columns={COLUMNS}
+              columns={columnsFor(errors)}
               rows={errors}
               keyOf={({ cause, workflow, step, code, example }) =>
                 cause ?? `${workflow} ${step} ${code} ${example}`

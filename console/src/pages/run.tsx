@@ -6,6 +6,7 @@ import { isAbout } from '../api/refresh';
 import type { JournalRow, Run } from '../api/types';
 import { type RunEvents, useJournal, useRunEvents } from '../api/use-journal';
 import { useRead } from '../api/use-read';
+import { useReopenedChildren } from '../api/use-reopened-children';
 import { ApprovalCard } from '../components/approval';
 import { useApprovals } from '../components/attention';
 import { StatusBadge } from '../components/badge';
@@ -23,6 +24,7 @@ import { scheduleHref, scheduleOf } from '../lib/schedules';
 import { shownStatus, statusStyle } from '../lib/status';
 import { capitalize, joined } from '../lib/text';
 import { lanesOf, markersOf } from '../lib/timeline';
+import { undoneEntries } from '../lib/undone';
 import { versionOf } from '../lib/versions';
 import { Actions } from '../run/actions';
 import { JournalSection } from '../run/journal';
@@ -102,8 +104,9 @@ function RunDetails({ run, place, allEvents }: { run: Run; place: RunPlace; allE
   const isCurrent = !place.generation;
   const waits = useApprovals(run.id).data?.waits;
   const approvals = (isCurrent && waits) || [];
-  const context = journalContext(rows ?? [], run);
-  const lanes = lanesOf(rows ?? [], events, run);
+  const reopened = useReopenedChildren(run.id, rows ?? []);
+  const context = journalContext(rows ?? [], run, undoneEntries(rows ?? [], reopened));
+  const lanes = lanesOf(rows ?? [], events, run, reopened);
   const hasPanel = place.step !== undefined;
   return (
     <>

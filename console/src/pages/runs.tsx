@@ -6,6 +6,7 @@ import { permits } from '../api/session';
 import { type Reading, useRead } from '../api/use-read';
 import { BulkConfirmation } from '../components/bulk-actions';
 import { Button } from '../components/button';
+import { ColumnChoice } from '../components/column-choice';
 import { FilterBar } from '../components/filter-bar';
 import { Empty, Loaded } from '../components/loaded';
 import { PageHeader } from '../components/page-header';
@@ -37,6 +38,7 @@ export function RunsPage() {
           {runs && `${runs} · ${hasStuckFirst(filters) ? 'stuck first, then newest' : 'newest first'}`}
         </PageHeader>
         <Views filters={filters} />
+        <ColumnChoice runs={list.data?.runs ?? []} />
         {permits('operator') && <a href={startHref({ workflow: filters.workflow })}>Start a run</a>}
       </div>
       <FilterBar filters={filters} runs={list.data?.runs} />

@@ -16,6 +16,7 @@ import { perform } from '../components/notice';
 import { pause, resume } from '../components/pause';
 import { Payload } from '../components/payload';
 import { RunLink } from '../components/run-table';
+import { EditScheduleDialog } from '../components/schedule-dialogs';
 import { Section } from '../components/section';
 import { type Column, Table } from '../components/table';
 import { Ago, Until } from '../components/time';
@@ -142,9 +143,11 @@ function startNow(name: string) {
   ).finally(refreshReads);
 }
 
-function Actions({ schedule: { name, paused } }: { schedule: Schedule }) {
+function Actions({ schedule }: { schedule: Schedule }) {
+  const { name, paused } = schedule;
   return (
     <>
+      <DialogButton dialog={<EditScheduleDialog schedule={schedule} />}>Edit…</DialogButton>
       <Button onClick={() => startNow(name)}>Start run now</Button>
       <DialogButton dialog={<PastTimesDialog name={name} />}>Start past times…</DialogButton>
       {paused ? (

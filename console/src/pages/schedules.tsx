@@ -1,23 +1,18 @@
 /** Schedules with their next times, and a dialog that creates one. */
 
-import { refreshReads } from '../api/cached-read';
-import { change } from '../api/client';
 import { SCHEDULES } from '../api/refresh';
 import { permits } from '../api/session';
 import type { Schedule } from '../api/types';
 import { useRead } from '../api/use-read';
 import { Badge } from '../components/badge';
-import { Dialog, DialogButton } from '../components/dialog';
-import { SelectField, TextField, textOf } from '../components/fields';
-import { JsonField } from '../components/json-field';
+import { DialogButton } from '../components/dialog';
 import { Loaded } from '../components/loaded';
-import { perform } from '../components/notice';
 import { PageHeader } from '../components/page-header';
+import { AddScheduleDialog } from '../components/schedule-dialogs';
 import { type Column, numberColumn, Table } from '../components/table';
 import { Until } from '../components/time';
 import { runsHref } from '../lib/filters';
-import { typedJson } from '../lib/json';
-import { OVERLAP_LABELS, scheduleHref, timesOf, timingFrom } from '../lib/schedules';
+import { scheduleHref, timesOf } from '../lib/schedules';
 import { formatNumber, joined, plural } from '../lib/text';
 
 const COLUMNS: Column<Schedule>[] = [
@@ -56,7 +51,7 @@ export function SchedulesPage() {
       </section>
       {permits('operator') && (
         <p class="more">
-          <DialogButton dialog={<ScheduleDialog />}>Add schedule…</DialogButton>
+          <DialogButton dialog={<AddScheduleDialog />}>Add schedule…</DialogButton>
         </p>
       )}
     </>
@@ -71,53 +66,4 @@ function summaryOf(schedules: Schedule[]): string {
 export function ScheduleStatus({ schedule: { paused } }: { schedule: Schedule }) {
   if (paused) return <Badge icon="pause" tone="neutral" label="Paused" />;
   return <Badge label="Active" />;
-}
-
-function ScheduleDialog() {
-  const save = async (form: FormData) => {
-    const name = textOf(form, 'name');
-    const input = textOf(form, 'input');
-    const schedule = {
-      name,
-      workflow: textOf(form, 'workflow'),
-      input: input ? typedJson(input) : null,
-      overlap: textOf(form, 'overlap') as Schedule['overlap'],
-      catch_up: textOf(form, 'catch_up') || null,
-      ...timingFrom(textOf(form, 'times'), textOf(form, 'zone')),
-    };
-    return perform(
-      `add schedule ${name}`,
-      () => change('post', '/schedules', {}, schedule),
-      () => `Added schedule ${name}.`,
-    ).finally(refreshReads);
-  };
-  return (
-    <Dialog title="Add schedule" action="Save" onSubmit={save}>
-      <TextField name="name" label="Name" required hint="The IDs of its runs begin with it." />
-      <TextField name="workflow" label="Workflow" required />
-      <JsonField name="input" label="Input" hint="JSON. Optional." />
-      <TextField
-        name="times"
-        label="Times"
-        required
-        hint="Minute, hour, day of the month, month and day of the week, such as 0 9 * * MON-FRI. Or an interval, such as 15m."
-      />
-      <TextField
-        name="zone"
-        label="Time zone"
-        defaultValue={Intl.DateTimeFormat().resolvedOptions().timeZone}
-        hint="Intervals ignore it."
-      />
-      <SelectField
-        name="overlap"
-        label="While an earlier run is open"
-        options={Object.entries(OVERLAP_LABELS)}
-      />
-      <TextField
-        name="catch_up"
-        label="Catch-up window"
-        hint="How late a run may start, for example after a failure. 10m by default."
-      />
-    </Dialog>
-  );
 }

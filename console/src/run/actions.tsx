@@ -2,6 +2,7 @@
 
 import type { ComponentChildren } from 'preact';
 import { ApiError, change, read } from '../api/client';
+import { permits } from '../api/session';
 import type { JournalRow, Run } from '../api/types';
 import { Button } from '../components/button';
 import { Dialog, DialogButton } from '../components/dialog';
@@ -14,6 +15,7 @@ import { isEnded, STUCK_STATUSES } from '../lib/status';
 import { capitalize, listOf } from '../lib/text';
 import type { Lane } from '../lib/timeline';
 import { needsOtherCode, workflowHref } from '../lib/versions';
+import { DeleteDialog } from './delete';
 import { OutcomeDialog } from './outcome';
 import { RestartDialog } from './restart';
 import { SignalDialog } from './signal';
@@ -66,6 +68,7 @@ export function Actions({ run, rows = [] }: { run: Run; rows?: JournalRow[] }) {
       <a class="button" href={runAgainHref(run.id)}>
         Run again…
       </a>
+      {permits('admin') && <DialogButton dialog={<DeleteDialog id={run.id} />}>Delete…</DialogButton>}
     </>
   );
 }

@@ -21,7 +21,8 @@ export function SignalDialog({ run }: { run: Run }) {
   if (latest && !questions.has(name)) questions.set(name, latest);
   const approval = questions.get(name);
   const decisions = approval ? decisionsFor(approval) : [];
-  const decision = decisions.length === 1 ? decisions[0] : chosen;
+  const decision =
+    decisions.find((possible) => possible === chosen) ?? decisions.find((possible) => possible === 'answer');
   const schema = waits.find((wait) => wait.name === name)?.schema;
   const submit = (form: FormData) => {
     if (approval && decision) return decide(approval, decision, form);

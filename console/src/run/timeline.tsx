@@ -154,6 +154,11 @@ function Legend({ lanes }: { lanes: Lane[] }) {
           {periodLabel(state)}
         </li>
       ))}
+      {lanes.some((lane) => lane.isUndone) && (
+        <li>
+          <Icon name="rewind" /> undone
+        </li>
+      )}
     </ul>
   );
 }
@@ -188,12 +193,16 @@ function LaneTree({ lane, depth, levels, ...chart }: LaneProps & { levels: numbe
 }
 
 function LaneRow({ lane, axis, end, place, depth }: LaneProps) {
-  const { kind, name, periods, attempts, to, items } = lane;
+  const { kind, name, periods, attempts, to, items, isUndone } = lane;
   const { label, icon, tone } = laneStatus(lane);
   const position = (moment: number | null) => positionOf(axis, moment ?? end);
   return (
-    <a class={`lane lane-${kind}`} style={{ '--depth': depth }} {...linkTo(lane, place)}>
-      <span class="lane-name">{name}</span>
+    <a
+      class={`lane lane-${kind} ${isUndone ? 'undone' : ''}`}
+      style={{ '--depth': depth }}
+      {...linkTo(lane, place)}
+    >
+      <span class="lane-name">{isUndone ? <s>{name}</s> : name}</span>
       <span class="hidden">{label}</span>
       <span class="lane-line" aria-hidden="true">
         {periods.map((period) => {

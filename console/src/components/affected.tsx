@@ -1,0 +1,44 @@
+/** Whom a cause of errors hits: the most frequent values of the attributes of its runs. */
+import { useEffect } from 'preact/hooks';
+import { readRuns } from '../api/run-pages';
+import { useRead } from '../api/use-read';
+import { countAttributes, preferring } from '../lib/attribute-counts';
+import { runsHref } from '../lib/filters';
+import { formatNumber, plural } from '../lib/text';
+import { chosenAttributes } from './column-choice';
+
+const RUNS_MAX = 500;
+const PAGES_MAX = 5;
+const ATTRIBUTES_SHOWN = 2;
+const VALUES_SHOWN = 3;
+/** Other runs may take the place of those that leave, while their number stays the same. */
+const INTERVAL_MS = 30_000;
+
+export function Affected({ cause, count }: { cause: string; count: number }) {
+  const query = { cause, fields: 'id,attributes', page_size: RUNS_MAX };
+  const load = () => readRuns(query, (pages) => pages < PAGES_MAX);
+  const { data, refresh } = useRead('/runs', query, { everyMs: INTERVAL_MS }, load);
+  useEffect(refresh, [count]);
+  const runs = data?.runs ?? [];
+  const attributes = preferring(chosenAttributes(), countAttributes(runs)).slice(0, ATTRIBUTES_SHOWN);
+  if (!attributes.length) return null;
+  return (
+    <p class="affected">
+      {attributes.map(({ name, values }) => (
+        <span key={name}>
+          {name}:{' '}
+          {values.slice(0, VALUES_SHOWN).map(({ filter, text, runs }, index) => (
+            <span key={filter}>
+              {index > 0 && ', '}
+              <a href={runsHref({ cause, attribute: filter })}>{text}</a>&nbsp;({formatNumber(runs)})
+            </span>
+          ))}
+          {values.length > VALUES_SHOWN && ` and ${formatNumber(values.length - VALUES_SHOWN)} more`}{' '}
+        </span>
+      ))}
+      {data?.next_page_token && runs.length < count && (
+        <span>among the newest {plural(runs.length, 'run')}</span>
+      )}
+    </p>
+  );
+}
