@@ -175,11 +175,11 @@ bench: ## prints the table of docs/benchmarks.md; measures Restate as well if PE
 	"$$bin" bench table --local 3 --secs 5 --repeats 3 $(if $(PEERS_DIR),--peer $(PEERS_DIR)/restate3.sh)
 console: ## builds console/dist, compares it with the committed files, and tests the console in Chromium with three nodes
 	@$(ready)
-	$(program) --example checkout
+	$(program) --example checkout --bin holdfast-host
 	scripts/console $(bin)
 browser: ## does the same as `make console`, but only with the browser tests that have the tag @short
 	@$(ready)
-	$(program) --example checkout
+	$(program) --example checkout --bin holdfast-host
 	scripts/console $(bin) --grep @short
 dist: ## checks, tests and builds the web console, and compares console/dist with the committed files (Node.js 20.19)
 	@scripts/console

@@ -20,6 +20,7 @@ const PAGES = [
   '/workflows',
   '/workflows/order',
   '/cluster',
+  '/cluster/backups',
   '/cluster/audit',
 ];
 

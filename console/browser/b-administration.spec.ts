@@ -1,4 +1,5 @@
 /** What operators and admins do besides repairing runs, in a cluster with a key of each role. */
+import { readFileSync } from 'node:fs';
 import { expect, type Page, test } from '@playwright/test';
 import type { Schedule } from '../src/api/types';
 import { call } from './api';
@@ -20,6 +21,8 @@ const field = (page: Page, name: string) => page.getByLabel(name, { exact: true 
 const button = (page: Page, name: string) => page.getByRole('button', { name, exact: true });
 const asAdmin = <T>(path: string, body?: object) => call<T>(shop.api, path, body, KEYS.admin);
 
+let printedExport = '';
+
 /** The runs have ended before the first key exists, so the worker needs none. */
 test.beforeAll(async () => {
   await shop.startWorker('1');
@@ -29,6 +32,8 @@ test.beforeAll(async () => {
   for (const id of Object.keys(customers)) await shop.expectStatus(id, 'completed');
   await shop.expectStatus('eve-open', 'waiting');
   await shop.stopWorkers();
+  await shop.backUp();
+  printedExport = await shop.holdfast('run', 'export', 'order 17');
   await call(shop.api, '/keys', { name: NAMES.admin, role: 'admin', key: KEYS.admin });
   for (const role of ['operator', 'viewer'] as const)
     await asAdmin('/keys', { name: NAMES[role], role, key: KEYS[role] });
@@ -122,8 +127,10 @@ test('only an admin deletes a run, after a confirmation, and the page forgets it
 });
 
 test('an admin reads who has changed what, page by page', async ({ page }) => {
-  for (let number = 0; number < 100; number++)
-    await asAdmin('/runs/eve-open/signals/ping', { payload: number });
+  for (let number = 0; number < 50; number++) {
+    await asAdmin('/runs/eve-open/pause', { reason: 'a test' });
+    await asAdmin('/runs/eve-open/resume', {});
+  }
   await call(shop.api, '/runs/eve-open/pause', { reason: '<i>fraud?</i>' }, KEYS.operator);
   await openAs('admin', page, '/cluster/audit');
   const rows = page.locator('tbody tr');
@@ -140,4 +147,72 @@ test('an operator is not offered the audit log', async ({ page }) => {
   await openAs('operator', page, '/cluster/audit');
   await expect(page.locator('.summary')).toHaveText('Only an admin key can read it.');
   await expect(page.getByRole('link', { name: 'Audit log' })).toHaveCount(0);
+});
+
+test('an admin deletes all runs of a customer, and learns which one stays', async ({ page }) => {
+  await openAs('operator', page, '/runs?attribute=customer%3Deve');
+  await expect(button(page, 'Cancel')).toBeVisible();
+  await expect(button(page, 'Delete')).toHaveCount(0);
+  await openAs('admin', page, '/runs?attribute=customer%3Deve');
+  await page.getByLabel('Select all shown runs').check();
+  await button(page, 'Delete').click();
+  await expect(page.getByRole('dialog')).toContainText('Leaves out eve-open: the status is');
+  await expectGoodLooks(page, 'delete-runs');
+  await button(page, 'Delete 2 runs').click();
+  await expect(page.locator('.notice')).toContainText('Deleted 2 runs of checkout.');
+  await expect(page.locator('tbody a.id')).toHaveText(['eve-open']);
+  await asAdmin('/runs/kept');
+});
+
+async function download(page: Page): Promise<string> {
+  const started = page.waitForEvent('download');
+  await button(page, 'Download').click();
+  const file = await started;
+  expect(file.suggestedFilename()).toBe('order_17.json');
+  return readFileSync(await file.path(), 'utf8');
+}
+
+test('an exported run is the document of the command line, and the printed command quotes its ID', async ({
+  page,
+}) => {
+  await openAs('operator', page, '/runs/order%2017');
+  await button(page, 'Export…').click();
+  await expect(page.locator('.commands')).toHaveText(
+    "holdfast run export --redact 'order 17' > order_17.json",
+  );
+  await expectGoodLooks(page, 'export');
+  expect(JSON.parse(await download(page))).toEqual(JSON.parse(printedExport));
+});
+
+test('the export of a viewer has no payloads, and says so', async ({ page }) => {
+  await openAs('viewer', page, '/runs/order%2017');
+  await button(page, 'Export…').click();
+  await expect(page.getByRole('dialog')).toContainText('the file has none');
+  const text = await download(page);
+  expect(text).toContain('charge-card');
+  expect(text).not.toContain('widget');
+});
+
+test('an admin sees the backups, and a viewer only when the last one was made', async ({ page }) => {
+  await openAs('admin', page, '/cluster/backups');
+  await expect(page.locator('tbody tr').first()).toContainText(/\d{8}T\d{6}Z-.*\d (B|KiB|MiB)/);
+  await expect(page.locator('.commands')).toHaveText(/^holdfast backup verify --from '.*our backups'$/);
+  await expectGoodLooks(page, 'backups');
+  await openAs('viewer', page, '/cluster/backups');
+  await expect(page.locator('.summary')).toContainText('The last one was made');
+  await expect(page.getByText('Only an admin key can list the backups.')).toBeVisible();
+});
+
+test('a key that is limited to another workflow gets a first page without these runs and without errors', async ({
+  page,
+}) => {
+  const key = `hf_${'4d'.repeat(32)}`;
+  await asAdmin('/keys', { name: 'team', role: 'viewer', key, workflows: ['invoice'] });
+  await page.goto(shop.api);
+  await page.getByLabel('API key').fill(key);
+  await button(page, 'Sign in').click();
+  await expect(page.getByRole('list', { name: 'Runs by outcome' })).toContainText('0 completed');
+  await expect(page.locator('.loading')).toHaveCount(0);
+  await expect(page.locator('.error')).toHaveCount(0);
+  await expect(page.locator('main')).not.toContainText('checkout');
 });

@@ -7,6 +7,7 @@ import { useShop } from './shop';
 
 test.describe.configure({ mode: 'serial', timeout: 150_000 });
 const shop = useShop();
+test.beforeAll(() => shop.backUp());
 const PATIENCE = { timeout: 45_000 };
 const ALL_IS_WELL = 'Nothing needs attention';
 

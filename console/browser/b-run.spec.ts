@@ -137,19 +137,20 @@ test('errors of 2 KB and 300 order lines fit on a phone, and can be read in full
   expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(360);
 });
 
-test('a step is retried from its panel, which keeps its last ten errors, and gets an outcome there', async ({
+test('a step is retried from its panel, which keeps its first and last errors, and gets an outcome there', async ({
   page,
 }) => {
   await startRetrying('by-hand', 'refused on try {attempt}', 1);
   await page.goto(`${shop.api}/runs/by-hand?step=1`);
   const request = page.waitForRequest(/\/retry$/);
-  // Without these clicks, twelve attempts take minutes.
+  // Without these clicks, fifteen attempts take minutes.
   await expect(async () => {
     await panelOf(page).getByRole('button', { name: 'Retry now' }).press('Enter');
-    expect((await shop.run('by-hand')).open[0]?.attempt).toBeGreaterThan(12);
+    expect((await shop.run('by-hand')).open[0]?.attempt).toBeGreaterThan(15);
   }).toPass({ intervals: [300] });
   expect((await request).postDataJSON()).toEqual({ step: 'charge-card' });
-  await expect(panelOf(page)).toContainText('These are the last 10 that failed.');
+  await expect(panelOf(page)).toContainText('The cluster keeps the first 3 and the last 10 that failed.');
+  await expect(panelOf(page)).toContainText(/refused on try 3\s*Attempts 4 to \d+ are not stored/);
   await expectGoodLooks(page, 'step-retrying');
   await panelOf(page).getByRole('button', { name: 'Set outcome…' }).click();
   await page.getByLabel('Outcome', { exact: true }).selectOption('complete');

@@ -33,7 +33,7 @@ export class Shop {
   private workers: ChildProcess[] = [];
   private folder = '';
 
-  async open() {
+  async open(partitions = 1) {
     this.folder = mkdtempSync(join(tmpdir(), 'holdfast-console-'));
     const free = await freeAddresses(9);
     const peers: string[] = [];
@@ -47,7 +47,13 @@ export class Shop {
     }
     this.api = this.nodes[0]?.api ?? '';
     await expect(() => Promise.all(this.nodes.map(({ api }) => fetch(api)))).toPass(PATIENCE);
-    await this.holdfast('cluster', 'init', '--peers', peers.join(','));
+    await this.holdfast('cluster', 'init', '--peers', peers.join(','), '--partitions', String(partitions));
+  }
+
+  /** Sets a place for backups, with a space in its name, and makes one. A cluster without any has a warning. */
+  async backUp() {
+    await this.holdfast('cluster', 'set', `backup.to=${join(this.folder, 'our backups')}`);
+    await this.holdfast('backup', 'create');
   }
 
   async close() {
@@ -125,9 +131,9 @@ export class Shop {
 }
 
 /** A shop that is open while the tests of the calling file or group run. */
-export function useShop(): Shop {
+export function useShop({ partitions = 1 } = {}): Shop {
   const shop = new Shop();
-  test.beforeAll(() => shop.open());
+  test.beforeAll(() => shop.open(partitions));
   test.afterAll(() => shop.close());
   return shop;
 }

@@ -5,7 +5,7 @@ from decimal import Decimal
 
 import holdfast as hf
 
-CONFIRMATION = hf.Signal("confirmation", bool)
+CONFIRMATION = hf.Signal[bool]("confirmation")
 
 
 @dataclass
@@ -47,5 +47,15 @@ async def trip(cx: hf.Cx, plan: Trip) -> bool:
         raise hf.Fail(failure.code, failure.message) from None
 
 
+@hf.workflow(name="hotell")
+async def misspelled(cx: hf.Cx) -> None:
+    """No worker serves it."""
+
+
+@hf.workflow
+async def detour(cx: hf.Cx) -> None:
+    await cx.child(misspelled)
+
+
 if __name__ == "__main__":
-    hf.serve(trip, hotel, book, release, inform, queue="trips")
+    hf.serve(trip, hotel, detour, book, release, inform, queue="trips")

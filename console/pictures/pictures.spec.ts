@@ -38,6 +38,7 @@ async function takePicture(page: Page, name: string) {
 }
 
 test('a day in a shop', async ({ page }) => {
+  await shop.backUp();
   await shop.startWorker('1');
   for (const id of await startCheckouts(40)) await shop.expectStatus(id, 'completed');
   for (const id of await startCheckouts(6, true)) await shop.expectStatus(id, 'waiting');

@@ -8,6 +8,7 @@ import { useAttention } from './components/attention';
 import { Banner } from './components/banner';
 import { Brand } from './components/brand';
 import { Button } from './components/button';
+import { ClusterWarnings } from './components/cluster-warnings';
 import { ConnectionStatus } from './components/connection';
 import { Notices } from './components/notice';
 import { Search } from './components/search';
@@ -15,6 +16,7 @@ import { isHelpOpen, Shortcuts } from './components/shortcuts';
 import { ThemeButton } from './components/theme';
 import { href, pathOf } from './lib/base-path';
 import { AuditPage } from './pages/audit';
+import { BackupsPage } from './pages/backups';
 import { ClusterPage } from './pages/cluster';
 import { ErrorsPage } from './pages/errors';
 import { InboxPage } from './pages/inbox';
@@ -49,6 +51,7 @@ export function App() {
       <Sidebar />
       <main id="main" tabIndex={-1}>
         <Banner />
+        <ClusterWarnings />
         <Router>
           <Route path={href('/')} component={OverviewPage} />
           <Route path={href('/runs')} component={RunsPage} />
@@ -63,6 +66,7 @@ export function App() {
           <Route path={href('/workflows')} component={WorkflowsPage} />
           <Route path={href('/workflows/:name')} component={WorkflowPage} />
           <Route path={href('/cluster')} component={ClusterPage} />
+          <Route path={href('/cluster/backups')} component={BackupsPage} />
           <Route path={href('/cluster/audit')} component={AuditPage} />
           <Route default component={NotFoundPage} />
         </Router>

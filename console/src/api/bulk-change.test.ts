@@ -106,3 +106,22 @@ test('no further run is changed after a stop', async () => {
   await applying;
   expect([bulk.changed.length, bulk.remaining.length]).toEqual([6, 14]);
 });
+
+test('a deletion of all that match includes cancelled runs, names open ones, and leaves children to their parent', async () => {
+  const runs = [
+    failed('a', { status: 'cancelled' }),
+    failed('a~ship', { parent: 'a' }),
+    failed('b', { status: 'waiting' }),
+  ];
+  vi.mocked(read).mockImplementation((async (path: string, query: { id: string; status: string[] }) => {
+    if (path !== '/runs') return runs.find((run) => run.id === query.id);
+    return { runs: runs.filter((run) => !query.status.length || query.status.includes(run.status)) };
+  }) as never);
+  const bulk = new BulkChange('delete', { attribute: 'customer=eve' });
+  await bulk.plan();
+  await bulk.apply('ticket 4711');
+  expect(vi.mocked(change).mock.calls).toEqual([
+    ['post', '/runs/{id}/delete', { id: 'a' }, { reason: 'ticket 4711' }],
+  ]);
+  expect(leftOut(bulk)).toEqual(['b: the status is waiting', 'a~ship: deleted together with the parent run']);
+});

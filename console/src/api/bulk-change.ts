@@ -25,6 +25,12 @@ const CONCURRENT_RUNS = 6;
 /** The codes of refusals that concern a single run. All others, such as that of an expired API key, concern the remaining runs as well. */
 const REFUSED_BY_RUN = /^HF(2|3001|3003|4007)/;
 
+/** Why a child gets no request of its own if its parent gets one. */
+const THROUGH_PARENT: Partial<Record<BulkAction, string>> = {
+  restart: 'the parent run is restarted',
+  delete: 'deleted together with the parent run',
+};
+
 /** Runs about which the same can be said. */
 type Groups<T> = Map<string, { about: T; runs: Set<RunSummary> }>;
 
@@ -64,8 +70,9 @@ export class BulkChange {
     for (const run of runs) {
       const effects = effectsById.get(run.id);
       if (!effects) continue;
-      if (this.action === 'restart' && run.parent && effectsById.has(run.parent)) {
-        this.leaveOut(run, new LeftOut('the parent run is restarted'));
+      const throughParent = THROUGH_PARENT[this.action];
+      if (throughParent && run.parent && effectsById.has(run.parent)) {
+        this.leaveOut(run, new LeftOut(throughParent));
         continue;
       }
       this.remaining.push(run);
@@ -92,8 +99,10 @@ export class BulkChange {
   }
 
   private async list(): Promise<RunSummary[]> {
-    const status = statusesFor(this.action, this.filters);
-    if (!status.length) return [];
+    const changeable = statusesFor(this.action, this.filters);
+    if (!changeable.length) return [];
+    // Someone who deletes the runs of a customer has to learn which of them stay because they are open.
+    const status = this.action === 'delete' ? this.filters.status : changeable;
     const query = { ...queryOf({ ...this.filters, status }), page_size: RUNS_MAX };
     const { runs, next_page_token } = await readRuns(query, () => !this.isStopped);
     this.isCut = !!next_page_token;
@@ -106,7 +115,7 @@ export class BulkChange {
     if (this.action === 'restart' && isEndedByPerson && !statusesOf(this.filters).length)
       throw new LeftOut(`${run.status} runs are restarted only from a list with this status`);
     this.verifyStatus(run);
-    if (this.action === 'pause') return [];
+    if (this.action === 'pause' || this.action === 'delete') return [];
     if (this.action !== 'restart') return effectsOnOpenRun(this.action, await this.readAgain(run));
     return effectsOfRestart(await read('/runs/{id}/restart', { id: run.id, from_failure: true }));
   }

@@ -61,6 +61,11 @@ export async function read<P extends PathOf<'get'>>(
   }
 }
 
+/** Reads an answer as the node has written it. */
+export function readText<P extends PathOf<'get'>>(path: P, params: Params<'get', P>): Promise<string> {
+  return send('get', pathWith(path, params), { isRaw: true });
+}
+
 /**
  * Makes a change once, even if the request has to be sent several times. `hasKey` is false for requests whose idempotency key the
  * nodes ignore: those are not sent again once they may have taken effect.
@@ -95,13 +100,15 @@ let lastAnswerAt = 0;
 interface Message {
   headers?: Record<string, string>;
   body?: string;
+  /** Whether a successful answer is returned as its text. */
+  isRaw?: boolean;
 }
 
 /** Sends a request once. */
 export async function send<T>(
   method: Method,
   path: string,
-  request: Message,
+  { isRaw, ...request }: Message,
   signal?: AbortSignal,
 ): Promise<T> {
   const node = currentNode.value;
@@ -117,7 +124,8 @@ export async function send<T>(
       headers: { ...request.headers, ...authorization(token) },
       signal: signal ? AbortSignal.any([signal, silence.signal]) : silence.signal,
     });
-    body = parse(await silence.textOf(response));
+    const text = await silence.textOf(response);
+    body = isRaw && response.ok ? text : parse(text);
   } catch (error) {
     if (signal?.aborted) throw error;
     // A node that has answered other requests in the meantime is busy, not gone.

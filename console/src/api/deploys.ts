@@ -1,7 +1,6 @@
 /** Checks and moves of open runs, which take several requests. */
 import { queryOf } from '../lib/filters';
 import { OPEN_STATUSES } from '../lib/status';
-import { needsOtherCode } from '../lib/versions';
 import { change, read } from './client';
 import type { RunSummary } from './types';
 
@@ -78,8 +77,7 @@ export async function moveRuns(target: Target, runs: RunSummary[]): Promise<Stay
     for (const { run_id: id, moved, detail } of answer.runs) {
       const run = part.find((run) => run.id === id);
       if (!moved) staying.push({ id, why: detail ?? '' });
-      else if (run && needsOtherCode({ status: run.status, reason: run.error?.message }))
-        await resumeIfStuck(id);
+      else if (run?.diverged) await resumeIfStuck(id);
     }
   }
   return staying;
@@ -87,5 +85,5 @@ export async function moveRuns(target: Target, runs: RunSummary[]): Promise<Stay
 
 /** The run may have continued since the check, and a person may have paused it then. */
 async function resumeIfStuck(id: string) {
-  if (needsOtherCode(await read('/runs/{id}', { id }))) await change('post', '/runs/{id}/resume', { id });
+  if ((await read('/runs/{id}', { id })).diverged) await change('post', '/runs/{id}/resume', { id });
 }

@@ -47,7 +47,10 @@ export type Worker = Answer<'get', '/workers'>['workers'][number];
 export type Queue = Answer<'get', '/queues'>['queues'][number];
 export type Workflow = Answer<'get', '/workflows'>['workflows'][number];
 export type AuditRecord = Answer<'get', '/audit'>['records'][number];
+export type RunHistory = Answer<'get', '/run-history'>;
+export type Backup = Answer<'get', '/backups'>['backups'][number];
 export type Cluster = Answer<'get', '/cluster'>;
+export type ClusterWarning = Cluster['warnings'][number];
 export type Partition = Cluster['groups'][number];
 export type Node = Answer<'get', '/cluster/nodes'>['nodes'][number];
 

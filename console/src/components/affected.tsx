@@ -2,7 +2,7 @@
 import { useEffect } from 'preact/hooks';
 import { readRuns } from '../api/run-pages';
 import { useRead } from '../api/use-read';
-import { countAttributes, preferring } from '../lib/attribute-counts';
+import { countAttributes, tellingAttributes } from '../lib/attribute-counts';
 import { runsHref } from '../lib/filters';
 import { formatNumber, plural } from '../lib/text';
 import { chosenAttributes } from './column-choice';
@@ -20,7 +20,7 @@ export function Affected({ cause, count }: { cause: string; count: number }) {
   const { data, refresh } = useRead('/runs', query, { everyMs: INTERVAL_MS }, load);
   useEffect(refresh, [count]);
   const runs = data?.runs ?? [];
-  const attributes = preferring(chosenAttributes(), countAttributes(runs)).slice(0, ATTRIBUTES_SHOWN);
+  const attributes = tellingAttributes(chosenAttributes(), countAttributes(runs)).slice(0, ATTRIBUTES_SHOWN);
   if (!attributes.length) return null;
   return (
     <p class="affected">

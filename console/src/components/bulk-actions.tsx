@@ -3,14 +3,14 @@
 import { signal } from '@preact/signals';
 import { useEffect, useState } from 'preact/hooks';
 import { BulkChange, RUNS_MAX } from '../api/bulk-change';
-import { refreshReads } from '../api/cached-read';
+import { forgetRuns, refreshReads } from '../api/cached-read';
 import type { RunSummary } from '../api/types';
 import { ACTIONS, type BulkAction, countOf } from '../lib/bulk';
 import { eachFilter, type Filters, labelOf } from '../lib/filters';
 import { capitalize, formatNumber, joined, plural } from '../lib/text';
 import { workflowHref } from '../lib/versions';
 import { Dialog, OnClose } from './dialog';
-import { ReasonField, textOf } from './fields';
+import { DeletionReasonField, ReasonField, textOf } from './fields';
 import { perform } from './notice';
 import '../style/runs.css';
 
@@ -63,6 +63,7 @@ function Confirmation({ change, onDone }: Request) {
     if (!isReady) return false;
     const apply = () => change.apply(textOf(form, 'reason') || 'from the console');
     const isDone = await perform(`${action} all runs`, apply, () => resultOf(change));
+    if (action === 'delete') forgetRuns(changed.map((run) => run.id));
     refreshReads();
     if (isDone) onDone?.();
     // This dialog may be closed, and another one open.
@@ -73,7 +74,7 @@ function Confirmation({ change, onDone }: Request) {
       title={isReady ? `${verb} ${countOf(runs)}?` : ACTIONS[action].label}
       action={remaining.length ? `${verb} ${plural(remaining.length, 'run')}` : 'Finish'}
       dismiss="Close"
-      isDangerous={action === 'restart' || action === 'cancel'}
+      isDangerous={action === 'restart' || action === 'cancel' || action === 'delete'}
       onSubmit={submit}
     >
       <div class={isReady ? 'plan' : 'plan unready'} aria-live="polite">
@@ -82,7 +83,11 @@ function Confirmation({ change, onDone }: Request) {
         {isPlanned && <Plan change={change} runs={runs} />}
       </div>
       {!error && <Progress change={change} isPlanned={isPlanned} />}
-      {action !== 'restart' && action !== 'retry' && <ReasonField />}
+      {action === 'delete' ? (
+        <DeletionReasonField />
+      ) : (
+        action !== 'restart' && action !== 'retry' && <ReasonField />
+      )}
     </Dialog>
   );
 }

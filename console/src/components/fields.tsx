@@ -144,3 +144,13 @@ export function Checkbox({ label, isChecked, isDisabled, onToggle }: CheckboxPro
     </label>
   );
 }
+
+export function DeletionReasonField() {
+  return (
+    <TextField
+      name="reason"
+      label="Reason"
+      hint="Optional. It stays in the audit log, so leave out personal data."
+    />
+  );
+}

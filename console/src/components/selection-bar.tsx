@@ -1,5 +1,6 @@
 /** The bar above the list of runs: how many are selected, and the actions for them. */
 import { useRef } from 'preact/hooks';
+import { permits } from '../api/session';
 import type { RunSummary } from '../api/types';
 import { ACTIONS, type BulkAction, statusesFor } from '../lib/bulk';
 import type { Filters } from '../lib/filters';
@@ -25,6 +26,9 @@ export function SelectionBar({ filters, shown, allMatching, selection, onSelect,
     isAllMatching
       ? statusesFor(action, filters).length > 0
       : selected.some((run) => ACTIONS[action].statuses.includes(run.status));
+  const actions = (Object.keys(ACTIONS) as BulkAction[]).filter(
+    (action) => !ACTIONS[action].needsAdmin || permits('admin'),
+  );
   const toggleAll = () => onSelect(isAllShown ? NO_SELECTION : { ids: new Set(shown.map((run) => run.id)) });
   const checkbox = useRef<HTMLInputElement>(null);
   const finish = () => {
@@ -58,7 +62,7 @@ export function SelectionBar({ filters, shown, allMatching, selection, onSelect,
         </Button>
       )}
       <div class="buttons">
-        {(Object.keys(ACTIONS) as BulkAction[]).map((action) => (
+        {actions.map((action) => (
           <Button
             key={action}
             disabled={!isPossible(action)}

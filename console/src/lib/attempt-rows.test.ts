@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { attemptRows, errorOf, type FailedAttempt } from './attempt-rows';
+import { attemptRows, errorOf, type FailedAttempt, splitAtGaps } from './attempt-rows';
 import type { Lane, Period } from './timeline';
 
 const iso = (ms: number) => new Date(ms).toISOString();
@@ -40,4 +40,12 @@ test('a running attempt has no time if the nodes have forgotten its start', () =
 
 test('an error has its code, unless it is simply retried', () => {
   expect([FAILED, { ...FAILED, code: 'DECLINED' }].map(errorOf)).toEqual(['refused', 'DECLINED: refused']);
+});
+
+test('a gap between the stored attempts is named', () => {
+  const titlesOf = (...numbers: number[]) =>
+    splitAtGaps(numbers.map((attempt) => ({ attempt }))).map(({ title }) => title);
+  expect(titlesOf(1, 2, 2, 3)).toEqual(['']);
+  expect(titlesOf(1, 2, 3, 11, 12)).toEqual(['', 'Attempts 4 to 10 are not stored.']);
+  expect(titlesOf(2, 3)).toEqual(['Attempt 1 is not stored.']);
 });

@@ -31,3 +31,27 @@ export function attemptRows(failed: FailedAttempt[], lane: Lane | undefined): At
 export function errorOf({ code, message }: AttemptRow): string {
   return code === 'RETRYABLE' ? (message ?? '') : [code, message].filter(Boolean).join(': ');
 }
+
+export interface AttemptGroup {
+  /** Names the attempts before these that have no row. */
+  title: string;
+  rows: AttemptRow[];
+}
+
+/** Splits the attempts of one step where their numbers have a gap. */
+export function splitAtGaps(rows: AttemptRow[]): AttemptGroup[] {
+  const groups: AttemptGroup[] = [];
+  let next = 1;
+  for (const row of rows) {
+    const title = gapText(next, row.attempt - 1);
+    if (title || !groups.length) groups.push({ title, rows: [] });
+    groups.at(-1)?.rows.push(row);
+    next = Math.max(next, row.attempt + 1);
+  }
+  return groups;
+}
+
+function gapText(first: number, last: number): string {
+  if (last < first) return '';
+  return first === last ? `Attempt ${first} is not stored.` : `Attempts ${first} to ${last} are not stored.`;
+}

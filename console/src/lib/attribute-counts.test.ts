@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { RunSummary } from '../api/types';
-import { countAttributes, defaultColumns, preferring } from './attribute-counts';
+import { countAttributes, defaultColumns, tellingAttributes } from './attribute-counts';
 
 const runsWith = (...all: RunSummary['attributes'][]) => all.map((attributes) => ({ attributes }));
 const ORDERS = runsWith(
@@ -29,5 +29,12 @@ test('a list shows the attribute that tells its runs apart, until the user choos
 });
 
 test('a cause names the chosen attributes first', () => {
-  expect(preferring(['order'], countAttributes(ORDERS))[0]?.name).toBe('order');
+  expect(tellingAttributes(['order'], countAttributes(ORDERS))[0]?.name).toBe('order');
+});
+
+test('a cause leaves out attributes that differ in each run, unless it has no others', () => {
+  const namesFor = (runs: typeof ORDERS) =>
+    tellingAttributes([], countAttributes(runs)).map(({ name }) => name);
+  expect(namesFor(ORDERS)).toEqual(['shop', 'customer']);
+  expect(namesFor(runsWith({ customer: 'ada' }))).toEqual(['customer']);
 });

@@ -44,7 +44,15 @@ export function defaultColumns(runs: Pick<RunSummary, 'attributes'>[]): string[]
   return best ? [best.name] : [];
 }
 
-/** The attributes that the user has chosen come first. */
-export function preferring(chosen: string[], counts: AttributeCount[]): AttributeCount[] {
-  return counts.toSorted((a, b) => Number(chosen.includes(b.name)) - Number(chosen.includes(a.name)));
+/**
+ * The attributes that say whom a cause hits, with those that the user has chosen first. One that differs in each run, such as an amount,
+ * says little, so it is left out if there are others.
+ */
+export function tellingAttributes(chosen: string[], counts: AttributeCount[]): AttributeCount[] {
+  const telling = counts.filter(
+    ({ name, values }) => chosen.includes(name) || values.some(({ runs }) => runs > 1),
+  );
+  return (telling.length ? telling : counts).toSorted(
+    (a, b) => Number(chosen.includes(b.name)) - Number(chosen.includes(a.name)),
+  );
 }

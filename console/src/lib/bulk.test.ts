@@ -33,3 +33,12 @@ test('the name of a workflow is never put into the plural', () => {
   expect(count('send-mail')).toBe('1 run of send-mail');
   expect(count('order', 'refund')).toBe('2 runs');
 });
+
+test('a quarantine after a code change is known by its field, whatever its reason says', () => {
+  const quarantined = { ...RUN, status: 'quarantined' } as Run;
+  const resume = (changes: Partial<Run>) => () => effectsOnOpenRun('resume', { ...quarantined, ...changes });
+  expect(resume({ diverged: true, reason: 'in other words' })).toThrow(
+    'the code of the workflow has changed',
+  );
+  expect(resume({ diverged: false, reason: 'replay diverged at pay#0' })).not.toThrow();
+});

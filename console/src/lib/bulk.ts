@@ -2,11 +2,10 @@
 import type { Answer, RepeatedEffect, Run, RunSummary, Status } from '../api/types';
 import { attemptedIn, isHeldBack, nameOf } from './attempts';
 import { type Filters, statusesOf } from './filters';
-import { OPEN_STATUSES, STUCK_STATUSES } from './status';
+import { ENDED_STATUSES, OPEN_STATUSES, STUCK_STATUSES } from './status';
 import { plural } from './text';
-import { needsOtherCode } from './versions';
 
-export type BulkAction = 'restart' | 'retry' | 'pause' | 'resume' | 'cancel';
+export type BulkAction = 'restart' | 'retry' | 'pause' | 'resume' | 'cancel' | 'delete';
 
 interface Action {
   label: string;
@@ -15,6 +14,7 @@ interface Action {
   statuses: Status[];
   /** What holds for all runs. */
   note: string;
+  needsAdmin?: boolean;
 }
 
 export const ACTIONS: Record<BulkAction, Action> = {
@@ -48,13 +48,22 @@ export const ACTIONS: Record<BulkAction, Action> = {
     statuses: OPEN_STATUSES.filter((status) => status !== 'undoing'),
     note: 'Each run stops at its next step, and undoes the steps that have an undo.',
   },
+  delete: {
+    label: 'Delete',
+    pastTense: 'Deleted',
+    statuses: ENDED_STATUSES,
+    note: 'This deletes each run and its child runs, with their inputs, outputs and journals. It cannot be undone.',
+    needsAdmin: true,
+  },
 };
 
 /** The statuses of the runs of a list that an action changes. Runs that a person has ended come back only if the list asks for them. */
 export function statusesFor(action: BulkAction, filters: Filters): Status[] {
   const chosen = statusesOf(filters);
+  const comesBack = (status: Status) =>
+    action === 'restart' && (status === 'cancelled' || status === 'terminated');
   return ACTIONS[action].statuses.filter((status) =>
-    chosen.length ? chosen.includes(status) : status !== 'cancelled' && status !== 'terminated',
+    chosen.length ? chosen.includes(status) : !comesBack(status),
   );
 }
 
@@ -94,7 +103,7 @@ export function effectsOfRestart(preview: Answer<'get', '/runs/{id}/restart'>): 
 /** Throws `LeftOut` if the action is of no use for the run. */
 export function effectsOnOpenRun(action: BulkAction, run: Run): Effect[] {
   if (action === 'cancel') return run.undos.map(({ undo, step }) => ({ text: `${undo} undoes ${step}` }));
-  if (needsOtherCode(run)) throw new LeftOut('the code of the workflow has changed', true);
+  if (run.diverged) throw new LeftOut('the code of the workflow has changed', true);
   const steps = attemptedIn(run).filter((step) =>
     action === 'retry' ? isHeldBack(step) : step.state === 'held',
   );

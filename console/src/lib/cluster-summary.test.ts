@@ -23,3 +23,12 @@ test('a lost majority is not called an election, and learners do not count', () 
     'No majority: n2 and n3 are down or cut off, and 2 of 3 nodes are needed',
   );
 });
+
+test('a cluster with a warning is not called healthy, except for the demo without a backup', () => {
+  const nodes = [{ node: '1', voter: true, reachable: true }] as Node[];
+  const summaryWith = (kind: string, demo: boolean) =>
+    clusterSummary({ groups: [{ leader: '1' }], warnings: [{ kind }], demo } as Cluster, nodes);
+  expect(summaryWith('no_backup', false)).toBe('1 warning: 1 of 1 nodes up, n1 is leader');
+  expect(summaryWith('of_a_later_release', true)).toMatch(/^1 warning/);
+  expect(summaryWith('no_backup', true)).toMatch(/^Healthy/);
+});

@@ -1,8 +1,14 @@
 /** The state of the cluster in a few words. */
-import type { Cluster, Node, Partition } from '../api/types';
+import type { Cluster, ClusterWarning, Node, Partition } from '../api/types';
 import { listOf, plural, toNumber } from './text';
 
-export function clusterSummary({ groups: partitions }: Cluster, nodes: Node[]): string {
+/** The data of the demo is thrown away, so it needs no backup. Nodes of earlier releases have no warnings. */
+export function warningsOf({ warnings = [], demo }: Cluster): ClusterWarning[] {
+  return warnings.filter(({ kind }) => !(demo && kind === 'no_backup'));
+}
+
+export function clusterSummary(cluster: Cluster, nodes: Node[]): string {
+  const partitions = cluster.groups;
   const lost = lostMajority(nodes);
   if (lost) return `No majority: ${lost}`;
   if (partitions.some((partition) => partition.leader === null))
@@ -11,7 +17,9 @@ export function clusterSummary({ groups: partitions }: Cluster, nodes: Node[]): 
   const down = namesOfDown(nodes);
   const up = `${nodes.length - down.length} of ${nodes.length} nodes up`;
   const leading = `${listOf(leaders)} ${leaders.length === 1 ? 'is leader' : 'are leaders'}`;
-  return down.length ? `Degraded: ${up}, ${listOf(down)} down, ${leading}` : `Healthy: ${up}, ${leading}`;
+  if (down.length) return `Degraded: ${up}, ${listOf(down)} down, ${leading}`;
+  const warnings = warningsOf(cluster).length;
+  return `${warnings ? plural(warnings, 'warning') : 'Healthy'}: ${up}, ${leading}`;
 }
 
 /** `n2 and n3 are down or cut off, and 2 of 3 nodes are needed`. `null` while a majority of the voters is up. */

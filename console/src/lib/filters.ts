@@ -10,6 +10,8 @@ type StatusFilter = Status | 'stuck';
 export interface Filters {
   status?: StatusFilter | StatusFilter[];
   activity?: 'retrying';
+  /** Only runs that are quarantined because the code does not fit their journals. */
+  diverged?: true;
   workflow?: string;
   version?: number;
   step?: string;
@@ -35,6 +37,7 @@ export type Filter = [name: FilterName, value: string];
 const NAMES: FilterName[] = [
   'status',
   'activity',
+  'diverged',
   'workflow',
   'version',
   'step',
@@ -58,6 +61,7 @@ export function filtersFrom(search: string | string[][]): Filters {
     ...last,
     status: all('status').filter((status) => status === 'stuck' || isStatus(status)) as StatusFilter[],
     activity: last.activity === 'retrying' ? last.activity : undefined,
+    diverged: all('diverged').at(-1) === 'true' || undefined,
     version: last.workflow && version > 0 ? version : undefined,
     attribute: all('attribute'),
     text: last.text ?? all('find').at(-1),
@@ -107,6 +111,7 @@ const DATE = { dateStyle: 'medium', timeStyle: 'short' } satisfies Intl.DateTime
 export function labelOf([name, value]: Filter): string {
   if (name === 'attribute') return value;
   if (name === 'activity') return `status ${value}`;
+  if (name === 'diverged') return 'code does not fit';
   if (name === 'text') return `ID or error with “${value}”`;
   if (name === 'status') return `status ${value.replace('_', ' ')}`;
   if (name.endsWith('_after') && value.endsWith(' ago'))

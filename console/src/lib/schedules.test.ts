@@ -10,6 +10,7 @@ test('a text that begins with two fields of numbers is a cron expression, and an
 test('the ID of a run says which schedule has started it', () => {
   expect(scheduleOf('daily/2026-12-21T09:00:00+01:00')).toBe('daily');
   expect(scheduleOf('shop/daily/2026-12-21T09:00:00.512-03:30')).toBe('shop/daily');
+  expect(scheduleOf('daily~/2026-12-21T09:00:00+01:00')).toBe('daily');
   for (const other of ['daily', 'daily/7', 'daily/2026-12-21T09:00:00+01:00~ship'])
     expect(scheduleOf(other)).toBeNull();
 });

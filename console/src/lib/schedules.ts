@@ -7,9 +7,9 @@ export function scheduleHref(name: string): string {
   return href(pathWith('/schedules/{name}', { name }));
 }
 
-/** The schedule that has started a run. The ID of the run then has the time after this name. */
+/** The schedule that has started a run. The ID of the run then has the time after this name, and with several partitions a `~` before it. */
 export function scheduleOf(run: string): string | null {
-  const time = /^(.+)\/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{3})?[-+]\d\d:\d\d$/;
+  const time = /^(.+?)~?\/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{3})?[-+]\d\d:\d\d$/;
   return run.match(time)?.[1] ?? null;
 }
 

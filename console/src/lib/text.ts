@@ -33,3 +33,14 @@ export function listOf(parts: string[]): string {
 export function joined(parts: (string | null | undefined | false)[]): string {
   return parts.filter(Boolean).join(' · ');
 }
+
+const SIZE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
+
+/** `512 B`, `1.5 MiB`. */
+export function formatSize(bytes: string | number): string {
+  const power = Math.max(
+    0,
+    SIZE_UNITS.findLastIndex((_, index) => toNumber(bytes) >= 1024 ** index),
+  );
+  return `${Number((toNumber(bytes) / 1024 ** power).toFixed(1))} ${SIZE_UNITS[power]}`;
+}

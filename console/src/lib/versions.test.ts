@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Workflow } from '../api/types';
-import { needsOtherCode, newRunsOf, overPartitions, versionOf } from './versions';
+import { newRunsOf, overPartitions, versionOf } from './versions';
 
 test('a version that is ramped up has its share of the new runs', () => {
   const ramp = { version: 2, percent: 10 };
@@ -12,15 +12,6 @@ test('a version that is ramped up has its share of the new runs', () => {
 test('a run without a version shows only its workflow', () => {
   expect(versionOf({ workflow: 'order', version: 2 })).toBe('order@v2');
   expect(versionOf({ workflow: 'order', version: 0 })).toBe('order');
-});
-
-test('only a run that is quarantined for its replay needs other code', () => {
-  const reason = 'replay diverged at pay#0: the journal has step pay, the code asked for step insure';
-  expect(needsOtherCode({ status: 'quarantined', reason })).toBe(true);
-  expect(needsOtherCode({ status: 'quarantined', sentence: `quarantined: ${reason}` })).toBe(true);
-  expect(needsOtherCode({ status: 'paused', reason })).toBe(false);
-  const panic = `its function panicked 3 times: ${reason}`;
-  expect(needsOtherCode({ status: 'quarantined', reason: panic })).toBe(false);
 });
 
 test('the open runs of a version are added up over the partitions', () => {

@@ -1,5 +1,5 @@
 /** Versions of workflows, and which new runs use them. */
-import type { Status, Workflow } from '../api/types';
+import type { Workflow } from '../api/types';
 import { href, pathWith } from './base-path';
 import { sum, toNumber } from './text';
 
@@ -42,23 +42,4 @@ export function overPartitions(parts: Workflow[]): Workflow | undefined {
 
 export function workflowHref(name: string): string {
   return href(pathWith('/workflows/{name}', { name }));
-}
-
-/** A run has a `reason`, and a run in a list with `explain=true` has a `sentence`. */
-interface Explained {
-  status: Status;
-  reason?: string | null;
-  sentence?: string | null;
-}
-
-/** How the reason of such a quarantine begins. Nodes store these words, so they do not change. */
-export const DIVERGED = 'replay diverged at';
-
-/**
- * Whether a run is quarantined because the code of the workers does not fit its journal. Resuming it does not help, and the page of its
- * workflow says what does.
- */
-export function needsOtherCode({ status, reason, sentence }: Explained): boolean {
-  const why = reason ?? sentence?.replace('quarantined: ', '');
-  return status === 'quarantined' && !!why?.startsWith(DIVERGED);
 }

@@ -10,7 +10,7 @@ import { Empty, Loaded } from '../components/loaded';
 import { PageHeader } from '../components/page-header';
 import { resume } from '../components/pause';
 import { Section } from '../components/section';
-import { needsOtherCode, workflowHref } from '../lib/versions';
+import { workflowHref } from '../lib/versions';
 import { changeRun, retry } from '../run/actions';
 
 export function InboxPage() {
@@ -23,7 +23,9 @@ export function InboxPage() {
   const { approvals, stuck } = shown.current;
   return (
     <>
-      <PageHeader title="Inbox">{isKnown && (summary || 'Nothing needs attention.')}</PageHeader>
+      <PageHeader title="Inbox">
+        {isKnown && (summary || 'No pending approvals and no stuck runs.')}
+      </PageHeader>
       <Loaded reading={approvals} what="approvals">
         {({ waits, next_page_token }) => <ApprovalList pending={waits} hasMore={!!next_page_token} />}
       </Loaded>
@@ -52,7 +54,7 @@ export function InboxPage() {
 }
 
 function Remedies({ run }: { run: RunSummary }) {
-  if (needsOtherCode(run)) return <a href={workflowHref(run.workflow)}>Fix the deploy</a>;
+  if (run.diverged) return <a href={workflowHref(run.workflow)}>Fix the deploy</a>;
   return (
     <span class="buttons">
       <Button onClick={() => resume(run.id, changeRun)}>Resume</Button>

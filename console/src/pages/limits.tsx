@@ -10,7 +10,7 @@ import { useRead } from '../api/use-read';
 import { Badge } from '../components/badge';
 import { Button } from '../components/button';
 import { Dialog, OnClose } from '../components/dialog';
-import { TextField, textOf } from '../components/fields';
+import { Checkbox, TextField, textOf } from '../components/fields';
 import { Loaded } from '../components/loaded';
 import { perform } from '../components/notice';
 import { PageHeader } from '../components/page-header';
@@ -114,18 +114,27 @@ function LimitStatus({ limit }: { limit: Limit }) {
 }
 
 function LimitDialog({ limit }: { limit: Limit | undefined }) {
+  const partitions = useRead('/cluster', {}).data?.partitions ?? 1;
+  const [isForCluster, setIsForCluster] = useState(limit?.whole_cluster ?? false);
   const save = (form: FormData) => {
     const integer = (name: string) => (textOf(form, name) ? Number(textOf(form, name)) : null);
     const name = limit?.name ?? textOf(form, 'name');
     const rate = textOf(form, 'rate') || null;
     const concurrency = integer('concurrency');
+    // Nodes of earlier releases refuse the field.
+    const scope = isForCluster && { whole_cluster: true };
     const isRemoved = limit && !rate && !concurrency;
     return perform(
       `save limit ${name}`,
       () =>
         isRemoved
           ? change('delete', '/limits/{name}', { name })
-          : change('put', '/limits/{name}', { name }, { rate, burst: integer('burst'), concurrency }),
+          : change(
+              'put',
+              '/limits/{name}',
+              { name },
+              { rate, burst: integer('burst'), concurrency, ...scope },
+            ),
       () => `${isRemoved ? 'Removed' : 'Saved'} limit ${name}.`,
     ).finally(refreshReads);
   };
@@ -161,6 +170,16 @@ function LimitDialog({ limit }: { limit: Limit | undefined }) {
         min={1}
         hint={`Steps that can run at the same time. Empty: unlimited.${limit ? ' Clear both fields to remove the limit.' : ''}`}
       />
+      {(partitions > 1 || limit?.whole_cluster) && (
+        <>
+          <Checkbox label="For all partitions together" isChecked={isForCluster} onToggle={setIsForCluster} />
+          <p class="hint">
+            {isForCluster
+              ? 'Each partition admits an equal share, even if that of another one lies unused.'
+              : `Each partition admits these numbers, so the cluster admits up to ${partitions} times as much.`}
+          </p>
+        </>
+      )}
     </Dialog>
   );
 }

@@ -19,6 +19,7 @@ const PAGES: Page[] = [
   { name: 'Schedules', path: '/schedules', key: 's' },
   { name: 'Workflows', path: '/workflows', key: 'f' },
   { name: 'Cluster', path: '/cluster', key: 'c' },
+  { name: 'Backups', path: '/cluster/backups', key: 'b' },
   { name: 'Audit log', path: '/cluster/audit', key: 'a', needsAdmin: true },
 ];
 

@@ -19,6 +19,7 @@ import {
 import { Icon } from '../components/badge';
 import { BulkConfirmation } from '../components/bulk-actions';
 import { CauseRows } from '../components/causes';
+import { useWarnings } from '../components/cluster-warnings';
 import { DemoShow } from '../components/demo-show';
 import { EndedRunsChart } from '../components/ended-runs-chart';
 import { FirstSteps } from '../components/first-steps';
@@ -29,6 +30,7 @@ import { RunLink, RunsSection } from '../components/run-table';
 import { Section } from '../components/section';
 import { Ago } from '../components/time';
 import { OrUnknown } from '../components/unknown';
+import { RunHistorySection } from '../history/section';
 import { href } from '../lib/base-path';
 import { RECENT_MINUTES } from '../lib/causes';
 import { replicationLag } from '../lib/cluster-summary';
@@ -67,6 +69,7 @@ export function OverviewPage() {
             <div class="columns">
               <div>
                 <NeedsAttention overview={data} />
+                {!isFirstUse && <RunHistorySection />}
                 {isFirstUse ? <FirstSteps /> : <RecentRuns />}
               </div>
               <div>
@@ -101,10 +104,9 @@ function RecentRuns() {
   );
 }
 
-/** A line for each schedule that starts no runs, and for each workflow whose runs all fail. */
-function useFailureItems({ failing_workflows }: Overview) {
-  const hasSchedules = useCluster().cluster.data?.groups.length === 1; // not with several partitions
-  const schedules = useRead(hasSchedules ? '/schedules' : null, {}, { everyMs: SCHEDULES_INTERVAL_MS });
+/** A line for each schedule that starts no runs, for each workflow whose runs all fail, and for each one that no worker has. */
+function useFailureItems({ failing_workflows, missing_workflows = [] }: Overview) {
+  const schedules = useRead('/schedules', {}, { everyMs: SCHEDULES_INTERVAL_MS });
   const overdue = schedules.data?.schedules.filter((schedule) => isOverdue(schedule, Date.now())) ?? [];
   return [
     ...overdue.map(({ name, blocking_run, overdue_since }) => (
@@ -126,6 +128,14 @@ function useFailureItems({ failing_workflows }: Overview) {
       >
         {overdue_since && <Ago at={overdue_since} />}
       </AttentionItem>
+    )),
+    ...missing_workflows.map(({ name, open_runs, nearest }) => (
+      <AttentionItem
+        key={`missing ${name}`}
+        badge={{ icon: 'alert', label: 'no worker' }}
+        name={<a href={runsHref({ workflow: name })}>{name}</a>}
+        detail={`${plural(open_runs, 'open run')}, but no worker has registered this workflow.${nearest ? ` Did you mean ${nearest}?` : ''}`}
+      />
     )),
     ...Object.entries(failing_workflows).map(([workflow, count]) => (
       <AttentionItem
@@ -151,7 +161,13 @@ function Summary({ overview, causes }: { overview: Overview; causes: Causes | un
   const others =
     useFailureItems(overview).length + overview.workflows.filter((version) => version.stranded).length;
   const open = sum(OPEN_STATUSES.map((status) => toNumber(overview.open_runs[status])));
-  const { retrying = UNKNOWN } = overview;
+  const { retrying = UNKNOWN, missing_workflows: missing = [] } = overview;
+  const warnings = useWarnings();
+  const unserved = sum(
+    [...missing, ...overview.workflows.filter(({ stranded }) => stranded)].map(({ open_runs }) =>
+      toNumber(open_runs),
+    ),
+  );
   const problems = [
     retrying.count > 0 && [
       runsHref({ activity: 'retrying' }),
@@ -161,10 +177,13 @@ function Summary({ overview, causes }: { overview: Overview; causes: Causes | un
       runsHref(RECENTLY_FAILED),
       `${countOf(failed)} failed in the last ${RECENT_MINUTES} minutes`,
     ],
+    unserved > 0 && [href('/workers'), `${plural(unserved, 'has', 'have')} no worker`],
     !!summary && [href('/waits'), summary],
+    !!warnings?.length && [href('/cluster'), `The cluster has ${plural(warnings.length, 'warning')}`],
   ].filter((problem) => problem !== false);
   const isLive = connection.value === 'live' && !hasNoLeader.value;
-  const isWell = isLive && isKnown && failed && causes?.current.length === 0 && !problems.length && !others;
+  const isWell =
+    isLive && isKnown && warnings && failed && causes?.current.length === 0 && !problems.length && !others;
   return (
     <>
       {open ? plural(open, 'open run') : 'No open runs'}.{' '}

@@ -12,6 +12,7 @@ import { useApprovals } from '../components/attention';
 import { StatusBadge } from '../components/badge';
 import { CopyButton } from '../components/copy-button';
 import { CommonFacts, DetailHead, DetailPage } from '../components/detail';
+import { DialogButton } from '../components/dialog';
 import { Loading } from '../components/loaded';
 import { LongText } from '../components/long-text';
 import { RunLink, RunsSection } from '../components/run-table';
@@ -27,6 +28,7 @@ import { lanesOf, markersOf } from '../lib/timeline';
 import { undoneEntries } from '../lib/undone';
 import { versionOf } from '../lib/versions';
 import { Actions } from '../run/actions';
+import { ExportDialog } from '../run/export';
 import { JournalSection } from '../run/journal';
 import { Payloads } from '../run/payloads';
 import { Pending } from '../run/pending';
@@ -110,7 +112,10 @@ function RunDetails({ run, place, allEvents }: { run: Run; place: RunPlace; allE
   const hasPanel = place.step !== undefined;
   return (
     <>
-      <DetailHead facts={<Facts run={run} />} actions={isCurrent && <Actions run={run} rows={rows} />} />
+      <DetailHead
+        facts={<Facts run={run} isCurrent={isCurrent} />}
+        actions={isCurrent && <Actions run={run} rows={rows} />}
+      />
       {approvals.length > 0 && <h2 class="hidden">Pending approvals</h2>}
       {approvals.map((approval) => (
         <ApprovalCard key={approval.signal} approval={approval} />
@@ -152,7 +157,7 @@ function RunDetails({ run, place, allEvents }: { run: Run; place: RunPlace; allE
   );
 }
 
-function Facts({ run }: { run: Run }) {
+function Facts({ run, isCurrent }: { run: Run; isCurrent: boolean }) {
   const { id, workflow, version, started, ended, generation, earlier_generation, worker, parent } = run;
   const schedule = scheduleOf(id);
   return (
@@ -182,6 +187,10 @@ function Facts({ run }: { run: Run }) {
       )}
       <CommonFacts of={run} />
       <CopyButton text={id} what="ID" />
+      {/* Viewers have no actions, and may export, too. */}
+      <DialogButton class="quiet" isHidden={!isCurrent} dialog={<ExportDialog id={id} />}>
+        Export…
+      </DialogButton>
     </>
   );
 }

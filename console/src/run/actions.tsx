@@ -14,7 +14,7 @@ import { runAgainHref } from '../lib/start-link';
 import { isEnded, STUCK_STATUSES } from '../lib/status';
 import { capitalize, listOf } from '../lib/text';
 import type { Lane } from '../lib/timeline';
-import { needsOtherCode, workflowHref } from '../lib/versions';
+import { workflowHref } from '../lib/versions';
 import { DeleteDialog } from './delete';
 import { OutcomeDialog } from './outcome';
 import { RestartDialog } from './restart';
@@ -102,12 +102,12 @@ function OpenRunActions({ run }: { run: Run }) {
   const settable = steps.filter(canBeSet);
   return (
     <>
-      {needsOtherCode(run) && (
+      {run.diverged && (
         <a class="button primary" href={workflowHref(run.workflow)}>
           Fix the deploy
         </a>
       )}
-      {isStuck && !needsOtherCode(run) && (
+      {isStuck && !run.diverged && (
         <Button class="primary" onClick={() => resume(id, changeRun)}>
           Resume
         </Button>

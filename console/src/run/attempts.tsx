@@ -7,13 +7,13 @@ import { Badge } from '../components/badge';
 import { Loaded } from '../components/loaded';
 import { LongText } from '../components/long-text';
 import { type Column, Table } from '../components/table';
-import { type AttemptRow, attemptRows, errorOf, type FailedAttempt } from '../lib/attempt-rows';
+import { type AttemptRow, attemptRows, errorOf, type FailedAttempt, splitAtGaps } from '../lib/attempt-rows';
 import { joined } from '../lib/text';
 import { formatDuration, formatMoment, formatTime, isToday } from '../lib/time';
 import type { Lane } from '../lib/timeline';
 
-/** The cluster keeps as many for each step. */
-const KEPT_MAX = 10;
+/** The cluster keeps as many of the first and of the last failed attempts of each step. */
+const [FIRST_KEPT, LAST_KEPT] = [3, 10];
 const ITEM_ATTEMPTS_MAX = 50;
 
 interface Props {
@@ -30,7 +30,7 @@ export function Attempts({ run: { id, generation }, lane, undo }: Props) {
   const reading = useRead('/runs/{id}/attempts', params, { on: isAbout(id) });
   const table = (caption: string, all: FailedAttempt[], of: Lane | undefined) => {
     const newest = all.toSorted((a, b) => a.ended.localeCompare(b.ended)).slice(-ITEM_ATTEMPTS_MAX);
-    const isCut = lane.items ? newest.length < all.length : all.length >= KEPT_MAX;
+    const rows = attemptRows(newest, of);
     return (
       <>
         <h3>{caption}</h3>
@@ -38,11 +38,16 @@ export function Attempts({ run: { id, generation }, lane, undo }: Props) {
           kind="attempts"
           caption={caption}
           columns={columnsFor(lane)}
-          rows={attemptRows(newest, of)}
+          rows={lane.items ? rows : splitAtGaps(rows)}
           keyOf={(row) => `${row.entry} ${row.kind} ${row.attempt}`}
           empty="No failed attempts are stored."
         />
-        {isCut && <p class="hint">These are the last {newest.length} that failed.</p>}
+        {newest.length < all.length && <p class="hint">These are the last {newest.length} that failed.</p>}
+        {!lane.items && all.length >= FIRST_KEPT + LAST_KEPT && (
+          <p class="hint">
+            The cluster keeps the first {FIRST_KEPT} and the last {LAST_KEPT} that failed.
+          </p>
+        )}
       </>
     );
   };

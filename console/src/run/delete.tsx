@@ -3,7 +3,7 @@ import { useLocation } from 'preact-iso/router';
 import { forgetRuns } from '../api/cached-read';
 import { change } from '../api/client';
 import { Dialog } from '../components/dialog';
-import { TextField, textOf } from '../components/fields';
+import { DeletionReasonField, textOf } from '../components/fields';
 import { perform } from '../components/notice';
 import { runsHref } from '../lib/filters';
 
@@ -28,15 +28,5 @@ export function DeleteDialog({ id }: { id: string }) {
       </p>
       <DeletionReasonField />
     </Dialog>
-  );
-}
-
-export function DeletionReasonField() {
-  return (
-    <TextField
-      name="reason"
-      label="Reason"
-      hint="Optional. It stays in the audit log, so leave out personal data."
-    />
   );
 }

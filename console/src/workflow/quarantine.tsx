@@ -4,18 +4,19 @@ import { permits } from '../api/session';
 import type { Workflow } from '../api/types';
 import { useRead } from '../api/use-read';
 import { Section } from '../components/section';
-import { queryOf, runsHref } from '../lib/filters';
+import { type Filters, queryOf, runsHref } from '../lib/filters';
+import { commandFor } from '../lib/shell';
 import { listOf, plural } from '../lib/text';
-import { DIVERGED, needsOtherCode } from '../lib/versions';
 import { Reasons } from './reasons';
 
 const RUNS_MAX = 100;
 
 export function Quarantine({ workflow }: { workflow: Workflow }) {
-  const filters = { workflow: workflow.name, status: 'quarantined' as const, text: DIVERGED };
+  const filters = { workflow: workflow.name, status: 'quarantined', diverged: true } satisfies Filters;
   const page = useRead('/runs', { ...queryOf(filters), page_size: RUNS_MAX }, RUN_DETAILS).data;
-  const runs = page?.runs.filter(({ status, error }) => needsOtherCode({ status, reason: error?.message }));
-  if (!runs?.length) return null;
+  const runs = page?.runs ?? [];
+  const [first] = runs;
+  if (!first) return null;
   const versions = listOf([...new Set(runs.map((run) => `v${run.version}`))]);
   const count = `${page?.next_page_token ? 'At least ' : ''}${plural(runs.length, 'run is', 'runs are')}`;
   return (
@@ -29,7 +30,8 @@ export function Quarantine({ workflow }: { workflow: Workflow }) {
         <h3>What to do</h3>
         <p>
           Start a worker that has the old code as {versions} again, and the changed code as a new version. The
-          runs continue when it connects. If one does not, use <code>holdfast run resume ID</code>.
+          runs continue when it connects. If one does not, resume it, as in{' '}
+          <code>{commandFor('run resume', first.id)}</code>.
         </p>
         {workflow.versions.length > 1 && permits('admin') && (
           <p>Or check below whether another version fits them. They continue when you move them there.</p>

@@ -1,0 +1,67 @@
+/** The warnings of the cluster, at the top of every page. They are those of `holdfast cluster status`. */
+import { useLocation } from 'preact-iso/router';
+import type { ClusterEvent } from '../api/events';
+import { isLeaderChange, isWorkerChange } from '../api/refresh';
+import type { ClusterWarning } from '../api/types';
+import { useRead } from '../api/use-read';
+import { pathOf } from '../lib/base-path';
+import { warningsOf } from '../lib/cluster-summary';
+import { capitalize, plural } from '../lib/text';
+import { Icon } from './badge';
+
+const INTERVAL_MS = 5_000;
+/** On other pages, the list begins folded into one line. */
+const PAGES_WITH_LIST = ['/', '/cluster'];
+
+/** `undefined` until they are known. */
+export function useWarnings(): ClusterWarning[] | undefined {
+  const on = (event: ClusterEvent) => isLeaderChange(event) || isWorkerChange(event);
+  const cluster = useRead('/cluster', {}, { on, everyMs: INTERVAL_MS }).data;
+  return cluster && warningsOf(cluster);
+}
+
+export function ClusterWarnings() {
+  const warnings = useWarnings() ?? [];
+  const isUnfolded = PAGES_WITH_LIST.includes(pathOf(useLocation().path));
+  const [first] = warnings;
+  if (!first) return null;
+  const list = (
+    <ul>
+      {warnings.map(({ message }) => (
+        <li key={message}>
+          <Icon name="alert" />
+          <p>
+            <Message text={message} />
+          </p>
+        </li>
+      ))}
+    </ul>
+  );
+  return (
+    <section class="cluster-warnings tone-attention" aria-label="Warnings of the cluster">
+      {isUnfolded ? (
+        list
+      ) : (
+        <details>
+          <summary>
+            <strong>{plural(warnings.length, 'warning')}</strong>{' '}
+            <span>
+              <Message text={first.message} />
+            </span>
+          </summary>
+          {list}
+        </details>
+      )}
+    </section>
+  );
+}
+
+/** Commands stand between backticks. The name of a node, such as `n2`, keeps its small letter. */
+function Message({ text }: { text: string }) {
+  const sentence = /^n\d/.test(text) ? text : capitalize(text);
+  return (
+    <>
+      {sentence.split(/`([^`]+)`/).map((part, index) => (index % 2 ? <code key={index}>{part}</code> : part))}
+    </>
+  );
+}
