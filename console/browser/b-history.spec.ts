@@ -23,6 +23,9 @@ test.beforeAll(async () => {
   await shop.expectStatus('declined', 'failed');
 });
 
+// The page reads the chart again and again, so a request may be on its way when a test ends.
+test.afterEach(({ page }) => page.unrouteAll({ behavior: 'ignoreErrors' }));
+
 /** Hours of runs cannot be waited for, so the answer of the node gets them added. */
 async function serveChanged(page: Page, change: (history: RunHistory) => Partial<RunHistory>) {
   await page.route('**/run-history?*', async (route) => {

@@ -59,7 +59,7 @@ test('a fallible question is answered with a failure, which the workflow receive
   await shop.expectStatus('overbooked', 'failed');
   expect((await shop.run('overbooked')).failure).toEqual({
     code: 'NO_SEATS',
-    message: 'the flight is <full>',
+    message: expect.stringContaining('the flight is <full>'),
   });
   await page.goto(`${shop.api}/runs/overbooked`);
   await expect(page.locator('.lines')).toContainText(

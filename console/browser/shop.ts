@@ -53,7 +53,8 @@ export class Shop {
   /** Sets a place for backups, with a space in its name, and makes one. A cluster without any has a warning. */
   async backUp() {
     await this.holdfast('cluster', 'set', `backup.to=${join(this.folder, 'our backups')}`);
-    await this.holdfast('backup', 'create');
+    // The cluster may have begun one by itself, and refuses a second one meanwhile.
+    await expect(() => this.holdfast('backup', 'create')).toPass(PATIENCE);
   }
 
   async close() {
@@ -78,13 +79,17 @@ export class Shop {
 
   private async addWorker(program: string, options: string[], variables = {}) {
     const ids = async () => (await this.holdfast('worker', 'list', '-o', 'id')).split('\n');
-    const before = await ids();
+    // The command fails while a partition has no leader yet.
+    let before: string[] = [];
+    await expect(async () => {
+      before = await ids();
+    }).toPass(PATIENCE);
     this.workers.push(
       spawn(program, options, { env: { ...this.environment(), ...variables }, stdio: 'ignore' }),
     );
-    await expect
-      .poll(async () => (await ids()).some((id) => id && !before.includes(id)), PATIENCE)
-      .toBe(true);
+    await expect(async () =>
+      expect((await ids()).some((id) => id && !before.includes(id))).toBe(true),
+    ).toPass(PATIENCE);
   }
 
   /** Lets the workers hand their runs back and end. */

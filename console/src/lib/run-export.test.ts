@@ -15,7 +15,7 @@ test('an export has the rows of all pages, and each payload as it was recorded',
   expect(text.split(PAYLOAD)).toHaveLength(4);
   const { journal, run: _, ...rest } = JSON.parse(text);
   expect(journal).toHaveLength(2);
-  expect(rest).toEqual({ digests: { 0: '77' }, redacted: false, version: '0.3.0' });
+  expect(rest).toEqual({ digests: { 0: '77', 1: '0' }, redacted: false, version: '0.3.0' });
 });
 
 test('the name of the file has nothing that a file system forbids', () => {

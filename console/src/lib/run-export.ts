@@ -23,8 +23,7 @@ export async function exportOf(
     const text = await readPage(from);
     const page: JournalPage = JSON.parse(text);
     if (page.rows.length) parts.push(rowsIn(text));
-    for (const { entry, digest } of page.rows.flatMap((row) => row.intents))
-      if (digest !== null) digests[entry] = digest;
+    for (const { entry, digest } of page.rows.flatMap((row) => row.intents)) digests[entry] = digest ?? '0';
     from = page.next;
   }
   const fields = [

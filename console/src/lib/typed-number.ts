@@ -37,5 +37,5 @@ export function numberProblem(typed: string, kind: 'integer' | 'number'): Number
 }
 
 export function adviceFor(readings: string[]): string {
-  return `Write ${readings.join(' or ')}: a number has a point before its decimals, and nothing else between or before its digits.`;
+  return `Write ${readings.join(' or ')}: a number has a point before its decimals, and no other separators or leading zeros.`;
 }
