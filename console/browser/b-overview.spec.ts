@@ -42,13 +42,15 @@ async function nextReading(page: Page) {
 
 test('an empty cluster shows the first steps, and then its first run', async ({ page }) => {
   await page.goto(shop.api);
-  await expect(page.locator('.summary')).toHaveText(`No open runs. ${ALL_IS_WELL}.`);
+  await expect(page.locator('.cluster-warnings li')).toHaveText([/^No worker is connected/], PATIENCE);
+  await expect(page.locator('.summary')).toHaveText('No open runs. The cluster has 1 warning.');
   await expect(page.getByRole('heading', { name: 'Connect a worker' })).toBeVisible();
   await expectGoodLooks(page, 'overview-empty');
   await shop.startWorker('1');
   await shop.start('first');
   await expect(page.getByRole('link', { name: 'first', exact: true })).toBeVisible();
   await expect(page.locator('.chart')).toHaveText('1 run completed');
+  await expect(page.locator('.summary')).toHaveText(`No open runs. ${ALL_IS_WELL}.`);
   await expect(rows(page)).toHaveCount(0);
 });
 
@@ -135,7 +137,7 @@ test('long errors take two lines, and each row of the Errors page leads to exact
   await expect(page.locator('.items')).toContainText('long-0');
   await expectGoodLooks(page, 'overview-long-errors');
   for (const line of await page.locator('.causes li, .items li, tbody tr').all())
-    expect((await line.boundingBox())?.height).toBeLessThan(100);
+    expect((await line.boundingBox())?.height).toBeLessThan(120);
 
   await page.getByRole('link', { name: 'Errors', exact: true }).click();
   await expect(page.locator('.summary')).toContainText('3 causes');

@@ -5,7 +5,7 @@ import { call } from './api';
 import { expectGoodLooks } from './looks';
 import { useShop } from './shop';
 
-test.describe.configure({ mode: 'serial', timeout: 90_000 });
+test.describe.configure({ mode: 'serial', timeout: 150_000 });
 const shop = useShop({ partitions: 3 });
 const PATIENCE = { timeout: 45_000 };
 

@@ -16,6 +16,8 @@ const WORKER = join(dirname(PROGRAM), 'examples', 'checkout');
 const HOST = join(dirname(PROGRAM), 'holdfast-host');
 const TRIPS = fileURLToPath(new URL('trips.py', import.meta.url));
 const PYTHON_PACKAGE = fileURLToPath(new URL('../../python', import.meta.url));
+/** Nine replicas on a busy machine would otherwise elect new leaders all the time. */
+const PATIENT_ELECTIONS = ['--set', 'raft.profile=wan'];
 const PATIENCE = { timeout: 30_000 };
 
 export interface Cart {
@@ -41,7 +43,10 @@ export class Shop {
       const [api = '', peer = '', admin = ''] = free.splice(0, 3);
       const options = ['--node-id', id, '--data', join(this.folder, id), '--api', api, '--peer', peer];
       const marks = ['--set', 'disk.soft=0', '--set', 'disk.hard=0'];
-      const process = spawn(PROGRAM, ['serve', ...options, '--admin', admin, ...marks], { stdio: 'ignore' });
+      const timing = partitions > 1 ? PATIENT_ELECTIONS : [];
+      const process = spawn(PROGRAM, ['serve', ...options, '--admin', admin, ...marks, ...timing], {
+        stdio: 'ignore',
+      });
       this.nodes.push({ api: `http://${api}`, process });
       peers.push(peer);
     }
