@@ -21,6 +21,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/backups": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the backups in the place of the setting `backup.to`. */
+        get: operations["list_backups"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/cluster": {
         parameters: {
             query?: never;
@@ -357,6 +374,23 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/run-history": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Count the runs that have ended in the last hour or day, by time, workflow and status. The counts are exact, and include runs that were deleted since. */
+        get: operations["run_history"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/runs": {
         parameters: {
             query?: never;
@@ -399,7 +433,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** List the failed attempts of a run: the last ten of each step and undo, and at most 1,000. */
+        /** List the failed attempts of a run: the first three and the last ten of each step and undo, and at most 1,000. */
         get: operations["list_attempts"];
         put?: never;
         post?: never;
@@ -1347,6 +1381,33 @@ export interface components {
              */
             to: string;
         };
+        /** @description A backup of a cluster. */
+        Backup: {
+            /** @description Size of all its files. */
+            bytes: string;
+            cluster: string;
+            id: string;
+            /** @description Size of the files that no earlier backup had. */
+            new_bytes: string;
+            /** @description ID of the node that has made it. */
+            node: string;
+            /** @description Holdfast version of that node. */
+            release: string;
+            /**
+             * Format: date-time
+             * @description It has the data up to this time.
+             */
+            until: string;
+        };
+        /** @description The backups in the place of the setting `backup.to`. */
+        Backups: {
+            /** @description Newest first. */
+            backups: components["schemas"]["Backup"][];
+            /** @description Why other backups in this place cannot be used. */
+            damaged: string[];
+            /** @description `null` if the setting has no value. */
+            place: string | null;
+        };
         /** @description Kind of an outcome, with its details. */
         Came: {
             /** @enum {string} */
@@ -1426,6 +1487,8 @@ export interface components {
             partitions: number;
             /** @description Holdfast version of the node that answered. */
             version: string;
+            /** @description What needs the attention of an operator, the most urgent first. `holdfast cluster status` has the same list. */
+            warnings: components["schemas"]["ClusterWarning"][];
         };
         /** @description A setting that applies to all nodes. */
         ClusterSetting: {
@@ -1443,6 +1506,12 @@ export interface components {
         /** @description Settings that apply to all nodes. */
         ClusterSettings: {
             settings: components["schemas"]["ClusterSetting"][];
+        };
+        /** @description Something that needs the attention of an operator. */
+        ClusterWarning: {
+            kind: components["schemas"]["WarningKind"];
+            /** @description What is wrong, and what to do. Commands stand between backticks. */
+            message: string;
         };
         /** @description The result of a step. */
         CompleteStepRequest: {
@@ -1630,6 +1699,25 @@ export interface components {
          * @enum {string}
          */
         EffectState: "done" | "unclear" | "failed" | "undone";
+        /** @description The runs of a workflow that have ended in one interval. A run that was restarted counts each time it ends. */
+        EndedCount: {
+            /** Format: u-int32 */
+            cancelled: number;
+            /** Format: u-int32 */
+            completed: number;
+            /** Format: u-int32 */
+            failed: number;
+            /**
+             * Format: date-time
+             * @description The beginning of the interval.
+             */
+            from: string;
+            /** Format: u-int32 */
+            terminated: number;
+            /** Format: u-int32 */
+            timed_out: number;
+            workflow: string;
+        };
         /** @description Errors with the same cause: the same workflow, step and code, or without a code the same message apart from numbers and quoted parts. */
         ErrorKind: {
             /** @description Opaque key, with which `GET /runs?cause=` lists these runs. `null` for the earlier failures of runs that were restarted. */
@@ -1792,6 +1880,8 @@ export interface components {
             concurrency: number | null;
             /** @description Such as `10/s`. `null` if unlimited. */
             rate: string | null;
+            /** @description Whether the numbers are for all partitions together. */
+            whole_cluster: boolean;
         };
         /** @description An answer to a wait, given with its token. */
         GivenAnswer: {
@@ -2078,12 +2168,14 @@ export interface components {
             reopening_percent: number;
             /** @description Steps that wait for the limit. */
             waiting: string;
+            /** @description Whether the three numbers are for all partitions together. This partition then admits an equal share of them. */
+            whole_cluster: boolean;
         };
         /** @description What a limit allows. Needs a rate, a concurrency, or both. */
         LimitRequest: {
             /**
              * Format: u-int32
-             * @description Steps that may start at once after a quiet period. Defaults to 1.
+             * @description Steps that may start at once after a quiet period. Defaults to 1, or with `whole_cluster` to the number of partitions.
              */
             burst?: number | null;
             /**
@@ -2093,6 +2185,8 @@ export interface components {
             concurrency?: number | null;
             /** @description Steps that may start in a time, such as `10/s`, `600/m` or `5/250ms`. */
             rate?: string | null;
+            /** @description Whether the numbers are for all partitions together. By default, they apply to each partition separately. */
+            whole_cluster?: boolean;
         };
         /** @description A limit that was changed. */
         LimitSet: {
@@ -2122,6 +2216,13 @@ export interface components {
             max_in_flight: number;
             /** @description Whether the map continues after an item has failed. */
             settle: boolean;
+        };
+        /** @description A workflow that child runs wait for, over all partitions. Its worker is not deployed yet, or its name is misspelled. */
+        MissingWorkflow: {
+            name: string;
+            /** @description The registered workflow with the most similar name. */
+            nearest: string | null;
+            open_runs: string;
         };
         /** @description The runs to move. */
         MoveRequest: {
@@ -2256,6 +2357,8 @@ export interface components {
             failing_workflows: {
                 [key: string]: number;
             };
+            /** @description Workflows that no worker has registered, although child runs wait for them. `open_runs` counts these runs, too. */
+            missing_workflows: components["schemas"]["MissingWorkflow"][];
             open_runs: components["schemas"]["OpenRuns"];
             /** @description Open runs in which a step or an undo has failed and is retried. They are also counted under their statuses. */
             retrying: components["schemas"]["Count"];
@@ -2568,6 +2671,8 @@ export interface components {
              * @description Workers that crashed while they executed the run, since its last progress.
              */
             crashes: number;
+            /** @description Whether the run is quarantined because the code of its workers does not fit its journal. */
+            diverged: boolean;
             /** @description Fence of that worker's lease. */
             driver_fence: string | null;
             /**
@@ -2694,10 +2799,34 @@ export interface components {
             /** @description The step or undo. `null` if the workflow function itself failed, or if the run is quarantined. */
             step: string | null;
         };
+        /** @description How many runs have ended in each interval. */
+        RunHistory: {
+            /** @description Whether the cluster counts runs. It begins to do so when all nodes have release 0.3.0 or a later one. */
+            counting: boolean;
+            /** @description Sorted by time and workflow. Intervals in which no run of a workflow has ended are left out. */
+            counts: components["schemas"]["EndedCount"][];
+            /**
+             * Format: date-time
+             * @description The beginning of the first interval.
+             */
+            from: string;
+            /**
+             * Format: u-int32
+             * @description The length of an interval.
+             */
+            interval_seconds: number;
+            /**
+             * Format: date-time
+             * @description The end of the last interval, which is not over yet.
+             */
+            until: string;
+        };
         /** @description A run in a list. */
         RunSummary: {
             /** @description Values to search by. */
             attributes: components["schemas"]["BTreeMap"];
+            /** @description Whether the run is quarantined because the code of its workers does not fit its journal. */
+            diverged: boolean;
             /**
              * Format: date-time
              * @description End time.
@@ -2870,6 +2999,8 @@ export interface components {
         Session: {
             /** @description Name of the API key. */
             key: string;
+            /** @description Whether the key is limited to some workflows. */
+            limited: boolean;
             /** @description Whether the key shows payloads. */
             payloads: boolean;
             role: components["schemas"]["Role"];
@@ -3223,6 +3354,11 @@ export interface components {
             left_out: string;
             reason: string;
         };
+        /**
+         * @description What a warning is about. Later releases may add kinds.
+         * @enum {string}
+         */
+        WarningKind: "no_quorum" | "node_down" | "replica_stopped" | "joining_node_silent" | "disk_full" | "cluster_clock" | "node_clock" | "no_worker" | "level_held" | "no_backup";
         /** @description A worker process in one partition. */
         Worker: {
             /** @description Whether the worker is connected to the leader. */
@@ -3348,6 +3484,35 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["AuditRecords"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_backups: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The backups in the place of the setting `backup.to`. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Backups"];
                 };
             };
             /** @description The request failed */
@@ -4172,6 +4337,8 @@ export interface operations {
                 status?: components["schemas"]["Status"];
                 /** @description Only runs in which a step or an undo has failed and is retried. That includes the time of its next attempt. */
                 activity?: string;
+                /** @description Only runs that are quarantined because the code of their workers does not fit their journals. */
+                diverged?: boolean;
                 /** @description Only runs of this workflow. */
                 workflow?: string;
                 /** @description Only runs of this version. Requires `workflow`. */
@@ -4227,6 +4394,42 @@ export interface operations {
             };
         };
     };
+    run_history: {
+        parameters: {
+            query?: {
+                /** @description `hour` has 60 intervals of a minute, and `day` has 48 of 30 minutes. Defaults to `hour`. */
+                last?: "hour" | "day";
+                /** @description Only runs of this workflow. */
+                workflow?: string;
+                /** @description Return the data of this node, even if it may be out of date. */
+                stale?: boolean;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description How many runs have ended in each interval. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["RunHistory"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     list_runs: {
         parameters: {
             query?: {
@@ -4234,6 +4437,8 @@ export interface operations {
                 status?: components["schemas"]["Status"];
                 /** @description Only runs in which a step or an undo has failed and is retried. That includes the time of its next attempt. */
                 activity?: string;
+                /** @description Only runs that are quarantined because the code of their workers does not fit their journals. */
+                diverged?: boolean;
                 /** @description Only runs of this workflow. */
                 workflow?: string;
                 /** @description Only runs of this version. Requires `workflow`. */
