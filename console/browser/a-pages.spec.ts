@@ -20,6 +20,8 @@ const PAGES = [
   '/workflows',
   '/workflows/order',
   '/cluster',
+  '/cluster/backups',
+  '/cluster/audit',
 ];
 
 test.beforeAll(() => Promise.all([startWaitingOrder(RUN), addSchedule(SCHEDULE)]));

@@ -5,6 +5,7 @@ import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, test } from '@playwright/test';
 import type { Run, Status } from '../src/api/types';
@@ -12,6 +13,11 @@ import { call } from './api';
 import { PROGRAM } from './cluster';
 
 const WORKER = join(dirname(PROGRAM), 'examples', 'checkout');
+const HOST = join(dirname(PROGRAM), 'holdfast-host');
+const TRIPS = fileURLToPath(new URL('trips.py', import.meta.url));
+const PYTHON_PACKAGE = fileURLToPath(new URL('../../python', import.meta.url));
+/** Nine replicas on a busy machine would otherwise elect new leaders all the time. */
+const PATIENT_ELECTIONS = ['--set', 'raft.profile=wan'];
 const PATIENCE = { timeout: 30_000 };
 
 export interface Cart {
@@ -29,7 +35,7 @@ export class Shop {
   private workers: ChildProcess[] = [];
   private folder = '';
 
-  async open() {
+  async open(partitions = 1) {
     this.folder = mkdtempSync(join(tmpdir(), 'holdfast-console-'));
     const free = await freeAddresses(9);
     const peers: string[] = [];
@@ -37,13 +43,23 @@ export class Shop {
       const [api = '', peer = '', admin = ''] = free.splice(0, 3);
       const options = ['--node-id', id, '--data', join(this.folder, id), '--api', api, '--peer', peer];
       const marks = ['--set', 'disk.soft=0', '--set', 'disk.hard=0'];
-      const process = spawn(PROGRAM, ['serve', ...options, '--admin', admin, ...marks], { stdio: 'ignore' });
+      const timing = partitions > 1 ? PATIENT_ELECTIONS : [];
+      const process = spawn(PROGRAM, ['serve', ...options, '--admin', admin, ...marks, ...timing], {
+        stdio: 'ignore',
+      });
       this.nodes.push({ api: `http://${api}`, process });
       peers.push(peer);
     }
     this.api = this.nodes[0]?.api ?? '';
     await expect(() => Promise.all(this.nodes.map(({ api }) => fetch(api)))).toPass(PATIENCE);
-    await this.holdfast('cluster', 'init', '--peers', peers.join(','));
+    await this.holdfast('cluster', 'init', '--peers', peers.join(','), '--partitions', String(partitions));
+  }
+
+  /** Sets a place for backups, with a space in its name, and makes one. A cluster without any has a warning. */
+  async backUp() {
+    await this.holdfast('cluster', 'set', `backup.to=${join(this.folder, 'our backups')}`);
+    // The cluster may have begun one by itself, and refuses a second one meanwhile.
+    await expect(() => this.holdfast('backup', 'create')).toPass(PATIENCE);
   }
 
   async close() {
@@ -58,14 +74,27 @@ export class Shop {
 
   /** Starts a worker with these versions of `checkout`, and returns once the cluster knows it. */
   async startWorker(...versions: ('1' | '2' | '2-as-1')[]) {
+    await this.addWorker(WORKER, [this.folder, ...versions]);
+  }
+
+  /** Starts the worker of `trips.py`, and returns once the cluster knows it. */
+  async startTripWorker() {
+    await this.addWorker('python3', ['-B', TRIPS], { PYTHONPATH: PYTHON_PACKAGE, HOLDFAST_HOST: HOST });
+  }
+
+  private async addWorker(program: string, options: string[], variables = {}) {
     const ids = async () => (await this.holdfast('worker', 'list', '-o', 'id')).split('\n');
-    const before = await ids();
+    // The command fails while a partition has no leader yet.
+    let before: string[] = [];
+    await expect(async () => {
+      before = await ids();
+    }).toPass(PATIENCE);
     this.workers.push(
-      spawn(WORKER, [this.folder, ...versions], { env: this.environment(), stdio: 'ignore' }),
+      spawn(program, options, { env: { ...this.environment(), ...variables }, stdio: 'ignore' }),
     );
-    await expect
-      .poll(async () => (await ids()).some((id) => id && !before.includes(id)), PATIENCE)
-      .toBe(true);
+    await expect(async () =>
+      expect((await ids()).some((id) => id && !before.includes(id))).toBe(true),
+    ).toPass(PATIENCE);
   }
 
   /** Lets the workers hand their runs back and end. */
@@ -112,9 +141,9 @@ export class Shop {
 }
 
 /** A shop that is open while the tests of the calling file or group run. */
-export function useShop(): Shop {
+export function useShop({ partitions = 1 } = {}): Shop {
   const shop = new Shop();
-  test.beforeAll(() => shop.open());
+  test.beforeAll(() => shop.open(partitions));
   test.afterAll(() => shop.close());
   return shop;
 }

@@ -8,17 +8,20 @@ import { useAttention } from './components/attention';
 import { Banner } from './components/banner';
 import { Brand } from './components/brand';
 import { Button } from './components/button';
+import { ClusterWarnings } from './components/cluster-warnings';
 import { ConnectionStatus } from './components/connection';
 import { Notices } from './components/notice';
 import { Search } from './components/search';
 import { isHelpOpen, Shortcuts } from './components/shortcuts';
 import { ThemeButton } from './components/theme';
 import { href, pathOf } from './lib/base-path';
+import { AuditPage } from './pages/audit';
+import { BackupsPage } from './pages/backups';
 import { ClusterPage } from './pages/cluster';
 import { ErrorsPage } from './pages/errors';
 import { InboxPage } from './pages/inbox';
 import { LimitsPage } from './pages/limits';
-import { PAGES, type Page } from './pages/menu';
+import { menuPageOf, menuPages, type Page } from './pages/menu';
 import { NotFoundPage } from './pages/not-found';
 import { OverviewPage } from './pages/overview';
 import { RunPage } from './pages/run';
@@ -48,6 +51,7 @@ export function App() {
       <Sidebar />
       <main id="main" tabIndex={-1}>
         <Banner />
+        <ClusterWarnings />
         <Router>
           <Route path={href('/')} component={OverviewPage} />
           <Route path={href('/runs')} component={RunsPage} />
@@ -62,6 +66,8 @@ export function App() {
           <Route path={href('/workflows')} component={WorkflowsPage} />
           <Route path={href('/workflows/:name')} component={WorkflowPage} />
           <Route path={href('/cluster')} component={ClusterPage} />
+          <Route path={href('/cluster/backups')} component={BackupsPage} />
+          <Route path={href('/cluster/audit')} component={AuditPage} />
           <Route default component={NotFoundPage} />
         </Router>
       </main>
@@ -72,7 +78,7 @@ export function App() {
 }
 
 function Sidebar() {
-  const path = pathOf(useLocation().path);
+  const current = menuPageOf(pathOf(useLocation().path));
   return (
     <header class="side">
       <a class="brand" href={href('/')}>
@@ -81,12 +87,8 @@ function Sidebar() {
       <Search />
       <nav aria-label="Pages">
         <ul>
-          {PAGES.map((page) => (
-            <MenuItem
-              key={page.path}
-              page={page}
-              isCurrent={path === page.path || path.startsWith(`${page.path}/`)}
-            />
+          {menuPages().map((page) => (
+            <MenuItem key={page.path} page={page} isCurrent={page === current} />
           ))}
         </ul>
       </nav>

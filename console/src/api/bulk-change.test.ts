@@ -55,8 +55,8 @@ test('a plan counts each run once for a step, and keeps completed steps apart', 
   expect(
     [...bulk.effects.values()].map(({ about, runs }) => [about.text, countOf([...runs]), about.warning]),
   ).toEqual([
-    ['charge runs again', '2 orders', undefined],
-    ['charge runs again', '1 order', 'It had completed, so it happens twice.'],
+    ['charge runs again', '2 runs of order', undefined],
+    ['charge runs again', '1 run of order', 'It had completed, so it happens twice.'],
   ]);
   expect(leftOut(bulk)).toEqual(['c,d: run c is failed: no step has failed']);
   await bulk.apply('');
@@ -105,4 +105,23 @@ test('no further run is changed after a stop', async () => {
   bulk.isStopped = true;
   await applying;
   expect([bulk.changed.length, bulk.remaining.length]).toEqual([6, 14]);
+});
+
+test('a deletion of all that match includes cancelled runs, names open ones, and leaves children to their parent', async () => {
+  const runs = [
+    failed('a', { status: 'cancelled' }),
+    failed('a~ship', { parent: 'a' }),
+    failed('b', { status: 'waiting' }),
+  ];
+  vi.mocked(read).mockImplementation((async (path: string, query: { id: string; status: string[] }) => {
+    if (path !== '/runs') return runs.find((run) => run.id === query.id);
+    return { runs: runs.filter((run) => !query.status.length || query.status.includes(run.status)) };
+  }) as never);
+  const bulk = new BulkChange('delete', { attribute: 'customer=eve' });
+  await bulk.plan();
+  await bulk.apply('ticket 4711');
+  expect(vi.mocked(change).mock.calls).toEqual([
+    ['post', '/runs/{id}/delete', { id: 'a' }, { reason: 'ticket 4711' }],
+  ]);
+  expect(leftOut(bulk)).toEqual(['b: the status is waiting', 'a~ship: deleted together with the parent run']);
 });
