@@ -21,9 +21,26 @@ test('each action names the steps or undos that it starts', () => {
   expect(() => effectsOnOpenRun('retry', { ...RUN, open: [] })).toThrow('no step waits');
 });
 
+const PREVIEW = {
+  repeated: [],
+  incomplete: false,
+  earlier_version: 1,
+  version: 1,
+  kept_child_runs: [],
+  open_child_runs: [],
+};
+
 test('a restart says if the version changes, or if it cannot know all that runs again', () => {
-  const effects = effectsOfRestart({ repeated: [], incomplete: true, earlier_version: 1, version: 2 });
+  const effects = effectsOfRestart({ ...PREVIEW, incomplete: true, version: 2 });
   expect(effects.map(({ text }) => text)).toEqual(['Other steps may run again', 'v2 replaces v1']);
+});
+
+test('a restart says that a child does not run again', () => {
+  const effects = effectsOfRestart({ ...PREVIEW, kept_child_runs: ['fly'], open_child_runs: ['book'] });
+  expect(effects.map(({ text }) => text)).toEqual([
+    'A repaired or detached child run is kept',
+    'A child run cannot start again',
+  ]);
 });
 
 test('the name of a workflow is never put into the plural', () => {

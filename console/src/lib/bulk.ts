@@ -22,7 +22,7 @@ export const ACTIONS: Record<BulkAction, Action> = {
     label: 'Restart from the failed step',
     pastTense: 'Restarted',
     statuses: ['failed', 'timed_out', 'cancelled', 'terminated'],
-    note: 'Each run continues from its failed step, and keeps its other results.',
+    note: 'Each run continues from its failed step. Results that are not listed here are kept.',
   },
   retry: {
     label: 'Retry now',
@@ -95,6 +95,10 @@ export function effectsOfRestart(preview: Answer<'get', '/runs/{id}/restart'>): 
     text: `${name} runs again`,
     warning: WARNINGS[state],
   }));
+  if (preview.kept_child_runs.length) effects.push({ text: 'A repaired or detached child run is kept' });
+  if (preview.open_child_runs.length) {
+    effects.push({ text: 'A child run cannot start again', warning: 'It is still open.' });
+  }
   if (incomplete) effects.push({ text: 'Other steps may run again', warning: 'The journal is incomplete.' });
   if (version !== earlier_version) effects.push({ text: `v${version} replaces v${earlier_version}` });
   return effects;

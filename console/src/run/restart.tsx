@@ -54,17 +54,24 @@ export function RestartDialog({ run: { id, status }, rows, entry }: Props) {
       {isRefused && <p class="restart-effects">This is not possible: {preview.error?.message}.</p>}
       {choice && !isRefused && (
         <Loaded reading={preview} what="what runs again">
-          {({ repeated, incomplete }) => (
+          {({ repeated, incomplete, kept_child_runs, open_child_runs }) => (
             <div class="restart-effects">
               <p>{repeated.length ? 'These steps run again:' : 'No step runs again.'}</p>
               <ul>
-                {repeated.map(({ name, state, entry, count, child_run }) => (
+                {repeated.map(({ name, state, entry, count, child_run, failed_items }) => (
                   <li key={entry + state}>
                     {child_run ?? name} #{entry}
-                    {count > 1 && ` and ${count - 1} more`}: {STATES[state]}
+                    {count > 1 && ` and ${count - 1} more`}
+                    {failed_items.length > 0 && `, ${itemsOf(failed_items, count)}`}: {STATES[state]}
                   </li>
                 ))}
               </ul>
+              {kept_child_runs.map((child) => (
+                <p key={child}>Child run {child} is kept, unless it gets another input.</p>
+              ))}
+              {open_child_runs.map((child) => (
+                <p key={child}>Child run {child} is still open, so it cannot start again.</p>
+              ))}
               {incomplete && <p>Others may run again, because the journal is incomplete.</p>}
             </div>
           )}
@@ -72,6 +79,12 @@ export function RestartDialog({ run: { id, status }, rows, entry }: Props) {
       )}
     </Dialog>
   );
+}
+
+/** `items 3, 17`. The preview has only the first positions if many items have failed. */
+function itemsOf(positions: number[], count: number): string {
+  const more = positions.length < count ? ', …' : '';
+  return `${positions.length === 1 ? 'item' : 'items'} ${positions.join(', ')}${more}`;
 }
 
 const STATES: Record<RepeatedEffect['state'], string> = {
