@@ -193,21 +193,30 @@ pub struct Node {
     consensus: Option<Runtime>,
 }
 
+/// Installs the recorder first, so that no metric is missed.
+fn install_metrics() {
+    drop(telemetry::metrics());
+    metrics::counter!("holdfast_stale_fence_total").increment(0);
+}
+
+/// A few threads are faster than many. An entry passes through a dozen tasks, and each of them may have to wake an idle
+/// thread.
+fn consensus_threads() -> usize {
+    let cores = std::thread::available_parallelism().map_or(2, std::num::NonZero::get);
+    (cores / 2).clamp(1, 4)
+}
+
 impl Node {
     /// Starts a node on the current runtime. Consensus gets a runtime of its own.
     pub async fn start(settings: Settings) -> Result<Self, ServeError> {
-        drop(telemetry::metrics()); // Installs the recorder, so that no metric is missed.
-        metrics::counter!("holdfast_stale_fence_total").increment(0);
+        install_metrics();
         let connections_max = system::raise_open_files();
         system::prepare_data(&settings.data)?;
         let settings = cluster_settings::apply(settings);
         let tap = open_tap(&settings)?;
         let (listeners, addresses) = Listeners::bind(&settings)?;
         let tls = tls::load(&settings, addresses.api, addresses.peer)?;
-        // A few threads are faster than many. An entry passes through a dozen tasks, and each of them may have to wake
-        // an idle thread.
-        let cores = std::thread::available_parallelism().map_or(2, std::num::NonZero::get);
-        let consensus = runtime("holdfast-consensus", (cores / 2).clamp(1, 4))?;
+        let consensus = runtime("holdfast-consensus", consensus_threads())?;
         let clock = clock(&settings)?;
         let handles = GroupHandles::new(Arc::clone(&clock));
         let events = Arc::new(Events::default());

@@ -104,6 +104,16 @@ fn backup_settings(stored: [Option<String>; 3]) -> impl Iterator<Item = v1::Clus
     })
 }
 
+/// The retention periods of the workflows that the caller's key is meant for.
+fn settings_of_workflows(stored: Vec<(Name, String)>) -> impl Iterator<Item = v1::ClusterSetting> {
+    let caller = Caller::current();
+    let permitted = stored.into_iter().filter(move |(name, _)| {
+        let own = WorkflowRetention::of(name.as_str());
+        own.is_none_or(|own| caller.permits_workflow(own.workflow))
+    });
+    permitted.map(|(name, value)| setting_of_cluster(name.as_str(), "", Some(value)))
+}
+
 /// Describes a setting that nodes do not have by themselves.
 fn setting_of_cluster(name: &str, default: &str, stored: Option<String>) -> v1::ClusterSetting {
     v1::ClusterSetting {
@@ -198,13 +208,7 @@ impl ClusterApi {
             ))
         });
         let (stored, position) = read.await?;
-        let (stored, stored_at_start, stored_at_once, schedule, of_cluster, mut of_workflows) =
-            stored;
-        let caller = Caller::current();
-        of_workflows.retain(|(name, _)| {
-            let own = WorkflowRetention::of(name.as_str());
-            own.is_none_or(|own| caller.permits_workflow(own.workflow))
-        });
+        let (stored, stored_at_start, stored_at_once, schedule, of_cluster, of_workflows) = stored;
         let in_force = EffectiveRetention::new(&stored, &cluster::notices(&first.replica));
         let values = in_force.values().into_iter().zip(&stored);
         let settings = cluster::names().into_iter().zip(values);
@@ -215,18 +219,7 @@ impl ClusterApi {
             about: cluster::description(name).to_owned(),
             others: Vec::new(),
         });
-        let settings =
-            settings.chain(
-                of_workflows
-                    .into_iter()
-                    .map(|(name, value)| v1::ClusterSetting {
-                        name: name.to_string(),
-                        value,
-                        is_set: true,
-                        about: cluster::description(name.as_str()).to_owned(),
-                        others: Vec::new(),
-                    }),
-            );
+        let settings = settings.chain(settings_of_workflows(of_workflows));
         let members = cluster::notices_by_node(&first.replica);
         let settings_at_start = at_start::NAMES.into_iter().map(|name| {
             let stored = stored_at_start.get(name).map(String::as_str);

@@ -3,7 +3,7 @@
 //! Routes come from the OpenAPI document and methods from the descriptors, as do the rows of the permission table. So a
 //! route that is added later is called as well.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, fmt::Write, time::Duration};
 
 use bytes::{Buf, BufMut, Bytes};
 use futures::{FutureExt, StreamExt, stream};
@@ -211,7 +211,7 @@ impl Call<'_> {
             Ok(replies) => {
                 let (mut replies, mut patience) = (replies.into_inner(), PATIENCE);
                 while let Ok(Some(reply)) = timeout(patience, replies.next()).await {
-                    text += &format!("{reply:?}");
+                    write!(text, "{reply:?}").unwrap();
                     patience = SILENCE;
                 }
             }
