@@ -2557,6 +2557,8 @@ export interface components {
              * @description The journal entry of the first call.
              */
             entry: number;
+            /** @description If the entry is a map: the positions of up to 10 of its items that have failed, counted from 0. */
+            failed_items: number[];
             /** @description The step, or the workflow of a child run. */
             name: string;
             state: components["schemas"]["EffectState"];
@@ -2624,6 +2626,10 @@ export interface components {
             earlier_version: number;
             /** @description Whether parts of the journal are deleted, so that other effects may happen again as well. */
             incomplete: boolean;
+            /** @description Up to 10 child runs that do not run again, because they were repaired, or are detached and still open. */
+            kept_child_runs: string[];
+            /** @description Up to 10 child runs that cannot start again, because they are still open. */
+            open_child_runs: string[];
             repeated: components["schemas"]["RepeatedEffect"][];
             /**
              * Format: u-int32
@@ -4334,7 +4340,7 @@ export interface operations {
         parameters: {
             query?: {
                 /** @description Only runs with this status, such as `failed`. May be repeated: a run then needs one of them. */
-                status?: components["schemas"]["Status"];
+                status?: components["schemas"]["Status"][];
                 /** @description Only runs in which a step or an undo has failed and is retried. That includes the time of its next attempt. */
                 activity?: string;
                 /** @description Only runs that are quarantined because the code of their workers does not fit their journals. */
@@ -4344,7 +4350,7 @@ export interface operations {
                 /** @description Only runs of this version. Requires `workflow`. */
                 version?: number;
                 /** @description Only runs with this attribute, such as `customer=ada` or `cents=4200`. May be repeated: a run then needs all of them. */
-                attribute?: string;
+                attribute?: string[];
                 /** @description Only the children of this run. */
                 parent?: string;
                 /** @description Only runs in which this step or undo fails now, or that have failed because of it. */
@@ -4434,7 +4440,7 @@ export interface operations {
         parameters: {
             query?: {
                 /** @description Only runs with this status, such as `failed`. May be repeated: a run then needs one of them. */
-                status?: components["schemas"]["Status"];
+                status?: components["schemas"]["Status"][];
                 /** @description Only runs in which a step or an undo has failed and is retried. That includes the time of its next attempt. */
                 activity?: string;
                 /** @description Only runs that are quarantined because the code of their workers does not fit their journals. */
@@ -4444,7 +4450,7 @@ export interface operations {
                 /** @description Only runs of this version. Requires `workflow`. */
                 version?: number;
                 /** @description Only runs with this attribute, such as `customer=ada` or `cents=4200`. May be repeated: a run then needs all of them. */
-                attribute?: string;
+                attribute?: string[];
                 /** @description Only the children of this run. */
                 parent?: string;
                 /** @description Only runs in which this step or undo fails now, or that have failed because of it. */
