@@ -75,11 +75,20 @@ pub fn of(status: &v1::ClusterStatusReply) -> Vec<ClusterWarning> {
     warnings
 }
 
+/// Why a node that is shut out has no quorum. The others may work, so the missing nodes must not be started.
+pub fn shut_out(status: &v1::ClusterStatusReply) -> Option<&str> {
+    if !status.problem.is_empty() {
+        return Some(&status.problem);
+    }
+    status.nodes.is_empty().then_some(
+        "this node does not know the members of its cluster, which may work without it; ask the other nodes with \
+         --endpoints, and read the log of this one",
+    )
+}
+
 fn no_quorum(status: &v1::ClusterStatusReply) -> Option<String> {
-    (status.has_quorum == Some(false)).then(|| match status.problem.as_str() {
-        "" => "no quorum: nothing can be changed until a majority of the nodes is up".to_owned(),
-        problem => problem.to_owned(),
-    })
+    let lost = "no quorum: nothing can be changed until a majority of the nodes is up";
+    (status.has_quorum == Some(false)).then(|| shut_out(status).unwrap_or(lost).to_owned())
 }
 
 fn replicas(status: &v1::ClusterStatusReply) -> impl Iterator<Item = (u32, &v1::ReplicaStatus)> {

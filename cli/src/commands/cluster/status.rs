@@ -47,12 +47,8 @@ pub(super) async fn print(client: &Client, globals: &Globals) -> Result<(), Fail
 
 /// What to do without a quorum. If the cluster goes on without this node, the missing nodes must not be started.
 fn quorum_advice(status: &wire::ClusterStatusReply) -> &str {
-    if !status.problem.is_empty() {
-        return &status.problem;
-    }
-    if status.nodes.is_empty() {
-        return "this node does not know the members of its cluster, which may work without it; ask the other nodes with \
-                --endpoints, and read the log of this one";
+    if let Some(reason) = cluster_warnings::shut_out(status) {
+        return reason;
     }
     "no quorum: nothing can be changed until a majority of the nodes is up; start the missing nodes, or check the network \
      between them; if they are up, their logs say whether one refuses the calls of another, and why"
@@ -96,7 +92,7 @@ fn replica(status: &wire::ClusterStatusReply, node: u64) -> Option<&wire::Replic
 fn health(status: &wire::ClusterStatusReply) -> Option<String> {
     let has_quorum = status.has_quorum?;
     // A node that is shut out counts the others as down, or does not know them.
-    if !has_quorum && (status.nodes.is_empty() || !status.problem.is_empty()) {
+    if !has_quorum && cluster_warnings::shut_out(status).is_some() {
         let node = status.answering_node;
         return Some(format!(
             "node {node} takes no part in the cluster, and cannot tell whether a majority works without it"
