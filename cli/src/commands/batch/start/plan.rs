@@ -77,7 +77,7 @@ impl Plan {
         });
     }
 
-    /// If rows with the same id differ, nobody knows which of them is right. So none of them starts, not even if the others
+    /// If rows with the same id differ, it is unclear which of them is right. So none of them starts, not even if the others
     /// are refused anyway.
     fn refuse_contradictions(&mut self) {
         let mut first_rows: HashMap<&str, &Row> = HashMap::new();
