@@ -81,7 +81,7 @@ pub fn shut_out(status: &v1::ClusterStatusReply) -> Option<&str> {
         return Some(&status.problem);
     }
     status.nodes.is_empty().then_some(
-        "this node does not know the members of its cluster, which may work without it; ask the other nodes with \
+        "this node does not know the other nodes of its cluster, which may work without it; ask them with \
          --endpoints, and read the log of this one",
     )
 }
