@@ -206,7 +206,7 @@ async fn a_finished_run_is_restarted_from_a_step_and_keeps_what_came_before() {
     approve(&run).await;
     run.result_within(TIMEOUT).await.unwrap();
     test.call("run restart a --from weigh")
-        .exits_with(8, &["no step weigh", "holdfast run show a --journal"]);
+        .exits_with(8, &["no step weigh", "holdfast run show --journal a"]);
     test.call("run restart a --from ship")
         .exits_with(0, &["Restarted a from ship with v1 (generation 2)"]);
     test.wait_status("a", Status::Completed).await;
