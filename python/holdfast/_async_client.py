@@ -394,7 +394,17 @@ class AsyncBatch(_AsyncChanges[dict[str, str | None]]):
         self._connection = connection
         self._fields = fields
 
-    async def preview(self, change: Literal["signal", "cancel", "pause", "resume", "retry", "restart"]) -> list[str]:
+    async def delete(self, reason: str = "") -> dict[str, str | None]:
+        """Deletes the runs that have ended, with their children. Open runs refuse it, and stay.
+
+        Args:
+            reason: Why. The audit log records it.
+        """
+        return await self._change({"delete": {"reason": reason or _NO_REASON}})
+
+    async def preview(
+        self, change: Literal["signal", "cancel", "pause", "resume", "retry", "restart", "delete"]
+    ) -> list[str]:
         """Returns the IDs of the runs that a change would apply to, and changes nothing.
 
         Args:

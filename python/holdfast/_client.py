@@ -393,7 +393,17 @@ class Batch(_Changes[dict[str, str | None]]):
         self._connection = connection
         self._fields = fields
 
-    def preview(self, change: Literal["signal", "cancel", "pause", "resume", "retry", "restart"]) -> list[str]:
+    def delete(self, reason: str = "") -> dict[str, str | None]:
+        """Deletes the runs that have ended, with their children. Open runs refuse it, and stay.
+
+        Args:
+            reason: Why. The audit log records it.
+        """
+        return self._change({"delete": {"reason": reason or _NO_REASON}})
+
+    def preview(
+        self, change: Literal["signal", "cancel", "pause", "resume", "retry", "restart", "delete"]
+    ) -> list[str]:
         """Returns the IDs of the runs that a change would apply to, and changes nothing.
 
         Args:

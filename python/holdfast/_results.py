@@ -118,6 +118,7 @@ class _RunFields(Resource):
     generation: int
     status: Status
     retrying: bool
+    diverged: bool
     parent: str | None
     attributes: dict[str, str | int | bool]
     serial_key: str | None

@@ -96,6 +96,22 @@ def test_a_batch_changes_each_run_once(node: Node) -> None:
             runs[1].result()
 
 
+def test_a_batch_deletes_the_runs_that_have_ended_and_names_those_that_are_open(node: Node) -> None:
+    with serving(node.client):
+        ended, _, other = (
+            node.client.start(order, id, "", attributes={"customer": id[0]}) for id in ("a1", "a2", "b1")
+        )
+        for run in (ended, other):
+            run.signal("go", 7)
+            run.result()
+        batch = node.client.batch("forget", attributes={"customer": "a"})
+        assert sorted(batch.preview("delete")) == ["a1", "a2"]
+        reasons = batch.delete("the customer has asked for it")
+        assert reasons["a1"] is None
+        assert "a2" in reasons["a2"]
+        assert sorted(run.id for run in node.client.runs()) == ["a2", "b1"]
+
+
 def test_a_schedule_starts_runs_that_know_their_time(node: Node) -> None:
     with serving(node.client):
         node.client.create_schedule(report, "daily", every=timedelta(days=7))

@@ -352,6 +352,7 @@ impl RunCall {
                 client.batch(id, Each::SignalText(name, value.text().to_owned()))
             }
             Self::Pause { reason } => client.pause_batch(id, &reason),
+            Self::Delete { reason } => client.delete_batch(id, &reason),
             Self::Restart(restart) | Self::PreviewRestart(restart) => {
                 client.restart_batch(id, restart.point())
             }
