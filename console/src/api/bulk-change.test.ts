@@ -30,7 +30,8 @@ function serve(runs: RunSummary[], repeated?: Record<string, object[]>) {
     if (path === '/runs/{id}') return runs.find((run) => run.id === id);
     if (repeated && !repeated[id])
       throw new ApiError('HF2002', `run ${id} is failed: no step has failed`, false);
-    return { repeated: repeated?.[id] ?? [], version: 1, earlier_version: 1 };
+    const children = { kept_child_runs: [], open_child_runs: [] };
+    return { repeated: repeated?.[id] ?? [], version: 1, earlier_version: 1, ...children };
   }) as never);
 }
 

@@ -27,7 +27,7 @@ export function useApprovals(run?: string) {
 /** Stuck runs: quarantined ones first, then paused ones. */
 export function useStuckRuns(): Reading<RunSummary[]> {
   const useRuns = (status: OpenStatus) =>
-    useRead('/runs', { status, page_size: STUCK_MAX, explain: true }, RUN_DETAILS);
+    useRead('/runs', { status: [status], page_size: STUCK_MAX, explain: true }, RUN_DETAILS);
   const [quarantined, paused] = [useRuns('quarantined'), useRuns('paused')];
   return {
     data: quarantined.data && paused.data && [...quarantined.data.runs, ...paused.data.runs],

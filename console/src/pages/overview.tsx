@@ -96,7 +96,7 @@ function RecentRuns() {
       />
       <RunsSection
         title="Recent failures"
-        query={{ status: 'failed', page_size: RUNS_SHOWN }}
+        query={{ status: ['failed'], page_size: RUNS_SHOWN }}
         link={<a href={href('/errors')}>Errors by cause</a>}
         empty="No failed runs."
       />
