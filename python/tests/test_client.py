@@ -108,7 +108,7 @@ def test_a_batch_deletes_the_runs_that_have_ended_and_names_those_that_are_open(
         assert sorted(batch.preview("delete")) == ["a1", "a2"]
         reasons = batch.delete("the customer has asked for it")
         assert reasons["a1"] is None
-        assert "a2" in reasons["a2"]
+        assert "a2" in str(reasons["a2"])
         assert sorted(run.id for run in node.client.runs()) == ["a2", "b1"]
 
 
