@@ -15,6 +15,7 @@ use crate::checker::model::{Model, RunModel, VersionModel};
 use crate::checker::spans::Spans;
 use crate::checker::test_run::TestRun;
 use crate::checker::{evidence, excuses};
+use crate::nemesis::FaultKind;
 use crate::records::{Answer, AppliedCommand, Call, Op, Outcome, Position, Verdict};
 
 /// The time limit of the search for one key.
@@ -75,10 +76,22 @@ fn log_position(op: &Op) -> Option<Position> {
     Some(position)
 }
 
+/// Whether this is a stale read at a node that was recovered as a cluster of its own. Such a node stops, but still shows
+/// its data if stale data is requested. Its positions are in another log than that of the cluster.
+fn is_read_of_other_log(test: &TestRun<'_>, op: &Op) -> bool {
+    matches!(op.call, Call::Get { stale: true, .. })
+        && test.fault_windows.iter().any(|window| {
+            window.kind == Some(FaultKind::NeedlessRecovery)
+                && window.nodes().next() == Some(&op.node)
+                && window.from <= op.t_ret
+        })
+}
+
 /// An operation that returned before another one began has a smaller position, or the same one if
 /// the later one is a read.
 fn check_real_time_order(test: &TestRun<'_>, findings: &mut Findings) {
     let ops = test.successful_ops();
+    let ops = ops.filter(|op| !is_read_of_other_log(test, op));
     let by_start: Vec<(&Op, Position)> =
         ops.filter_map(|op| Some((op, log_position(op)?))).collect();
     let mut by_end = by_start.clone();

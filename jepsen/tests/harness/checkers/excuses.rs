@@ -204,6 +204,25 @@ fn a_stale_read_may_go_back_only_while_its_node_recovers_from_a_restart() {
 }
 
 #[test]
+fn only_a_stale_read_at_a_recovered_node_may_have_a_position_of_another_log() {
+    let is_ahead = |fault, node| {
+        let cluster = SteadyCluster::new().fault(fault, "n3", 10_000..12_000);
+        let cluster = cluster.request(node, 11_000, |op| {
+            op.position.as_mut().unwrap().index = 1 << 40;
+        });
+        let cluster = cluster.request("n1", 20_000, |op| {
+            if let Call::Get { stale, .. } = &mut op.call {
+                *stale = false;
+            }
+        });
+        format!("{:?}", cluster.verdict("S11")).contains("returned log position")
+    };
+    assert!(!is_ahead("needless-recovery", "n3"));
+    assert!(is_ahead("needless-recovery", "n2"));
+    assert!(is_ahead("partition", "n3"));
+}
+
+#[test]
 fn a_session_may_expire_only_soon_after_a_fault() {
     let expires_at = |at| {
         let cluster = SteadyCluster::new().fault("kill-worker", "w1", 10_000..11_000);
