@@ -351,6 +351,10 @@ impl Message for Attach {
             9 => protocol,
             10 => shapes
         });
+        let mut shapes: Vec<String> = shapes;
+        if shapes.iter().all(String::is_empty) {
+            shapes.clear(); // as `write_fields` does
+        }
         Ok(Self {
             session,
             process,
