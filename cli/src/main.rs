@@ -159,6 +159,10 @@ enum Command {
     /// Start a node
     #[cfg(feature = "server")]
     Serve(commands::serve::Serve),
+    /// Start the node of a folder for a client
+    #[cfg(feature = "server")]
+    #[command(name = holdfast_proto::folder::COMMAND, hide = true)]
+    ServeFolder(commands::serve_folder::ServeFolder),
     /// Continue with one node after a majority was lost for good
     #[cfg(feature = "server")]
     Recover(commands::recover::Recover),
@@ -233,6 +237,7 @@ fn usage_error(error: clap::Error) -> clap::Error {
 }
 
 fn main() -> ExitCode {
+    holdfast_proto::name_lookup::restrict_if_static();
     commands::completions::answer_shell();
     let matches = command_line().try_get_matches();
     let matches = matches.unwrap_or_else(|error| usage_error(error).exit());
@@ -284,6 +289,8 @@ fn call(cli: Cli, matches: &ArgMatches) -> Result<(), Failure> {
         Command::Restore(restore) => block_on(restore.call(&globals()?)),
         #[cfg(feature = "server")]
         Command::Serve(serve) => serve.call(),
+        #[cfg(feature = "server")]
+        Command::ServeFolder(serve) => serve.call(),
         #[cfg(feature = "server")]
         Command::Dev(dev) => dev.call(),
         #[cfg(feature = "server")]

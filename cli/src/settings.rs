@@ -1,13 +1,17 @@
 //! Settings of the command line with their sources, in order of precedence: flag, `HOLDFAST_*`, profile, default.
 
-use std::{ffi::OsString, fmt, path::PathBuf};
+use std::{
+    ffi::OsString,
+    fmt,
+    path::{Path, PathBuf},
+};
 
 use clap::{ArgMatches, ValueEnum, parser::ValueSource};
 use holdfast::{Client, Profile};
 use holdfast_proto::{
     address::{check_port, split_list},
     api_key::{ApiKey, InvalidKey, shown_path},
-    json, path,
+    folder, json, path,
 };
 
 use crate::{
@@ -22,7 +26,7 @@ pub const NAMES: [&str; 6] = ["endpoints", "ca", "certificate", "output", "time"
 /// Options of every command.
 #[derive(clap::Args, Clone)]
 pub struct Flags {
-    /// Addresses of nodes, comma-separated; one is enough to find the others
+    /// Addresses of nodes, comma-separated, of which one is enough; or a folder, as in file:./shop-data
     #[arg(
         long,
         global = true,
@@ -368,6 +372,9 @@ pub fn check(name: &str, value: &str) -> Result<(), Failure> {
 
 fn parse_endpoints(text: &str) -> Result<Vec<String>, String> {
     let endpoints: Vec<String> = split_list(text).map(str::to_owned).collect();
+    if let Some(path) = folder::in_endpoints(&endpoints)? {
+        return verify_absolute(&path, text).map(|()| endpoints);
+    }
     let has_space = |endpoint: &&String| endpoint.contains(char::is_whitespace);
     let invalid = match endpoints.iter().find(has_space) {
         None if !endpoints.is_empty() => return Ok(endpoints),
@@ -379,13 +386,17 @@ fn parse_endpoints(text: &str) -> Result<Vec<String>, String> {
     ))
 }
 
-/// The command line can be called in any folder, so a profile needs whole paths.
 fn parse_path(text: &str) -> Result<Option<PathBuf>, String> {
     let path = path::parse(text)?;
+    verify_absolute(&path, text).map(|()| Some(path))
+}
+
+/// The command line can be called in any folder, so a profile needs whole paths.
+fn verify_absolute(path: &Path, typed: &str) -> Result<(), String> {
     if path.is_absolute() {
-        Ok(Some(path))
+        Ok(())
     } else {
-        Err(format!("{text:?} is not an absolute path"))
+        Err(format!("{typed:?} is not an absolute path"))
     }
 }
 

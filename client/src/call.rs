@@ -26,6 +26,7 @@ use uuid::Uuid;
 
 use crate::{
     backoff::Backoff, codec::Payloads, digest::VALUE_BYTES_MAX, endpoints, error::ClientError,
+    folder::Folder,
 };
 use connections::{Connection, Connections};
 use failure::{CallError, classify};
@@ -115,6 +116,19 @@ impl Caller {
         Ok(Self::with(addresses, connections, payloads))
     }
 
+    /// A caller of the node that runs on a folder.
+    pub(crate) fn of_folder(
+        folder: Arc<Folder>,
+        encryption: Option<Encryption>,
+        authorization: Authorization,
+        payloads: Payloads,
+    ) -> Self {
+        let endpoints = vec![folder.endpoint()];
+        let mut connections = Connections::new(encryption, authorization);
+        connections.folder = Some(folder);
+        Self::with(endpoints, connections, payloads)
+    }
+
     /// A caller of a test cluster.
     #[cfg(feature = "testing")]
     pub(crate) fn in_process(cluster: InProcess) -> Self {
@@ -166,6 +180,11 @@ impl Caller {
     /// The addresses that the program has configured.
     pub(crate) fn endpoints(&self) -> &[String] {
         &self.shared.endpoints
+    }
+
+    /// The endpoint, if it is a folder.
+    pub(crate) fn folder(&self) -> Option<&Folder> {
+        self.shared.connections.folder.as_deref()
     }
 
     /// The payloads of this client, which a codec may encode.

@@ -65,7 +65,8 @@ impl Client {
 
     /// Creates a client for the configured cluster. It connects at the first call.
     ///
-    /// The addresses are in `HOLDFAST_ENDPOINTS`, separated by commas. If the variable is not set or empty, the client
+    /// The addresses are in `HOLDFAST_ENDPOINTS`, separated by commas. It can also name a folder, as
+    /// [`connect`](Client::connect) describes. If the variable is not set or empty, the client
     /// uses `endpoints` of the [`Profile`](crate::Profile) that the command line uses, and otherwise [`Client::LOCAL`].
     ///
     /// `HOLDFAST_CA` and `HOLDFAST_CERTIFICATE` name the files that [`ca_certificate`](ClientBuilder::ca_certificate)
@@ -103,6 +104,10 @@ impl Client {
     /// An address without a port has port 7100. An address that begins with `https://` is called with TLS; the node
     /// then needs a certificate from a CA that this machine trusts. For the CA of a cluster, use [`Client::builder`].
     ///
+    /// Instead of addresses, the only endpoint can be a folder, such as `file:./shop-data`. The client then joins the
+    /// node that runs on this folder, or starts the program `holdfast` on it. That node ends a minute after its last
+    /// client, and the next one continues its runs.
+    ///
     /// The API key is taken from the environment, as in [`from_env`](Client::from_env).
     ///
     /// ```no_run
@@ -113,7 +118,8 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// Returns `Refused` if an address is malformed. A node that is down is not an error.
+    /// Returns `Refused` if an address is malformed, and `Unavailable` if no node can run on the folder. A node that is
+    /// down is not an error.
     pub async fn connect<S: AsRef<str>>(endpoints: &[S]) -> Result<Self, ClientError> {
         Self::builder().endpoints(endpoints).connect().await
     }

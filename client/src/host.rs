@@ -114,6 +114,7 @@ pub fn main() -> ExitCode {
         );
         return ExitCode::from(2);
     }
+    holdfast_proto::name_lookup::restrict_if_static();
     let guest = parent_id();
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     let runtime = runtime.worker_threads(1).enable_all().build();

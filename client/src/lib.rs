@@ -88,6 +88,7 @@ mod debug;
 mod digest;
 mod endpoints;
 mod error;
+mod folder;
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
 pub mod fuzzing;

@@ -8,9 +8,9 @@
 mod failed_attempt;
 mod lasting_problem;
 
-use std::{fmt, io::Write, pin::pin, sync::OnceLock, time::Duration};
+use std::{fmt, io::Write, path::Path, pin::pin, sync::OnceLock, time::Duration};
 
-use holdfast_proto::v1;
+use holdfast_proto::{folder::Announcement, v1};
 use tokio::time::sleep;
 use tracing::{Level, dispatcher, subscriber::NoSubscriber};
 
@@ -59,6 +59,10 @@ fn print_at(level: Level, notice: fmt::Arguments<'_>) {
     if let Some(log) = GUEST_LOG.get() {
         return log(level, &notice);
     }
+    write_to_stderr(&notice);
+}
+
+fn write_to_stderr(notice: &str) {
     let line = format!("holdfast: {notice}\n");
     #[cfg(feature = "testing")]
     if IS_TEST.load(std::sync::atomic::Ordering::Relaxed) {
@@ -88,6 +92,21 @@ pub(crate) fn connected(address: &str, worker: &v1::Hello) {
     } else {
         let notice = format_args!("connected to {address}, serving queue {queue}: {serves}");
         print_at(Level::INFO, notice);
+    }
+}
+
+/// Announces the node of a folder with its console. `action` begins the sentence, as in "started a".
+///
+/// A guest gets this on its stderr and not in its log, where only a program that has set up logging would show it.
+pub(crate) fn node_of_folder(action: &str, folder: &Path, node: &Announcement) {
+    let Announcement { api, process, .. } = node;
+    let folder = folder.display();
+    let text =
+        format!("{action} node on {folder} (process {process}); its console is at http://{api}");
+    if has_subscriber() {
+        tracing::info!("{text}");
+    } else {
+        write_to_stderr(&one_line(&text));
     }
 }
 

@@ -51,7 +51,10 @@ fn read_ms(clock: ClockId) -> u64 {
 #[expect(unsafe_code, reason = "no safe library has this call")]
 fn is_synchronized() -> bool {
     // Zeros only read the state, which needs no privilege.
+    #[cfg(target_os = "linux")]
     let state = unsafe { libc::adjtimex(&mut std::mem::zeroed()) };
+    #[cfg(not(target_os = "linux"))]
+    let state = unsafe { libc::ntp_adjtime(&mut std::mem::zeroed()) };
     (libc::TIME_OK..libc::TIME_ERROR).contains(&state)
 }
 
@@ -71,8 +74,14 @@ impl Clock for SystemClock {
     fn mono_ms(&self) -> u64 {
         millis(self.start.elapsed())
     }
+    #[cfg(target_os = "linux")]
     fn suspended_ms(&self) -> u64 {
         read_ms(ClockId::Boottime).saturating_sub(read_ms(ClockId::Monotonic))
+    }
+    /// On macOS, this clock goes on while the machine sleeps, and that of `Instant` does not.
+    #[cfg(not(target_os = "linux"))]
+    fn suspended_ms(&self) -> u64 {
+        read_ms(ClockId::Monotonic).saturating_sub(self.mono_ms())
     }
     fn synchronized_for_ms(&self) -> u64 {
         if self.is_trusted {

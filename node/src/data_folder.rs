@@ -6,15 +6,19 @@ use std::{
     path::Path,
 };
 
+use holdfast_proto::folder::{ADDRESS_FILE, LOCK_FILE, LOG_FILE, NEW_ADDRESS_FILE, NODE_MARK};
 use rustix::process::geteuid;
 
 /// Every file system of the type ext4 has this folder. A disk of its own is empty nevertheless.
 pub(crate) const LOST_FOUND: &str = "lost+found";
-/// Every node has this file from its first start on.
-const MARK: &str = "WATERMARK";
 /// Everything that nodes of this and earlier releases store in the folder itself.
-const FILES_OF_NODE: [&str; 11] = [
-    MARK,
+const FILES_OF_NODE: [&str; 16] = [
+    NODE_MARK,
+    LOCK_FILE,
+    ADDRESS_FILE,
+    NEW_ADDRESS_FILE,
+    LOG_FILE,
+    ".gitignore",
     "log",
     "state",
     "state-staging",
@@ -46,7 +50,7 @@ pub(crate) fn has_no_other_files(folder: &Path) -> io::Result<bool> {
 
 /// Whether a node has started with this folder before.
 pub(crate) fn is_of_node(folder: &Path) -> bool {
-    folder.join(MARK).exists()
+    folder.join(NODE_MARK).exists()
 }
 
 /// When this value is dropped, files that root has created in a data folder belong to the owner of the folder.
@@ -128,7 +132,7 @@ mod tests {
         drop(KeptOwner::of_node(folder));
         assert_eq!(owner(&state), before, "it is not the folder of a node");
 
-        fs::write(folder.join(MARK), "").unwrap();
+        fs::write(folder.join(NODE_MARK), "").unwrap();
         let kept = KeptOwner::of_node(folder);
         fs::write(state.join("CURRENT"), "").unwrap();
         drop(kept);

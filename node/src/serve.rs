@@ -1,9 +1,11 @@
 //! Starts a node, and connects its parts.
 
+mod alone;
 mod api_server;
 mod client_certificates;
 mod cluster_settings;
 mod connections;
+mod folder_claim;
 mod health;
 mod leadership_log;
 mod listeners;
@@ -25,7 +27,6 @@ use std::{
     time::Duration,
 };
 
-use metrics::Gauge;
 use parking_lot::Mutex;
 use tokio::{
     runtime::{Builder, Runtime},
@@ -42,7 +43,7 @@ use holdfast_scheduler::{
 
 use self::{
     api_server::Encryption,
-    connections::Limits,
+    connections::{Limits, OpenConnections},
     health::Health,
     listeners::{Addresses, Listeners},
     shutdown::THREADS_END_MAX,
@@ -76,6 +77,8 @@ use crate::{
     telemetry,
 };
 
+pub use folder_claim::FolderClaim;
+
 /// The log explains a start that takes longer than this.
 const SLOW_START: Duration = Duration::from_secs(1);
 
@@ -104,6 +107,17 @@ pub enum ServeError {
         #[source]
         cause: io::Error,
     },
+    #[error("{} is in use by another process; stop it first", path.display())]
+    InUse { path: PathBuf },
+    #[error("the address of the node cannot be written to {}: {cause}", path.display())]
+    Announcement {
+        path: PathBuf,
+        #[source]
+        cause: io::Error,
+    },
+    /// A node without other members cannot form its cluster, or store its addresses.
+    #[error("{0}")]
+    Alone(String),
     #[error(transparent)]
     NewerData(#[from] NewerData),
     #[error(
@@ -165,7 +179,19 @@ pub async fn serve(
     settings: Settings,
     shutdown: impl Future<Output = ()> + Send,
 ) -> Result<(), ServeError> {
+    let mut claim = FolderClaim::if_endpoint(&settings.data).await?;
     let node = Node::start(settings).await?;
+    if let Some(claim) = &mut claim {
+        // The node serves in any case, so that an operator can use it to set the addresses.
+        if let Err(cause) = node.store_own_addresses().await {
+            tracing::error!(
+                "{cause}; set them with `holdfast cluster set-address` before you add nodes"
+            );
+        }
+        if let Err(cause) = claim.announce(&node) {
+            tracing::error!("{cause}");
+        }
+    }
     let (id, api) = (node.node_id(), node.api());
     systemd::notify(&format!(
         "READY=1\nSTATUS=Node {id} serves clients on {api}"
@@ -180,9 +206,13 @@ pub async fn serve(
 pub struct Node {
     id: u64,
     addresses: Addresses,
+    /// The address at which other nodes reach this one.
+    advertised_peer: String,
     api: Arc<Api>,
     groups: Arc<Groups<Engine>>,
     partitions: Arc<Partitions>,
+    /// The number of open connections to the API.
+    connections: watch::Sender<usize>,
     /// Makes the API refuse new calls.
     closing: watch::Sender<bool>,
     /// The task that serves the API until the last call has ended.
@@ -250,9 +280,11 @@ impl Node {
         let node = Self {
             id: settings.node,
             addresses,
+            advertised_peer: settings.peer_address(addresses.peer),
             groups: Arc::clone(&api.groups),
             partitions: Arc::clone(&api.partitions),
             api,
+            connections: watch::Sender::default(),
             closing: watch::Sender::new(false),
             calls: Mutex::new(JoinSet::new()),
             stop,
@@ -271,9 +303,10 @@ impl Node {
         let limits = Limits {
             connections_max,
             idle: Some(settings.listen.idle).filter(|idle| !idle.is_zero()),
+            users: settings.listen.users,
         };
         node.spawn_api(&settings, listeners.api, limits, tls, &clock)?;
-        node.spawn_admin(&settings, listeners.admin, limits.for_admin(), &stopped)?;
+        node.spawn_admin(listeners.admin, limits.for_admin(), &stopped)?;
         node.spawn_background_tasks(&settings, &stopped);
         telemetry::log_start(&settings, addresses.api, addresses.peer, addresses.admin);
         Ok(node)
@@ -332,8 +365,8 @@ impl Node {
             closing.clone(),
         )
         .with_hosts(settings.hosts.clone());
-        let api = Arc::clone(&self.api);
-        let serving = api_server::serve(api, http, listener, encryption, limits, closing);
+        let (api, count) = (Arc::clone(&self.api), self.connections.clone());
+        let serving = api_server::serve(api, http, listener, encryption, limits, count, closing);
         self.calls.lock().spawn(serving);
         Ok(())
     }
@@ -341,7 +374,6 @@ impl Node {
     /// Serves metrics and health checks.
     fn spawn_admin(
         &self,
-        settings: &Settings,
         listener: StdListener,
         limits: Limits,
         stopped: &watch::Receiver<bool>,
@@ -352,13 +384,13 @@ impl Node {
             labels: KnownLabels::default(),
         };
         let router = telemetry::router(Arc::new(health));
-        let (gauge, stop) = (Gauge::noop(), stopped.clone());
+        let (open, stop) = (OpenConnections::ignored(), stopped.clone());
         self.spawn(connections::serve(
-            listener, None, router, limits, gauge, stop,
+            listener, None, router, limits, open, stop,
         ));
         self.spawn(membership_check::run(
             Arc::clone(&self.api),
-            settings.peer_address(self.addresses.peer),
+            self.advertised_peer.clone(),
             stopped.clone(),
         ));
         Ok(())
@@ -414,6 +446,18 @@ impl Node {
             Arc::clone(&self.partitions),
             stopped.clone(),
         ));
+    }
+
+    /// Completes when no client has been connected for this time.
+    pub async fn unused_for(&self, idle: Duration) {
+        let mut count = self.connections.subscribe();
+        loop {
+            let is_used = *count.borrow_and_update() > 0;
+            tokio::select! {
+                _ = count.changed() => {}
+                () = tokio::time::sleep(idle), if !is_used => return,
+            }
+        }
     }
 
     /// The address for clients and workers.
@@ -539,6 +583,7 @@ fn raft_settings(
         cluster_name: settings.cluster_name.clone(),
         seeds: settings.seeds.clone(),
         tls,
+        users: settings.listen.users,
         holds_level: release::LevelHold::in_folder(&settings.data).is_set(),
     }
 }

@@ -20,7 +20,7 @@ use std::{
 };
 
 use holdfast_proto::{address, tls::Files};
-use holdfast_raft::{LogRetention, Profile, log::Durability};
+use holdfast_raft::{LogRetention, Profile, host::Users, log::Durability};
 use holdfast_scheduler::entry::KeyHash;
 
 use backups::S3Settings;
@@ -159,6 +159,8 @@ pub struct Listen {
     pub admin: SocketAddr,
     /// How long an idle HTTP/1.1 connection stays open. Zero stands for no limit.
     pub idle: Duration,
+    /// Who may connect to the three addresses.
+    pub users: Users,
 }
 
 /// The addresses, as `HOST:PORT`, at which others reach a node. Without them, others use the addresses on which it

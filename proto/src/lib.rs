@@ -42,10 +42,12 @@ pub mod blanks;
 pub mod codes;
 pub mod error_texts;
 pub mod flag;
+pub mod folder;
 #[cfg(feature = "forms")]
 pub mod forms;
 #[cfg(feature = "values")]
 pub mod json;
+pub mod name_lookup;
 pub mod names;
 pub mod parts;
 pub mod path;

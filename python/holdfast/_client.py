@@ -40,7 +40,8 @@ class Client:
     Each call raises `ClientError` if it fails. It is repeated at other nodes first, and takes effect only once.
 
     Args:
-        *endpoints: The addresses of nodes. By default it reads `HOLDFAST_ENDPOINTS`, or finds `holdfast dev`. In a step
+        *endpoints: The addresses of nodes, or a folder such as `"file:./shop-data"`, on which the client starts a node
+            unless one runs there. By default it reads `HOLDFAST_ENDPOINTS`, or finds `holdfast dev`. In a step
             under test, a client without endpoints reaches the cluster of the test.
         api_key: The API key. By default it reads `HOLDFAST_KEY`.
         ca_certificate: The PEM file with the CA certificate of the cluster.

@@ -5,6 +5,7 @@ import logging
 import os
 import shutil
 import subprocess
+import sysconfig
 import threading
 import weakref
 from collections.abc import Callable, Iterator
@@ -54,6 +55,19 @@ def find_host() -> str:
     )
 
 
+def _environment_of_host() -> dict[str, str] | None:
+    """Names the program of the wheel `holdfast_server`, which is not on the PATH unless its environment is activated."""
+    if os.environ.get("HOLDFAST_BIN"):
+        return None
+    # The first folder is that of `pip install --target`.
+    schemes = (sysconfig.get_preferred_scheme("prefix"), sysconfig.get_preferred_scheme("user"))
+    folders = [Path(__file__).parents[1] / "bin", *(Path(sysconfig.get_path("scripts", one)) for one in schemes)]
+    for folder in folders:
+        if os.path.isfile(program := folder / "holdfast"):
+            return {**os.environ, "HOLDFAST_BIN": str(program)}
+    return None
+
+
 class Pipe:
     def __init__(self, *, has_codec: bool, is_test: bool = False) -> None:
         refuse_in_workflow("a client")
@@ -61,7 +75,9 @@ class Pipe:
         self.is_test = is_test
         self.path = find_host()
         try:
-            self.process = subprocess.Popen([self.path], stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
+            self.process = subprocess.Popen(
+                [self.path], stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, env=_environment_of_host()
+            )
         except OSError as cause:
             raise HostError(f"the host {self.path} cannot be started: {cause.strerror}") from None
         self.is_open = True

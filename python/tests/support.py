@@ -160,10 +160,14 @@ def _has_free_ports(first: int) -> bool:
     return True
 
 
+def free_ports() -> int:
+    """The first of three free ports. They are below those that the system gives to outgoing connections."""
+    return next(filter(_has_free_ports, random.sample(range(27100, 32000, 10), 100)))
+
+
 @contextmanager
 def running_node(folder: Path) -> Iterator[Node]:
-    # These ports are below those that the system gives to outgoing connections.
-    port = next(filter(_has_free_ports, random.sample(range(27100, 32000, 10), 100)))
+    port = free_ports()
     ready = folder / "ready"
     options = ["--port", str(port), "--data", str(folder / "data"), "--ready-file", str(ready)]
     server = Process([os.environ["HOLDFAST_BIN"], "dev", *options], folder / "node.log")

@@ -78,6 +78,8 @@ pub struct Settings {
     pub seeds: Vec<String>,
     /// The certificate for connections to other nodes. Without it, they are not encrypted.
     pub tls: Option<Arc<NodeTls>>,
+    /// Who may connect to the port for other nodes.
+    pub users: host::Users,
     /// Whether the node holds the feature level from its start on, as after [`Groups::hold_level`].
     pub holds_level: bool,
 }
@@ -457,7 +459,7 @@ impl<M: Machine> Groups<M> {
             starts: self.starts.subscribe(),
         };
         let serving = service
-            .serve(listener, self.stop.clone())
+            .serve(listener, self.settings.users, self.stop.clone())
             .map_err(|cause| StorageFault::io("listening for peers", cause))?;
         self.spawn(serving);
         let (deaths, reported) = mpsc::channel(64);

@@ -19,6 +19,14 @@ pub mod sim;
 #[cfg(holdfast_sim)]
 pub use sim::machine::*;
 
+/// Whose connections a port accepts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Users {
+    All,
+    /// The user of this process, and root, on this machine.
+    Own,
+}
+
 /// A result whose type only the caller knows.
 pub(crate) type AnyResult = Box<dyn Any + Send>;
 

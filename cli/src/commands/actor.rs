@@ -11,7 +11,14 @@ pub struct Actor {
 
 impl Actor {
     pub fn name(self) -> String {
-        let host = || std::fs::read_to_string("/proc/sys/kernel/hostname").ok();
+        let host = || {
+            Some(
+                rustix::system::uname()
+                    .nodename()
+                    .to_string_lossy()
+                    .into_owned(),
+            )
+        };
         first_name(self.by, |name| env::var(name).ok(), host)
     }
 }

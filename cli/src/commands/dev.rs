@@ -7,10 +7,9 @@ use std::{
     time::Duration,
 };
 
-use holdfast::{Client, wire};
 use holdfast_local::http;
 use holdfast_node::{
-    serve::{Node, ServeError},
+    serve::{FolderClaim, Node, ServeError},
     settings::{Overrides, Settings},
     telemetry,
 };
@@ -70,9 +69,13 @@ impl Dev {
             Some(folder) => Data::Kept(folder.clone()),
             None => Data::Temporary(tempfile::Builder::new().prefix("holdfast-dev-").tempdir()?),
         };
-        let node = Node::start(self.settings(&data)?).await;
-        let node = node.map_err(not_started)?;
-        let prepared = self.prepare(&node, &data).await;
+        let settings = self.settings(&data)?;
+        let mut claim = match &data {
+            Data::Kept(folder) => Some(FolderClaim::take(folder).await.map_err(not_started)?),
+            Data::Temporary(_) => None,
+        };
+        let node = Node::start(settings).await.map_err(not_started)?;
+        let prepared = self.prepare(&node, &data, claim.as_mut()).await;
         if prepared.is_ok() {
             stopped.await;
         }
@@ -85,36 +88,30 @@ impl Dev {
 
     fn settings(&self, data: &Data) -> Result<Settings, Failure> {
         let address = |offset: u16| format!("127.0.0.1:{}", self.port.saturating_add(offset));
-        let overrides = Overrides::from_environment()
-            .set("node.id", 1)
-            .set("node.data", data.folder().display())
+        let overrides = on_this_machine(Overrides::from_environment(), data.folder())
             .set("listen.api", address(0))
             .set("listen.peer", address(1))
             .set("listen.admin", address(2))
-            .set("testing.unsynced", matches!(data, Data::Temporary(_)))
-            // Only this machine reaches the node, whatever the environment says about other nodes.
-            .set("tls.mode", "off")
-            // Many machines of developers are suspended often, and some virtual ones do not know whether they are right.
-            .set("clock.trusted", true)
-            // A developer's disk is mostly used for other things.
-            .set("disk.soft", 0)
-            .set("disk.hard", 0)
-            .set("telemetry.log", "warn,openraft=off");
+            .set("testing.unsynced", matches!(data, Data::Temporary(_)));
         let settings = Settings::load(&overrides).map_err(Failure::usage)?;
         telemetry::init_logs(&settings).map_err(Failure::error)?;
         Ok(settings)
     }
 
     /// Forms the cluster, waits until it is ready, and prints its addresses.
-    async fn prepare(&self, node: &Node, data: &Data) -> Result<(), Failure> {
+    async fn prepare(
+        &self,
+        node: &Node,
+        data: &Data,
+        claim: Option<&mut FolderClaim>,
+    ) -> Result<(), Failure> {
         let api = node.api().to_string();
-        let client = Client::connect(std::slice::from_ref(&api)).await?;
-        let init = wire::InitRequest {
-            name: "dev".to_owned(),
-            ..Default::default()
-        };
-        client.cluster_init(init).await?;
+        node.form_alone("dev").await.map_err(not_started)?;
+        node.store_own_addresses().await.map_err(not_started)?;
         wait_ready(node.admin()).await?;
+        if let Some(claim) = claim {
+            claim.announce(node).map_err(not_started)?;
+        }
         let data = match data {
             Data::Temporary(_) => {
                 "temporary data, deleted on exit (keep it with --data DIR)".to_owned()
@@ -138,6 +135,21 @@ impl Dev {
         }
         Ok(())
     }
+}
+
+/// The settings of a single node on the machine of a developer.
+pub(super) fn on_this_machine(overrides: Overrides, data: &Path) -> Overrides {
+    overrides
+        .set("node.id", 1)
+        .set("node.data", data.display())
+        // Only this machine reaches the node, whatever the environment says about other nodes.
+        .set("tls.mode", "off")
+        // Many machines of developers are suspended often, and some virtual ones do not know whether they are right.
+        .set("clock.trusted", true)
+        // A developer's disk is mostly used for other things.
+        .set("disk.soft", 0)
+        .set("disk.hard", 0)
+        .set("telemetry.log", "warn,openraft=off")
 }
 
 /// The remedies of a node are settings, which this command does not have.

@@ -37,6 +37,8 @@ pub mod run_order;
 pub mod schedule;
 #[cfg(feature = "server")]
 pub mod serve;
+#[cfg(feature = "server")]
+pub mod serve_folder;
 pub mod step;
 pub mod wait;
 pub mod worker;

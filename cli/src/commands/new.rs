@@ -3,6 +3,7 @@
 mod python;
 mod rust;
 mod sdk;
+mod wheels;
 
 use std::path::{Path, PathBuf};
 
@@ -26,7 +27,7 @@ pub struct New {
     /// URL of Holdfast's git repository, to build with instead of a folder
     #[arg(long, value_name = "URL", conflicts_with = "sdk")]
     git: Option<String>,
-    /// Wheel of Holdfast, for a project in Python [default: the one that `make wheel` has built]
+    /// Wheel of Holdfast, for a project in Python [default: the installed one, or that of `make wheel`]
     #[arg(long, value_name = "FILE")]
     wheel: Option<PathBuf>,
 }
@@ -42,8 +43,12 @@ enum Language {
 struct Project {
     /// The path of each file in the folder of the project, with its text.
     files: Vec<(PathBuf, String)>,
+    /// The path of each further file in the folder of the project, with that of its original.
+    copies: Vec<(PathBuf, PathBuf)>,
     /// Says where the project gets Holdfast from.
     dependency: String,
+    /// Says why the project would not work on another machine.
+    warning: Option<String>,
     /// Commands, each with its purpose.
     next_steps: Vec<(String, &'static str)>,
 }
@@ -64,6 +69,9 @@ impl New {
         project.write(&name)?;
         output::eprint(format!("Created {name}, {}. Next:", project.dependency));
         project.print_next_steps();
+        if let Some(warning) = &project.warning {
+            output::eprint(format!("holdfast: warning: {warning}"));
+        }
         Ok(())
     }
 }
@@ -78,10 +86,15 @@ impl Project {
             ),
             _ => Failure::error(format!("{name}: {cause}")),
         })?;
-        for (path, text) in &self.files {
+        let prepare = |path: &Path| {
             let path = folder.join(path);
-            std::fs::create_dir_all(path.parent().unwrap_or(folder))?;
-            std::fs::write(path, text)?;
+            std::fs::create_dir_all(path.parent().unwrap_or(folder)).map(|()| path)
+        };
+        for (path, text) in &self.files {
+            std::fs::write(prepare(path)?, text)?;
+        }
+        for (path, original) in &self.copies {
+            std::fs::copy(original, prepare(path)?)?;
         }
         Ok(())
     }
@@ -93,6 +106,13 @@ impl Project {
             output::eprint(format!("  {command:<width$}   # {purpose}"));
         }
     }
+}
+
+/// The step that starts a run on the folder of a project. `holdfast` is what has to be typed for this program.
+fn start_a_run(holdfast: &str, name: &str) -> (String, &'static str) {
+    let endpoint = format!("file:{name}/{name}-data");
+    let command = format!("{holdfast} run start {name}-hello ada --wait --endpoints {endpoint}");
+    (command, "start a run, in another terminal")
 }
 
 /// Whether a name needs no quotes in a shell and no escapes in code, and can begin the name of a workflow.

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::support::{CommandOutput, DevNode, TIMEOUT, call_args, holdfast};
+use crate::support::{CommandOutput, TIMEOUT, holdfast};
 
 /// The project `greeter` in a temporary folder.
 struct Project {
@@ -17,7 +17,12 @@ struct Project {
 impl Project {
     fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
-        create_greeter(folder.path()).exits_with(0, &["Created greeter", "cargo run"]);
+        let printed = [
+            "Created greeter",
+            "cargo run",
+            "exists only on this machine",
+        ];
+        create_greeter(folder.path()).exits_with(0, &printed);
         // With the versions of this workspace, Cargo downloads nothing.
         let lock = Path::new(env!("CARGO_MANIFEST_DIR")).join("../Cargo.lock");
         std::fs::copy(lock, folder.path().join("greeter/Cargo.lock")).unwrap();
@@ -96,32 +101,36 @@ impl Drop for KillOnDrop {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_new_project_builds_and_runs_against_a_development_node() {
+#[test]
+fn a_new_project_builds_and_runs_without_a_server() {
     let project = Project::new();
     project.clippy(&[]).exits_with(0, &[]);
     project.assert_equals_template();
     build_examples(&["template"]);
-    let dev = DevNode::new(30_000);
-    let node = dev.start(&[]).await;
-    let api = dev.api();
+    // This is what `cargo run` does.
+    let config = std::fs::read_to_string(project.path().join(".cargo/config.toml")).unwrap();
+    let config: toml_edit::DocumentMut = config.parse().unwrap();
+    let endpoints = config["env"]["HOLDFAST_ENDPOINTS"].as_str().unwrap();
     let worker = Command::new(project.target.join("debug/examples/template"))
-        .env("HOLDFAST_ENDPOINTS", &api)
+        .env("HOLDFAST_ENDPOINTS", endpoints)
+        .env("HOLDFAST_BIN", env!("CARGO_BIN_EXE_holdfast"))
+        .current_dir(project.path())
         .spawn();
-    let worker = KillOnDrop(worker.unwrap());
+    let _worker = KillOnDrop(worker.unwrap());
+    let call = |line: &str| {
+        let mut command = holdfast(&["--endpoints", "file:greeter/greeter-data"]);
+        command.args(line.split(' ')).current_dir(&project.folder);
+        CommandOutput::of(&command.output().unwrap())
+    };
     let deadline = Instant::now() + TIMEOUT;
-    while call_args(&["deploy", "list", "--endpoints", &api, "-o", "id"]).stdout
-        != "greeter-hello@v1\n"
-    {
+    while call("deploy list -o id").stdout != "greeter-hello@v1\n" {
         assert!(Instant::now() < deadline, "the worker has not registered");
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        std::thread::sleep(Duration::from_millis(50));
     }
-    let start = ["run", "start", "greeter-hello", "world", "--wait"];
-    let run = call_args(&[&start[..], &["--endpoints", &api]].concat());
+    let run = call("run start greeter-hello ada --wait");
     run.exits_with(0, &[]);
-    assert_eq!(run.stdout, "\"hello, world, a second later\"\n");
-    drop(worker);
-    node.stop();
+    assert_eq!(run.stdout, "\"hello, ada, a second later\"\n");
+    // The node ends when the folder of the project is deleted.
 }
 
 /// That they pass without a node is tested with the example, as `three_days_pass_in_milliseconds` and
@@ -173,11 +182,13 @@ fn new_does_not_change_a_folder_that_already_exists() {
 
 /// `scripts/try-wheel` types the printed commands, with a real wheel.
 #[test]
-fn a_python_project_has_its_own_names_and_depends_on_the_file_of_a_wheel() {
+fn a_python_project_has_its_own_names_and_its_own_copies_of_the_wheels() {
     let folder = tempfile::tempdir().unwrap();
     let wheel = "a \"#1\"/holdfast-0.2.0-py3-none-any.whl";
     std::fs::create_dir(folder.path().join("a \"#1\"")).unwrap();
-    std::fs::write(folder.path().join(wheel), "").unwrap();
+    std::fs::write(folder.path().join(wheel), "the package").unwrap();
+    let server = wheel.replace("holdfast-", "holdfast_server-");
+    std::fs::write(folder.path().join(server), "the server").unwrap();
     let mut new = holdfast(&["new", "My-Shop", "--lang", "PY", "--wheel", wheel]);
     CommandOutput::of(&new.current_dir(&folder).output().unwrap())
         .exits_with(0, &["Created My-Shop", "python My-Shop/my_shop.py"]);
@@ -188,11 +199,17 @@ fn a_python_project_has_its_own_names_and_depends_on_the_file_of_a_wheel() {
     assert_contains("my_shop.py", "name=\"My-Shop-hello\"");
     assert_contains("my_shop.py", "queue=\"My-Shop-greetings\"");
     assert_contains("test_my_shop.py", "from my_shop import");
-    assert_contains("pyproject.toml", "[\"holdfast @ file:///");
-    assert_contains(
-        "pyproject.toml",
-        "/a%20%22%231%22/holdfast-0.2.0-py3-none-any.whl\"]",
-    );
+    for (package, content) in [
+        ("holdfast", "the package"),
+        ("holdfast_server", "the server"),
+    ] {
+        let copy = format!("wheels/{package}-0.2.0-py3-none-any.whl");
+        assert_contains(&copy, content);
+        assert_contains(
+            "pyproject.toml",
+            &format!("\"{package} @ {{root:uri}}/{copy}\""),
+        );
+    }
 }
 
 #[test]

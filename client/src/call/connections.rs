@@ -24,7 +24,7 @@ use super::{
     Authorization,
     encryption::{self, Encryption, Refusal},
 };
-use crate::{endpoints, error::ClientError};
+use crate::{endpoints, error::ClientError, folder::Folder};
 
 /// A node nearby connects, answers and responds to keep-alives in this time. A node that hangs is left at about the
 /// time at which the others have elected a new leader. Nothing is lost by that, since all calls are repeated under the
@@ -63,6 +63,8 @@ pub(super) struct Connections {
     authorization: Authorization,
     addresses: Arc<Mutex<HashMap<String, Address>>>,
     pub(super) encryption: Option<Encryption>,
+    /// The endpoint, if it is a folder. It decides where addresses lead.
+    pub(super) folder: Option<Arc<Folder>>,
     /// All addresses lead to this test cluster.
     #[cfg(feature = "testing")]
     cluster: Option<InProcess>,
@@ -81,6 +83,7 @@ impl Connections {
             addresses: Arc::default(),
             encryption,
             authorization,
+            folder: None,
             #[cfg(feature = "testing")]
             cluster: None,
         }
@@ -151,6 +154,10 @@ impl Connections {
                 refusal,
             });
         }
+        let address = &match &self.folder {
+            Some(folder) => folder.resolve(address).await?,
+            None => address.to_owned(),
+        };
         let authority = encryption::authority(address);
         let connected = match (&self.encryption, authority) {
             (Some(encryption), Some(authority)) => {

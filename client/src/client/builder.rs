@@ -9,6 +9,7 @@ use crate::{
     debug::show_fields,
     endpoints::{self, Configured},
     error::ClientError,
+    folder::Folder,
 };
 
 /// The settings of a client. [`Client::builder`] returns it.
@@ -80,15 +81,11 @@ impl ClientBuilder {
         self
     }
 
-    /// Creates the client. It connects at the first call.
+    /// Creates the client. It connects at the first call. If its endpoint is a folder without a node, it starts one now.
     ///
     /// # Errors
-    /// Returns `Refused` if an address, the key or the profile is malformed, or if a file cannot be used. A node that
-    /// is down is not an error.
-    #[expect(
-        clippy::unused_async,
-        reason = "callers await it, so that it can look names up one day"
-    )]
+    /// Returns `Refused` if an address, the key or the profile is malformed, or if a file cannot be used. Returns
+    /// `Unavailable` if no node can run on the folder. A node that is down is not an error.
     pub async fn connect(self) -> Result<Client, ClientError> {
         let configured = match self.endpoints {
             Some(endpoints) => Configured {
@@ -99,13 +96,23 @@ impl ClientBuilder {
         };
         let ca = self.ca.or(configured.ca);
         let certificate = self.certificate.or(configured.certificate);
-        let endpoints = configured.endpoints;
+        let folder = Folder::in_endpoints(&configured.endpoints)?;
+        let endpoints = match &folder {
+            Some(folder) => vec![folder.endpoint()],
+            None => configured.endpoints,
+        };
         let encryption = Encryption::new(&endpoints, ca.as_deref(), certificate.as_deref())?;
         let authorization = match self.api_key {
             Some(key) => Authorization::with_key("the API key", &key)?,
             None => Authorization::from_env()?,
         };
-        let mut caller = Caller::new(&endpoints, encryption, authorization, self.payloads)?;
+        let mut caller = match folder {
+            Some(folder) => {
+                folder.open().await?;
+                Caller::of_folder(folder, encryption, authorization, self.payloads)
+            }
+            None => Caller::new(&endpoints, encryption, authorization, self.payloads)?,
+        };
         if self.fails_unformed {
             caller = caller.failing_unformed();
         }

@@ -162,7 +162,17 @@ impl Host {
     }
 }
 
+/// Only a change of this value has a meaning. macOS has no `/proc`, but its `ps` prints hundredths of a second.
+#[cfg(not(target_os = "linux"))]
+fn processor_time_of_guest() -> Option<Vec<u8>> {
+    let mut ps = std::process::Command::new("/bin/ps");
+    let printed = ps.args(["-o", "time=", "-p", &parent_id().to_string()]);
+    let printed = printed.output().ok()?;
+    printed.status.success().then_some(printed.stdout)
+}
+
 /// In clock ticks. None: the system does not tell it.
+#[cfg(target_os = "linux")]
 fn processor_time_of_guest() -> Option<u64> {
     let stat = std::fs::read(format!("/proc/{}/stat", parent_id())).ok()?;
     let stat = String::from_utf8_lossy(&stat);

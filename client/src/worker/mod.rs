@@ -307,6 +307,9 @@ impl Worker {
         }
         let mut stop = pin!(stop);
         let caller = self.client.caller();
+        if let Some(folder) = caller.folder() {
+            folder.show_console();
+        }
         let partitions = tokio::select! {
             formed = notice::while_waiting_for_nodes(caller, caller.wait_until_formed()) => formed?,
             () = &mut stop => return Ok(()),

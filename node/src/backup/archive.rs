@@ -291,6 +291,7 @@ mod tests {
             cluster_name: None,
             seeds: Vec::new(),
             tls: None,
+            users: holdfast_raft::host::Users::All,
             holds_level: false,
         };
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::new(Duration::ZERO));

@@ -27,7 +27,7 @@ use holdfast_proto::{
     },
 };
 
-use super::connections::{self, Limits, TlsPort};
+use super::connections::{self, Limits, OpenConnections, TlsPort};
 use crate::{
     api::{
         Api,
@@ -125,13 +125,14 @@ fn answer(
     }
 }
 
-/// Serves until `stop` is set, and the last call has ended.
+/// Serves until `stop` is set, and the last call has ended. `count` gets the number of open connections.
 pub(crate) async fn serve(
     api: Arc<Api>,
     http: Http,
     listener: TcpListener,
     encryption: Option<Encryption>,
     limits: Limits,
+    count: watch::Sender<usize>,
     stop: watch::Receiver<bool>,
 ) {
     let Some(services) = grpc_services(&api).await else {
@@ -177,7 +178,8 @@ pub(crate) async fn serve(
         .fallback(page)
         .layer(middleware::from_fn_with_state(Arc::new(checks), check));
     let gauge = metrics::gauge!("holdfast_api_connections");
-    connections::serve(listener, tls, router, limits, gauge, stop).await;
+    let open = OpenConnections { gauge, count };
+    connections::serve(listener, tls, router, limits, open, stop).await;
 }
 
 /// The gRPC services. `None` if their descriptors are damaged.

@@ -29,7 +29,10 @@ use tokio::{
 use tonic::codegen::Service;
 
 use holdfast_proto::tls::{Accepted, Begin, NodeTls, Port, Stream};
-use holdfast_raft::Clock;
+use holdfast_raft::{
+    Clock,
+    host::{Users, is_from_this_user},
+};
 
 use self::tracked_stream::{Activity, TrackedStream};
 use super::client_certificates;
@@ -56,6 +59,23 @@ pub struct Limits {
     pub connections_max: usize,
     /// How long an idle HTTP/1.1 connection stays open. Without a time it stays open until the client closes it.
     pub idle: Option<Duration>,
+    pub users: Users,
+}
+
+/// The number of open connections of a port, for metrics and for the node itself.
+pub struct OpenConnections {
+    pub gauge: Gauge,
+    pub count: watch::Sender<usize>,
+}
+
+impl OpenConnections {
+    /// For a port whose connections are not counted.
+    pub fn ignored() -> Self {
+        Self {
+            gauge: Gauge::noop(),
+            count: watch::Sender::default(),
+        }
+    }
 }
 
 impl Limits {
@@ -79,8 +99,7 @@ pub struct TlsPort {
 /// The open connections of a listener.
 struct Connections {
     port: u16,
-    /// Shows how many there are.
-    gauge: Gauge,
+    open: OpenConnections,
     listener_start: Instant,
     tasks: JoinSet<()>,
     /// The connections that are not closing.
@@ -124,41 +143,51 @@ impl Connections {
     }
 
     #[expect(clippy::cast_precision_loss, reason = "a gauge")]
-    fn update_gauge(&self) {
-        self.gauge.set(self.tasks.len() as f64);
+    fn report_count(&self) {
+        self.open.gauge.set(self.tasks.len() as f64);
+        self.open.count.send_replace(self.tasks.len());
     }
 }
 
 /// Serves until `stop` is set. Each connection then closes after the calls that are under way on it. With `tls`,
-/// clients may use TLS; the router decides whether they have to. `gauge` shows the number of connections.
+/// clients may use TLS; the router decides whether they have to.
 pub(crate) async fn serve(
     listener: TcpListener,
     tls: Option<TlsPort>,
     router: Router,
     limits: Limits,
-    gauge: Gauge,
+    open: OpenConnections,
     mut stop: watch::Receiver<bool>,
 ) {
     let mut connections = Connections {
         port: listener.local_addr().map_or(0, |address| address.port()),
-        gauge,
+        open,
         listener_start: Instant::now(),
         tasks: JoinSet::new(),
         active: HashMap::new(),
         last_warning: None,
     };
-    connections.update_gauge();
+    connections.report_count();
     loop {
         let accepted = tokio::select! {
             () = stopped(&mut stop) => break,
             Some(ended) = connections.tasks.join_next_with_id() => {
                 let id = ended.map_or_else(|error| error.id(), |(id, ())| id);
                 connections.active.remove(&id);
-                connections.update_gauge();
+                connections.report_count();
                 continue;
             }
             accepted = listener.accept() => accepted,
         };
+        if let Ok((stream, address)) = &accepted
+            && limits.users == Users::Own
+            && !is_from_this_user(stream).await
+        {
+            if connections.is_warning_due() {
+                tracing::warn!(%address, "refusing a connection that is not from the user of this node (listen.private)");
+            }
+            continue;
+        }
         let has_room = connections.make_room(limits.connections_max);
         let (stream, address) = match accepted {
             Ok(accepted) if has_room => accepted,
@@ -189,7 +218,7 @@ pub(crate) async fn serve(
         let serving = serve_connection(client, limits.idle, stop.clone());
         let task = connections.tasks.spawn(serving);
         connections.active.insert(task.id(), activity);
-        connections.update_gauge();
+        connections.report_count();
     }
     drop(listener); // New connections are refused, so clients try another node immediately.
     while connections.tasks.join_next().await.is_some() {}
@@ -362,7 +391,7 @@ mod tests {
             None,
             router,
             limits,
-            Gauge::noop(),
+            OpenConnections::ignored(),
             stopped,
         ));
         (address, stop)
@@ -386,6 +415,7 @@ mod tests {
         let limits = Limits {
             connections_max: 4,
             idle: None,
+            users: Users::All,
         };
         let (address, stop) = start_server(limits).await;
         let mut idle = Vec::new();
@@ -434,6 +464,7 @@ mod tests {
         let limits = Limits {
             connections_max: 4,
             idle: Some(Duration::from_secs(1)),
+            users: Users::All,
         };
         let (address, _stop) = start_server(limits).await;
         let mut never_used = TcpStream::connect(address).await.unwrap();
@@ -447,6 +478,7 @@ mod tests {
         let limits = Limits {
             connections_max: 4,
             idle: None,
+            users: Users::All,
         };
         let (address, stop) = start_server(limits).await;
         let mut idle = TcpStream::connect(address).await.unwrap();

@@ -127,7 +127,13 @@ pub fn shutdown_signal(is_starting: Arc<AtomicBool>) -> impl Future<Output = ()>
 /// An ordinary exit would either wait for these threads, or destroy locks that they use. A program that replaces the
 /// process does neither, and exits with status 0.
 fn exit_immediately() {
-    let mut replacement = Command::new("/proc/self/exe");
+    // The file of the program may have been replaced by an upgrade, which only this path of Linux survives.
+    let program = if cfg!(target_os = "linux") {
+        "/proc/self/exe".into()
+    } else {
+        std::env::current_exe().unwrap_or_default()
+    };
+    let mut replacement = Command::new(program);
     let cause = replacement.arg("--version").stdout(Stdio::null()).exec();
     tracing::warn!(%cause, "cannot exit while starting; the node stops after its start");
 }

@@ -15,7 +15,7 @@ const fn key(name: &'static str, default: &'static str, about: &'static str) -> 
     }
 }
 
-pub(super) const KEYS: [Key; 45] = [
+pub(super) const KEYS: [Key; 46] = [
     key(
         "node.id",
         "",
@@ -46,6 +46,11 @@ pub(super) const KEYS: [Key; 45] = [
         "listen.hosts",
         "",
         "other host names of this node, as browsers and proxies use them; if any are set, HTTP/1.1 requests to other names are refused",
+    ),
+    key(
+        "listen.private",
+        "false",
+        "accept only connections from this machine, of the user of the node or of root",
     ),
     key(
         "advertise.api",

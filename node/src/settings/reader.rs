@@ -13,7 +13,7 @@ use holdfast_proto::{
     api_key::unhex,
     blanks, forms, json, path,
 };
-use holdfast_raft::{LogRetention, Profile, log::Durability};
+use holdfast_raft::{LogRetention, Profile, host::Users, log::Durability};
 use holdfast_scheduler::{edit_distance::edit_distance, entry::KeyHash};
 
 use super::{
@@ -399,6 +399,11 @@ impl Reader {
             peer: self.address("listen.peer", open),
             admin: self.address("listen.admin", open),
             idle: self.duration("listen.idle"),
+            users: if self.parse("listen.private", false, forms::flag) {
+                Users::Own
+            } else {
+                Users::All
+            },
         };
         let addresses = [
             ("listen.api", listen.api),

@@ -1,11 +1,18 @@
 """A workflow, a step and a worker.
 
-`python greeter.py` is the worker, and `holdfast run start greeter-hello world --wait` starts a run.
+`python greeter.py` executes one run, and then waits for further ones until Ctrl-C. It needs no server.
 """
 
+import os
+import signal
+from contextlib import suppress
 from datetime import timedelta
+from pathlib import Path
+from uuid import uuid4
 
 import holdfast as hf
+
+DATA = Path(__file__).absolute().with_name("greeter-data")
 
 
 @hf.step(retry=hf.Retry(max_attempts=5))
@@ -26,5 +33,16 @@ async def hello(cx: hf.Cx, name: str) -> str:
     return f"{greeting}, a second later"
 
 
+def main() -> None:
+    # The runs are kept in a folder. To use a cluster instead, set this variable to the addresses of its nodes.
+    os.environ.setdefault("HOLDFAST_ENDPOINTS", DATA.as_uri())
+    with hf.Worker(hello, greet, queue="greeter-greetings") as worker, hf.Client() as client:
+        run = client.start(hello, f"hello-{uuid4()}", "world")
+        print(run.result(), flush=True)
+        worker.wait()
+
+
 if __name__ == "__main__":
-    hf.serve(hello, greet, queue="greeter-greetings")  # until SIGTERM or Ctrl-C
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # as with Ctrl-C, the worker first finishes its steps
+    with suppress(KeyboardInterrupt):
+        main()

@@ -3,6 +3,7 @@
 mod accept;
 mod heap;
 mod record_files;
+mod same_user;
 
 use std::collections::VecDeque;
 use std::io;
@@ -27,9 +28,10 @@ pub(crate) use std::sync::mpsc::{Sender, SyncSender};
 pub(crate) use ::rocksdb;
 pub(crate) use heap::{return_large_blocks, trim_heap};
 pub(crate) use record_files::verify_records;
+pub use same_user::is_from_this_user;
 
 use self::record_files::TornManifest;
-use super::Worker;
+use super::{Users, Worker};
 use crate::error::StorageFault;
 
 /// The socket for connections from peers.
@@ -99,6 +101,7 @@ const NEWER_MAX: usize = 16;
 pub(crate) fn incoming(
     listener: Listener,
     tls: Option<Arc<NodeTls>>,
+    users: Users,
 ) -> io::Result<impl futures::Stream<Item = io::Result<accept::Accepted>> + Send> {
     listener.set_nonblocking(true)?;
     let listener = TcpListener::from_std(listener)?;
@@ -110,7 +113,7 @@ pub(crate) fn incoming(
             if newest.len() > NEWER_MAX {
                 newest.pop_front(); // Without its sender, `displaced` completes.
             }
-            accept::accept(accepted, tls.clone(), displaced)
+            accept::accept(accepted, tls.clone(), users, displaced)
         })
         .buffer_unordered(HANDSHAKES_MAX);
     Ok(accepted.filter_map(std::future::ready))
@@ -194,7 +197,7 @@ mod tests {
     async fn a_node_can_connect_at_once_while_many_connections_send_nothing() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
-        let mut incoming = pin!(incoming(listener, None).unwrap());
+        let mut incoming = pin!(incoming(listener, None, Users::All).unwrap());
         let open = || std::net::TcpStream::connect(address).unwrap();
         let silent: Vec<_> = (0..3 * HANDSHAKES_MAX).map(|_| open()).collect();
         let mut node = open();
@@ -220,7 +223,9 @@ mod tests {
             node
         };
         let nodes: Vec<_> = (0..2 * NEWER_MAX).map(connect).collect();
-        let accepted = incoming(listener, None).unwrap().take(nodes.len());
+        let accepted = incoming(listener, None, Users::All)
+            .unwrap()
+            .take(nodes.len());
         let accepted = tokio::time::timeout(PATIENCE, accepted.count()).await;
         assert_eq!(accepted, Ok(nodes.len()));
     }

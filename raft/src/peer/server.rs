@@ -126,9 +126,10 @@ impl Service {
     pub(crate) fn serve(
         self,
         listener: host::Listener,
+        users: host::Users,
         stop: CancellationToken,
     ) -> io::Result<BoxFuture<'static, ()>> {
-        let incoming = host::incoming(listener, self.tls.clone())?;
+        let incoming = host::incoming(listener, self.tls.clone(), users)?;
         let incoming = incoming.map_ok(InboundConnection::new);
         let router = server().add_service(self.into_server());
         Ok(Box::pin(async move {

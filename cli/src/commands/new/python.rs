@@ -1,33 +1,39 @@
 //! The project in Python.
 //!
 //! The program is `python/examples/template`, which is tested together with the package. Holdfast is not on PyPI, where
-//! its name may belong to another project, so the project depends on the file of a wheel.
+//! its name may belong to another project, so the project gets copies of the wheels.
 
-use std::{
-    os::unix::ffi::OsStrExt,
-    path::{Path, PathBuf},
+use std::path::{Path, PathBuf};
+
+use holdfast_proto::shell;
+
+use super::{
+    NAME_BYTES_MAX, Project, is_plain_name,
+    wheels::{self, Environment, Wheel},
 };
-
-use super::{NAME_BYTES_MAX, Project, is_plain_name};
 use crate::output::Failure;
 
 const PROGRAM: &str = include_str!("../../../../python/examples/template/greeter.py");
 const TESTS: &str = include_str!("../../../../python/examples/template/test_greeter.py");
 const MANIFEST: &str = include_str!("pyproject.toml.txt");
-const IGNORED: &str = ".venv/\n__pycache__/\n*.egg-info/\n";
+const IGNORED: &str = ".venv/\n__pycache__/\n";
 const TAKEN_MODULES: &str = include_str!("taken-modules.txt");
-const VERSION: &str = env!("CARGO_PKG_VERSION");
-/// Where `make wheel` writes in the source that this binary was built from.
-const PACKAGES_OF_SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../target/package");
+const WHEELS: &str = "wheels";
 
 pub fn project(name: &str, wheel: Option<PathBuf>) -> Result<Project, Failure> {
     let module = module_name(name)?;
-    let wheel = wheel.map_or_else(wheel_of_this_binary, Ok)?;
-    let wheel = absolute_wheel(&wheel)?;
+    let (wheels, next_steps) = match (wheel, Environment::of_this_binary()) {
+        (None, Some(Environment { programs, wheels })) => {
+            (wheels, steps_in_environment(&programs, name, &module))
+        }
+        (None, None) => (wheels::built()?, steps_to_install(name, &module)),
+        (Some(wheel), _) => (wheels::named(&wheel)?, steps_to_install(name, &module)),
+    };
+    let dependencies: Vec<String> = wheels.iter().map(dependency).collect();
     let manifest = MANIFEST
         .replace("@NAME@", name)
         .replace("@MODULE@", &module)
-        .replace("@WHEEL@", &file_url(&wheel));
+        .replace("@WHEELS@", &dependencies.concat());
     // As in Rust, the names of the workflow and the queue begin with that of the project.
     let program = PROGRAM
         .replace("greeter.py", &format!("{module}.py"))
@@ -40,39 +46,90 @@ pub fn project(name: &str, wheel: Option<PathBuf>) -> Result<Project, Failure> {
             ("pyproject.toml".into(), manifest),
             (".gitignore".into(), IGNORED.to_owned()),
         ],
-        dependency: format!("which depends on {}", wheel.display()),
-        next_steps: next_steps(name, &module),
+        copies: wheels.iter().filter_map(copy).collect(),
+        dependency: format!("which depends on the wheels in {name}/{WHEELS}"),
+        warning: explain_missing(&wheels, name),
+        next_steps,
+    })
+}
+
+/// A line of the manifest. Its backend replaces `{root:uri}` with the folder of the project, wherever that is.
+fn dependency(wheel: &Wheel) -> String {
+    let Wheel {
+        package, file_name, ..
+    } = wheel;
+    format!("    \"{package} @ {{root:uri}}/{WHEELS}/{file_name}\",\n")
+}
+
+fn copy(wheel: &Wheel) -> Option<(PathBuf, PathBuf)> {
+    let in_project = Path::new(WHEELS).join(&wheel.file_name);
+    Some((in_project, wheel.path.clone()?))
+}
+
+fn explain_missing(wheels: &[Wheel], name: &str) -> Option<String> {
+    let missing = wheels.iter().filter(|wheel| wheel.path.is_none());
+    let missing: Vec<&str> = missing.map(|wheel| wheel.file_name.as_str()).collect();
+    (!missing.is_empty()).then(|| {
+        format!(
+            "the project runs in this environment, but can be installed in another one only after you have copied {} to {name}/{WHEELS}",
+            missing.join(" and ")
+        )
     })
 }
 
 /// No command changes the folder or the shell, so each works in any terminal.
-fn next_steps(name: &str, module: &str) -> Vec<(String, &'static str)> {
+fn steps_in_environment(programs: &Path, name: &str, module: &str) -> Vec<(String, &'static str)> {
+    let here = std::env::current_dir().unwrap_or_default();
+    let programs = programs.strip_prefix(here).unwrap_or(programs);
+    let [python, holdfast] = ["python3", "holdfast"].map(|program| {
+        let path = Path::new(".").join(programs).join(program);
+        shell::word(&path.to_string_lossy())
+    });
+    let mut steps = steps_to_run(&python, &holdfast, name, module);
+    steps.extend([
+        (format!("{python} -m pip install pytest"), "install pytest"),
+        (
+            format!("{python} -m pytest {name}"),
+            "test workflows, in memory",
+        ),
+    ]);
+    steps
+}
+
+fn steps_to_install(name: &str, module: &str) -> Vec<(String, &'static str)> {
     let bin = format!("{name}/.venv/bin");
-    vec![
+    let mut steps = vec![
         (
             format!("python3 -m venv {name}/.venv"),
             "create an environment, with Python 3.11 or newer",
         ),
         (
             format!("{bin}/pip install -e './{name}[test]'"),
-            "install the wheel and pytest",
+            "install the wheels and pytest",
         ),
+        (format!("{bin}/pytest {name}"), "test workflows, in memory"),
+    ];
+    steps.extend(steps_to_run(
+        &format!("{bin}/python"),
+        "holdfast",
+        name,
+        module,
+    ));
+    steps
+}
+
+fn steps_to_run(
+    python: &str,
+    holdfast: &str,
+    name: &str,
+    module: &str,
+) -> Vec<(String, &'static str)> {
+    vec![
         (
-            format!("{bin}/pytest {name}"),
-            "test workflows, without a node",
+            format!("{python} {name}/{module}.py"),
+            "execute a run, and print the address of the console",
         ),
-        (
-            "holdfast dev".to_owned(),
-            "start a node in its own terminal, unless one is running",
-        ),
-        (
-            format!("{bin}/python {name}/{module}.py"),
-            "start the worker, in another terminal",
-        ),
-        (
-            format!("holdfast run start {name}-hello world --wait"),
-            "start a run, in a third terminal",
-        ),
+        super::start_a_run(holdfast, name),
     ]
 }
 
@@ -96,53 +153,6 @@ fn module_name(project: &str) -> Result<String, Failure> {
     Ok(module)
 }
 
-/// Looks in the target folder that contains this binary, and then in that of its source.
-fn wheel_of_this_binary() -> Result<PathBuf, Failure> {
-    let binary = std::env::current_exe().ok();
-    let beside = binary.and_then(|binary| Some(binary.parent()?.with_file_name("package")));
-    find_wheel(beside.into_iter().chain([PACKAGES_OF_SOURCE.into()]))
-}
-
-fn find_wheel(folders: impl IntoIterator<Item = PathBuf>) -> Result<PathBuf, Failure> {
-    let files = folders.into_iter().flat_map(std::fs::read_dir).flatten();
-    let mut paths = files.flatten().map(|file| file.path());
-    let wheel = paths.find(|path| wheel_version(path) == Some(VERSION));
-    wheel.ok_or_else(|| {
-        Failure::usage(format!(
-            "found no wheel of Holdfast {VERSION}, which is not on PyPI; build it with `make wheel` in a clone of Holdfast's repository, and pass the printed path with --wheel FILE"
-        ))
-    })
-}
-
-fn absolute_wheel(path: &Path) -> Result<PathBuf, Failure> {
-    let wheel = path.canonicalize();
-    let wheel = wheel.map_err(|cause| Failure::usage(format!("{}: {cause}", path.display())))?;
-    if !wheel.is_file() || wheel_version(&wheel).is_none() {
-        return Err(Failure::usage(format!(
-            "{} is not a wheel of Holdfast; pass the file holdfast-{VERSION}-….whl that `make wheel` builds, without renaming it",
-            path.display()
-        )));
-    }
-    Ok(wheel)
-}
-
-/// Reads a name such as `holdfast-0.2.0-py3-none-PLATFORM.whl`.
-fn wheel_version(path: &Path) -> Option<&str> {
-    let name = path.file_name()?.to_str()?.strip_suffix(".whl")?;
-    Some(name.strip_prefix("holdfast-")?.split_once('-')?.0)
-}
-
-fn file_url(path: &Path) -> String {
-    let escaped = path.as_os_str().as_bytes().iter().map(|&byte| {
-        if byte.is_ascii_alphanumeric() || b"/-._~".contains(&byte) {
-            char::from(byte).to_string()
-        } else {
-            format!("%{byte:02X}")
-        }
-    });
-    format!("file://{}", escaped.collect::<String>())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -156,20 +166,5 @@ mod tests {
         for invalid in malformed.iter().chain(&taken) {
             assert!(module_name(invalid).is_err(), "{invalid}");
         }
-    }
-
-    #[test]
-    fn only_a_wheel_of_this_version_is_found() {
-        let folder = tempfile::tempdir().unwrap();
-        let find = || find_wheel([folder.path().join("missing"), folder.path().into()]).ok();
-        let wheel = |version| {
-            folder
-                .path()
-                .join(format!("holdfast-{version}-py3-none-any.whl"))
-        };
-        std::fs::write(wheel("0.0.1"), "").unwrap();
-        assert_eq!(find(), None);
-        std::fs::write(wheel(VERSION), "").unwrap();
-        assert_eq!(find(), Some(wheel(VERSION)));
     }
 }

@@ -13,6 +13,7 @@ const TESTS: &str = include_str!("../../../../client/examples/template/tests.rs"
 /// The workflow and the queue of the template are those of a project with this name.
 const TEMPLATE_NAME: &str = "greeter";
 const MANIFEST: &str = include_str!("Cargo.toml.txt");
+const ENDPOINTS: &str = include_str!("config.toml.txt");
 const LINTS: &str = include_str!("clippy.toml.txt");
 /// The SDK is built and tested with this toolchain.
 const TOOLCHAIN: &str = include_str!("../../../../rust-toolchain.toml");
@@ -51,7 +52,14 @@ pub fn project(name: &str, git: Option<String>, sdk: Option<PathBuf>) -> Result<
             ("Cargo.toml".into(), manifest),
             ("clippy.toml".into(), LINTS.to_owned()),
             ("rust-toolchain.toml".into(), TOOLCHAIN.to_owned()),
+            (".cargo/config.toml".into(), ENDPOINTS.replace("@NAME@", name)),
         ],
+        copies: Vec::new(),
+        warning: matches!(sdk, Sdk::Folder(_)).then(|| {
+            format!(
+                "{sdk} exists only on this machine; before others build the project, replace `path` in {name}/Cargo.toml with `git`, as --git URL does"
+            )
+        }),
         dependency: format!("built with the SDK in {sdk}"),
         next_steps: next_steps(name),
     })
@@ -67,20 +75,13 @@ fn program_for(project: &str) -> String {
 fn next_steps(project: &str) -> Vec<(String, &'static str)> {
     vec![
         (
-            "holdfast dev".to_owned(),
-            "start a node in its own terminal, unless one is running",
-        ),
-        (
             format!("cd {project} && cargo run"),
-            "start the worker, in another terminal",
+            "start the worker, and print the address of the console",
         ),
-        (
-            format!("holdfast run start {project}-hello world --wait"),
-            "start a run, in a third terminal",
-        ),
+        super::start_a_run("holdfast", project),
         (
             format!("cd {project} && cargo test"),
-            "test workflows, without a node",
+            "test workflows, in memory",
         ),
     ]
 }

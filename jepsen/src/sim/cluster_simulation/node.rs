@@ -262,6 +262,7 @@ fn settings(node: &Node, plan: &Plan) -> Settings {
         cluster_name: None,
         seeds: Vec::new(),
         tls: None,
+        users: holdfast_raft::host::Users::All,
         holds_level: false,
     }
 }

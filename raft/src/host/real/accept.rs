@@ -9,6 +9,8 @@ use tokio::sync::oneshot;
 
 use holdfast_proto::tls::{Begin, NodeTls, PeerCertificate, Port, Stream};
 
+use super::is_from_this_user;
+use crate::host::Users;
 use crate::peer::credentials::Credentials;
 
 /// A node sends its first byte at once.
@@ -21,11 +23,12 @@ const RETRY_AFTER: Duration = Duration::from_millis(100);
 
 pub(crate) type Accepted = (Stream<TcpStream>, Credentials);
 
-/// Returns `None` if the other side has closed the connection, or if no TLS handshake was possible. A connection that
-/// has sent nothing is closed soon after the sender of `displaced` was dropped.
+/// Returns `None` if the other side has closed the connection or is not among `users`, or if no TLS handshake was
+/// possible. A connection that has sent nothing is closed soon after the sender of `displaced` was dropped.
 pub(super) async fn accept(
     accepted: io::Result<TcpStream>,
     tls: Option<Arc<NodeTls>>,
+    users: Users,
     displaced: oneshot::Receiver<()>,
 ) -> Option<io::Result<Accepted>> {
     // Small frames must not wait for acknowledgements.
@@ -37,6 +40,9 @@ pub(super) async fn accept(
             return Some(Err(cause));
         }
     };
+    if users == Users::Own && !is_from_this_user(&stream).await {
+        return None;
+    }
     let displaced = async {
         drop(displaced.await);
         tokio::time::sleep(NOTICED_WITHIN).await;

@@ -93,6 +93,7 @@ pub(crate) fn blocking<T: Send + 'static>(
 pub(crate) fn incoming(
     listener: Listener,
     _: Option<Arc<NodeTls>>,
+    _: crate::host::Users,
 ) -> io::Result<impl Stream<Item = io::Result<(net::Connection, Credentials)>> + Send> {
     Ok(listener.map_ok(|connection| (connection, Credentials::NotRequired)))
 }

@@ -1,0 +1,195 @@
+//! `Folder`: an endpoint such as `file:./shop-data`. A client joins the node that runs on it, or starts one.
+//!
+//! Invariant: each new connection asks the folder for its node. So a node that has ended is started again by whichever
+//! client needs it first, and no client calls a port that another program has taken over.
+
+mod start;
+
+use std::{
+    fs::{self, DirBuilder, Permissions},
+    io,
+    os::unix::fs::{DirBuilderExt, PermissionsExt},
+    path::{Path, PathBuf},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    thread,
+    time::Duration,
+};
+
+use futures::{FutureExt, channel::oneshot, future::Shared};
+use holdfast_proto::{
+    codes,
+    folder::{self, Announcement},
+};
+use parking_lot::Mutex;
+
+use crate::{error::ClientError, notice};
+use start::START_WITHIN;
+
+/// Calls get the cause of a failed start for this time, before one of them tries again.
+const START_AGAIN_AFTER: Duration = Duration::from_secs(1);
+
+/// The node that a start has led to, or why there is none.
+type Start = Shared<oneshot::Receiver<Result<Announcement, String>>>;
+
+pub(crate) struct Folder {
+    /// It is absolute, because the program may change its working directory.
+    path: PathBuf,
+    /// The start that is under way. It goes on when the calls that wait for it are dropped.
+    start: Mutex<Option<Start>>,
+    /// Whether the last node was one that a client has started. Its cluster has no other nodes.
+    is_on_demand: AtomicBool,
+    has_shown_console: AtomicBool,
+}
+
+impl Folder {
+    /// The folder that these endpoints name, if they name one. This changes nothing on the disk.
+    pub(crate) fn in_endpoints(endpoints: &[String]) -> Result<Option<Arc<Self>>, ClientError> {
+        let refused = |message| ClientError::Refused {
+            code: codes::INVALID_INPUT.id.to_owned(),
+            message,
+        };
+        let Some(path) = folder::in_endpoints(endpoints).map_err(refused)? else {
+            return Ok(None);
+        };
+        let absolute = std::path::absolute(&path);
+        let path = absolute.map_err(|cause| refused(format!("{}: {cause}", path.display())))?;
+        Ok(Some(Arc::new(Self {
+            path,
+            start: Mutex::default(),
+            is_on_demand: AtomicBool::new(true),
+            has_shown_console: AtomicBool::new(false),
+        })))
+    }
+
+    /// The folder in the form of an endpoint, for messages.
+    pub(crate) fn endpoint(&self) -> String {
+        format!("{}{}", folder::SCHEME, self.path.display())
+    }
+
+    /// Creates the folder if it is missing, and waits until it has a node.
+    pub(crate) async fn open(self: &Arc<Self>) -> Result<(), ClientError> {
+        prepare(&self.path).map_err(|why| self.no_node(&why))?;
+        self.node().await.map(drop)
+    }
+
+    /// Where a connection to an address has to go. The cluster of `holdfast serve` may have other nodes.
+    pub(crate) async fn resolve(self: &Arc<Self>, address: &str) -> Result<String, ClientError> {
+        if !folder::is_endpoint(address) && !self.is_on_demand.load(Ordering::Relaxed) {
+            return Ok(address.to_owned());
+        }
+        let node = self.node().await?;
+        // With its scheme, the address has no TLS, whatever certificates the program has.
+        let scheme = if node.is_on_demand { "http://" } else { "" };
+        Ok(format!("{scheme}{}", node.api))
+    }
+
+    /// Announces the console of a node that another program has started.
+    pub(crate) fn show_console(&self) {
+        if let Ok(Some(node)) = Announcement::of_running(&self.path)
+            && !self.has_shown_console.swap(true, Ordering::Relaxed)
+        {
+            notice::node_of_folder("using the", &self.path, &node);
+        }
+    }
+
+    async fn node(self: &Arc<Self>) -> Result<Announcement, ClientError> {
+        let node = match Announcement::of_running(&self.path) {
+            Ok(Some(node)) => Ok(node),
+            Ok(None) => match tokio::time::timeout(START_WITHIN, self.start()).await {
+                Ok(Ok(started)) => started,
+                Ok(Err(oneshot::Canceled)) | Err(_) => Err(start::too_slow()),
+            },
+            Err(cause) => Err(format!("it cannot be read: {cause}")),
+        };
+        let node = node.map_err(|why| self.no_node(&why))?;
+        self.is_on_demand
+            .store(node.is_on_demand, Ordering::Relaxed);
+        Ok(node)
+    }
+
+    /// Begins a start, unless one is under way.
+    fn start(self: &Arc<Self>) -> Start {
+        let mut start = self.start.lock();
+        let start = start.get_or_insert_with(|| {
+            let (outcome, waiting) = oneshot::channel();
+            let folder = Arc::clone(self);
+            // A runtime would wait for a blocking task at its end, and so for the end of the node.
+            thread::spawn(move || folder.run_start(outcome));
+            waiting.shared()
+        });
+        start.clone()
+    }
+
+    fn run_start(&self, outcome: oneshot::Sender<Result<Announcement, String>>) {
+        let start::Found { node, child } = match start::start_or_join(&self.path) {
+            Ok(found) => found,
+            Err(why) => {
+                drop(outcome.send(Err(why)));
+                thread::sleep(START_AGAIN_AFTER);
+                *self.start.lock() = None;
+                return;
+            }
+        };
+        if child.is_some() {
+            self.has_shown_console.store(true, Ordering::Relaxed);
+            notice::node_of_folder("started a", &self.path, &node);
+        }
+        *self.start.lock() = None;
+        drop(outcome.send(Ok(node)));
+        if let Some(mut child) = child {
+            drop(child.wait()); // Otherwise it would stay a zombie for as long as this program runs.
+        }
+    }
+
+    fn no_node(&self, why: &str) -> ClientError {
+        let folder = self.path.display();
+        ClientError::Unavailable(format!("no node can run on the folder {folder}: {why}"))
+    }
+}
+
+/// Makes a missing or empty folder one for a node. A mistyped endpoint such as `file:.` must not fill another one.
+fn prepare(path: &Path) -> Result<(), String> {
+    let is_of_node = || {
+        let marks = [folder::LOCK_FILE, folder::NODE_MARK];
+        marks.iter().any(|name| path.join(name).exists())
+    };
+    if is_of_node() {
+        return Ok(());
+    }
+    let mut builder = DirBuilder::new();
+    let created = builder.recursive(true).mode(0o700).create(path);
+    created.map_err(|cause| match cause.kind() {
+        io::ErrorKind::AlreadyExists => "it is a file".to_owned(),
+        _ => format!("it cannot be created: {cause}"),
+    })?;
+    let entries = fs::read_dir(path).map_err(|cause| format!("it cannot be read: {cause}"))?;
+    let mut names = entries.flatten().map(|entry| entry.file_name());
+    let other = names.find(|name| {
+        let harmless = [".gitignore", ".gitkeep", ".DS_Store", "lost+found"];
+        !harmless.iter().any(|known| name == known)
+    });
+    match other {
+        Some(_) if is_of_node() => Ok(()), // Another client was faster.
+        Some(name) => Err(format!(
+            "it has other files, such as {}; choose a new or an empty folder",
+            name.display()
+        )),
+        None => keep_private(path).map_err(|cause| format!("it cannot be written: {cause}")),
+    }
+}
+
+/// Keeps the data from other users, and out of a repository.
+fn keep_private(path: &Path) -> io::Result<()> {
+    let ignored = path.join(".gitignore");
+    if !ignored.exists() {
+        fs::write(ignored, "*\n")?;
+    }
+    match fs::set_permissions(path, Permissions::from_mode(0o700)) {
+        // The folder belongs to another user, as a mounted volume may. The node warns in its log.
+        Err(cause) if cause.kind() == io::ErrorKind::PermissionDenied => Ok(()),
+        changed => changed,
+    }
+}
