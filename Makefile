@@ -1,4 +1,7 @@
 # The entry point for all tasks. Each target first installs what is missing, and prints nothing if nothing is.
+ifeq ($(filter oneshell,$(.FEATURES)),)
+$(error this needs GNU make 3.82 or newer, but make is $(MAKE_VERSION); on macOS, run `brew install make` and type gmake)
+endif
 SHELL := /bin/bash
 .ONESHELL:
 .SHELLFLAGS := -euo pipefail -c
@@ -8,6 +11,7 @@ export PATH := $(HOME)/.cargo/bin:$(PATH)
 ready = scripts/setup; exports=$$(scripts/rocksdb); eval "$$exports"
 # The program is not optimized, so it compiles in half the time. `scripts/dist` builds the one for measurements.
 program = scripts/build
+processors = $$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
 bin = "$${CARGO_TARGET_DIR:-target}/debug/holdfast"
 # Cargo chooses the features of dependencies for all targets of a command together. With a small test among them, they are those of
 # `make test`, so the harness is built from what the tests have compiled.
@@ -17,9 +21,9 @@ jepsen = "$${CARGO_TARGET_DIR:-target}/debug/jepsen"
 simulated = export CARGO_TARGET_DIR="$${CARGO_TARGET_DIR:-target}/sim" RUSTFLAGS="--cfg holdfast_sim --cfg tokio_unstable"
 simulator = cargo build --profile sim -p holdfast-jepsen --no-default-features --features sim-cluster --bin jepsen-sim
 simulate = "$$CARGO_TARGET_DIR/sim/jepsen-sim"
-simulate_clusters = $(simulate) --jobs $$(nproc)
+simulate_clusters = $(simulate) --jobs $(processors)
 
-.PHONY: help demo test quick pytest pythons newest-python ci ahead night fix format lint bench chaos faults mixed sim selftest images fuzz fuzz-api browser shipped released openapi packets monitoring console dist book package wheel pip installed manifests rules python
+.PHONY: help demo test quick pytest pythons newest-python ci ahead night fix format lint bench chaos faults mixed sim selftest images fuzz fuzz-api browser shipped released openapi packets monitoring console dist book package wheel pip pip-git mac installed manifests rules python
 help: ## lists these targets
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile
 demo: ## runs 30 orders on three nodes, kills the leader and audits the result (KILL=worker kills a worker; STAY=1 lets you do it again in the console)
@@ -103,7 +107,7 @@ faults: ## only tests real processes under faults, with nodes that have failpoin
 	$(ready)
 	$(harness) --bin holdfast
 	scripts/released >/dev/null
-	$(jepsen) run --bin $(bin) --profile $(or $(PROFILE),ci) --seed $(or $(SEED),42) --jobs $(or $(JOBS),$$(nproc))
+	$(jepsen) run --bin $(bin) --profile $(or $(PROFILE),ci) --seed $(or $(SEED),42) --jobs $(or $(JOBS),$(processors))
 mixed: ## tests a cluster whose nodes change between this release and the last one, while leaders are killed
 	@$(ready)
 	$(program)
@@ -147,17 +151,24 @@ fuzz-api: ## sends a node random HTTP requests, and compares its responses with 
 	$(ready)
 	$(program)
 	scripts/fuzz-api $(bin) $(if $(SEED),--seed $(SEED))
-package: wheel ## builds the wheel, and a Debian package of the program that scripts/dist builds, in target/package
-	@scripts/setup dpkg-shlibdeps:dpkg-dev strip:binutils
+package: wheel ## builds the wheels, and a Debian package of the program that scripts/dist builds, in target/package
+	@scripts/setup dpkg-shlibdeps:dpkg-dev strip:binutils python3
 	scripts/package
-wheel: ## builds only the wheel of the Python package, in target/package
+wheel: ## builds only the two wheels, with the Python package and with the program, in target/package
 	@scripts/setup python3/ensurepip:python3-venv strip:binutils
 	scripts/wheel
-pip: ## installs a wheel in a new Python project without Rust, and tries its host in an empty root (root; WHEEL=FILE tries this one)
+pip: ## installs wheels without Rust, and tries a new project, and the host in an empty root (root; WHEELS=FOLDER tries these)
 	@scripts/setup python3/ensurepip:python3-venv strip:binutils
 	$(ready)
-	$(program)
-	scripts/try-wheel $(bin) $(if $(WHEEL),'$(WHEEL)')
+	$(if $(WHEELS),,$(program))
+	scripts/try-wheel $(if $(WHEELS),'$(WHEELS)',$(bin))
+	scripts/try-pip-git --without-cargo
+pip-git: ## installs the Python package with pip from a git repository, which builds its host
+	@scripts/setup python3/ensurepip:python3-venv
+	scripts/try-pip-git
+mac: ## checks that the client, the host and the server compile for macOS (needs its target of rustup, or micromamba)
+	@scripts/setup
+	scripts/check-mac
 installed: ## installs, starts, upgrades and removes the Debian package in a Debian system of its own (root)
 	@scripts/setup debootstrap systemd-nspawn:systemd-container dpkg-shlibdeps:dpkg-dev strip:binutils
 	$(ready)

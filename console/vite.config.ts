@@ -10,6 +10,7 @@ export default defineConfig({
   build: {
     target: 'es2023',
     cssTarget: ['chrome123', 'firefox120', 'safari17.5'], // The first versions with `light-dark()`.
+    license: { fileName: 'licenses.md' }, // The packages of Holdfast pass these notices on.
     modulePreload: { polyfill: false },
     assetsInlineLimit: 0, // The content security policy forbids `data:` URLs.
     rolldownOptions: {

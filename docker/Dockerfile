@@ -1,4 +1,4 @@
-# The image of a node. It contains only the binary, has no shell, and does not run as root. Build it in the root of the repository:
+# The image of a node. It contains only the binary and its licences, has no shell, and does not run as root. Build it in the root of the repository:
 #   docker build -f docker/Dockerfile -t holdfast .
 # BASE is the image in which the binary is built, and RUNTIME the one in which it runs. Both have to be Debian 12, because the binary
 # needs its glibc and libstdc++. docker/try tests the build with the images that docker/build-base creates.
@@ -16,7 +16,7 @@ ENV PATH=/root/.cargo/bin:${PATH} CARGO_INCREMENTAL=0
 # Compilers, toolchain and RocksDB change rarely, so they come first and stay in the layer cache.
 COPY rust-toolchain.toml ./
 COPY scripts/setup scripts/
-RUN scripts/setup
+RUN scripts/setup python3
 COPY --from=pinned /rocksdb.lock Cargo.lock
 COPY scripts/rocksdb scripts/
 RUN scripts/rocksdb --optimized
@@ -24,11 +24,14 @@ COPY . .
 # The commit, which the metric `holdfast_build_info` shows: --build-arg HOLDFAST_REVISION=$(git rev-parse --short HEAD)
 ARG HOLDFAST_REVISION
 RUN exports=$(scripts/rocksdb --optimized) && eval "$exports" \
- && RUSTFLAGS="--cfg holdfast_jemalloc" cargo build --profile dist --locked --bin holdfast \
- && mkdir -p /out/data && cp target/dist/holdfast /out/holdfast && strip /out/holdfast && rm -rf target
+ && export RUSTFLAGS="--cfg holdfast_jemalloc" && cargo build --profile dist --locked --bin holdfast \
+ && mkdir -p /out/data /out/licenses && cp LICENSE-APACHE LICENSE-MIT /out/licenses \
+ && python3 scripts/python/notices.py --package holdfast-cli > /out/licenses/THIRD-PARTY-NOTICES \
+ && cp target/dist/holdfast /out/holdfast && strip /out/holdfast && rm -rf target
 
 FROM ${RUNTIME}
 COPY --from=build /out/holdfast /holdfast
+COPY --from=build /out/licenses /licenses
 # The image has no shell to create the folder. A volume that is mounted there gets the owner of this folder.
 COPY --from=build --chown=65532:65532 /out/data /data
 COPY --from=build --chown=65532:65532 /out/data /backups
