@@ -181,7 +181,7 @@ manifests: ## validates the Kubernetes manifests and docker/compose.yaml, with t
 	scripts/manifests $(bin)
 rules: ## writes the alerts of docker/alerts.yml to the rules for Kubernetes
 	@scripts/rules >deploy/kubernetes/monitoring/rules.yaml
-bench: ## prints the table of docs/benchmarks.md; measures Restate as well if PEERS_DIR has restate3.sh
+bench: ## prints the table of docs/operate/performance.md; measures Restate as well if PEERS_DIR has restate3.sh
 	@bin=$$(scripts/dist)
 	"$$bin" bench table --local 3 --secs 5 --repeats 3 $(if $(PEERS_DIR),--peer $(PEERS_DIR)/restate3.sh)
 console: ## builds console/dist, compares it with the committed files, and tests the console in Chromium with three nodes

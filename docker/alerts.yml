@@ -1,4 +1,4 @@
-# Problems that need a person. docs/monitoring.md says what to do about each alert, and `make monitoring` tests them.
+# Problems that need a person. docs/operate/monitor.md says what to do about each alert, and `make monitoring` tests them.
 # Severity: `critical` needs action now, and `warning` today. Scrape the nodes every 5 s, because some alerts wait only 10 s.
 groups:
   - name: holdfast-cluster

@@ -4,7 +4,7 @@
 #   docker compose -f docker/compose.yaml run --rm audit  compares the shop's ledger with the cluster; exits with 0 if they match
 #   docker compose -f docker/compose.yaml --profile observability up -d    adds Prometheus (port 9090) and Grafana (port 3000)
 #   docker compose -f docker/compose.yaml --profile observability down --volumes    deletes everything
-# `docker-compose` works, too. BASE=… and RUNTIME=… name other base images (docs/running-with-docker.md).
+# `docker-compose` works, too. BASE=… and RUNTIME=… name other base images (docs/operate/install.md).
 #
 # INSECURE: the nodes have no certificates, so nothing is encrypted, and the cluster has no API keys, so every client has full
 # control. Ports are published only on the loopback interface of the host. Do not use this setup in a shared network.
@@ -53,7 +53,7 @@ services:
       n1: { condition: service_healthy }
       n2: { condition: service_healthy }
       n3: { condition: service_healthy }
-  # The nodes make backups every hour, and `verify` restores the newest one every day for a test (docs/backup.md).
+  # The nodes make backups every hour, and `verify` restores the newest one every day for a test (docs/operate/backup.md).
   backups:
     image: holdfast
     command: [--endpoints, "n1:7100,n2:7100,n3:7100", cluster, set, backup.to=/backups]
@@ -102,7 +102,7 @@ services:
     profiles: [audit]
     volumes: ["shop:/data:ro"]
 
-  # Metrics of the nodes, with alerts and a dashboard (docs/monitoring.md). They start only with this profile.
+  # Metrics of the nodes, with alerts and a dashboard (docs/operate/monitor.md). They start only with this profile.
   prometheus:
     image: "${PROMETHEUS:-prom/prometheus:v3.5.0}"
     command: [--config.file=/etc/prometheus/prometheus.yml, --storage.tsdb.path=/prometheus, --storage.tsdb.retention.time=7d]

@@ -2,5 +2,5 @@
 
 fn main() {
     println!("cargo::rerun-if-changed=../console/dist");
-    println!("cargo::rerun-if-changed=../docs/errors");
+    println!("cargo::rerun-if-changed=../docs/reference/errors");
 }

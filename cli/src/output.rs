@@ -17,7 +17,7 @@ use crate::{json, terminal};
 pub use holdfast_proto::shell::{operand as shell_operand, word as shell_word};
 
 // The help texts of these values are part of the released interface, as is the heading that they stand under in
-// docs/cli.md.
+// docs/reference/cli.md.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Format {
     /// For people.

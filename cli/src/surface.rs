@@ -1,4 +1,4 @@
-//! Tests of the definition of the command line, which keep every help text in `docs/cli.md` for review.
+//! Tests of the definition of the command line, which keep every help text in `docs/reference/cli.md` for review.
 //!
 //! `UPDATE=1 cargo test -p holdfast-cli --bin holdfast surface` writes the page. Read every changed line before you commit it.
 
@@ -31,7 +31,7 @@ fn commands() -> Vec<(String, Command)> {
 
 /// Compares the reference with what the code generates, or writes it.
 fn check_reference(generated: &str) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/cli.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/cli.md");
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(&path, generated).unwrap();
     }
@@ -97,7 +97,7 @@ fn exit_codes_are_listed_in_order() {
     assert!(help::globals().contains("  3  not found"));
 }
 
-// ---- docs/cli.md
+// ---- docs/reference/cli.md
 
 #[test]
 fn the_reference_matches_the_code() {

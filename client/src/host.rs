@@ -1,6 +1,6 @@
 //! The host: the worker and the client of a *guest*, which is a program in another language.
 //!
-//! The guest starts the host, and both call each other over its stdin and stdout. `docs/guests.md` describes the calls.
+//! The guest starts the host, and both call each other over its stdin and stdout. `docs/internals/guests.md` describes the calls.
 //! Workflow functions are in `cx::guest`.
 //!
 //! Invariant: the host ends with its guest, at once and like a killed worker. It reports no open attempt as stopped,

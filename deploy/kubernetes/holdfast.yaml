@@ -4,7 +4,7 @@ kind: ConfigMap
 metadata:
   name: holdfast
   labels: { app.kubernetes.io/name: holdfast }
-# One file for each of up to five pods. A pod that has lost its volume needs an id that no node has ever had (docs/install.md).
+# One file for each of up to five pods. A pod that has lost its volume needs an id that no node has ever had (docs/operate/install.md).
 data:
   holdfast-0.toml: "node.id = 1"
   holdfast-1.toml: "node.id = 2"
@@ -121,7 +121,7 @@ spec:
             # For commands in the container, such as preStop.
             - { name: HOLDFAST_CERTIFICATE, value: /certificates/tls.crt }
             - { name: HOLDFAST_CA, value: /certificates/ca.crt }
-          # The key for backups in S3, if there are any (docs/backup.md).
+          # The key for backups in S3, if there are any (docs/operate/backup.md).
           envFrom:
             - secretRef: { name: holdfast-backup, optional: true }
           ports:

@@ -1,4 +1,4 @@
-# A cluster of Holdfast (docs/install.md). Name your image, remove the # before the parts that you want, and then:
+# A cluster of Holdfast (docs/operate/install.md). Name your image, remove the # before the parts that you want, and then:
 #   kubectl apply -k deploy/kubernetes
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization

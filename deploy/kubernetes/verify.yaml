@@ -1,4 +1,4 @@
-# Verifies the newest backup once a day. Add it in kustomization.yaml when the cluster makes backups (docs/backup.md).
+# Verifies the newest backup once a day. Add it in kustomization.yaml when the cluster makes backups (docs/operate/backup.md).
 apiVersion: batch/v1
 kind: CronJob
 metadata:

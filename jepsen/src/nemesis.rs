@@ -4,7 +4,7 @@
 //! its own timer, so kinds overlap without influencing each other, unless faults are sparse. Every fault repairs what it
 //! broke, and does so early when the fault phase ends.
 //!
-//! `docs/fault-tests.md` explains how to add a fault.
+//! `docs/internals/fault-tests.md` explains how to add a fault.
 
 mod cgroup;
 mod deploys;

@@ -1,6 +1,6 @@
 //! The table of error codes, with the HTTP status, gRPC status and exit code of each.
 //!
-//! `docs/errors` has a page for each code. Workflows have failure codes of their own, which never
+//! `docs/reference/errors` has a page for each code. Workflows have failure codes of their own, which never
 //! begin with `HF`. HF6001, HF6003, HF6004 and HF6005 are missing here, because a node or replica that
 //! fails with one of them answers no request.
 

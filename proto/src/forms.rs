@@ -1,7 +1,7 @@
 //! Parses what users type: durations, times, rates, sizes, flags, statuses and attributes.
 //!
 //! The command line, the HTTP API and the settings accept the same forms, because all of them use
-//! these functions. `docs/forms.md` lists the forms. The SDK shares the rules in `names` and `path`.
+//! these functions. `docs/reference/formats.md` lists the forms. The SDK shares the rules in `names` and `path`.
 
 mod attributes;
 mod times;

@@ -1,4 +1,4 @@
-//! Compares the table of error codes with the pages in `docs/errors`.
+//! Compares the table of error codes with the pages in `docs/reference/errors`.
 
 use std::path::Path;
 
@@ -6,7 +6,7 @@ use holdfast_proto::codes;
 
 #[test]
 fn every_code_has_a_page_with_its_name_and_statuses() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/errors");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/errors");
     for code in codes::ALL {
         let page = std::fs::read_to_string(folder.join(format!("{}.md", code.id))).unwrap();
         let title = format!("# {} {}", code.id, code.name);

@@ -1,4 +1,4 @@
-//! Checks that `docs/forms.md` is true, and that random values follow its rules.
+//! Checks that `docs/reference/formats.md` is true, and that random values follow its rules.
 
 #![cfg(feature = "forms")]
 
@@ -9,7 +9,7 @@ use jiff::tz::TimeZone;
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 use unicode_normalization::UnicodeNormalization;
 
-const PAGE: &str = include_str!("../../docs/forms.md");
+const PAGE: &str = include_str!("../../docs/reference/formats.md");
 
 /// A row of the table on the page.
 struct Row {

@@ -136,7 +136,7 @@ def test_results_have_the_fields_of_the_http_api_and_statuses_its_words() -> Non
 def test_the_host_the_package_and_the_page_of_the_protocol_have_the_same_kinds_of_errors() -> None:
     source = (ROOT / "client/src/host/error.rs").read_text().partition("enum Kind {")[2].partition("}")[0]
     of_host = {re.sub(r"(?<=.)(?=[A-Z])", "_", name).lower() for name in re.findall(r"^    (\w+),$", source, re.M)}
-    section = (ROOT / "docs/guests.md").read_text().partition("## Errors")[2].partition("\n## ")[0]
+    section = (ROOT / "docs/internals/guests.md").read_text().partition("## Errors")[2].partition("\n## ")[0]
     of_page = {kind for row in re.findall(r"^\| (`.*?) \|", section, re.M) for kind in re.findall(r"`(\w+)`", row)}
     assert of_host - {"unknown"} == of_page - {"kind"}
     assert {*get_args(_pipe.GuestErrorKind), *hf.ErrorKind} <= of_host

@@ -68,7 +68,7 @@ fn lines_outside_blocks(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Joins `docs/howto` and `../errors/HF1001.md` to `docs/errors/HF1001.md`. Returns nothing for
+/// Joins `docs/workflows` and `../errors/HF1001.md` to `docs/reference/errors/HF1001.md`. Returns nothing for
 /// links that leave the repository.
 fn join(folder: &str, link: &str) -> Option<String> {
     let mut parts: Vec<&str> = folder.split('/').filter(|part| !part.is_empty()).collect();

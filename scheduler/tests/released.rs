@@ -28,10 +28,10 @@ type Parser = fn(&str) -> Facts;
 /// The pages with interfaces in `docs/`, and the parser for each. The `.proto` files of a release are interfaces as well.
 const PAGES: &[(&str, Parser)] = &[
     ("openapi.json", openapi_facts),
-    ("cli.md", command_line_facts),
-    ("settings.md", |text| table_facts(text, 2)),
-    ("metrics.md", |text| table_facts(text, 2)),
-    ("errors.md", |text| table_facts(text, 4)),
+    ("reference/cli.md", command_line_facts),
+    ("reference/settings.md", |text| table_facts(text, 2)),
+    ("reference/metrics.md", |text| table_facts(text, 2)),
+    ("reference/errors.md", |text| table_facts(text, 4)),
 ];
 
 fn root() -> PathBuf {
@@ -217,7 +217,8 @@ fn released_interfaces_still_work() {
         let interface = release.join("interface");
         for (page, facts) in PAGES {
             let file = format!("docs/{page}");
-            broken.extend(lost_in(&file, *facts, &interface.join(page), &corrected));
+            let released = interface.join(Path::new(page).file_name().unwrap());
+            broken.extend(lost_in(&file, *facts, &released, &corrected));
         }
         let messages = interface.join("proto-v1");
         for name in names_in(&messages) {

@@ -1,4 +1,4 @@
-//! The commands in the quickstart and the tutorial print what these pages show, and the recipes in docs/howto work.
+//! The commands in the quickstart and the tutorial print what these pages show, and the recipes in docs/workflows work.
 //!
 //! The commands are typed into real shells. Whether the command lines on other pages parse is tested in
 //! `cli/src/snippets.rs`.
@@ -359,22 +359,22 @@ fn check_quickstart(page: &str) {
 
 #[test]
 fn the_quickstart_prints_what_it_shows() {
-    check_quickstart(&read_page("quickstart.md"));
+    check_quickstart(&read_page("start/quickstart.md"));
 }
 
 #[test]
 fn the_quickstart_prints_the_same_with_the_worker_in_python() {
-    check_quickstart(&in_python(&read_page("quickstart.md"), "hello"));
+    check_quickstart(&in_python(&read_page("start/quickstart.md"), "hello"));
 }
 
 #[test]
 fn the_tutorial_prints_what_it_shows() {
-    Setup::new().check("tutorial", &parse_page(&read_page("tutorial.md")));
+    Setup::new().check("tutorial", &parse_page(&read_page("start/tutorial.md")));
 }
 
 #[test]
 fn the_tutorial_prints_the_same_with_the_worker_in_python() {
-    let page = in_python(&read_page("tutorial.md"), "order");
+    let page = in_python(&read_page("start/tutorial.md"), "order");
     Setup::new().check("tutorial", &parse_page(&page));
 }
 

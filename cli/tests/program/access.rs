@@ -207,7 +207,7 @@ fn create_on_a_full_disk(test: &TestCluster, admin: &str) {
         .exits_with(1, &["No space left", "keep the key from here", "hf_"]);
 }
 
-/// Computes the hash of a key as `docs/security.md` shows it.
+/// Computes the hash of a key as `docs/operate/security.md` shows it.
 fn hash_of_file(test: &TestCluster, key: &str) -> String {
     let file = test.folder().join("recovery.key");
     std::fs::write(&file, format!("{key}\n")).unwrap();

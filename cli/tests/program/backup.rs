@@ -202,9 +202,9 @@ async fn the_steps_that_may_run_again_are_exactly_those_that_were_open() {
     assert!(!old.folder().join("drill").exists(), "{typed:#?}");
 }
 
-/// The commands in the section of `docs/restore.md` about practising a restore, for this place, folder and free ports.
+/// The commands in the section of `docs/operate/backup.md` about practising a restore, for this place, folder and free ports.
 fn documented_drill(place: &Path, data: &Path) -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/restore.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operate/backup.md");
     let page = fs::read_to_string(path).unwrap();
     let (_, section) = page.split_once("## Practise a restore\n").unwrap();
     let (section, _) = section.split_once("\n## ").unwrap();

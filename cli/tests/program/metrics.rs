@@ -1,4 +1,4 @@
-//! `docs/metrics.md` lists exactly the metrics that nodes and workers export; dashboard and alerts use no others.
+//! `docs/reference/metrics.md` lists exactly the metrics that nodes and workers export; dashboard and alerts use no others.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -66,7 +66,7 @@ fn repository_file(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)
 }
 
-// ---- docs/metrics.md
+// ---- docs/reference/metrics.md
 
 /// Metrics by name, with their kinds.
 type Metrics = BTreeMap<String, String>;
@@ -78,7 +78,7 @@ struct DocumentedMetrics {
 
 impl DocumentedMetrics {
     fn read() -> Self {
-        let page = std::fs::read_to_string(repository_file("docs/metrics.md")).unwrap();
+        let page = std::fs::read_to_string(repository_file("docs/reference/metrics.md")).unwrap();
         let (nodes, workers) = page.split_once("## In your workers").unwrap();
         let rows = |text: &str| {
             let rows = text.lines().filter_map(|line| {
@@ -97,7 +97,7 @@ impl DocumentedMetrics {
 
 #[test]
 fn docs_metrics_md_has_the_descriptions_of_the_code() {
-    let path = repository_file("docs/metrics.md");
+    let path = repository_file("docs/reference/metrics.md");
     let committed = std::fs::read_to_string(&path).unwrap();
     let mut page = committed.clone();
     for (title, metrics) in &SECTIONS {
@@ -298,13 +298,13 @@ async fn docs_metrics_md_lists_exactly_what_nodes_export_and_nothing_else_is_use
     }
     for name in exported.keys() {
         let is_documented = documented.nodes.contains_key(name);
-        assert!(is_documented, "docs/metrics.md does not list {name}");
+        assert!(is_documented, "docs/reference/metrics.md does not list {name}");
     }
     let mut used = BTreeSet::new();
     for path in [
         "docker/grafana/holdfast-overview.json",
         "docker/alerts.yml",
-        "docs/monitoring.md",
+        "docs/operate/monitor.md",
         "README.md",
     ] {
         let text = std::fs::read_to_string(repository_file(path)).unwrap();
@@ -465,7 +465,7 @@ async fn a_removed_node_is_not_ready_and_logs_why() {
 fn every_alert_has_a_test_and_a_row_that_says_what_to_do() {
     let read = |path: &str| std::fs::read_to_string(repository_file(path)).unwrap();
     let (alerts, tests) = (read("docker/alerts.yml"), read("docker/alerts.test.yml"));
-    let page = read("docs/monitoring.md");
+    let page = read("docs/operate/monitor.md");
     let names = alerts.lines().map(str::trim);
     let names: Vec<&str> = names
         .filter_map(|line| line.strip_prefix("- alert: "))

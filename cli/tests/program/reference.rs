@@ -58,12 +58,12 @@ fn docs_settings_md_has_every_setting_with_its_default() {
         }
     }
     assert!(count > 25, "only {count} settings: {dump}");
-    check_section("docs/settings.md", "settings", &text);
+    check_section("docs/reference/settings.md", "settings", &text);
 }
 
 #[test]
 fn settings_files_shown_in_the_docs_are_valid() {
-    for page in ["docs/settings.md", "docs/operations.md"] {
+    for page in ["docs/reference/settings.md", "docs/operate/configure.md"] {
         let text = read(page);
         let blocks = text.split("```toml\n").skip(1);
         let blocks = blocks.map(|rest| rest.split("```").next().unwrap());
@@ -89,14 +89,14 @@ fn first_sentences(page: &str, heading: &str) -> String {
 #[test]
 fn docs_errors_md_has_every_code_with_what_to_do() {
     let mut text = "| Code | HTTP | gRPC | Exit | Do |\n|---|---|---|---|---|\n".to_owned();
-    let folder = std::fs::read_dir(root().join("docs/errors")).unwrap();
+    let folder = std::fs::read_dir(root().join("docs/reference/errors")).unwrap();
     let mut files: Vec<String> = folder
         .map(|entry| entry.unwrap().file_name().into_string().unwrap())
         .collect();
     files.sort();
     assert!(files.len() >= codes::ALL.len());
     for file in files {
-        let page = read(&format!("docs/errors/{file}"));
+        let page = read(&format!("docs/reference/errors/{file}"));
         let title = page.lines().next().unwrap().trim_start_matches("# ");
         // Errors of a node that does not start have no status: no request receives them.
         let (http, grpc, exit) = codes::by_id(file.trim_end_matches(".md"))
@@ -112,7 +112,7 @@ fn docs_errors_md_has_every_code_with_what_to_do() {
         )
         .unwrap();
     }
-    check_section("docs/errors.md", "codes", &text);
+    check_section("docs/reference/errors.md", "codes", &text);
 }
 
 #[test]
@@ -131,7 +131,7 @@ fn docs_grpc_md_has_every_service() {
         }
     }
     assert!(text.contains("service Runs {"), "{text}");
-    check_section("docs/grpc.md", "services", &text);
+    check_section("docs/reference/grpc.md", "services", &text);
 }
 
 /// The services in a `.proto` file, with their comments.

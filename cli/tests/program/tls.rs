@@ -380,11 +380,11 @@ fn keys_are_private_and_no_file_is_ever_replaced() {
     cert(&["issue", "fd00::1"]).exits_with(0, &["fd00::1.pem"]);
 }
 
-// ---- docs/operations.md
+// ---- docs/operate/configure.md
 
 /// The commands and the settings in the section about starting a cluster.
 fn documented_start() -> (Vec<String>, String) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operations.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operate/configure.md");
     let page = std::fs::read_to_string(path).unwrap();
     let (_, section) = page.split_once("## Start a cluster\n").unwrap();
     let (section, _) = section.split_once("\n## ").unwrap();

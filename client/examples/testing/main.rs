@@ -1,4 +1,4 @@
-//! A workflow that waits for days, with the tests that `docs/howto/testing.md` explains.
+//! A workflow that waits for days, with the tests that `docs/workflows/test.md` explains.
 //!
 //! `cargo test -p holdfast --features testing --example testing` runs the tests. With `run` instead of `test` it prints the journal of a run.
 

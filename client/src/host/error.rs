@@ -19,7 +19,7 @@ pub(super) fn answer_list<M, R: From<M> + Serialize>(messages: Vec<M>) -> Answer
     answer(messages.into_iter().map(R::from).collect::<Vec<R>>())
 }
 
-/// What has gone wrong. `docs/guests.md` says what each side does about it.
+/// What has gone wrong. `docs/internals/guests.md` says what each side does about it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Kind {

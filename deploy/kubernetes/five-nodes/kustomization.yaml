@@ -1,4 +1,4 @@
-# Five nodes, of which two may fail. A running cluster of three also has to add the new ones (docs/install.md).
+# Five nodes, of which two may fail. A running cluster of three also has to add the new ones (docs/operate/install.md).
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 replicas:

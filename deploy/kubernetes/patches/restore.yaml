@@ -1,4 +1,4 @@
-# Lets each node restore a backup into its new volume before it starts (docs/restore.md). Replace the image and the place:
+# Lets each node restore a backup into its new volume before it starts (docs/operate/backup.md). Replace the image and the place:
 #   kubectl patch statefulset holdfast --patch-file deploy/kubernetes/patches/restore.yaml
 # The container stops nothing if it starts again, because it changes no volume that has data.
 spec:

@@ -5,9 +5,9 @@ use std::{collections::HashSet, path::Path};
 use holdfast_jepsen::nemesis::FAULTS;
 
 /// Pages that list mistakes together with the tests that find them.
-const PAGES_OF_MISTAKES: [&str; 2] = ["docs/pitfalls.md", "docs/catalogue.md"];
+const PAGES_OF_MISTAKES: [&str; 2] = ["docs/internals/pitfalls.md", "docs/internals/catalogue.md"];
 /// The page with all faults.
-const PAGE_OF_FAULTS: &str = "docs/fault-tests.md";
+const PAGE_OF_FAULTS: &str = "docs/internals/fault-tests.md";
 /// The folders with the tests that the pages name.
 const CRATES: [&str; 9] = [
     "scheduler",

@@ -1,12 +1,12 @@
-//! Checks that docs/pitfalls.md and docs/catalogue.md name an existing test, or a reason, for every mistake.
+//! Checks that docs/internals/pitfalls.md and docs/internals/catalogue.md name an existing test, or a reason, for every mistake.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The number of rows in docs/pitfalls.md.
+/// The number of rows in docs/internals/pitfalls.md.
 const PITFALLS: usize = 55;
-/// The number of rows in docs/catalogue.md.
+/// The number of rows in docs/internals/catalogue.md.
 const CATALOGUE_BUGS: usize = 49;
 
 fn root() -> PathBuf {
@@ -91,8 +91,8 @@ fn every_pitfall_and_every_bug_of_the_catalogue_names_an_existing_test_or_a_reas
         collect_tests(&root.join(part), &mut tests);
     }
     for (file, rows) in [
-        ("docs/pitfalls.md", PITFALLS),
-        ("docs/catalogue.md", CATALOGUE_BUGS),
+        ("docs/internals/pitfalls.md", PITFALLS),
+        ("docs/internals/catalogue.md", CATALOGUE_BUGS),
     ] {
         let table = fs::read_to_string(root.join(file)).unwrap();
         let errors = find_errors(&table, rows, &tests);

@@ -15,7 +15,7 @@ use holdfast_jepsen::{
 };
 
 /// The page that explains the invariants of the core simulation.
-const PAGE: &str = "docs/core-simulation.md";
+const PAGE: &str = "docs/internals/core-simulation.md";
 
 fn workspace() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()

@@ -3,7 +3,7 @@
 pub(super) struct Key {
     pub(super) name: &'static str,
     pub(super) default: &'static str,
-    /// Shown by `--dump-config`, by `holdfast cluster settings` and in `docs/settings.md`.
+    /// Shown by `--dump-config`, by `holdfast cluster settings` and in `docs/reference/settings.md`.
     pub(super) about: &'static str,
 }
 

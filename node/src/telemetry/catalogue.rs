@@ -1,4 +1,4 @@
-//! Every metric of a node, with the help text for `/metrics` and for `docs/metrics.md`.
+//! Every metric of a node, with the help text for `/metrics` and for `docs/reference/metrics.md`.
 
 /// The type of a metric in Prometheus.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,7 +45,7 @@ const fn histogram(name: &'static str, about: &'static str) -> Metric {
     Metric { name, kind, about }
 }
 
-/// All metrics, by the heading under which `docs/metrics.md` lists them.
+/// All metrics, by the heading under which `docs/reference/metrics.md` lists them.
 pub static SECTIONS: [(&str, &[Metric]); 6] = [
     (
         "Raft, by `group`",
@@ -199,7 +199,7 @@ pub static SECTIONS: [(&str, &[Metric]); 6] = [
             ),
             gauge(
                 "holdfast_group_clock_ahead_seconds",
-                "by `group`, on the leader: difference between the group clock and the median of the clocks of the nodes. If it stays below -10, the group clock [does not follow them](operations.md#clocks)",
+                "by `group`, on the leader: difference between the group clock and the median of the clocks of the nodes. If it stays below -10, the group clock [does not follow them](../operate/configure.md#clocks)",
             ),
             gauge(
                 "holdfast_node_clock_synchronized",
@@ -376,7 +376,7 @@ pub static SECTIONS: [(&str, &[Metric]); 6] = [
             ),
             gauge(
                 "holdfast_certificate_expiry_seconds",
-                "time until the certificate of the node or its CA expires, negative afterwards; only [with TLS](certificates.md); alert if it is less than 14 days and a quarter of the lifetime",
+                "time until the certificate of the node or its CA expires, negative afterwards; only [with TLS](../operate/security.md#certificates); alert if it is less than 14 days and a quarter of the lifetime",
             ),
             gauge(
                 "holdfast_certificate_lifetime_seconds",

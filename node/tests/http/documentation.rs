@@ -1,4 +1,4 @@
-//! The documentation of the API, and the examples in `docs/http.md`.
+//! The documentation of the API, and the examples in `docs/reference/http.md`.
 
 use reqwest::{Client, Method, RequestBuilder, StatusCode, redirect::Policy};
 use serde_json::Value;
@@ -74,7 +74,7 @@ fn curl(api: &TestApi, command: &str) -> RequestBuilder {
 }
 
 pub(super) async fn the_examples_in_the_documentation_work(api: &TestApi) {
-    let page = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/http.md");
+    let page = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/http.md");
     let page = std::fs::read_to_string(page).unwrap();
     let mut lines = page.lines().peekable();
     let mut count = 0;

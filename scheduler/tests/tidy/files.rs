@@ -140,7 +140,7 @@ fn codes_without_page(source: &Source, pages: &BTreeSet<String>) -> Vec<String> 
     let codes = error_codes(&source.text);
     let missing = codes.into_iter().filter(|code| !pages.contains(code));
     missing
-        .map(|code| format!("{}: {code} has no page docs/errors/{code}.md", source.path))
+        .map(|code| format!("{}: {code} has no page docs/reference/errors/{code}.md", source.path))
         .collect()
 }
 
@@ -238,7 +238,7 @@ fn an_error_code_without_a_page_is_found() {
     let source = Source::new("a.rs", r#"("HF1001", "HF1002", "HFabcd")"#);
     assert_eq!(
         codes_without_page(&source, &pages),
-        ["a.rs: HF1002 has no page docs/errors/HF1002.md"]
+        ["a.rs: HF1002 has no page docs/reference/errors/HF1002.md"]
     );
 }
 
@@ -251,7 +251,7 @@ fn a_long_file_is_reported() {
 
 /// Returns the error codes that have a page.
 fn error_pages() -> BTreeSet<String> {
-    let folder = std::fs::read_dir(root().join("docs/errors")).unwrap();
+    let folder = std::fs::read_dir(root().join("docs/reference/errors")).unwrap();
     folder
         .map(|entry| {
             let path = entry.unwrap().path();

@@ -218,7 +218,7 @@ enum Benchmark {
         #[arg(long, default_value_t = 100_000)]
         runs: u64,
     },
-    /// All benchmarks one after the other, as the table in docs/benchmarks.md
+    /// All benchmarks one after the other, as the table in docs/operate/performance.md
     Table {
         /// Program that measures another system: `PROGRAM steps10x256` prints `steps_per_s=… runs_per_s=… p50_ms=… p99_ms=…`
         #[arg(long)]

@@ -1,6 +1,6 @@
 //! Invalid input, full disks, lost quorums and killed workers lose nothing acknowledged, and messages say what to do.
 //!
-//! `docs/catalogue.md` lists all such cases with their tests.
+//! `docs/internals/catalogue.md` lists all such cases with their tests.
 
 mod full_disk;
 mod input;

@@ -1,6 +1,6 @@
 //! Scenarios for situations that random faults hardly ever reach.
 //!
-//! The numbers refer to `docs/catalogue.md`. Each scenario checks its result, and also that its own
+//! The numbers refer to `docs/internals/catalogue.md`. Each scenario checks its result, and also that its own
 //! fault took effect.
 
 mod guards;

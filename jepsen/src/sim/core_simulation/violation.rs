@@ -4,7 +4,7 @@ use std::fmt;
 
 use holdfast_scheduler::ids::LogIndex;
 
-/// The names of all invariants. `docs/core-simulation.md` explains them.
+/// The names of all invariants. `docs/internals/core-simulation.md` explains them.
 /// To find the code that checks one of them, search for its name in quotes.
 pub const INVARIANTS: &[&str] = &[
     "W1",

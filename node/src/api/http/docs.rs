@@ -32,7 +32,7 @@ use super::{
 
 /// The pages about error codes, which are part of the binary.
 #[derive(RustEmbed)]
-#[folder = "../docs/errors/"]
+#[folder = "../docs/reference/errors/"]
 struct Pages;
 
 fn error_page_text(code: &str) -> Option<String> {

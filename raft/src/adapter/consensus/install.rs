@@ -1,6 +1,6 @@
 //! Passes received snapshots to openraft: one at a time, and with a reply only once their entries are durable.
 //!
-//! Both rules avoid faults of openraft, which `docs/decisions/0075-faults-of-openraft.md` describes.
+//! Both rules avoid faults of openraft, which `docs/internals/decisions/0075-faults-of-openraft.md` describes.
 
 use std::{io, sync::Arc};
 

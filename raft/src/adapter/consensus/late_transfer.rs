@@ -1,7 +1,7 @@
 //! Keeps the candidate of an old transfer from deposing a newer leader.
 //!
 //! A voter ignores the lease of its leader if a candidate says that it was asked to take over. openraft believes this
-//! whichever leader has asked. See `docs/decisions/0075-faults-of-openraft.md`.
+//! whichever leader has asked. See `docs/internals/decisions/0075-faults-of-openraft.md`.
 
 use openraft::raft::VoteRequest;
 

@@ -1,6 +1,6 @@
 //! Scenarios for the faults of openraft that the adapter guards against.
 //!
-//! `docs/decisions/0075-faults-of-openraft.md` describes each fault and its guard.
+//! `docs/internals/decisions/0075-faults-of-openraft.md` describes each fault and its guard.
 
 use holdfast_raft::host::sim::disk::End;
 use holdfast_raft::host::sim::net;
