@@ -127,7 +127,7 @@ impl GroupClock {
         let median_ms = median_ms.unwrap_or_default();
         let behind_ms = difference(median_ms, measured_ms);
         let followed_max_ms = match state.known {
-            _ if level < levels::THIRD || stored == Timestamp::default() => i64::MAX,
+            _ if level < levels::RELEASE_0_2_0 || stored == Timestamp::default() => i64::MAX,
             Some(_) => SLEWED_MAX_MS,
             None => RESTART_MAX_MS,
         };
@@ -257,7 +257,8 @@ impl GroupClock {
         let own_error_ms = difference(self.clock.wall_ms(), median_ms);
         let is_synchronized = self.is_synchronized() && own_error_ms.abs() <= SLEWED_MAX_MS;
         let is_accepted = median_ms <= accepted.0;
-        if was_suspended || is_synchronized || is_accepted || leading.level < levels::THIRD {
+        if was_suspended || is_synchronized || is_accepted || leading.level < levels::RELEASE_0_2_0
+        {
             return Some(Timestamp(median_ms));
         }
         if !std::mem::replace(&mut gap.is_refused, true) {
@@ -288,7 +289,7 @@ fn difference(left: u64, right: u64) -> i64 {
 impl StampSource for GroupClock {
     fn stamp(&self) -> EntryStamp {
         let leading = self.state.lock().leading;
-        let (epoch, at_ms, level) = leading.map_or((0, 0, levels::FIRST), |leading| {
+        let (epoch, at_ms, level) = leading.map_or((0, 0, levels::RELEASE_0_1_0), |leading| {
             let now = leading.now(self.clock.mono_ms());
             (leading.epoch, now, leading.level)
         });
@@ -401,7 +402,7 @@ mod tests {
         clock.hear(400);
         machine.pass(100);
         assert_eq!(clock.approximate_now(Vec::new), Timestamp(500));
-        clock.start_leading(9, Timestamp(400), None, levels::FIRST);
+        clock.start_leading(9, Timestamp(400), None, levels::RELEASE_0_1_0);
         clock.raise_level(FeatureLevel(2));
         assert_eq!(stamp_of(&clock), (9, 500, 2));
         clock.stop_leading();

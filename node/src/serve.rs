@@ -257,7 +257,7 @@ impl Node {
                 entropy: Arc::new(SystemEntropy),
             },
             handles.machines(Arc::clone(&events), tap),
-            holdfast_raft::host::listener(listeners.peer),
+            holdfast_raft::platform::listener(listeners.peer),
             consensus.handle().clone(),
         );
         let groups = match log_if_slow(opening).await {

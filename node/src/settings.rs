@@ -20,7 +20,7 @@ use std::{
 };
 
 use holdfast_proto::{address, tls::Files};
-use holdfast_raft::{LogRetention, Profile, host::Users, log::Durability};
+use holdfast_raft::{LogRetention, Profile, log::Durability, platform::Users};
 use holdfast_scheduler::entry::KeyHash;
 
 use backups::S3Settings;

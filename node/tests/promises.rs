@@ -123,7 +123,7 @@ fn the_group_clock_ignores_jumps_of_the_leaders_wall_clock() {
     let machine = Arc::new(ManualClocks::default());
     machine.wall_ms.store(10 * HOUR_MS, Ordering::Relaxed);
     let clock = GroupClock::new(Arc::clone(&machine) as Arc<dyn Clock>);
-    clock.start_leading(7, Timestamp(10 * HOUR_MS), None, levels::FIRST);
+    clock.start_leading(7, Timestamp(10 * HOUR_MS), None, levels::RELEASE_0_1_0);
     for wall_hours in [9, 11] {
         machine
             .wall_ms

@@ -1,4 +1,4 @@
-"""The operations of `Cx` and `Attempt` that the demands of conformance do not cover."""
+"""The operations of `Cx` and `Attempt` that the test cases in `sdk-cases` do not cover."""
 
 import asyncio
 import threading

@@ -6,7 +6,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::host::fs::{self, File};
+use crate::platform::fs::{self, File};
 
 /// Creates the folder and its missing parents. Their names are durable on return.
 pub(crate) fn create(folder: &Path) -> io::Result<()> {

@@ -42,13 +42,13 @@ use crate::adapter::snapshot_transfer::Transfers;
 use crate::divergence::Verdict;
 use crate::environment::{Environment, StampSource};
 use crate::error::StorageFault;
-use crate::host;
 use crate::log::rocks::{RocksLog, abort_on_failure};
 use crate::log::{Durability, LogBackend};
 use crate::machine::Machine;
 use crate::peer::connections::Peers;
 use crate::peer::identity::{Identity, Member, NodeRef, Reservation};
 use crate::peer::server::{GroupService, Registry, Service};
+use crate::platform;
 use crate::proposer::Proposer;
 use crate::replica::Replica;
 use crate::restored::Restored;
@@ -79,7 +79,7 @@ pub struct Settings {
     /// The certificate for connections to other nodes. Without it, they are not encrypted.
     pub tls: Option<Arc<NodeTls>>,
     /// Who may connect to the port for other nodes.
-    pub users: host::Users,
+    pub users: platform::Users,
     /// Whether the node holds the feature level from its start on, as after [`Groups::hold_level`].
     pub holds_level: bool,
 }
@@ -186,7 +186,7 @@ impl<M: Machine> Groups<M> {
         settings: Settings,
         environment: Environment,
         make_machine: MakeMachine<M>,
-        listener: host::Listener,
+        listener: platform::Listener,
         runtime: Handle,
     ) -> Result<Arc<Self>, OpenError> {
         let opening = runtime.clone().spawn(async move {
@@ -211,7 +211,7 @@ impl<M: Machine> Groups<M> {
         make_machine: MakeMachine<M>,
         runtime: Handle,
     ) -> Result<Arc<Self>, OpenError> {
-        host::return_large_blocks();
+        platform::return_large_blocks();
         let (folder, node, sync) = (settings.folder.clone(), settings.node, settings.sync);
         let open = move || {
             let log = RocksLog::open_with(&folder, node, sync, abort_on_failure())?;
@@ -219,7 +219,7 @@ impl<M: Machine> Groups<M> {
             let restored = db.restored()?;
             Ok::<_, StorageFault>((log, db, restored))
         };
-        let opened = host::blocking(open).await;
+        let opened = platform::blocking(open).await;
         let (log, db, restored) =
             opened.map_err(|cause| StorageFault::io("opening the data folder", cause))??;
         let working_times = WorkingTimes::decode(&log.working_times());
@@ -406,7 +406,7 @@ impl<M: Machine> Groups<M> {
     async fn open_group(&self, group: GroupId, cluster: &str) -> Result<Replica<M>, OpenError> {
         let (machine, stamps) = (self.make_machine)(group);
         let db = Arc::clone(&self.db);
-        let opened = host::blocking(move || GroupState::open(&db, group, machine)).await;
+        let opened = platform::blocking(move || GroupState::open(&db, group, machine)).await;
         let state = opened.map_err(|cause| StorageFault::io("opening a group", cause))??;
         self.verify_complete(group, &state)?;
         let clock = Arc::clone(&self.environment.clock);
@@ -446,7 +446,7 @@ impl<M: Machine> Groups<M> {
         })
     }
 
-    fn serve(self: &Arc<Self>, listener: host::Listener) -> Result<(), OpenError> {
+    fn serve(self: &Arc<Self>, listener: platform::Listener) -> Result<(), OpenError> {
         let service = Service {
             identity: Arc::clone(&self.identity),
             peers: Arc::clone(&self.peers),
@@ -518,7 +518,7 @@ impl<M: Machine> Groups<M> {
             log.close();
             db.close();
         };
-        drop(host::blocking(close).await);
+        drop(platform::blocking(close).await);
     }
 }
 
@@ -549,6 +549,6 @@ async fn close_all<M: Machine>(replicas: Vec<Replica<M>>) {
         replica.proposer.stop();
         replica.consensus.shutdown().await;
         let state = replica.state;
-        drop(host::blocking(move || state.close()).await);
+        drop(platform::blocking(move || state.close()).await);
     }
 }

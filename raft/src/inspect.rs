@@ -8,11 +8,11 @@ use std::sync::Arc;
 use twox_hash::XxHash3_128;
 
 use crate::error::StorageFault;
-use crate::host::fs;
-use crate::host::rocksdb::{Direction, IteratorMode, ReadOptions, ReadTier};
 use crate::log::rocks::RocksLog;
 use crate::log::{Durability, Ident, LogBackend};
 use crate::peer::identity::Reservation;
+use crate::platform::fs;
+use crate::platform::rocksdb::{Direction, IteratorMode, ReadOptions, ReadTier};
 use crate::state::StateDb;
 use crate::types::{GroupId, LogId, NodeId, StoredEntry, Vote};
 

@@ -2,7 +2,7 @@
 //!
 //! Start with [`Groups`], which opens a node, and [`Replica`], through which `node` uses one group. A [`Machine`] gives
 //! the bytes a meaning. Nothing is acknowledged before it is durable on a quorum. Only `adapter` names openraft; only
-//! `log`, `state`, `host`, `inspect` and `recovery` name RocksDB.
+//! `log`, `state`, `platform`, `inspect` and `recovery` name RocksDB.
 
 #[cfg(any(holdfast_sim, test, feature = "testing"))]
 pub mod dice;
@@ -14,11 +14,11 @@ pub mod failpoints;
 #[doc(hidden)]
 pub mod fuzzing;
 pub mod groups;
-pub mod host;
 pub mod inspect;
 pub mod log;
 pub mod machine;
 pub mod peer;
+pub mod platform;
 pub mod replica;
 mod restored;
 pub mod state;

@@ -14,13 +14,13 @@ use tokio::sync::oneshot;
 
 use crate::adapter::types::{members_and_voters, sole_membership};
 use crate::error::StorageFault;
-use crate::host::fs::File;
-use crate::host::rocksdb::ReadTier;
-use crate::host::uuid;
 use crate::log::rocks::RocksLog;
 use crate::log::{LogBackend, LogOp, LogState};
 use crate::machine::{Fault, Machine};
 use crate::peer::identity::{Member, Recovery, Reservation};
+use crate::platform::fs::File;
+use crate::platform::rocksdb::ReadTier;
+use crate::platform::uuid;
 use crate::state::{GroupState, Overlay, StateDb, ToApply};
 use crate::types::{EntryKind, GroupId, LogId, NodeId, StoredEntry, Vote};
 

@@ -270,7 +270,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
 
     pub fn store_run(&mut self, run: impl Into<Arc<Run>>) {
         let mut run = run.into();
-        if self.level >= levels::THIRD && run.has_outdated_marks() {
+        if self.level >= levels::RELEASE_0_2_0 && run.has_outdated_marks() {
             Arc::make_mut(&mut run).mark_failing(self.now);
         }
         self.put(Key::Run(run.id.clone()), Row::Run(run));
@@ -302,7 +302,8 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
         self.delete(Key::Run(run.id.clone()));
         serial_queue::begin_next(self, &run)?;
         self.count_end(&run.workflow, &end)?;
-        let kept_for_parent = self.level >= levels::THIRD && run.is_undone_with_parent(&end);
+        let kept_for_parent =
+            self.level >= levels::RELEASE_0_2_0 && run.is_undone_with_parent(&end);
         if kept_for_parent {
             self.keep_for_parent(&run);
         } else {
@@ -310,7 +311,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
                 self.delete(Key::Journal(run.id.clone(), run.generation, *seq));
             }
         }
-        // A run that began below level `SECOND` only remembers when it times out.
+        // A run that began below level `RELEASE_0_1_1` only remembers when it times out.
         let since_start = |due: Timestamp| due.since(run.started);
         let timeout = run.timeout.or(run.due.map(since_start));
         let is_whole = run.folded.first_row == Seq(0);
@@ -329,7 +330,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
             digest: run.digest,
             value_digest: run.value_digest,
             started: run.started,
-            timeout: timeout.filter(|_| self.level >= levels::SECOND),
+            timeout: timeout.filter(|_| self.level >= levels::RELEASE_0_1_1),
             ended: self.now,
             jumped: self.now.since(self.steady_now),
             end,
@@ -346,7 +347,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
             warnings: run.warnings,
             parent: run.parent,
             parent_run: run.parent_run,
-            restart: Some(restart).filter(|_| is_whole && self.level >= levels::SECOND),
+            restart: Some(restart).filter(|_| is_whole && self.level >= levels::RELEASE_0_1_1),
             order: run.order,
             kept_for_parent,
             forgotten: false,
@@ -356,7 +357,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
     }
 
     fn count_end(&mut self, workflow: &Name, end: &End) -> Result<(), Fault> {
-        if self.level >= levels::FOURTH {
+        if self.level >= levels::RELEASE_0_3_0 {
             let minute = minute_of_day(self.now);
             let runs = EndedRuns::with_end(self.ended_runs(minute, workflow)?, end, self.now);
             self.put(

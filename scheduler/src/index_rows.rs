@@ -93,7 +93,7 @@ fn count_failures<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &FinishedRun,
 ) -> Result<(), Fault> {
-    if context.level < levels::THIRD {
+    if context.level < levels::RELEASE_0_2_0 {
         return Ok(());
     }
     let Some(mut workflow) = context.workflow(&run.workflow)? else {
@@ -377,7 +377,7 @@ pub fn workflow_end_key(run: &FinishedRun) -> Key {
 /// Deletes whichever of these two keys a run has.
 pub fn delete_end_key<R: Rows>(context: &mut ApplyContext<'_, R>, run: &FinishedRun) {
     context.delete(end_key(run));
-    if context.level >= levels::THIRD {
+    if context.level >= levels::RELEASE_0_2_0 {
         context.delete(workflow_end_key(run));
     }
 }

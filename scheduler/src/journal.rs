@@ -33,7 +33,7 @@ impl<R: Rows> ApplyContext<'_, R> {
         };
         fill(&mut row);
         run.next_seq.0 += 1;
-        if self.level >= levels::SECOND {
+        if self.level >= levels::RELEASE_0_1_1 {
             run.journal_bytes += large_payload::replayed_bytes(&row);
             if row.seen.is_none() {
                 run.last_delivery = row.delivery.unwrap_or(DeliveryNo(0));

@@ -2,7 +2,7 @@
 //!
 //! Replicas of two releases apply the same log and must write the same rows. So every change to a
 //! row, a reply or a stored text gets a level here, and happens only once the partition has reached it:
-//! `context.level >= levels::SECOND`. The leader raises the partition's level when every member
+//! `context.level >= levels::RELEASE_0_1_1`. The leader raises the partition's level when every member
 //! supports the next one. From then on an older release refuses the partition's data; until then
 //! members can return to the older release. The meaning of a released level never changes.
 //!
@@ -23,7 +23,7 @@
 use crate::ids::FeatureLevel;
 
 /// The level of release 0.1.0.
-pub const FIRST: FeatureLevel = FeatureLevel(1);
+pub const RELEASE_0_1_0: FeatureLevel = FeatureLevel(1);
 /// The level of release 0.1.1. From this level on:
 /// - calls are remembered for a day by key, kind and run;
 /// - sessions record their worker protocol, and runs the protocol that their journal needs;
@@ -72,7 +72,7 @@ pub const FIRST: FeatureLevel = FeatureLevel(1);
 /// - a scheduled run that times out says how long it took since its start time, and not since the request;
 /// - calls that change the cluster are remembered for a day, and so are all starts with a key that have begun a
 ///   run (`change_cluster_once`). For changes that no command makes, nodes request it (`RememberCall`).
-pub const SECOND: FeatureLevel = FeatureLevel(4);
+pub const RELEASE_0_1_1: FeatureLevel = FeatureLevel(4);
 /// The level of release 0.2.0. From this level on:
 /// - the group clock jumps by a command of its own (`JumpClock`), and its jumps make nothing older;
 /// - a child run that has completed undoes its steps if its parent does not complete;
@@ -98,7 +98,7 @@ pub const SECOND: FeatureLevel = FeatureLevel(4);
 /// - the journal of a new generation says how its run had failed;
 /// - runs remember since when a step fails and which step has let them fail, and those that are retrying have an index;
 /// - runs keep the failed attempts of their steps, and the generation before a restart.
-pub const THIRD: FeatureLevel = FeatureLevel(5);
+pub const RELEASE_0_2_0: FeatureLevel = FeatureLevel(5);
 /// The level of release 0.3.0, which is in development. From this level on:
 /// - a run is quarantined as soon as only workers are left whose code does not fit its journal, and a run that moves to
 ///   another version forgets these workers;
@@ -110,6 +110,6 @@ pub const THIRD: FeatureLevel = FeatureLevel(5);
 /// - runs are counted by the minute in which they end (`EndedRuns`);
 /// - limits can apply to the whole cluster (`LimitShare`), and clusters with several partitions have schedules;
 /// - a run whose ID only looks like that of a child is not deleted with the supposed parent.
-pub const FOURTH: FeatureLevel = FeatureLevel(6);
+pub const RELEASE_0_3_0: FeatureLevel = FeatureLevel(6);
 /// The newest level that this release supports.
-pub const NEWEST: FeatureLevel = FOURTH;
+pub const NEWEST: FeatureLevel = RELEASE_0_3_0;

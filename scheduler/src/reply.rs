@@ -115,7 +115,7 @@ pub enum Reported {
     Accepted,
     /// The report was accepted before. Nothing changed.
     Duplicate,
-    /// The lease had ended before. Nothing changed. Below level `SECOND`, this is also the reply to a
+    /// The lease had ended before. Nothing changed. Below level `RELEASE_0_1_1`, this is also the reply to a
     /// repeated report.
     Stale,
 }

@@ -298,7 +298,10 @@ async fn docs_metrics_md_lists_exactly_what_nodes_export_and_nothing_else_is_use
     }
     for name in exported.keys() {
         let is_documented = documented.nodes.contains_key(name);
-        assert!(is_documented, "docs/reference/metrics.md does not list {name}");
+        assert!(
+            is_documented,
+            "docs/reference/metrics.md does not list {name}"
+        );
     }
     let mut used = BTreeSet::new();
     for path in [

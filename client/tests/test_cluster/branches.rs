@@ -1,6 +1,6 @@
 //! Branches with many events at once, in large numbers, and in a cancelled run.
 //!
-//! `conformance/branches.json` has their rules.
+//! `sdk-cases/branches.json` has their rules.
 
 use tokio::sync::mpsc;
 

@@ -7,7 +7,6 @@ mod branches;
 mod builtin_steps;
 mod calls;
 mod children;
-mod conformance;
 mod crashes;
 mod faults;
 mod folds;
@@ -19,6 +18,7 @@ mod races;
 mod replays;
 mod restarts;
 mod retries;
+mod sdk_cases;
 mod time;
 
 use std::{sync::Arc, time::Duration};

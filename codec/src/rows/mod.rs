@@ -79,7 +79,7 @@ pub fn decode(key: &Key, bytes: &Bytes) -> Result<Row, DecodeError> {
     let format = bytes.first().copied().unwrap_or_default();
     let level = FeatureLevel(u32::from(format));
     let is_known = match key {
-        Key::Partition => (levels::FIRST..=levels::NEWEST).contains(&level),
+        Key::Partition => (levels::RELEASE_0_1_0..=levels::NEWEST).contains(&level),
         _ => format == FORMAT,
     };
     if !is_known {

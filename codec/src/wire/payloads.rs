@@ -130,7 +130,9 @@ fn begins_run<R: ReadRows + ?Sized>(rows: &R, start: &Start) -> Result<bool, Fau
             return Ok(false); // a repeat gets the first reply, although that generation has ended since
         }
     }
-    let level = rows.partition()?.map_or(levels::FIRST, |group| group.level);
+    let level = rows
+        .partition()?
+        .map_or(levels::RELEASE_0_1_0, |group| group.level);
     Ok(begins_generation(start, &earlier, level))
 }
 
@@ -241,10 +243,12 @@ impl ExpectedOutput {
             return Ok(None); // an undo
         };
         // Below this level, a step cannot be left to a person.
-        let level = rows.partition()?.map_or(levels::FIRST, |group| group.level);
+        let level = rows
+            .partition()?
+            .map_or(levels::RELEASE_0_1_0, |group| group.level);
         Ok(Some(Self {
             shape: expected_output(rows, &run, report.result.operation)?,
-            has_depth_limit: level >= levels::SECOND,
+            has_depth_limit: level >= levels::RELEASE_0_1_1,
         }))
     }
 
@@ -380,7 +384,7 @@ mod tests {
             panic!("the output was recorded")
         };
         assert!(why.contains("nested 101 levels deep"), "{why}");
-        let older = reported(levels::FIRST, too_deep);
+        let older = reported(levels::RELEASE_0_1_0, too_deep);
         assert!(matches!(older, AttemptOutcome::Done(_)), "{older:?}");
     }
 

@@ -1,7 +1,7 @@
 //! Simulates whole clusters in a single thread.
 //!
 //! Consensus, storage, leaders and the messages between nodes are the production code. Disks,
-//! networks and clocks come from `holdfast_raft::host::sim`. A seed gives the same trace in every
+//! networks and clocks come from `holdfast_raft::platform::sim`. A seed gives the same trace in every
 //! run of one build, and each seed needs its own process.
 //!
 //! `world` moves time and runs the phases of a seed. `plan` draws its configuration. These modules

@@ -90,9 +90,9 @@ impl KeysApi {
         let new = new_key(&call.message)?;
         if call.hop == Hop::First {
             let (level, what) = if new.role == Role::Starter {
-                (levels::THIRD, "the role starter needs")
+                (levels::RELEASE_0_2_0, "the role starter needs")
             } else {
-                (levels::SECOND, "API keys need")
+                (levels::RELEASE_0_1_1, "API keys need")
             };
             for partition in self.0.partitions_for(call.hop)? {
                 self.0.verify_level(&partition, level, what).await?;

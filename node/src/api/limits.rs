@@ -43,7 +43,9 @@ impl LimitsApi {
         if set_limit.name.is_family() && set_limit.spec.is_restrictive() {
             let what = "limits for all keys need";
             for partition in &partitions {
-                self.0.verify_level(partition, levels::SECOND, what).await?;
+                self.0
+                    .verify_level(partition, levels::RELEASE_0_1_1, what)
+                    .await?;
             }
         }
         let declared = call.message.spec.unwrap_or_default();

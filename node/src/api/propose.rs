@@ -104,7 +104,7 @@ impl Api {
             return Err(status::not_leader(partition.number, None));
         }
         if let Err(too_large) = large::verify_inline(command)
-            && self.level(partition).await? < levels::SECOND
+            && self.level(partition).await? < levels::RELEASE_0_1_1
         {
             return Err(status::bad_request(too_large));
         }
@@ -231,10 +231,10 @@ pub(super) fn audited(partition: &Partition, command: ClientCommand) -> Command 
 /// Whether all replicas know audit records. Clients may have certificates before that, but no API keys.
 fn knows_audit_records(partition: &Partition) -> bool {
     // The clock knows the level only while this node acts as leader, which begins shortly after its election.
-    FeatureLevel(partition.clock.stamp().level) >= levels::SECOND
+    FeatureLevel(partition.clock.stamp().level) >= levels::RELEASE_0_1_1
         || partition.replica.look(|rows| {
             let group = SnapshotRows(rows).partition();
-            group.is_ok_and(|group| group.unwrap_or_default().level >= levels::SECOND)
+            group.is_ok_and(|group| group.unwrap_or_default().level >= levels::RELEASE_0_1_1)
         })
 }
 

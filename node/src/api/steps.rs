@@ -65,7 +65,7 @@ impl StepsApi {
         let partition = self.0.numbered_partition("partition", number)?;
         let what = "steps in other languages need";
         self.0
-            .verify_level(&partition, levels::SECOND, what)
+            .verify_level(&partition, levels::RELEASE_0_1_1, what)
             .await?;
         let process = Uuid::new_v4().simple().to_string();
         let attach = steps::register(&call.message, &process).map_err(status::bad_request)?;

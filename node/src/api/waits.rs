@@ -110,7 +110,9 @@ impl WaitsApi {
             let answer = answer.map_err(status::bad_request)?;
             if answer.kind.is_some() {
                 let what = "failures and heartbeats of waits need";
-                self.0.verify_level(&partition, levels::THIRD, what).await?;
+                self.0
+                    .verify_level(&partition, levels::RELEASE_0_2_0, what)
+                    .await?;
             }
             let command = ClientCommand::AnswerWait(answer);
             let convert = move |reply, position| match reply {

@@ -15,7 +15,9 @@ impl Api {
         partition: &Partition,
         command: &mut ClientCommand,
     ) -> Result<(), Status> {
-        if wide_names::first(command).is_none() || self.level(partition).await? >= levels::THIRD {
+        if wide_names::first(command).is_none()
+            || self.level(partition).await? >= levels::RELEASE_0_2_0
+        {
             return Ok(());
         }
         wide_names::leave_out(command);
@@ -23,6 +25,7 @@ impl Api {
             return Ok(());
         };
         let what = format!("a name such as {name:?} needs");
-        self.verify_level(partition, levels::THIRD, &what).await
+        self.verify_level(partition, levels::RELEASE_0_2_0, &what)
+            .await
     }
 }

@@ -262,8 +262,8 @@ mod tests {
 
     use bytes::Bytes;
     use holdfast_raft::{
-        Clock, Environment, LogId, LogRetention, NodeId, Profile, Settings, StoredEntry, host,
-        log::Durability,
+        Clock, Environment, LogId, LogRetention, NodeId, Profile, Settings, StoredEntry,
+        log::Durability, platform,
     };
     use holdfast_scheduler::entry::ClientCommand;
     use tokio::runtime::Handle;
@@ -291,7 +291,7 @@ mod tests {
             cluster_name: None,
             seeds: Vec::new(),
             tls: None,
-            users: holdfast_raft::host::Users::All,
+            users: holdfast_raft::platform::Users::All,
             holds_level: false,
         };
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::new(Duration::ZERO));
@@ -300,7 +300,7 @@ mod tests {
             entropy: Arc::new(SystemEntropy),
         };
         let machines = GroupHandles::new(clock).machines(Arc::default(), None);
-        let (listener, runtime) = (host::listener(listener), Handle::current());
+        let (listener, runtime) = (platform::listener(listener), Handle::current());
         let opening = Groups::open(settings, environment, machines, listener, runtime);
         let groups = opening.await.unwrap();
         groups.init("test", 1, Vec::new()).await.unwrap();

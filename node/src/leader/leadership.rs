@@ -107,7 +107,7 @@ impl LeaderTask {
             node: self.node.node,
             incarnation: self.node.incarnation.clone(),
             boot: self.node.boot.clone(),
-            levels: (levels::FIRST, levels::NEWEST),
+            levels: (levels::RELEASE_0_1_0, levels::NEWEST),
             anchor: Timestamp(anchor_ms),
         };
         let results = self.results_sender.clone();

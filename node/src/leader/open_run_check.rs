@@ -197,7 +197,7 @@ mod tests {
                 node: NodeId(1),
                 incarnation: name("i"),
                 boot: name("b"),
-                levels: (levels::FIRST, levels::NEWEST),
+                levels: (levels::RELEASE_0_1_0, levels::NEWEST),
                 anchor: Timestamp(0),
             }),
             Body::Batch {

@@ -98,7 +98,7 @@ impl LeaderTask {
             behind_ms = -ahead_ms,
             "the group clock jumps forward to the clocks of most nodes, as after a suspend; overdue timers fire now"
         );
-        if clock.stamp().level < levels::THIRD.0 {
+        if clock.stamp().level < levels::RELEASE_0_2_0.0 {
             return clock.jump_to(to); // Some members may not know the command.
         }
         let clock = Arc::clone(clock);
@@ -308,7 +308,7 @@ impl LeaderTask {
 
     /// Deletes limits with a key that nothing uses any more. Each call checks a part of the limits.
     async fn tidy_limits(&mut self) {
-        if self.partition.clock.stamp().level < levels::SECOND.0 {
+        if self.partition.clock.stamp().level < levels::RELEASE_0_1_1.0 {
             return; // Some members may not know the command.
         }
         let (after, now) = (self.tidied_limit.take(), self.now());

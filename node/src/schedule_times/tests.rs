@@ -397,13 +397,13 @@ fn after_an_outage_the_newest_thousand_times_within_the_window_are_caught_up() {
                 .unwrap(),
         )
     };
-    assert_eq!(due(10, 0, levels::THIRD), (vec![], 1), "on time");
-    assert_eq!(due(10, 3, levels::THIRD), (vec![0, 1, 2, 3], 4));
-    assert_eq!(due(2, 30, levels::THIRD), (vec![29, 30], 31));
+    assert_eq!(due(10, 0, levels::RELEASE_0_2_0), (vec![], 1), "on time");
+    assert_eq!(due(10, 3, levels::RELEASE_0_2_0), (vec![0, 1, 2, 3], 4));
+    assert_eq!(due(2, 30, levels::RELEASE_0_2_0), (vec![29, 30], 31));
     let newest = (4_001..=5_000).collect();
-    assert_eq!(due(9_000, 5_000, levels::THIRD), (newest, 5_001));
+    assert_eq!(due(9_000, 5_000, levels::RELEASE_0_2_0), (newest, 5_001));
     assert_eq!(
-        due(10, 3, levels::SECOND),
+        due(10, 3, levels::RELEASE_0_1_1),
         (vec![], 1),
         "older members know only one time"
     );
@@ -417,7 +417,9 @@ fn times_that_pass_during_the_jitter_of_an_earlier_one_are_no_outage() {
         offset_min: 0,
     });
     assert!(now > minute(2));
-    let passed = due_times(&schedule, now, levels::THIRD).unwrap().unwrap();
+    let passed = due_times(&schedule, now, levels::RELEASE_0_2_0)
+        .unwrap()
+        .unwrap();
     assert_eq!(minutes(&passed), (vec![], 1));
 }
 
@@ -463,7 +465,7 @@ fn a_schedule_is_overdue_since_the_first_time_that_its_open_run_holds_back() {
         "it has left out no time"
     );
     for now in 0..=30 {
-        let passed = due_times(&schedule, minute(now), levels::THIRD);
+        let passed = due_times(&schedule, minute(now), levels::RELEASE_0_2_0);
         schedule.pass(&passed.unwrap().unwrap(), true, minute(now));
     }
     assert_eq!(

@@ -31,7 +31,7 @@ use tonic::codegen::Service;
 use holdfast_proto::tls::{Accepted, Begin, NodeTls, Port, Stream};
 use holdfast_raft::{
     Clock,
-    host::{Users, is_from_this_user},
+    platform::{Users, is_from_this_user},
 };
 
 use self::tracked_stream::{Activity, TrackedStream};

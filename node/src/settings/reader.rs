@@ -13,7 +13,7 @@ use holdfast_proto::{
     api_key::unhex,
     blanks, forms, json, path,
 };
-use holdfast_raft::{LogRetention, Profile, host::Users, log::Durability};
+use holdfast_raft::{LogRetention, Profile, log::Durability, platform::Users};
 use holdfast_scheduler::{edit_distance::edit_distance, entry::KeyHash};
 
 use super::{

@@ -47,7 +47,7 @@ impl LogStorage {
             return self.backend.read(self.group, range, READ_BYTES);
         }
         let (backend, group) = (Arc::clone(&self.backend), self.group);
-        crate::host::blocking(move || backend.read(group, range, READ_BYTES))
+        crate::platform::blocking(move || backend.read(group, range, READ_BYTES))
             .await
             .map_err(io::Error::other)?
     }

@@ -8,7 +8,7 @@ use openraft::TokioRuntime;
 use openraft::rt::deterministic_rng::DeterministicRng;
 use openraft::rt::{AsyncRuntime, OptionalSend};
 
-use crate::host::sim;
+use crate::platform::sim;
 
 type Tokio = TokioRuntime;
 type Seeded = DeterministicRng<TokioRuntime>;

@@ -243,7 +243,7 @@ impl Transfers {
         let mut parts = 0;
         loop {
             let began = tokio::time::Instant::now();
-            let read = crate::host::blocking(move || {
+            let read = crate::platform::blocking(move || {
                 let part = source.next_part();
                 let progress = source.progress();
                 (source, part, progress)

@@ -76,7 +76,7 @@ impl<M: Machine> AnyState for GroupState<M> {
 
     fn stage(&self) -> BoxFuture<'static, Result<Staging, StorageFault>> {
         let state = self.clone();
-        let staging = crate::host::blocking(move || state.stage());
+        let staging = crate::platform::blocking(move || state.stage());
         let failed = |cause| StorageFault::io("beginning to receive a snapshot", cause);
         async move { staging.await.map_err(failed)? }.boxed()
     }
@@ -223,7 +223,7 @@ impl RaftStateMachine<Types> for StateMachine {
             .install(our_meta(meta), staged, barrier.boxed())
             .await?;
         #[cfg(holdfast_sim)]
-        crate::host::sim::wait_while_hanging(crate::host::sim::Work::EndOfInstall).await;
+        crate::platform::sim::wait_while_hanging(crate::platform::sim::Work::EndOfInstall).await;
         let label = group.0.to_string();
         metrics::counter!("holdfast_raft_snapshots_installed_total", "group" => label).increment(1);
         self.has_snapshot.store(true, Ordering::Release);

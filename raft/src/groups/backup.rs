@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use crate::error::StorageFault;
-use crate::host;
 use crate::log::LogBackend;
 use crate::machine::Machine;
+use crate::platform;
 use crate::state::Checkpoint;
 use crate::types::{GroupId, StoredEntry};
 
@@ -31,7 +31,7 @@ impl<M: Machine> Groups<M> {
             replica.state.write_out().await?;
         }
         let db = Arc::clone(&self.db);
-        host::blocking(move || db.checkpoint())
+        platform::blocking(move || db.checkpoint())
             .await
             .map_err(|cause| StorageFault::io("making a checkpoint", cause))?
     }
@@ -56,7 +56,7 @@ impl<M: Machine> Groups<M> {
         }
         let log = Arc::clone(&self.log);
         let read = move || log.read(group, from..applied + 1, bytes_max);
-        let entries = host::blocking(read)
+        let entries = platform::blocking(read)
             .await
             .map_err(|cause| StorageFault::io("reading the log", cause))?
             .map_err(|cause| StorageFault::io("reading the log", cause))?;

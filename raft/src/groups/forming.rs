@@ -16,10 +16,10 @@ use holdfast_proto::peer::peer_client::PeerClient;
 use holdfast_proto::peer::reserve_reply::Result as Reserved;
 
 use crate::error::StorageFault;
-use crate::host;
 use crate::machine::Machine;
 use crate::peer::connections::{FIRST_LEVEL, client, endpoint};
 use crate::peer::identity::{InvalidIdentity, Member, NodeRef, Reservation};
+use crate::platform;
 use crate::restored::Restored;
 use crate::types::NodeId;
 
@@ -206,7 +206,7 @@ impl<M: Machine> Groups<M> {
     ) -> Result<PeerClient<Channel>, FormError> {
         let endpoint = endpoint(address).map_err(|cause| unreachable(address, cause))?;
         let endpoint = endpoint.timeout(timeout);
-        let channel = host::connect_lazy(&endpoint, self.settings.tls.as_ref());
+        let channel = platform::connect_lazy(&endpoint, self.settings.tls.as_ref());
         Ok(client(channel))
     }
 

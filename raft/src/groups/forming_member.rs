@@ -10,11 +10,11 @@ use holdfast_proto::peer as wire;
 use holdfast_proto::peer::reserve_reply::Result as Reserved;
 
 use crate::error::StorageFault;
-use crate::host;
 use crate::log::LogBackend;
 use crate::machine::Machine;
 use crate::peer::identity::{NodeRef, Reservation};
 use crate::peer::server::FormingService;
+use crate::platform;
 
 use super::forming::FormError;
 use super::{Groups, close_all};
@@ -71,7 +71,7 @@ impl<M: Machine> Groups<M> {
     ) -> Result<(), StorageFault> {
         let log = Arc::clone(&self.log);
         let bytes = reservation.map(|reservation| reservation.encode());
-        host::blocking(move || log.set_reservation(bytes))
+        platform::blocking(move || log.set_reservation(bytes))
             .await
             .map_err(|cause| StorageFault::io("storing the reservation", cause))?
     }

@@ -6,9 +6,9 @@
 use std::sync::Arc;
 
 use super::Groups;
-use crate::host;
 use crate::log::LogBackend;
 use crate::machine::Machine;
+use crate::platform;
 use crate::replica::Replica;
 
 /// A group is quiet if it adds less log than this between two checks.
@@ -49,7 +49,7 @@ impl QuietWatch {
         let appended = groups.log.appended_bytes(replica.group());
         match self.next_task(appended) {
             Some(Task::FlushBuffers) => flush_buffers(groups, replica).await,
-            Some(Task::TrimHeap) => host::trim_heap().await,
+            Some(Task::TrimHeap) => platform::trim_heap().await,
             None => {}
         }
     }
@@ -72,7 +72,7 @@ impl QuietWatch {
 async fn flush_buffers<M: Machine>(groups: &Groups<M>, replica: &Replica<M>) {
     replica.consensus.trigger_snapshot().await;
     let log = Arc::clone(&groups.log);
-    if let Ok(Err(fault)) = host::blocking(move || log.free_memory()).await {
+    if let Ok(Err(fault)) = platform::blocking(move || log.free_memory()).await {
         let group = replica.group().0;
         tracing::warn!(group, %fault, "the memory of the log could not be freed");
     }

@@ -176,7 +176,7 @@ async fn handle_dead_consensus<M: Machine>(replica: &Replica<M>, cause: &str) {
         cause,
         "a group of this node has died, so the process ends; check the disk if it happens again"
     );
-    crate::host::abort();
+    crate::platform::abort();
 }
 
 /// Starts a snapshot if one is due, and purges the log that is no longer needed.

@@ -21,11 +21,11 @@ use tonic::Request;
 use holdfast_proto::peer as wire;
 
 use crate::error::StorageFault;
-use crate::host;
 use crate::log::LogBackend;
 use crate::machine::Machine;
 use crate::peer::connections::Peer;
 use crate::peer::identity::{Member, NodeRef, Reservation};
+use crate::platform;
 use crate::replica::Replica;
 use crate::types::{GroupId, LogId, NodeId};
 
@@ -54,7 +54,7 @@ impl<M: Machine> Groups<M> {
         // Only after the check, because an old copy that is started again and again would otherwise reach the number of its
         // peers.
         let log = Arc::clone(&self.log);
-        let counted = host::blocking(move || log.count_start()).await;
+        let counted = platform::blocking(move || log.count_start()).await;
         let starts = counted.map_err(|cause| StorageFault::io("counting the start", cause))??;
         // The number is durable before it is reported. So no crash leaves the peers with a larger one than the folder.
         self.starts.send_replace(starts);
@@ -148,7 +148,7 @@ impl<M: Machine> Groups<M> {
             }
         }
         let log = Arc::clone(&self.log);
-        let storing = host::blocking(move || {
+        let storing = platform::blocking(move || {
             for (peer, group, number) in known {
                 log.remember(peer, group, number);
             }

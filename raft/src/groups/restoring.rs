@@ -11,9 +11,9 @@ use prost::Message;
 use holdfast_proto::peer as wire;
 
 use crate::error::StorageFault;
-use crate::host;
 use crate::machine::Machine;
 use crate::peer::identity::Reservation;
+use crate::platform;
 use crate::restored::Restored;
 
 use super::forming::Probed;
@@ -95,7 +95,7 @@ impl<M: Machine> Groups<M> {
         let membership = Bytes::from(membership.encode_to_vec());
         let (db, groups) = (Arc::clone(&self.db), reservation.groups());
         let skipped_indexes = reservation.skipped_indexes;
-        host::blocking(move || db.adopt(groups, &membership, skipped_indexes))
+        platform::blocking(move || db.adopt(groups, &membership, skipped_indexes))
             .await
             .map_err(|cause| StorageFault::io("adopting a restored state", cause))??;
         self.open_groups_of(reservation).await?;

@@ -19,10 +19,10 @@ use holdfast_proto::peer as wire;
 use holdfast_proto::peer::working_times::Period;
 
 use crate::error::StorageFault;
-use crate::host;
 use crate::log::{LogBackend, LogOp};
 use crate::machine::Machine;
 use crate::peer::identity::{Member, NodeRef, Recovery, Reservation};
+use crate::platform;
 use crate::replica::Replica;
 use crate::types::NodeId;
 
@@ -113,7 +113,7 @@ impl<M: Machine> Groups<M> {
         let group = self.replicas.borrow().first().map(Replica::group);
         let Some(group) = group else { return };
         let (log, times) = (Arc::clone(&self.log), self.working_times.lock().encode());
-        let storing = host::blocking(move || log.store_working_times(&times));
+        let storing = platform::blocking(move || log.store_working_times(&times));
         drop(storing.await); // fails only while the process ends
         let (done, synced) = oneshot::channel();
         let done = Box::new(move |result| drop(done.send(result)));

@@ -9,7 +9,7 @@ use super::watermark::WatermarkFile;
 use super::{Ident, records};
 use crate::checksum::{FORMAT, verified, with_checksum};
 use crate::error::StorageFault;
-use crate::host::{self, rocksdb::DB};
+use crate::platform::{self, rocksdb::DB};
 use crate::types::NodeId;
 
 /// The record under `records::IDENT`.
@@ -112,7 +112,7 @@ fn create(db: &DB, folder: &Path, node: NodeId) -> Result<VerifiedLog, StorageFa
     }
     let ident = Ident {
         node,
-        incarnation: host::uuid(),
+        incarnation: platform::uuid(),
     };
     let owner = OwnerRecord {
         ident,

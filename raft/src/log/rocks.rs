@@ -22,8 +22,8 @@ use super::writer::{CACHE_BYTES_PER_GROUP_MIN, Job, LogWriter, QUEUE_KIB_MAX, op
 use super::{Completion, Durability, Ident, LogBackend, LogOp, LogState, Ticket};
 use crate::checksum::{FORMAT, verified, with_checksum};
 use crate::error::StorageFault;
-use crate::host::rocksdb::{self, DB, FlushOptions, IteratorMode, Options, ReadOptions};
-use crate::host::{self, Sender, WorkerThread};
+use crate::platform::rocksdb::{self, DB, FlushOptions, IteratorMode, Options, ReadOptions};
+use crate::platform::{self, Sender, WorkerThread};
 use crate::state::DbStats;
 use crate::types::{GroupId, LogId, NodeId, StoredEntry};
 
@@ -34,7 +34,7 @@ pub type OnFailure = Arc<dyn Fn(&StorageFault) + Send + Sync>;
 pub fn abort_on_failure() -> OnFailure {
     Arc::new(|fault| {
         tracing::error!(%fault, "the disk of the log failed, this node ends; replace the disk if it happens again");
-        host::abort();
+        platform::abort();
     })
 }
 
@@ -129,8 +129,8 @@ impl RocksLog {
         on_failure: OnFailure,
     ) -> Result<Arc<Self>, StorageFault> {
         let path = folder.join("log");
-        host::verify_records(&path)?;
-        let db = host::open(&options(), &path).map_err(|cause| open_error(&path, &cause))?;
+        platform::verify_records(&path)?;
+        let db = platform::open(&options(), &path).map_err(|cause| open_error(&path, &cause))?;
         owner::sync_names(folder)?;
         let verified = owner::verify(&db, folder, node, Access::Write)?;
         Self::with_log(db, verified, durability, on_failure)
@@ -143,9 +143,9 @@ impl RocksLog {
         on_failure: OnFailure,
     ) -> Result<Arc<Self>, StorageFault> {
         let path = folder.join("log");
-        host::verify_records(&path)?;
-        let opened = host::open_read_only(&options(), &path);
-        let refused = |cause| host::needs_repair(&path).unwrap_or(open_error(&path, &cause));
+        platform::verify_records(&path)?;
+        let opened = platform::open_read_only(&options(), &path);
+        let refused = |cause| platform::needs_repair(&path).unwrap_or(open_error(&path, &cause));
         let db = opened.map_err(refused)?;
         // With a node, this would create a missing log.
         let verified = owner::verify(&db, folder, None, Access::Read)?;
@@ -164,7 +164,7 @@ impl RocksLog {
             groups: Mutex::default(),
             durable: watch::Sender::new(0),
         });
-        let (jobs, queue) = host::unbounded();
+        let (jobs, queue) = platform::unbounded();
         let writer = LogWriter {
             db: Arc::clone(&db),
             shared: Arc::clone(&shared),
@@ -173,7 +173,7 @@ impl RocksLog {
             durability,
             on_failure,
         };
-        let writer = host::start_worker("log-io".to_owned(), writer, queue)
+        let writer = platform::start_worker("log-io".to_owned(), writer, queue)
             .map_err(|cause| StorageFault::io("starting the thread that writes the log", cause))?;
         Ok(Arc::new(Self {
             db,
@@ -194,7 +194,7 @@ impl RocksLog {
             Ok(state) => Tail::open(state),
             Err(fault) => {
                 tracing::error!(%fault, group = group.0, "the log of a group cannot be read; replace this node");
-                host::abort();
+                platform::abort();
             }
         });
         look(tail)
@@ -375,7 +375,7 @@ impl RocksLog {
 #[cfg(holdfast_sim)]
 pub(crate) fn is_durable(folder: &Path, group: GroupId, id: LogId) -> bool {
     let path = folder.join("log");
-    let get = |key: &[u8]| host::sim::disk::durable(&path, key);
+    let get = |key: &[u8]| platform::sim::disk::durable(&path, key);
     let purged = get(&records::meta_key(group, Meta::Purged))
         .and_then(|bytes| records::decode_log_id(&bytes).ok());
     let entry = get(&records::entry_key(group, id.index))

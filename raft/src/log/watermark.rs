@@ -12,8 +12,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::host::FileExt;
-use crate::host::fs::{File, OpenOptions};
+use crate::platform::FileExt;
+use crate::platform::fs::{File, OpenOptions};
 
 const SLOT_BYTES: usize = 64;
 /// Where the second slot begins: after the largest block that disks write at once.

@@ -17,8 +17,8 @@ use super::watermark::{Watermark, WatermarkFile};
 use super::{Completion, Durability, LogOp, Ticket};
 use crate::error::StorageFault;
 use crate::failpoints;
-use crate::host::rocksdb::{DB, WriteBatch, WriteOptions};
-use crate::host::{JobQueue, Worker};
+use crate::platform::rocksdb::{DB, WriteBatch, WriteOptions};
+use crate::platform::{JobQueue, Worker};
 use crate::types::GroupId;
 
 /// The queue holds 32 MiB, far more than a disk writes in one sync. When it is full,

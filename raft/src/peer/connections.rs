@@ -18,8 +18,8 @@ use holdfast_proto::tls::NodeTls;
 
 use crate::environment::Clock;
 use crate::error::StorageFault;
-use crate::host;
 use crate::peer::identity::{Identity, Member, NodeRef};
+use crate::platform;
 use crate::types::{GroupId, NodeId};
 
 /// Far above the size of any valid message. The largest ones are blocks of snapshots, because rows are not divided: if a
@@ -77,8 +77,8 @@ impl Peer {
         member: Member,
         tls: Option<&Arc<NodeTls>>,
     ) -> Result<Self, tonic::transport::Error> {
-        let consensus = host::connect_lazy(&endpoint(&member.peer_address)?, tls);
-        let bulk = host::connect_lazy(&endpoint(&member.peer_address)?, tls);
+        let consensus = platform::connect_lazy(&endpoint(&member.peer_address)?, tls);
+        let bulk = platform::connect_lazy(&endpoint(&member.peer_address)?, tls);
         Ok(Self {
             node,
             member,

@@ -21,12 +21,12 @@ use holdfast_proto::peer::peer_server::{self, PeerServer};
 use holdfast_proto::tls::NodeTls;
 
 use crate::environment::Clock;
-use crate::host;
 use crate::peer::connections::{MESSAGE_BYTES_MAX, Peers, server};
 use crate::peer::credentials::{self, Credentials};
 use crate::peer::identity::{Identity, NodeRef};
 use crate::peer::inbound::{ConnectionHandle, InboundConnection};
 use crate::peer::watch::PULSE_EVERY;
+use crate::platform;
 use crate::types::{GroupId, NodeId};
 
 type Frames<T> = BoxStream<'static, T>;
@@ -125,11 +125,11 @@ impl Service {
     /// The future is boxed for the same reason as that of `Consensus::build`.
     pub(crate) fn serve(
         self,
-        listener: host::Listener,
-        users: host::Users,
+        listener: platform::Listener,
+        users: platform::Users,
         stop: CancellationToken,
     ) -> io::Result<BoxFuture<'static, ()>> {
-        let incoming = host::incoming(listener, self.tls.clone(), users)?;
+        let incoming = platform::incoming(listener, self.tls.clone(), users)?;
         let incoming = incoming.map_ok(InboundConnection::new);
         let router = server().add_service(self.into_server());
         Ok(Box::pin(async move {

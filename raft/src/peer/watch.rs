@@ -20,9 +20,9 @@ use tracing::{debug, info, warn};
 use holdfast_proto::peer as wire;
 
 use crate::environment::Clock;
-use crate::host;
 use crate::peer::connections::{Peer, Peers};
 use crate::peer::identity::addressed;
+use crate::platform;
 use crate::types::{GroupId, NodeId};
 
 /// How often a node sends its clock to the nodes that watch it.
@@ -182,7 +182,7 @@ async fn watch_until_end(peer: &Peer, clock: &dyn Clock) -> WatchEnd {
 }
 
 async fn report_if_dead(peer: Arc<Peer>, at: Instant, deaths: mpsc::Sender<PeerDied>) {
-    if is_refused(|| host::connect(&peer.member.peer_address)).await {
+    if is_refused(|| platform::connect(&peer.member.peer_address)).await {
         let node = peer.node.id;
         info!(node = node.0, "the process of a peer has died");
         // Fails only while this node shuts down.
@@ -227,9 +227,9 @@ mod tests {
     async fn a_connection_is_refused_only_where_no_process_listens() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        assert!(!is_refused(|| host::connect(&address)).await);
+        assert!(!is_refused(|| platform::connect(&address)).await);
         drop(listener);
-        assert!(is_refused(|| host::connect(&address)).await);
+        assert!(is_refused(|| platform::connect(&address)).await);
     }
 
     #[tokio::test(start_paused = true)]

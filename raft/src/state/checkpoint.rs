@@ -12,8 +12,8 @@ use super::options::options_with_threads;
 use super::pointer::{self, Pointer};
 use super::snapshot_staging::TemporaryFolder;
 use crate::error::StorageFault;
-use crate::host::rocksdb::{DB, ErrorKind, ReadOptions, checkpoint};
-use crate::host::{self, fs};
+use crate::platform::rocksdb::{DB, ErrorKind, ReadOptions, checkpoint};
+use crate::platform::{self, fs};
 use crate::types::GroupId;
 
 /// A checkpoint on disk. Dropping it deletes its files.
@@ -38,13 +38,13 @@ impl StateDb {
         let failed = |cause: String| StorageFault::io("making a checkpoint of the state", cause);
         let temporary = self.temporary();
         fs::create_dir_all(&temporary).map_err(|cause| failed(cause.to_string()))?;
-        let folder = TemporaryFolder(temporary.join(format!("backup-{}", host::uuid())));
+        let folder = TemporaryFolder(temporary.join(format!("backup-{}", platform::uuid())));
         let made = checkpoint::Checkpoint::new(&*self.rocks)
             .and_then(|checkpoint| checkpoint.create_checkpoint(&folder.0));
         made.map_err(|cause| failed(cause.to_string()))?;
         // Before the database is opened, which adds files of its own.
         let files = list_files(&folder.0).map_err(|cause| failed(cause.to_string()))?;
-        host::verify_records(&folder.0)?;
+        platform::verify_records(&folder.0)?;
         let db = DB::open_for_read_only(&options_with_threads()?, &folder.0, false)
             .map_err(|cause| failed(cause.to_string()))?;
         Ok(Checkpoint {

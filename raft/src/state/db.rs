@@ -14,7 +14,7 @@ use uuid::Uuid;
 use super::options::options_with_threads;
 use super::pointer::{self, Pointer};
 use crate::error::StorageFault;
-use crate::host::rocksdb::{
+use crate::platform::rocksdb::{
     self, DB, Direction, FlushOptions, IteratorMode, Options, ReadOptions, ReadTier, WriteBatch,
     WriteOptions,
 };
@@ -64,11 +64,11 @@ impl StateDb {
         incarnation: Uuid,
     ) -> Result<Arc<Self>, StorageFault> {
         let path = folder.join("state");
-        crate::host::verify_records(&path)?;
-        let opened = crate::host::open_read_only(&options_with_threads()?, &path);
+        crate::platform::verify_records(&path)?;
+        let opened = crate::platform::open_read_only(&options_with_threads()?, &path);
         let rocks = opened.map_err(|cause| {
             let damaged = StorageFault::opening(&path, cause.to_string());
-            crate::host::needs_repair(&path).unwrap_or(damaged)
+            crate::platform::needs_repair(&path).unwrap_or(damaged)
         })?;
         has_ident(&rocks, &path, &ident(node, incarnation))?; // a new database may have none
         Ok(Arc::new(Self::new(rocks, folder)))
@@ -76,8 +76,8 @@ impl StateDb {
 
     pub(super) fn open_with(options: &Options, folder: &Path) -> Result<Self, StorageFault> {
         let path = folder.join("state");
-        crate::host::verify_records(&path)?;
-        let rocks = crate::host::open(options, &path)
+        crate::platform::verify_records(&path)?;
+        let rocks = crate::platform::open(options, &path)
             .map_err(|cause| StorageFault::opening(&path, cause.to_string()))?;
         // A state whose name is lost with the power cannot be rebuilt once the log is purged.
         let failed = |cause| StorageFault::io(format!("syncing {}", folder.display()), cause);
@@ -103,7 +103,7 @@ impl StateDb {
         };
         if exists(&useless) {
             let failed = |cause| StorageFault::io(format!("clearing {}", useless.display()), cause);
-            crate::host::fs::remove_dir_all(&useless).map_err(failed)?;
+            crate::platform::fs::remove_dir_all(&useless).map_err(failed)?;
         }
         Ok(())
     }
@@ -227,13 +227,13 @@ impl StateDb {
 }
 
 fn exists(path: &Path) -> bool {
-    crate::host::fs::exists(path).unwrap_or(false)
+    crate::platform::fs::exists(path).unwrap_or(false)
 }
 
 /// The last entry whose rows would survive a loss of power.
 #[cfg(holdfast_sim)]
 pub(crate) fn durable_index(folder: &Path, group: GroupId) -> u64 {
-    let found = crate::host::sim::disk::durable(&folder.join("state"), &pointer::key(group));
+    let found = crate::platform::sim::disk::durable(&folder.join("state"), &pointer::key(group));
     let pointer = found.and_then(|bytes| Pointer::decode(&bytes).ok());
     pointer
         .and_then(|pointer| pointer.last)

@@ -13,8 +13,8 @@ use super::rows::Writes;
 use super::stopped::batch_of;
 use super::{GroupState, Overlay, Row};
 use crate::error::StorageFault;
-use crate::host::rocksdb::{ReadTier, WriteBatch};
 use crate::machine::{Fault, Machine};
+use crate::platform::rocksdb::{ReadTier, WriteBatch};
 use crate::restored::Restored;
 use crate::types::{GroupId, LogId, NodeId};
 

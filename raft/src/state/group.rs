@@ -22,9 +22,9 @@ use super::snapshot_staging::{SnapshotData, Staged, Staging};
 use crate::divergence::OwnDigests;
 use crate::error::StorageFault;
 use crate::failpoints;
-use crate::host::rocksdb::{Range, ReadTier};
-use crate::host::{self, AnyResult, SyncSender, WorkerThread};
 use crate::machine::Machine;
+use crate::platform::rocksdb::{Range, ReadTier};
+use crate::platform::{self, AnyResult, SyncSender, WorkerThread};
 use crate::types::{GroupId, LogId, StoredEntry};
 use applier::Applier;
 
@@ -121,7 +121,7 @@ impl<M: Machine> GroupState<M> {
         let kept_generation = snapshot_parts::keep_useful(db, group, applied, pointer.generation)?;
         let kept_generation = kept_generation.unwrap_or(0);
         let next_generation = AtomicU32::new(pointer.generation.max(kept_generation) + 1);
-        let (calls, queue) = host::bounded(CALLS_MAX);
+        let (calls, queue) = platform::bounded(CALLS_MAX);
         let mut digests = OwnDigests::default();
         digests.restart(applied, pointer.digest);
         let shared = Arc::new(Shared {
@@ -144,7 +144,7 @@ impl<M: Machine> GroupState<M> {
             cause: format!("partition {}: {}", group.0, fault.0),
         })?;
         let applier = Applier::new(Arc::clone(&shared), machine)?;
-        let thread = host::start_worker(format!("state-{}", group.0), applier, queue)
+        let thread = platform::start_worker(format!("state-{}", group.0), applier, queue)
             .map_err(|cause| StorageFault::io("starting a state thread", cause))?;
         *shared.thread.lock() = Some(thread);
         Ok(Self { shared })
@@ -187,7 +187,7 @@ impl<M: Machine> GroupState<M> {
     ) -> BoxFuture<'static, Result<T, StorageFault>> {
         let shared = Arc::clone(&self.shared);
         let query = move || -> AnyResult { Box::new(query(&shared.rows())) };
-        let found = host::blocking_any(Box::new(query));
+        let found = platform::blocking_any(Box::new(query));
         Box::pin(async move {
             let found = found.await;
             let found = found.map_err(|cause| StorageFault::io("reading rows", cause))?;
@@ -214,7 +214,7 @@ impl<M: Machine> GroupState<M> {
         let (group, shared) = (self.shared.group, Arc::clone(&self.shared));
         let fault = StorageFault::Diverged { group, index };
         let fault = self.shared.fault.get_or_init(|| fault).clone();
-        let marked = host::blocking(move || shared.db.mark_diverged(group, index)).await;
+        let marked = platform::blocking(move || shared.db.mark_diverged(group, index)).await;
         if let Ok(Err(cause)) = marked {
             tracing::error!(%cause, "a diverged replica could not be marked; it will be found again after a restart");
         }
@@ -238,7 +238,7 @@ impl<M: Machine> GroupState<M> {
         let shared = Arc::clone(&self.shared);
         async move {
             let read = move || shared.db.pointer(shared.group, ReadTier::Persisted);
-            let pointer = host::blocking(read)
+            let pointer = platform::blocking(read)
                 .await
                 .map_err(|cause| StorageFault::io("reading a group's pointer", cause))??;
             Ok(pointer.last.map_or(0, |id| id.index))
@@ -267,7 +267,7 @@ impl<M: Machine> GroupState<M> {
             let (shared, last) = (this.shared, meta.last);
             // This does not run on the state thread, because a flush after many writes takes a second, and entries
             // are applied meanwhile.
-            let flushed = host::blocking(move || shared.persist(last)).await;
+            let flushed = platform::blocking(move || shared.persist(last)).await;
             flushed.map_err(|cause| StorageFault::io("flushing a snapshot", cause))??;
             Ok((meta, data))
         }

@@ -1,7 +1,7 @@
 //! The RocksDB options of the state database.
 
 use crate::error::StorageFault;
-use crate::host::rocksdb::{
+use crate::platform::rocksdb::{
     self, BlockBasedOptions, Cache, DBCompressionType, Options, SliceTransform, WriteBufferManager,
 };
 

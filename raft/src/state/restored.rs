@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::db::StateDb;
 use super::pointer::{self, Pointer};
 use crate::error::StorageFault;
-use crate::host::rocksdb::{ReadTier, WriteBatch};
+use crate::platform::rocksdb::{ReadTier, WriteBatch};
 use crate::restored::Restored;
 use crate::types::{GroupId, LogId};
 

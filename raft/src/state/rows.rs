@@ -17,7 +17,7 @@ use super::db::{PREFIX_BYTES, index_generation, prefix, stored_key};
 use super::key_gaps::KeyGaps;
 use super::pointer::Pointer;
 use crate::error::StorageFault;
-use crate::host::rocksdb::{self, DB, Direction, IteratorMode, ReadOptions};
+use crate::platform::rocksdb::{self, DB, Direction, IteratorMode, ReadOptions};
 use crate::types::GroupId;
 
 /// A scan for this many rows or more leaves the block cache as it is. Such scans read most rows once, for example when

@@ -8,7 +8,7 @@ use twox_hash::XxHash3_128;
 use super::db::stored_key;
 use super::rows::key_range;
 use crate::error::StorageFault;
-use crate::host::rocksdb::{
+use crate::platform::rocksdb::{
     DB, Direction, IteratorMode, Range, ReadOptions, SnapshotWithThreadMode,
 };
 use crate::types::{GroupId, LogId};

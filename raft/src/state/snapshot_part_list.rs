@@ -9,8 +9,8 @@ use bytes::Bytes;
 
 use super::pointer::{log_id_at, put_log_id};
 use super::snapshot::{KeptPart, SnapshotId, Trailer};
-use crate::host::FileExt;
-use crate::host::fs::{File, OpenOptions};
+use crate::platform::FileExt;
+use crate::platform::fs::{File, OpenOptions};
 
 const NAME: &str = "list";
 const FORMAT: u8 = 2;

@@ -16,7 +16,7 @@ use super::snapshot::{Block, KeptPart, PartEnd, SnapshotId, Trailer, combine};
 use super::snapshot_part_list::{ListedPart, PartList};
 use super::snapshot_staging::{Staged, Staging, TemporaryFolder};
 use crate::error::StorageFault;
-use crate::host::{FileExt, fs};
+use crate::platform::{FileExt, fs};
 use crate::types::GroupId;
 
 /// How much of a file is read at once.
@@ -264,7 +264,7 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
-    use crate::host::rocksdb::WriteBatch;
+    use crate::platform::rocksdb::WriteBatch;
     use crate::state::db::stored_key;
     use crate::state::snapshot::Blocks;
     use crate::state::snapshot_part_reader::{PartReader, Piece, ReadParts};

@@ -14,9 +14,9 @@ use super::options::ingested_table_options;
 use super::snapshot::{Block, Blocks, Summary, Trailer, split_part};
 use crate::error::StorageFault;
 #[cfg(holdfast_sim)]
-use crate::host::rocksdb::DBCompressionType;
-use crate::host::rocksdb::{IngestExternalFileOptions, Options, SstFileWriter};
-use crate::host::{self, fs};
+use crate::platform::rocksdb::DBCompressionType;
+use crate::platform::rocksdb::{IngestExternalFileOptions, Options, SstFileWriter};
+use crate::platform::{self, fs};
 use crate::types::GroupId;
 
 pub enum SnapshotData {
@@ -57,7 +57,7 @@ impl Staging {
         group: GroupId,
         generation: u32,
     ) -> Result<Self, StorageFault> {
-        let name = format!("{}-{generation}-{}", group.0, host::uuid());
+        let name = format!("{}-{generation}-{}", group.0, platform::uuid());
         Self::begin_in(db.temporary().join(name), db, group, generation)
     }
 

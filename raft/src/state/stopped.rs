@@ -9,8 +9,8 @@ use super::group::digest;
 use super::pointer::{self, Pointer};
 use super::rows::{Overlay, Recent, Stored, Writes};
 use crate::error::StorageFault;
-use crate::host::rocksdb::{ReadTier, WriteBatch};
 use crate::machine::Fault;
+use crate::platform::rocksdb::{ReadTier, WriteBatch};
 use crate::types::{GroupId, LogId};
 
 impl StateDb {

@@ -281,7 +281,7 @@ impl Node {
             cluster_name: self.options.cluster_name.clone(),
             seeds: self.options.seeds.clone(),
             tls: None,
-            users: holdfast_raft::host::Users::All,
+            users: holdfast_raft::platform::Users::All,
             holds_level: false,
         }
     }

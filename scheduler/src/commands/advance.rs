@@ -103,7 +103,9 @@ fn has_late_warnings<R: Rows>(
 ) -> bool {
     let is_next =
         |last: &LastAdvance| (last.fence, last.number.0 + 1) == (advance.fence, advance.number.0);
-    context.level >= levels::THIRD && !advance.warnings.is_empty() && last.is_some_and(is_next)
+    context.level >= levels::RELEASE_0_2_0
+        && !advance.warnings.is_empty()
+        && last.is_some_and(is_next)
 }
 
 /// A run that has ended still repeats the reply to its last Advance.
@@ -157,7 +159,7 @@ fn advance_run<R: Rows>(
         }
         _ => Vec::new(),
     };
-    let has_more = advance.more && context.level >= levels::SECOND;
+    let has_more = advance.more && context.level >= levels::RELEASE_0_1_1;
     let has_work = has_more || !deliveries.is_empty() || run.has_local_work();
     if outcome == AdvanceOutcome::GoesOn && !has_work {
         suspend(run);
@@ -185,7 +187,7 @@ fn record_changes<R: Rows>(
         !was_interrupted && !changes.is_superseded && advance.failure.is_none();
     if accepts_operations {
         operations::accept(context, run, advance, has_unseen_deliveries, &mut changes)?;
-    } else if run.is_ending() && context.level >= levels::THIRD {
+    } else if run.is_ending() && context.level >= levels::RELEASE_0_2_0 {
         run.add_warnings(&advance.warnings);
     }
     let row = run.next_seq;
@@ -221,8 +223,8 @@ fn decide_outcome<R: Rows>(
         begin_ending(context, run, end)?;
         return Ok(outcome_of_ending_run(run));
     }
-    // Below level `SECOND`, an output that does not count ends the leases on all other steps.
-    let drops_steps = changes.is_superseded && context.level < levels::SECOND;
+    // Below level `RELEASE_0_1_1`, an output that does not count ends the leases on all other steps.
+    let drops_steps = changes.is_superseded && context.level < levels::RELEASE_0_1_1;
     let must_replay = changes.is_superseded || advance.failure.is_some();
     if changes.is_folded || drops_steps || (must_replay && !executes_steps(run)) {
         lose_driver_lease(context, run, "the function is replayed")?;
@@ -283,7 +285,7 @@ fn write_journal<R: Rows>(
     changes: &mut Changes,
 ) {
     if !changes.outputs.is_empty() || !changes.accepted_operations.is_empty() {
-        if context.level >= levels::SECOND {
+        if context.level >= levels::RELEASE_0_1_1 {
             run.protocol = run.protocol.max(advance.protocol);
         }
         let seen = last_seen(run, advance);
@@ -295,7 +297,7 @@ fn write_journal<R: Rows>(
     }
     if !changes.undelivered_outcomes.is_empty() {
         let outcomes = std::mem::take(&mut changes.undelivered_outcomes);
-        let rows = if context.level >= levels::SECOND {
+        let rows = if context.level >= levels::RELEASE_0_1_1 {
             large_payload::split_outcomes(outcomes)
         } else {
             vec![outcomes]
@@ -340,7 +342,7 @@ fn record_workflow_failure<R: Rows>(
     Ok(())
 }
 
-/// A person who resumes the run allows it the same amount again. Below level `SECOND`, its next Advance
+/// A person who resumes the run allows it the same amount again. Below level `RELEASE_0_1_1`, its next Advance
 /// pauses it again.
 fn pause_if_journal_is_full(run: &mut Run, level: FeatureLevel) {
     let (rows, bytes) = (run.next_seq.0 - run.folded.first_row.0, run.journal_bytes);
@@ -354,7 +356,7 @@ fn pause_if_journal_is_full(run: &mut Run, level: FeatureLevel) {
     if !run.is_live() {
         return;
     }
-    let advice = if level >= levels::SECOND {
+    let advice = if level >= levels::RELEASE_0_1_1 {
         (run.folded.rows_at_pause, run.folded.bytes_at_pause) = (rows, bytes);
         "resume the run to allow as much again, and fold the journal in long loops"
     } else {

@@ -33,7 +33,7 @@ fn attach<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Attach) -> Resul
             Some(_) | None => return Ok(Rejected::SessionEnded(id).into()),
         },
     };
-    let protocol = if context.level >= levels::SECOND {
+    let protocol = if context.level >= levels::RELEASE_0_1_1 {
         command.protocol
     } else {
         Protocol::FIRST
@@ -123,14 +123,16 @@ fn register_versions<R: Rows>(
     let shapes = command.shapes.iter().map(String::as_str);
     let shapes = shapes.chain(std::iter::repeat(""));
     for ((name, version), shape) in command.workflows.iter().zip(shapes) {
-        let shape = if context.level >= levels::SECOND {
+        let shape = if context.level >= levels::RELEASE_0_1_1 {
             shape
         } else {
             ""
         };
         let row = match context.version(name, *version)? {
-            // From level `SECOND` on, a run waits on the queue of its driver.
-            Some(known) if known.queue != command.queue && context.level < levels::SECOND => {
+            // From level `RELEASE_0_1_1` on, a run waits on the queue of its driver.
+            Some(known)
+                if known.queue != command.queue && context.level < levels::RELEASE_0_1_1 =>
+            {
                 warnings.push(format!(
                     "{name}@v{version} is served on queue {}, its runs do not wait on {}",
                     known.queue, command.queue

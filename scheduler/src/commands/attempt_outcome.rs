@@ -70,7 +70,7 @@ fn finish_body_attempt<R: Rows>(
         }
         AttemptOutcome::Terminal { code, .. } => {
             let failed = failed_outcome(run, operation, outcome);
-            if context.level >= levels::THIRD {
+            if context.level >= levels::RELEASE_0_2_0 {
                 run.remember_failed_step(operation, code, context.now);
             }
             close_step(context, run, operation)?;
@@ -86,7 +86,7 @@ fn finish_body_attempt<R: Rows>(
             message,
         } => throttle(context, run, operation, limit, *after, message),
         // The step may have happened, and retrying it may repeat its effect.
-        AttemptOutcome::Unsure(message) if context.level >= levels::SECOND => {
+        AttemptOutcome::Unsure(message) if context.level >= levels::RELEASE_0_1_1 => {
             release_limits(context, run, operation)?;
             hold_step(context, run, operation, message);
             Ok(None)
@@ -197,7 +197,7 @@ fn retry_after_panic<R: Rows>(
     operation: OperationNo,
     message: &str,
 ) -> Result<Option<Outcome>, Fault> {
-    let has_own_code = context.level >= levels::THIRD;
+    let has_own_code = context.level >= levels::RELEASE_0_2_0;
     let code = if has_own_code { "PANICKED" } else { "GAVE_UP" };
     let error = format!("panicked: {message}");
     retry_or_fail(context, run, operation, code, &error, None)
@@ -244,7 +244,7 @@ fn retry_or_fail<R: Rows>(
     };
     let message = truncated(error);
     if give_up == GiveUp::Pause {
-        let is_single = failures == 1 && context.level >= levels::SECOND;
+        let is_single = failures == 1 && context.level >= levels::RELEASE_0_1_1;
         let plural = if is_single { "" } else { "s" };
         run.pause_by_system(format!(
             "{name} gave up after {failures} attempt{plural}: {message}"
@@ -263,7 +263,7 @@ pub fn fail_step<R: Rows>(
     code: &str,
     message: String,
 ) -> Result<Outcome, Fault> {
-    if context.level >= levels::THIRD {
+    if context.level >= levels::RELEASE_0_2_0 {
         run.remember_failed_step(operation, code, context.now);
     }
     let code = code.to_owned();
@@ -326,7 +326,7 @@ fn throttle<R: Rows>(
     let limit = limit_families::current(context, name, now)?;
     let mut limit = limit.unwrap_or_else(|| Limit::undeclared(now));
     limit.close(now, after);
-    if context.level >= levels::SECOND {
+    if context.level >= levels::RELEASE_0_1_1 {
         limit.skip_stages_if_slow();
     }
     let at = limit.next_admission(now).unwrap_or(now);

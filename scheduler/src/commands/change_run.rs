@@ -48,7 +48,7 @@ pub fn change_once<R: Rows>(
     call: CallIdentity,
     change: impl FnOnce(&mut ApplyContext<'_, R>, Run) -> Result<Reply, Fault>,
 ) -> Result<Reply, Fault> {
-    let run_remembers_calls = context.level < levels::SECOND;
+    let run_remembers_calls = context.level < levels::RELEASE_0_1_1;
     match call.look_up(context)? {
         CallLookup::New => {}
         CallLookup::Repeat(_) => return run_status::current(context, call.run()),
@@ -88,7 +88,7 @@ pub fn cancel<R: Rows>(
 ) -> Result<Reply, Fault> {
     change_once(context, call, |context, run| {
         if run.is_ending() {
-            return if run.is_paused_or_quarantined() && context.level >= levels::SECOND {
+            return if run.is_paused_or_quarantined() && context.level >= levels::RELEASE_0_1_1 {
                 Ok(already_ending(&run).into())
             } else {
                 store(context, run) // the end that came first counts
@@ -239,7 +239,7 @@ pub fn resume_run<R: Rows>(
     run: &mut Run,
     reason: &str,
 ) -> Result<(), Fault> {
-    let note = if reason.trim().is_empty() || context.level < levels::SECOND {
+    let note = if reason.trim().is_empty() || context.level < levels::RELEASE_0_1_1 {
         "resumed".to_owned()
     } else {
         format!("resumed: {}", truncated(reason))

@@ -57,7 +57,7 @@ pub fn start_child<R: Rows>(
     let version = match version_for(context, &spec.workflow, &spec.run)? {
         Some(version) => version,
         // The child waits until a worker registers its workflow.
-        None if context.level >= levels::THIRD => {
+        None if context.level >= levels::RELEASE_0_2_0 => {
             Arc::new(VersionRow::pending(&spec.workflow, &parent.queue))
         }
         None => {
@@ -136,7 +136,8 @@ fn plan_start<R: Rows>(
         (Some(_), _) if is_self_or_ancestor(context, &spec.run, parent)? => IdUse::Ancestor,
         (Some(open), _) => IdUse::Open(open),
         (None, Some(finished))
-            if context.level >= levels::THIRD && is_repaired(parent, operation, spec, finished) =>
+            if context.level >= levels::RELEASE_0_2_0
+                && is_repaired(parent, operation, spec, finished) =>
         {
             return Ok(ChildStart::Repaired);
         }

@@ -176,7 +176,7 @@ pub fn collect<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result
     let Some(run) = context.finished(id)? else {
         return Ok(Reply::NothingToDo);
     };
-    if context.level >= levels::SECOND && collect_earlier_generations(context, &run)? {
+    if context.level >= levels::RELEASE_0_1_1 && collect_earlier_generations(context, &run)? {
         let (count, has_more) = (1, true);
         return Ok(Reply::Processed { count, has_more });
     }
@@ -184,7 +184,7 @@ pub fn collect<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result
         let (count, has_more) = (1, true);
         return Ok(Reply::Processed { count, has_more });
     }
-    let has_batches = !run.forgotten && context.level >= levels::FOURTH;
+    let has_batches = !run.forgotten && context.level >= levels::RELEASE_0_3_0;
     if has_batches && received_signals::delete_batch(context, id)? {
         let (count, has_more) = (1, true);
         return Ok(Reply::Processed { count, has_more });

@@ -182,7 +182,9 @@ fn select(run: &Run, command: &CompleteStep, level: FeatureLevel) -> Result<Sele
             let step = &command.step;
             format!("it has no open step {step}; `{lists_them}` lists the open ones")
         }
-        [(Selected::Undo(operation), _)] if level >= levels::SECOND && is_about_step(command) => {
+        [(Selected::Undo(operation), _)]
+            if level >= levels::RELEASE_0_1_1 && is_about_step(command) =>
+        {
             let undo = run.undo(*operation).map_or("", |undo| undo.undo.as_str());
             format!(
                 "step {} is not open any more; to mark its undo {undo} as completed, name it, or leave out the output",

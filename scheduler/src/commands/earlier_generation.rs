@@ -45,7 +45,7 @@ pub fn replace<R: Rows>(
     ended: &FinishedRun,
     is_restart: bool,
 ) -> Result<(), Fault> {
-    if context.level < levels::THIRD {
+    if context.level < levels::RELEASE_0_2_0 {
         return Ok(());
     }
     let older = before(context, &ended.id, ended.generation)?;

@@ -34,7 +34,7 @@ pub fn store_or_finish<R: Rows>(
 ) -> Result<(), Fault> {
     let mut row = run.into();
     let run = Arc::make_mut(&mut row);
-    if context.level >= levels::SECOND {
+    if context.level >= levels::RELEASE_0_1_1 {
         free_unused_places(context, run)?;
     }
     advance_maps(context, run)?;
@@ -66,7 +66,7 @@ fn undo_needless_completion<R: Rows>(
     run: &mut Run,
 ) -> Result<(), Fault> {
     let completes = matches!(&run.mode, Mode::Undoing { end } if matches!(end, End::Completed(_)));
-    if !completes || context.level < levels::THIRD {
+    if !completes || context.level < levels::RELEASE_0_2_0 {
         return Ok(());
     }
     let all = OperationNo(0)..OperationNo(u32::MAX);
@@ -82,7 +82,7 @@ fn undo_needless_completion<R: Rows>(
 
 /// Ends a run, and gives its result to the run that waits for it.
 pub fn finish<R: Rows>(context: &mut ApplyContext<'_, R>, run: Run, end: End) -> Result<(), Fault> {
-    if run.generation > Generation(1) && context.level >= levels::SECOND {
+    if run.generation > Generation(1) && context.level >= levels::RELEASE_0_1_1 {
         delete_earlier_generations(context, &run)?;
     }
     let parent = run.parent_run.clone().filter(|parent| !parent.detached);

@@ -204,7 +204,7 @@ fn expire_attempt<R: Rows>(
         not_yet: false,
     };
     let failure = failed_attempts::describe(context, &run, work, (TIMED_OUT, why))?;
-    if context.level >= levels::THIRD {
+    if context.level >= levels::RELEASE_0_2_0 {
         remember_failed_lease(&mut run, work);
     }
     match work {

@@ -87,7 +87,7 @@ fn fire_run<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result<Re
     match &run.mode {
         Mode::Scheduled { .. } => {
             run.mode = Mode::Live;
-            if context.level >= levels::SECOND {
+            if context.level >= levels::RELEASE_0_1_1 {
                 run.ready_since = None; // a pause before the start time has set it
             }
             serial_queue::join(context, &mut run)?;
@@ -112,13 +112,13 @@ fn fire_run<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result<Re
 }
 
 fn time_out_run<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run) -> Result<(), Fault> {
-    let activity = if context.level >= levels::SECOND {
+    let activity = if context.level >= levels::RELEASE_0_1_1 {
         explain::activity_at_timeout(run, context.now)
     } else {
         String::new()
     };
     let note = Delivery::note("the run's own time ran out");
-    if context.level >= levels::FOURTH {
+    if context.level >= levels::RELEASE_0_3_0 {
         let why = "the run timed out";
         let cancel = Some(why.to_owned());
         cancel_function(context, run, Delivery { cancel, ..note }, why);

@@ -50,7 +50,7 @@ pub fn apply<R: Rows>(
             if run.newest_fence.is_none() {
                 run.withdraws_dropped = session.protocol >= Protocol::WITHDRAWS_DROPPED;
             }
-            if run.queue != session.queue && context.level >= levels::SECOND {
+            if run.queue != session.queue && context.level >= levels::RELEASE_0_1_1 {
                 run.queue = session.queue.clone();
                 check_limits_again(context, run); // its workers may execute other steps
             }

@@ -76,7 +76,7 @@ pub fn admit_step<R: Rows>(
     let Some(step) = run.step(operation).filter(|_| run.is_live()) else {
         return Ok(false); // a paused run takes no place
     };
-    if step.is_local() && run.is_drive_interrupted() && context.level >= levels::SECOND {
+    if step.is_local() && run.is_drive_interrupted() && context.level >= levels::RELEASE_0_1_1 {
         return Ok(false); // neither does a step that this driver does not get any more
     }
     let AttemptState::WaitingForLimit { ticket, .. } = step.attempts.state else {
@@ -84,7 +84,7 @@ pub fn admit_step<R: Rows>(
     };
     let place = QueuePlace::new(run.order.priority, ticket);
     let names = step.limits.clone();
-    if context.level >= levels::SECOND {
+    if context.level >= levels::RELEASE_0_1_1 {
         limit_families::tidy(context, &names)?; // their families may have changed a moment ago
     }
     let now = context.now;

@@ -46,7 +46,7 @@ fn move_run<R: Rows>(
     run.version = version.version;
     run.queue = version.queue.clone();
     run.cached = None; // the worker that keeps the function in memory has the old code
-    if context.level >= levels::FOURTH {
+    if context.level >= levels::RELEASE_0_3_0 {
         run.refused_by.clear(); // the same workers may have other code for this version
     }
     context.append_journal(&mut run, |row| row.note = Some(note));

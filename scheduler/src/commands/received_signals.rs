@@ -91,14 +91,14 @@ pub fn remember<R: Rows>(
     signal: &Signal,
 ) -> Result<(), Fault> {
     let id = run.id.clone();
-    if context.level < levels::SECOND {
+    if context.level < levels::RELEASE_0_1_1 {
         context.put(Key::ReceivedSignal(id, signal.id.clone()), Row::Mark);
         return Ok(());
     }
     let identity = identity_of(signal);
     let row = Row::SignalDigest(digest(&[&signal.payload]));
     if run.lasting_signals < bounds::LASTING_SIGNALS_MAX {
-        run.lasting_signals += u32::from(context.level >= levels::FOURTH);
+        run.lasting_signals += u32::from(context.level >= levels::RELEASE_0_3_0);
         context.put(Key::ReceivedSignal(id, identity), row);
         return Ok(());
     }

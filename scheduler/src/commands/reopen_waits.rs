@@ -27,7 +27,7 @@ pub fn reopen_waits<R: Rows>(
     run: &mut Run,
     advance: &Advance,
 ) -> Result<(), Fault> {
-    if context.level < levels::SECOND {
+    if context.level < levels::RELEASE_0_1_1 {
         return Ok(());
     }
     for (operation, why) in &advance.unreadable {
@@ -70,7 +70,7 @@ fn reopen_wait<R: Rows>(
         "{signal} was ignored, its function cannot read it: {}",
         truncated(why)
     );
-    if context.level >= levels::SECOND {
+    if context.level >= levels::RELEASE_0_1_1 {
         run.add_warnings(&[Warning::of_unreadable_signal(&signal, why)]);
     }
     let since = since.max(run.started); // a restart gives kept waits their whole timeout again

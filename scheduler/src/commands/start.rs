@@ -34,7 +34,7 @@ use crate::{
 pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Start) -> Result<Reply, Fault> {
     let returns_run = matches!(command.if_ended, IfEnded::ReturnResult);
     let request = command.request.as_ref();
-    let Some(request) = request.filter(|_| context.level >= levels::SECOND) else {
+    let Some(request) = request.filter(|_| context.level >= levels::RELEASE_0_1_1) else {
         return start_or_attach(context, command);
     };
     let digest = digest_of(command, &order_of(command, context.level));
@@ -138,7 +138,7 @@ pub fn digest_of(command: &Start, order: &RunOrder) -> Digest {
 
 /// The order that a start asks for. Earlier releases do not know it.
 fn order_of(command: &Start, level: FeatureLevel) -> RunOrder {
-    if level >= levels::SECOND {
+    if level >= levels::RELEASE_0_1_1 {
         command.order.clone()
     } else {
         RunOrder::default()
@@ -248,7 +248,7 @@ fn attach_to_open_run<R: Rows>(
     run: &Run,
 ) -> Result<Reply, Fault> {
     let same_input = is_same_input(command, (run.digest, run.value_digest));
-    let sends_signal = command.signal.is_some() && context.level >= levels::SECOND;
+    let sends_signal = command.signal.is_some() && context.level >= levels::RELEASE_0_1_1;
     if run.workflow != command.workflow || !(same_input || sends_signal) {
         return Ok(Rejected::IdConflict(command.run.clone()).into());
     }
@@ -314,10 +314,10 @@ fn reply_for_finished_run(
     // worker served it. The one row of its journal says how it ended. Its id is free for the
     // corrected input. A cancelled or terminated run keeps its id: a person has decided that it must not
     // run, and a program that still sends its start must not overrule that.
-    if !is_same && has_failed && run.journal_rows.0 <= 1 && level >= levels::SECOND {
+    if !is_same && has_failed && run.journal_rows.0 <= 1 && level >= levels::RELEASE_0_1_1 {
         return None;
     }
-    let sends_signal = command.signal.is_some() && level >= levels::SECOND;
+    let sends_signal = command.signal.is_some() && level >= levels::RELEASE_0_1_1;
     let wants_retry = command.if_ended == IfEnded::RetryFailed && has_failed;
     let is_only_signal = sends_signal && !wants_retry && run.workflow == command.workflow;
     match command.if_ended {
@@ -372,9 +372,9 @@ fn start_run<R: Rows>(
     let value_digest = command.value_digest;
     let mut run = Run {
         digest: command.digest,
-        value_digest: value_digest.filter(|_| context.level >= levels::SECOND),
+        value_digest: value_digest.filter(|_| context.level >= levels::RELEASE_0_1_1),
         due: timeout.map(|timeout| starts_at.unwrap_or(now).after(timeout)),
-        timeout: timeout.filter(|_| context.level >= levels::SECOND),
+        timeout: timeout.filter(|_| context.level >= levels::RELEASE_0_1_1),
         mode: starts_at.map_or(Mode::Live, |at| Mode::Scheduled { at }),
         ready_since: starts_at.is_none().then_some(now),
         attributes: command.attributes.iter().cloned().collect(),
@@ -382,7 +382,7 @@ fn start_run<R: Rows>(
         order: order_of(command, context.level),
         ..Run::new(command.run.clone(), generation, version, now)
     };
-    if context.level >= levels::SECOND {
+    if context.level >= levels::RELEASE_0_1_1 {
         run.add_warnings(&command.warnings);
     }
     let has_same_input = earlier

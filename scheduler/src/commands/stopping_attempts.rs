@@ -30,7 +30,7 @@ pub fn keep_places<R: Rows>(
     let Some(lease) = step.attempts.lease().copied() else {
         return Ok(());
     };
-    if context.level < levels::FOURTH || !has_concurrency(context, &step.limits)? {
+    if context.level < levels::RELEASE_0_3_0 || !has_concurrency(context, &step.limits)? {
         return Ok(());
     }
     let Some(session) = context.session(lease.session)? else {

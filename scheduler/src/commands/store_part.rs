@@ -60,7 +60,7 @@ pub fn find_incomplete<R: Rows>(
     run: &RunId,
     payloads: impl IntoIterator<Item = PayloadId>,
 ) -> Result<Option<Rejected>, Fault> {
-    if context.level < levels::SECOND {
+    if context.level < levels::RELEASE_0_1_1 {
         return Ok(None);
     }
     for payload in payloads {
@@ -96,7 +96,7 @@ pub fn copy<R: Rows>(
 
 /// Reserves the run for workers that can receive this payload.
 pub fn require_protocol(run: &mut Run, payload: &[u8], level: FeatureLevel) {
-    if level >= levels::SECOND && PayloadId::parse(payload).is_some() {
+    if level >= levels::RELEASE_0_1_1 && PayloadId::parse(payload).is_some() {
         run.protocol = run.protocol.max(large_payload::PROTOCOL);
     }
 }

@@ -168,7 +168,7 @@ pub fn finish_undo_attempt<R: Rows>(
     let requested = match outcome {
         AttemptOutcome::Done(_) => return complete_undo(context, run, operation),
         AttemptOutcome::Stopped => {
-            if context.level >= levels::THIRD {
+            if context.level >= levels::RELEASE_0_2_0 {
                 attempts.lose_lease(Phase::Body, false);
             }
             return attempts.schedule(now);
@@ -178,7 +178,7 @@ pub fn finish_undo_attempt<R: Rows>(
             return pause_for_undo(run, operation);
         }
         // The undo may have happened, and repeating it may repeat its effect.
-        AttemptOutcome::Unsure(message) if context.level >= levels::SECOND => {
+        AttemptOutcome::Unsure(message) if context.level >= levels::RELEASE_0_1_1 => {
             attempts.hold(message, now);
             return pause_for_undo(run, operation);
         }

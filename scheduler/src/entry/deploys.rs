@@ -59,7 +59,7 @@ pub enum RestartPoint {
     /// This step and everything that the workflow requested after it.
     Step(StepSelector),
     /// What has failed or was undone, and everything that the workflow requested after it had seen that. Needs level
-    /// `THIRD`.
+    /// `RELEASE_0_2_0`.
     Failure,
 }
 

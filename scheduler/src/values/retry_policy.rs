@@ -54,7 +54,7 @@ pub enum Jitter {
 
 impl Jitter {
     pub fn at(level: FeatureLevel) -> Self {
-        if level >= levels::SECOND {
+        if level >= levels::RELEASE_0_1_1 {
             Self::Bounded
         } else {
             Self::Full
@@ -208,7 +208,7 @@ mod tests {
             })
         };
         let growing = RetryPolicy::default();
-        let [first_release, later] = [levels::FIRST, levels::SECOND].map(Jitter::at);
+        let [first_release, later] = [levels::RELEASE_0_1_0, levels::RELEASE_0_1_1].map(Jitter::at);
         assert_eq!(delays(&growing, first_release), [164, 195, 133]);
         assert_eq!(delays(&growing, later), [138, 296, 556]);
         let constant = RetryPolicy {

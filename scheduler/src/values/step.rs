@@ -59,7 +59,7 @@ pub struct Attempts {
     /// The time in attempts and backoffs, which `RetryPolicy::give_up_after` limits.
     pub spent: Millis,
     pub last_error: String,
-    /// When the first error occurred, whether a person has requested a retry since or not. `None` below level `THIRD`.
+    /// When the first error occurred, whether a person has requested a retry since or not. `None` below level `RELEASE_0_2_0`.
     pub failing_since: Option<Timestamp>,
     /// The newest progress that an attempt recorded.
     pub progress: Option<Bytes>,
@@ -408,7 +408,7 @@ pub fn poll_delay(outcome: &AttemptOutcome, level: FeatureLevel) -> Option<Milli
     let AttemptOutcome::Retryable { after, not_yet, .. } = outcome else {
         return None;
     };
-    (*not_yet && level >= levels::THIRD).then(|| after.unwrap_or(Millis::from_secs(1)))
+    (*not_yet && level >= levels::RELEASE_0_2_0).then(|| after.unwrap_or(Millis::from_secs(1)))
 }
 
 /// The code and the message that the workflow sees for a failed attempt.

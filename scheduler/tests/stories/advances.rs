@@ -284,7 +284,7 @@ fn a_repeat_of_the_last_advance_gets_the_same_reply_after_the_run_has_ended() {
 
 #[test]
 fn a_repeated_advance_gets_the_deliveries_of_the_first_reply_and_no_later_ones() {
-    for level in [levels::FIRST, levels::SECOND] {
+    for level in [levels::RELEASE_0_1_0, levels::RELEASE_0_1_1] {
         let mut story = Story::with_level(level);
         let worker = story.worker("w1");
         let id = story.start("order-1");
@@ -302,7 +302,7 @@ fn a_repeated_advance_gets_the_deliveries_of_the_first_reply_and_no_later_ones()
         assert_eq!(advanced.deliveries.len(), 2);
         let last = story.live_run(&id).last_advance.clone().unwrap();
         let stored = last.reply.deliveries.len();
-        assert_eq!(stored, if level == levels::FIRST { 2 } else { 0 });
+        assert_eq!(stored, if level == levels::RELEASE_0_1_0 { 2 } else { 0 });
 
         story.signal(&id, "c", "s3");
         assert_eq!(story.send(advance.clone()), first);
@@ -315,7 +315,7 @@ fn a_repeated_advance_gets_the_deliveries_of_the_first_reply_and_no_later_ones()
 /// A replay shows the output of a step after the deliveries that this names.
 #[test]
 fn an_advance_has_seen_the_deliveries_to_earlier_drivers() {
-    for (level, to_earlier) in [(levels::FIRST, 0), (levels::SECOND, 1)] {
+    for (level, to_earlier) in [(levels::RELEASE_0_1_0, 0), (levels::RELEASE_0_1_1, 1)] {
         let mut story = Story::with_level(level);
         let (lost, next) = (story.worker("lost"), story.worker("next"));
         let id = story.start("order-1");

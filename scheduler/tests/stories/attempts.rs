@@ -29,7 +29,7 @@ fn a_failed_step_backs_off_and_is_granted_again_with_the_same_number() {
 
 #[test]
 fn not_yet_counts_as_a_failure_only_while_members_of_the_last_release_may_apply_it() {
-    for (level, failures) in [(levels::SECOND, 1), (levels::THIRD, 0)] {
+    for (level, failures) in [(levels::RELEASE_0_1_1, 1), (levels::RELEASE_0_2_0, 0)] {
         let mut story = Story::with_level(level);
         let worker = story.worker("w1");
         let id = story.start("order-1");

@@ -132,7 +132,7 @@ fn a_new_generation_is_found_only_by_its_own_attributes() {
 /// Later levels leave out the ninth attribute of a workflow with a warning.
 #[test]
 fn below_the_fourth_level_a_ninth_attribute_is_refused_but_the_others_can_change_their_values() {
-    let mut story = Story::with_level(levels::FIRST);
+    let mut story = Story::with_level(levels::RELEASE_0_1_0);
     let worker = story.worker("w1");
     let attributes = |count: u32| {
         let numbered = (0..count).map(|n| (name(&format!("a{n}")), Attribute::Flag(true)));

@@ -114,7 +114,7 @@ fn error_of(story: &Story, id: &RunId) -> RunError {
 
 #[test]
 fn a_run_is_retrying_from_the_failure_of_a_step_until_its_success() {
-    for level in [levels::SECOND, levels::NEWEST] {
+    for level in [levels::RELEASE_0_1_1, levels::NEWEST] {
         let mut story = Story::with_level(level);
         story.worker("w1");
         story.start("healthy");
@@ -172,7 +172,7 @@ fn a_healthy_run_and_a_cluster_with_older_nodes_store_nothing_about_failures() {
     let done = AttemptOutcome::Done(bytes("1"));
     attempt(&mut story, "healthy", step("ship"), done, vec![charge()]);
     assert!(!stores_failures(&story));
-    for level in [levels::SECOND, levels::NEWEST] {
+    for level in [levels::RELEASE_0_1_1, levels::NEWEST] {
         let mut story = Story::with_level(level);
         retrying(&mut story, "retries", "503");
         attempt(

@@ -417,7 +417,7 @@ fn a_change_that_no_command_makes_is_remembered_for_a_day_with_its_reply() {
     story.wait(1).send(ClientCommand::Noop(bytes("")));
     assert_eq!(first_reply(&story), None);
 
-    let mut story = Story::with_level(levels::FIRST);
+    let mut story = Story::with_level(levels::RELEASE_0_1_0);
     assert_eq!(story.send(remove.clone()), Reply::Done);
     assert_eq!(first_reply(&story), None);
 }
@@ -425,7 +425,7 @@ fn a_change_that_no_command_makes_is_remembered_for_a_day_with_its_reply() {
 /// Replicas of an earlier release remember no such calls.
 #[test]
 fn until_the_level_rises_a_repeated_change_of_the_cluster_counts_again() {
-    let mut story = Story::with_level(levels::FIRST);
+    let mut story = Story::with_level(levels::RELEASE_0_1_0);
     for (value, request) in [("7d", "first"), ("", "second"), ("7d", "first")] {
         assert_eq!(story.send(set_retention(value, request)), Reply::Done);
     }

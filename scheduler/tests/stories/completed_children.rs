@@ -96,7 +96,7 @@ fn a_completed_child_keeps_its_effects_if_its_parent_completes_or_does_not_know_
     assert_eq!(kept.status("order-1"), Status::Completed);
     assert_eq!(kept.status("book"), Status::Completed);
 
-    let mut earlier = booking(levels::SECOND);
+    let mut earlier = booking(levels::RELEASE_0_1_1);
     earlier.go_on(fail("NO_SEAT"));
     earlier.undo("order-1", 2);
     earlier.undo("order-1", 0);

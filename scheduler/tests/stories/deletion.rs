@@ -194,7 +194,7 @@ fn a_run_is_not_deleted_while_it_or_a_child_is_open_or_its_parent_may_undo_it() 
         Rejected::NoSuchRun(run_id("order-9")).into()
     );
 
-    let mut earlier = Story::with_level(levels::SECOND);
+    let mut earlier = Story::with_level(levels::RELEASE_0_1_1);
     assert!(matches!(
         delete(&mut earlier, "order-1"),
         Reply::Rejected(Rejected::Invalid(_))

@@ -47,7 +47,7 @@ fn stored_generations(story: &Story) -> Vec<u32> {
 
 #[test]
 fn the_generation_before_a_restart_stays_whole_until_the_next_restart() {
-    let (mut story, id, _) = failed_twice(levels::THIRD);
+    let (mut story, id, _) = failed_twice(levels::RELEASE_0_2_0);
     let first = earlier(&story, &id).unwrap();
     let AnyRun::Final(run) = &first else {
         panic!("{first:?}")
@@ -67,7 +67,7 @@ fn the_generation_before_a_restart_stays_whole_until_the_next_restart() {
 
 #[test]
 fn a_partition_below_the_third_level_keeps_no_earlier_generation() {
-    let (story, id, _) = failed_twice(levels::SECOND);
+    let (story, id, _) = failed_twice(levels::RELEASE_0_1_1);
     assert!(earlier(&story, &id).is_none());
     assert_eq!(stored_generations(&story), [2]);
 }
@@ -75,7 +75,7 @@ fn a_partition_below_the_third_level_keeps_no_earlier_generation() {
 #[test]
 fn one_command_deletes_a_run_with_its_earlier_generation_and_all_failed_attempts() {
     for is_by_hand in [false, true] {
-        let (mut story, id, _) = failed_twice(levels::THIRD);
+        let (mut story, id, _) = failed_twice(levels::RELEASE_0_2_0);
         if is_by_hand {
             story.send(RunAction::Delete.command(story.change(&id, "forget")));
         } else {
@@ -93,7 +93,7 @@ fn a_start_keeps_the_earlier_generation_only_if_it_tries_the_same_work_again() {
         ("order", "2", true),
         ("other", "1", false),
     ] {
-        let (mut story, id, _) = failed_twice(levels::THIRD);
+        let (mut story, id, _) = failed_twice(levels::RELEASE_0_2_0);
         let worker = story.worker_for("w2", &[(workflow, 1)]);
         story.send(ClientCommand::Start(Start {
             workflow: name(workflow),

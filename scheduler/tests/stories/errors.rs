@@ -61,7 +61,7 @@ fn the_reports_of_partitions_are_added_up_with_the_newest_error_as_example() {
 #[test]
 fn a_report_says_that_there_are_more_runs_than_it_has_checked() {
     // Without the index of retrying runs, any open run may have an error.
-    let mut story = Story::with_level(holdfast_scheduler::levels::SECOND);
+    let mut story = Story::with_level(holdfast_scheduler::levels::RELEASE_0_1_1);
     story.worker("w1");
     let starts = (0..1_001).map(|number| start(&format!("order-{number}"), "1"));
     let starts = starts.map(|start| Command::Client(ClientCommand::Start(start)));

@@ -110,7 +110,7 @@ fn a_run_that_timed_out_names_the_operation_that_it_waited_for() {
     );
     assert_eq!(explain(sleep(60_000)), "timed out after 8 s");
     // The first release does not store what the run was doing.
-    let earlier = explain_timeout(levels::FIRST, wait_for("go", None));
+    let earlier = explain_timeout(levels::RELEASE_0_1_0, wait_for("go", None));
     assert_eq!(earlier, "timed out 2 s ago");
 }
 
@@ -144,7 +144,7 @@ fn a_run_that_timed_out_before_it_began_says_what_it_waited_for() {
 /// Replicas of an earlier release store a shorter text.
 #[test]
 fn until_the_level_rises_a_run_that_timed_out_does_not_say_that_it_waited_for_a_worker() {
-    let mut story = Story::with_level(levels::FIRST);
+    let mut story = Story::with_level(levels::RELEASE_0_1_0);
     story.worker("w1");
     story.send(ClientCommand::Start(Start {
         timeout: Some(Millis(8_000)),
@@ -190,7 +190,10 @@ fn a_run_that_is_scheduled_or_paused_says_until_when_or_why() {
 
 #[test]
 fn a_single_attempt_is_no_plural_whichever_release_has_stored_it() {
-    for (level, stored) in [(levels::FIRST, "attempts"), (levels::SECOND, "attempt")] {
+    for (level, stored) in [
+        (levels::RELEASE_0_1_0, "attempts"),
+        (levels::RELEASE_0_1_1, "attempt"),
+    ] {
         let mut story = Story::with_level(level);
         let worker = story.worker("w1");
         let id = story.start("order-1");

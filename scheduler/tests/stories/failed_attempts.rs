@@ -126,7 +126,7 @@ fn an_error_outlives_its_worker_the_success_of_its_step_and_the_end_of_its_run()
 
 #[test]
 fn a_failed_attempt_keeps_the_beginning_of_its_traceback_from_the_fourth_level_on() {
-    for (level, kept_bytes) in [(levels::THIRD, 0), (levels::FOURTH, 4_096)] {
+    for (level, kept_bytes) in [(levels::RELEASE_0_2_0, 0), (levels::RELEASE_0_3_0, 4_096)] {
         let mut story = Story::with_level(level);
         let (worker, id) = (story.worker("w1"), story.start("order-1"));
         let mut driver = story.drive(&id, worker);
@@ -288,7 +288,7 @@ fn a_restart_keeps_the_failed_attempts_of_the_steps_that_do_not_run_again() {
 
 #[test]
 fn a_partition_below_the_third_level_keeps_no_failed_attempts() {
-    let mut story = Story::with_level(levels::SECOND);
+    let mut story = Story::with_level(levels::RELEASE_0_1_1);
     let (worker, id) = (story.worker("w1"), story.start("order-1"));
     request(
         &mut story,
@@ -352,7 +352,7 @@ fn accesses(story: &Story, command: Command) -> Vec<String> {
 #[test]
 fn a_healthy_run_reads_writes_and_deletes_nothing_for_its_history() {
     let (mut all, mut of_step) = (Vec::new(), Vec::new());
-    for level in [levels::SECOND, levels::THIRD] {
+    for level in [levels::RELEASE_0_1_1, levels::RELEASE_0_2_0] {
         let mut story = Story::with_level(level);
         let worker = story.worker("w1");
         let started = ClientCommand::Start(start("order-1", "1"));
@@ -370,7 +370,11 @@ fn a_healthy_run_reads_writes_and_deletes_nothing_for_its_history() {
         let rows = failed
             .iter()
             .filter(|access| access.contains("FailedAttempt"));
-        assert_eq!(rows.count(), usize::from(level == levels::THIRD), "one put");
+        assert_eq!(
+            rows.count(),
+            usize::from(level == levels::RELEASE_0_2_0),
+            "one put"
+        );
         let result = driver.done(0);
         story.advance(&mut driver, vec![result], vec![complete()]);
         let now = story.wait(10).now;

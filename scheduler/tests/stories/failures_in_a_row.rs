@@ -33,7 +33,7 @@ fn failures_are_counted_until_a_run_completes_or_none_has_failed_for_two_days() 
 
 #[test]
 fn failures_are_not_counted_while_members_of_the_last_release_may_apply_the_log() {
-    let mut story = Story::with_level(levels::SECOND);
+    let mut story = Story::with_level(levels::RELEASE_0_1_1);
     let worker = story.worker("w1");
     end_with(&mut story, worker, "order-1", fail("DOWN"));
     assert_eq!(failures(&story), 0);

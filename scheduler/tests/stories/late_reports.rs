@@ -165,7 +165,7 @@ fn the_late_report_of_an_undo_counts_too() {
 
 #[test]
 fn until_the_level_rises_no_late_report_counts() {
-    let (mut story, id) = waiting_run(levels::SECOND, mail(Certainty::AtLeastOnce));
+    let (mut story, id) = waiting_run(levels::RELEASE_0_1_1, mail(Certainty::AtLeastOnce));
     let fence = lose(&mut story, &id, "p1");
     assert_eq!(report(&mut story, &id, fence, sent()), Reported::Stale);
 }

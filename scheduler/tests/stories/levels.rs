@@ -96,8 +96,8 @@ fn a_worker_is_warned_if_new_runs_do_not_take_its_version() {
 fn undos_wait_on_the_queue_to_which_the_workers_have_moved_if_all_nodes_support_that() {
     let is_ignored = "order@v1 is served on queue q, its runs do not wait on new";
     for (level, expected, queue) in [
-        (levels::FIRST, is_ignored, "q"),
-        (levels::SECOND, "", "new"),
+        (levels::RELEASE_0_1_0, is_ignored, "q"),
+        (levels::RELEASE_0_1_1, "", "new"),
     ] {
         let mut story = Story::with_level(level);
         story.worker("w1");
@@ -134,10 +134,10 @@ fn a_worker_with_a_newer_protocol_drives_runs_of_the_first_protocol() {
 
 #[test]
 fn until_the_level_rises_rows_are_those_that_the_first_release_writes() {
-    let mut story = Story::with_level(levels::FIRST);
+    let mut story = Story::with_level(levels::RELEASE_0_1_0);
     let newer = story.worker_with_protocol(NEWER, "new", &[("order", 1)]);
     let id = run_with_newer_protocol(&mut story, newer);
-    assert_eq!(group(&story).level, levels::FIRST);
+    assert_eq!(group(&story).level, levels::RELEASE_0_1_0);
     let session = story.rows.session(newer).unwrap().unwrap();
     let run = story.live_run(&id);
     assert_eq!(
@@ -149,8 +149,8 @@ fn until_the_level_rises_rows_are_those_that_the_first_release_writes() {
 #[test]
 fn until_the_level_rises_a_run_with_a_full_journal_is_paused_again_after_a_resume() {
     for (level, advice, after_resume) in [
-        (levels::FIRST, "split the work", Status::Paused),
-        (levels::SECOND, "resume the run", Status::Running),
+        (levels::RELEASE_0_1_0, "split the work", Status::Paused),
+        (levels::RELEASE_0_1_1, "resume the run", Status::Running),
     ] {
         let mut story = Story::with_level(level);
         let worker = story.worker("w1");
@@ -176,7 +176,10 @@ fn until_the_level_rises_a_run_with_a_full_journal_is_paused_again_after_a_resum
 /// Replicas of an earlier release do not write the size.
 #[test]
 fn the_size_of_a_journal_is_counted_only_if_all_nodes_know_it() {
-    for (level, is_counted) in [(levels::FIRST, false), (levels::SECOND, true)] {
+    for (level, is_counted) in [
+        (levels::RELEASE_0_1_0, false),
+        (levels::RELEASE_0_1_1, true),
+    ] {
         let mut story = Story::with_level(level);
         let worker = story.worker("w1");
         let id = story.start("order-1");
@@ -190,14 +193,14 @@ fn the_size_of_a_journal_is_counted_only_if_all_nodes_know_it() {
 fn the_feature_level_rises_with_the_first_entry_that_has_it_and_never_falls() {
     let mut story = Story::new();
     assert_eq!(group(&story).level, levels::NEWEST);
-    story.level = levels::FIRST; // as from a leader that does not know the new level yet
+    story.level = levels::RELEASE_0_1_0; // as from a leader that does not know the new level yet
     story.elect_leader();
     story.send(ClientCommand::Noop(bytes("")));
     assert_eq!(group(&story).level, levels::NEWEST);
 
-    let mut story = Story::with_level(levels::FIRST);
+    let mut story = Story::with_level(levels::RELEASE_0_1_0);
     story.send(ClientCommand::Noop(bytes("")));
-    assert_eq!(group(&story).level, levels::FIRST);
+    assert_eq!(group(&story).level, levels::RELEASE_0_1_0);
     story.level = levels::NEWEST;
     story.send(ClientCommand::Noop(bytes("")));
     assert_eq!(group(&story).level, levels::NEWEST);
@@ -236,16 +239,19 @@ fn the_journal_describes_expected_payloads_only_if_all_nodes_know_these_descript
         let in_run = matches!(wait, OpenKind::Wait { shape: Some(_), .. });
         (in_journal, in_run)
     };
-    assert_eq!(described(levels::FIRST), (vec![false, false], false));
-    assert_eq!(described(levels::SECOND), (vec![true, true], true));
+    assert_eq!(
+        described(levels::RELEASE_0_1_0),
+        (vec![false, false], false)
+    );
+    assert_eq!(described(levels::RELEASE_0_1_1), (vec![true, true], true));
 }
 
 /// Replicas of an earlier release would suspend the run.
 #[test]
 fn a_drive_waits_for_more_operations_only_if_all_nodes_know_that() {
     for (level, expected) in [
-        (levels::FIRST, AdvanceOutcome::Suspended),
-        (levels::SECOND, AdvanceOutcome::GoesOn),
+        (levels::RELEASE_0_1_0, AdvanceOutcome::Suspended),
+        (levels::RELEASE_0_1_1, AdvanceOutcome::GoesOn),
     ] {
         let mut story = Story::with_level(level);
         let worker = story.worker("w1");
@@ -262,7 +268,7 @@ fn a_drive_waits_for_more_operations_only_if_all_nodes_know_that() {
 
 #[test]
 fn a_signal_that_arrived_before_an_upgrade_is_recognized_after_it() {
-    let mut story = Story::with_level(levels::FIRST);
+    let mut story = Story::with_level(levels::RELEASE_0_1_0);
     story.worker("w1");
     let id = story.start("order-1");
     story.signal(&id, "paid", "webhook-7");
@@ -274,7 +280,7 @@ fn a_signal_that_arrived_before_an_upgrade_is_recognized_after_it() {
 
 #[test]
 fn below_the_second_level_a_run_remembers_its_newest_changes_itself() {
-    let mut story = Story::with_level(levels::FIRST);
+    let mut story = Story::with_level(levels::RELEASE_0_1_0);
     story.worker("w1");
     let id = story.start("order-1");
     let pause_and_resume = |story: &mut Story, number: u32| {
@@ -294,7 +300,10 @@ fn below_the_second_level_a_run_remembers_its_newest_changes_itself() {
 
 #[test]
 fn from_the_second_level_on_the_key_of_a_change_is_refused_with_another_reason() {
-    for (level, is_refused) in [(levels::FIRST, false), (levels::SECOND, true)] {
+    for (level, is_refused) in [
+        (levels::RELEASE_0_1_0, false),
+        (levels::RELEASE_0_1_1, true),
+    ] {
         let mut story = Story::with_level(level);
         story.worker("w1");
         let id = story.start("order-1");
@@ -312,7 +321,10 @@ fn from_the_second_level_on_the_key_of_a_change_is_refused_with_another_reason()
 /// Replicas of the first release would leave it closed.
 #[test]
 fn a_wait_whose_answer_cannot_be_read_opens_again_only_if_all_nodes_know_that() {
-    for (level, is_open) in [(levels::FIRST, false), (levels::SECOND, true)] {
+    for (level, is_open) in [
+        (levels::RELEASE_0_1_0, false),
+        (levels::RELEASE_0_1_1, true),
+    ] {
         let mut story = Story::with_level(level);
         let worker = story.worker("w1");
         let id = story.start("order-1");
@@ -344,8 +356,8 @@ fn until_the_level_rises_an_attempt_with_an_unknown_outcome_is_repeated() {
         (story, worker, driver)
     };
     for (level, status) in [
-        (levels::FIRST, Status::Waiting),
-        (levels::SECOND, Status::Paused),
+        (levels::RELEASE_0_1_0, Status::Waiting),
+        (levels::RELEASE_0_1_1, Status::Paused),
     ] {
         let (mut story, _, mut driver) = begin(level);
         let result = driver.result(0, unsure());
@@ -353,8 +365,8 @@ fn until_the_level_rises_an_attempt_with_an_unknown_outcome_is_repeated() {
         assert_eq!(story.status(&driver.run), status, "after a step");
     }
     for (level, status) in [
-        (levels::FIRST, Status::Undoing),
-        (levels::SECOND, Status::Paused),
+        (levels::RELEASE_0_1_0, Status::Undoing),
+        (levels::RELEASE_0_1_1, Status::Paused),
     ] {
         let (mut story, worker, mut driver) = begin(level);
         let done = driver.done(0);
@@ -370,8 +382,8 @@ fn until_the_level_rises_an_attempt_with_an_unknown_outcome_is_repeated() {
 #[test]
 fn a_version_has_the_newest_description_of_its_input_if_all_nodes_know_descriptions() {
     for (level, expected) in [
-        (levels::FIRST, ["", "", ""]),
-        (levels::SECOND, ["first", "second", "third"]),
+        (levels::RELEASE_0_1_0, ["", "", ""]),
+        (levels::RELEASE_0_1_1, ["first", "second", "third"]),
     ] {
         let mut story = Story::with_level(level);
         let workers = [("first", "q"), ("second", "q"), ("third", "other")];

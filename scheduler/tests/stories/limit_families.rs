@@ -245,11 +245,11 @@ fn no_step_passes_under_an_earlier_declaration_of_its_family_however_many_keys_t
 
 #[test]
 fn a_name_with_a_colon_means_what_it_did_until_its_family_is_declared_at_the_new_level() {
-    let mut story = Story::with_level(levels::FIRST);
+    let mut story = Story::with_level(levels::RELEASE_0_1_0);
     let worker = story.worker("w1");
     set(&mut story, "stripe:*", ONE_AT_A_TIME);
     set(&mut story, "bank:a", ONE_AT_A_TIME);
-    story.level = levels::SECOND;
+    story.level = levels::RELEASE_0_1_1;
     let limits = [
         "stripe:a", "stripe:a", "stripe:*", "stripe:*", "bank:a", "bank:a", "bank:b",
     ];
@@ -265,10 +265,10 @@ fn a_name_with_a_colon_means_what_it_did_until_its_family_is_declared_at_the_new
 
 #[test]
 fn a_star_that_does_not_stand_for_all_keys_is_refused_in_new_declarations() {
-    let mut story = Story::with_level(levels::FIRST);
+    let mut story = Story::with_level(levels::RELEASE_0_1_0);
     let known = set(&mut story, "old*", ONE_AT_A_TIME);
     assert_eq!(known, Reply::LimitSet { previous: None });
-    story.level = levels::SECOND;
+    story.level = levels::RELEASE_0_1_1;
     for name in ["stripe*", "*", "stripe:eu:*"] {
         let Reply::Rejected(Rejected::Invalid(why)) = set(&mut story, name, ONE_AT_A_TIME) else {
             panic!("{name} was accepted")
@@ -296,9 +296,9 @@ fn a_worker_declares_families_and_single_keys_that_have_no_declaration_yet() {
         })
     };
     let declared = |story: &Story, name| row(story, name).and_then(|limit| limit.own_spec());
-    let mut story = Story::with_level(levels::FIRST);
+    let mut story = Story::with_level(levels::RELEASE_0_1_0);
     story.send(attach(&[("stripe:*", ONE_AT_A_TIME)]));
-    story.level = levels::SECOND;
+    story.level = levels::RELEASE_0_1_1;
     story.send(attach(&[
         ("stripe:*", at_a_time(9)),
         ("stripe:big", at_a_time(2)),

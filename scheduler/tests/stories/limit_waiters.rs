@@ -73,7 +73,7 @@ fn a_command_checks_a_limited_number_of_waiters_and_the_leader_can_name_later_on
     assert_eq!(waiting(&story), others, "the others keep their positions");
 
     // The first release checks all waiters in one command.
-    let (mut story, _) = waiter_behind_many(levels::FIRST);
+    let (mut story, _) = waiter_behind_many(levels::RELEASE_0_1_0);
     let reply = story.propose(command(vec![]));
     assert_eq!(
         reply,

@@ -86,7 +86,7 @@ fn a_throttled_step_closes_its_limit_for_all_runs_and_does_not_count_as_failed()
 /// Such a delay is a mistake, but it closes the limit for all runs.
 #[test]
 fn a_limit_that_a_step_has_closed_for_ever_opens_if_a_person_sets_or_removes_it() {
-    for (level, admitted) in [(levels::FIRST, 0), (levels::SECOND, 1)] {
+    for (level, admitted) in [(levels::RELEASE_0_1_0, 0), (levels::RELEASE_0_1_1, 1)] {
         for spec in [ONE_AT_A_TIME, LimitSpec::default()] {
             let mut story = Story::with_level(level);
             let worker = story.worker("w1");
@@ -117,7 +117,7 @@ fn a_limit_of_one_step_an_hour_admits_the_next_one_an_hour_after_it_was_closed()
         concurrency: None,
         share: None,
     };
-    for (level, admitted) in [(levels::FIRST, 0), (levels::SECOND, 1)] {
+    for (level, admitted) in [(levels::RELEASE_0_1_0, 0), (levels::RELEASE_0_1_1, 1)] {
         let mut story = Story::with_level(level);
         let worker = story.worker("w1");
         story.send(set(spec, "1"));
@@ -232,7 +232,7 @@ fn a_resumed_run_waits_for_its_limit_again() {
 
 #[test]
 fn a_paused_run_keeps_no_place_for_a_step_that_no_worker_has_begun() {
-    for (level, expected) in [(levels::FIRST, 0), (levels::SECOND, 1)] {
+    for (level, expected) in [(levels::RELEASE_0_1_0, 0), (levels::RELEASE_0_1_1, 1)] {
         let mut story = Story::with_level(level);
         let worker = story.worker("w1");
         story.send(set(ONE_AT_A_TIME, "1"));
@@ -278,7 +278,10 @@ fn interrupted_run(level: FeatureLevel, is_admitted_before: bool) -> (Story, Dri
 
 #[test]
 fn a_step_that_has_to_wait_for_the_next_driver_keeps_no_place_from_others() {
-    for (level, expected) in [(levels::FIRST, false), (levels::SECOND, true)] {
+    for (level, expected) in [
+        (levels::RELEASE_0_1_0, false),
+        (levels::RELEASE_0_1_1, true),
+    ] {
         for is_admitted_before in [false, true] {
             let (mut story, mut panics, waits) = interrupted_run(level, is_admitted_before);
             admit(&mut story);

@@ -184,7 +184,7 @@ fn the_client_still_gets_a_refusal_for_an_unknown_workflow() {
 
 #[test]
 fn below_the_third_level_a_child_of_an_unknown_workflow_fails() {
-    let mut story = Story::with_level(levels::SECOND);
+    let mut story = Story::with_level(levels::RELEASE_0_1_1);
     let worker = story.worker("w1");
     let parent = story.start("order-1");
     let mut driver = story.drive(&parent, worker);

@@ -320,13 +320,13 @@ fn an_output_is_read_as_a_reference_only_in_groups_that_have_large_payloads() {
         digest: 7,
         bytes: 600_000,
     };
-    for level in [levels::FIRST, levels::SECOND] {
+    for level in [levels::RELEASE_0_1_0, levels::RELEASE_0_1_1] {
         let (mut story, mut driver) =
             with_step_in(Story::with_level(level), OperationKind::Step(step("ship")));
         let done = driver.result(0, AttemptOutcome::Done(reference.reference()));
         let reply = story.advance(&mut driver, vec![done], vec![complete()]);
         let is_accepted = matches!(reply, Reply::Advanced(_));
-        assert_eq!(is_accepted, level < levels::SECOND, "{reply:?}");
+        assert_eq!(is_accepted, level < levels::RELEASE_0_1_1, "{reply:?}");
     }
 }
 
@@ -580,7 +580,7 @@ fn people_give_large_answers_and_state_large_outputs() {
 #[test]
 fn a_large_answer_is_not_found_any_more_after_a_later_generation_has_folded_its_journal() {
     // From the next level on, a restart keeps the earlier generation with its payloads.
-    let mut story = Story::with_level(levels::SECOND);
+    let mut story = Story::with_level(levels::RELEASE_0_1_1);
     let worker = story.worker_with_protocol(large_payload::PROTOCOL, "w1", &[("order", 1)]);
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);

@@ -81,11 +81,11 @@ fn a_run_that_moves_to_another_version_may_go_to_the_worker_that_has_refused_it(
 
 #[test]
 fn a_refused_run_that_release_0_2_0_has_left_ready_is_quarantined_when_the_level_rises() {
-    let mut story = Story::with_level(levels::THIRD);
+    let mut story = Story::with_level(levels::RELEASE_0_2_0);
     let (id, other) = refused_run(&mut story);
     story.lose_worker(other);
     assert_eq!(story.status(&id), Status::Ready);
-    story.level = levels::FOURTH;
+    story.level = levels::RELEASE_0_3_0;
     story.send(ClientCommand::Noop(bytes("")));
     assert_eq!(
         story.explain(&id),

@@ -2,7 +2,7 @@
 
 use holdfast_scheduler::{
     commands::restart_run::plan::preview_restart,
-    levels::{SECOND, THIRD},
+    levels::{RELEASE_0_1_1, RELEASE_0_2_0},
     values::{
         ended_operations::{EffectState, RepeatedEffect},
         run::KeySource,
@@ -440,7 +440,10 @@ fn every_restart_can_name_what_it_repeats() {
 
 #[test]
 fn a_panic_has_its_own_code_and_a_restart_notes_the_failure_only_from_the_third_level_on() {
-    for (level, code, notes) in [(SECOND, "GAVE_UP", 0), (THIRD, "PANICKED", 1)] {
+    for (level, code, notes) in [
+        (RELEASE_0_1_1, "GAVE_UP", 0),
+        (RELEASE_0_2_0, "PANICKED", 1),
+    ] {
         let mut story = Story::with_level(level);
         let worker = story.worker("w1");
         let id = story.start("order-1");

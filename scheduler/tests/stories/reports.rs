@@ -151,7 +151,7 @@ fn a_run_remembers_a_limited_number_of_reports() {
 
 #[test]
 fn until_the_level_rises_no_report_is_remembered() {
-    let (mut story, worker, id) = waiting_run(levels::FIRST, vec![mail()]);
+    let (mut story, worker, id) = waiting_run(levels::RELEASE_0_1_0, vec![mail()]);
     let fence = lease(&mut story, &id, 0, worker);
     assert_eq!(
         report(&mut story, &id, 0, fence, sent()),

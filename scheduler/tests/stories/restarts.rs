@@ -218,13 +218,13 @@ fn a_kept_timer_has_the_same_time_and_a_kept_sleep_begins_again() {
 
 #[test]
 fn a_run_that_ended_before_an_upgrade_restarts_only_from_the_beginning() {
-    let mut story = Story::with_level(levels::FIRST);
+    let mut story = Story::with_level(levels::RELEASE_0_1_0);
     let worker = story.worker("w1");
     let id = story.start("order-1");
     let mut driver = story.drive(&id, worker);
     story.advance(&mut driver, vec![], vec![ship()]);
     terminate(&mut story, &id);
-    story.level = levels::SECOND;
+    story.level = levels::RELEASE_0_1_1;
     let refused = restart_from(&mut story, &id, "ship");
     assert_refused(&refused, "ended before the cluster was upgraded");
     let reply = restart(&mut story, &id, None, "from-the-beginning");
@@ -403,7 +403,7 @@ fn the_key_of_a_start_can_be_used_for_a_restart_too() {
 fn a_restarted_run_has_its_time_limit_again_from_its_new_start() {
     let limit = Millis(1_000);
     // A run that began at an earlier level only remembers when it times out.
-    for (level, delay) in [(levels::FIRST, 0), (levels::SECOND, 9_000)] {
+    for (level, delay) in [(levels::RELEASE_0_1_0, 0), (levels::RELEASE_0_1_1, 9_000)] {
         let mut story = Story::with_level(level);
         let worker = story.worker("w1");
         let id = run_id("order-1");
@@ -413,7 +413,7 @@ fn a_restarted_run_has_its_time_limit_again_from_its_new_start() {
             ..start("order-1", "1")
         }));
         story.wait(delay).fire_timers();
-        story.level = levels::SECOND;
+        story.level = levels::RELEASE_0_1_1;
         for from in [Some(StepSelector::Name(name("ship"))), None] {
             let mut driver = story.drive(&id, worker);
             story.advance(&mut driver, vec![], vec![ship()]);

@@ -323,7 +323,10 @@ fn ship(story: &mut Story, id: &RunId, worker: SessionId) {
 /// Such a run never expires.
 #[test]
 fn a_run_that_is_started_again_and_again_keeps_only_its_last_journal_and_input() {
-    for (level, expected) in [(levels::FIRST, 1..=3_u32), (levels::SECOND, 3..=3)] {
+    for (level, expected) in [
+        (levels::RELEASE_0_1_0, 1..=3_u32),
+        (levels::RELEASE_0_1_1, 3..=3),
+    ] {
         let mut story = Story::with_level(level);
         let worker = story.worker("w1");
         let id = run_id("order-1");
@@ -353,7 +356,7 @@ fn a_run_that_is_started_again_and_again_keeps_only_its_last_journal_and_input()
 
 #[test]
 fn hundreds_of_generations_from_before_an_upgrade_are_deleted_by_several_commands() {
-    let mut story = Story::with_level(levels::FIRST);
+    let mut story = Story::with_level(levels::RELEASE_0_1_0);
     let worker = story.worker("w1");
     let id = run_id("order-1");
     let complete_again = |story: &mut Story| {
@@ -371,7 +374,7 @@ fn hundreds_of_generations_from_before_an_upgrade_are_deleted_by_several_command
     for _ in 0..200 {
         complete_again(&mut story);
     }
-    story.level = levels::SECOND;
+    story.level = levels::RELEASE_0_1_1;
     complete_again(&mut story);
     assert_eq!(count_inputs(&story), 199, "each end deletes two");
     story.wait(5);

@@ -257,8 +257,8 @@ fn a_paused_run_is_not_granted_until_it_is_resumed() {
 fn the_journal_says_why_a_run_was_paused_and_resumed() {
     // Replicas of earlier releases leave out the reason of a resume.
     for (level, resumed) in [
-        (levels::FIRST, "resumed"),
-        (levels::SECOND, "resumed: because"),
+        (levels::RELEASE_0_1_0, "resumed"),
+        (levels::RELEASE_0_1_1, "resumed: because"),
     ] {
         let mut story = Story::with_level(level);
         story.worker("w1");

@@ -111,10 +111,10 @@ fn the_signals_of_a_run_are_deleted_in_batches() {
 
 #[test]
 fn the_signals_that_release_0_2_0_has_received_do_not_expire_and_are_deleted_in_batches() {
-    let mut inbox = Inbox::full(levels::THIRD);
+    let mut inbox = Inbox::full(levels::RELEASE_0_2_0);
     let late = LASTING_SIGNALS_MAX;
     inbox.receive(late..late + 1);
-    inbox.story.wait(2 * WEEK_MS).level = levels::FOURTH;
+    inbox.story.wait(2 * WEEK_MS).level = levels::RELEASE_0_3_0;
     inbox.receive(late + 1..late + 2);
     assert!(inbox.remembers(late));
     inbox.complete();

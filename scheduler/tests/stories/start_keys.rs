@@ -39,7 +39,10 @@ fn a_start_that_would_return_the_run_cannot_be_repeated_under_its_key_with_anoth
             ..first.clone()
         },
     ];
-    for (level, is_refused) in [(levels::FIRST, false), (levels::SECOND, true)] {
+    for (level, is_refused) in [
+        (levels::RELEASE_0_1_0, false),
+        (levels::RELEASE_0_1_1, true),
+    ] {
         let mut story = Story::with_level(level);
         story.worker("w1");
         let mut send = |start: &Start| story.send(ClientCommand::Start(start.clone()));

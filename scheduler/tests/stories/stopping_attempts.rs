@@ -154,7 +154,7 @@ fn the_lease_of_a_stopping_attempt_expires_after_the_timeout_of_its_step() {
 
 #[test]
 fn until_the_level_rises_a_terminated_run_frees_its_place_at_once() {
-    let story = Story::with_level(levels::THIRD);
+    let story = Story::with_level(levels::RELEASE_0_2_0);
     let mut scene = Scene::new(story, Protocol::WITHDRAWS_DROPPED, limited());
     scene.change(RunAction::Terminate);
     assert_eq!(admit(&mut scene.story), 1);

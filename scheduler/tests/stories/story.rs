@@ -85,7 +85,7 @@ impl Story {
             node: NodeId(1),
             incarnation: name("i"),
             boot: name("b"),
-            levels: (levels::FIRST, levels::NEWEST),
+            levels: (levels::RELEASE_0_1_0, levels::NEWEST),
             anchor: self.now,
         }));
         self.epoch = Epoch(self.last_index);

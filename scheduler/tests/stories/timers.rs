@@ -104,7 +104,7 @@ fn a_run_that_is_resumed_after_its_deadline_has_its_whole_timeout_again() {
 
 #[test]
 fn a_scheduled_run_waits_for_a_worker_from_its_start_time_on_at_every_level() {
-    for level in [levels::FIRST, levels::NEWEST] {
+    for level in [levels::RELEASE_0_1_0, levels::NEWEST] {
         let mut story = Story::with_level(level);
         story.worker("w1");
         story.send(ClientCommand::Start(Start {
@@ -120,7 +120,10 @@ fn a_scheduled_run_waits_for_a_worker_from_its_start_time_on_at_every_level() {
 #[test]
 fn a_run_that_was_paused_before_its_start_time_waits_for_a_worker_from_that_time_on() {
     // Replicas of earlier releases count the time since the pause.
-    for (level, waited) in [(levels::FIRST, "1 min 0 s"), (levels::SECOND, "0 ms")] {
+    for (level, waited) in [
+        (levels::RELEASE_0_1_0, "1 min 0 s"),
+        (levels::RELEASE_0_1_1, "0 ms"),
+    ] {
         let mut story = Story::with_level(level);
         let worker = story.worker("w1");
         story.send(ClientCommand::Start(Start {

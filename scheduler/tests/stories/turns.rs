@@ -195,7 +195,7 @@ fn a_waiting_run_names_the_run_that_has_its_turn_and_why_that_has_not_ended() {
 
 #[test]
 fn a_group_with_members_of_an_earlier_release_ignores_serial_keys() {
-    let mut story = Story::with_level(levels::FIRST);
+    let mut story = Story::with_level(levels::RELEASE_0_1_0);
     story.worker("w1");
     for id in ["first", "second"] {
         let id = story.start_with_key(id, "ada");

@@ -162,7 +162,7 @@ fn a_ninth_attribute_of_a_workflow_is_left_out_and_its_other_operations_count() 
 
 #[test]
 fn until_the_level_rises_runs_have_no_warnings() {
-    let mut story = Story::with_level(levels::FIRST);
+    let mut story = Story::with_level(levels::RELEASE_0_1_0);
     let worker = story.worker("w1");
     let id = start_without_coupon(&mut story, IfEnded::ReturnResult);
     let mut driver = story.drive(&id, worker);
@@ -226,13 +226,16 @@ fn unread_signals_with_many_names_are_all_counted() {
 #[test]
 fn a_run_has_no_warning_about_signals_if_it_has_read_all_or_the_level_has_not_risen() {
     assert_eq!(complete_with_signals(&mut Story::new(), &["paid"]), []);
-    let mut released = Story::with_level(levels::THIRD);
+    let mut released = Story::with_level(levels::RELEASE_0_2_0);
     assert_eq!(complete_with_signals(&mut released, &["paid", "paid"]), []);
 }
 
 #[test]
 fn the_function_of_a_run_that_times_out_is_cancelled_once_the_level_has_risen() {
-    for (level, is_cancelled) in [(levels::THIRD, false), (levels::FOURTH, true)] {
+    for (level, is_cancelled) in [
+        (levels::RELEASE_0_2_0, false),
+        (levels::RELEASE_0_3_0, true),
+    ] {
         let mut story = Story::with_level(level);
         let worker = story.worker("w1");
         story.send(ClientCommand::Start(Start {

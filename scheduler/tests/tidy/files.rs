@@ -140,7 +140,12 @@ fn codes_without_page(source: &Source, pages: &BTreeSet<String>) -> Vec<String> 
     let codes = error_codes(&source.text);
     let missing = codes.into_iter().filter(|code| !pages.contains(code));
     missing
-        .map(|code| format!("{}: {code} has no page docs/reference/errors/{code}.md", source.path))
+        .map(|code| {
+            format!(
+                "{}: {code} has no page docs/reference/errors/{code}.md",
+                source.path
+            )
+        })
         .collect()
 }
 

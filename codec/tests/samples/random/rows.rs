@@ -148,7 +148,7 @@ impl Choices {
         match key {
             Key::Partition => Row::Partition(PartitionRow {
                 level: if self.flag() {
-                    levels::FIRST
+                    levels::RELEASE_0_1_0
                 } else {
                     levels::NEWEST
                 },

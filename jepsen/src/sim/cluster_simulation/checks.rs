@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_node::machine::{Engine, SnapshotRows};
-use holdfast_raft::host::sim::{self, StateChange};
+use holdfast_raft::platform::sim::{self, StateChange};
 use holdfast_raft::{GroupId, LeaderHint, LogId, Replica, Verdict};
 use holdfast_scheduler::invariants;
 use holdfast_scheduler::memory_indexes::MemoryIndexes;

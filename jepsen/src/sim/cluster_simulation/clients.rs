@@ -19,7 +19,7 @@ use holdfast_node::{
 };
 use holdfast_raft::{
     Freshness, GroupId,
-    host::sim::{self, Dice},
+    platform::sim::{self, Dice},
 };
 use holdfast_scheduler::{
     entry::{ChangeRun, ClientCommand, IfEnded, RunAction, RunOrder, Signal, Start},

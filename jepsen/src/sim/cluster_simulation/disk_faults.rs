@@ -4,8 +4,8 @@
 //! Only one node of a seed has damaged entries. Once it has found the damage, it never starts
 //! again.
 
-use holdfast_raft::host::sim::disk::{self, End};
-use holdfast_raft::host::sim::{self, Dice};
+use holdfast_raft::platform::sim::disk::{self, End};
+use holdfast_raft::platform::sim::{self, Dice};
 
 use super::node::Node;
 

@@ -6,9 +6,9 @@
 use std::sync::Arc;
 
 use holdfast_raft::NodeId;
-use holdfast_raft::host::sim::disk::End;
-use holdfast_raft::host::sim::net::{self, Link};
-use holdfast_raft::host::sim::{self, Dice, DiskBehaviour};
+use holdfast_raft::platform::sim::disk::End;
+use holdfast_raft::platform::sim::net::{self, Link};
+use holdfast_raft::platform::sim::{self, Dice, DiskBehaviour};
 
 use super::checks::members;
 use super::node::{Node, peer_address};
@@ -102,7 +102,7 @@ impl Nemesis {
                 Repair::Disk(id) => {
                     let node = nodes.iter().find(|node| node.id == id);
                     if let Some(process) = node.and_then(|node| node.process.as_ref()) {
-                        process.host.set_disk(plan.disk_behaviour);
+                        process.platform.set_disk(plan.disk_behaviour);
                     }
                 }
             }
@@ -206,7 +206,7 @@ impl Nemesis {
             ..plan.disk_behaviour
         };
         if let Some(process) = &node.process {
-            process.host.set_disk(slow);
+            process.platform.set_disk(slow);
             let until = self.random_end(500, 4_000);
             self.repairs.push((until, Repair::Disk(node.id)));
         }
@@ -243,7 +243,7 @@ impl Nemesis {
         for node in nodes {
             node.resume();
             match &node.process {
-                Some(process) => process.host.set_disk(DiskBehaviour::GOOD),
+                Some(process) => process.platform.set_disk(DiskBehaviour::GOOD),
                 None if node.is_out => {}
                 None => node.back_at_ms = Some(sim::now_ms()),
             }

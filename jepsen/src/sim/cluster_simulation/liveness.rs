@@ -2,8 +2,8 @@
 //!
 //! Each check counts the cases that it has judged. A seed in which one has judged none is not valid.
 
-use holdfast_raft::host::sim::disk::End;
-use holdfast_raft::host::sim::{self, Work, net};
+use holdfast_raft::platform::sim::disk::End;
+use holdfast_raft::platform::sim::{self, Work, net};
 
 use super::Bug;
 use super::checks::{compare_rows, have_active_leaders, have_converged};
@@ -134,7 +134,7 @@ impl World {
         if self.bug == Some(Bug::SlowLog) {
             for process in self.nodes.iter().filter_map(|node| node.process.as_ref()) {
                 process
-                    .host
+                    .platform
                     .hang(Work::WritingLog, LAST_RUN_TIME_LIMIT_MS + 100);
             }
         }

@@ -18,10 +18,10 @@ use holdfast_node::leader::NodeContext;
 use holdfast_node::machine::Engine;
 use holdfast_node::partitions::Partitions;
 use holdfast_node::settings::DiskMarks;
-use holdfast_raft::host::Listener;
-use holdfast_raft::host::sim::disk::{self, End};
-use holdfast_raft::host::sim::{self, Dice, Host, net};
 use holdfast_raft::log::Durability;
+use holdfast_raft::platform::Listener;
+use holdfast_raft::platform::sim::disk::{self, End};
+use holdfast_raft::platform::sim::{self, Dice, Platform, net};
 use holdfast_raft::{Clock, Entropy, Environment, Groups, NodeId, Settings};
 use holdfast_scheduler::ids::{Name, NodeId as CoreNodeId};
 use holdfast_scheduler::leader::LeaseTimes;
@@ -88,7 +88,7 @@ pub struct ProcessParts {
 }
 
 pub struct Process {
-    pub host: Arc<Host>,
+    pub platform: Arc<Platform>,
     pub runtime: Runtime,
     pub parts: Arc<ProcessParts>,
     started_ms: u64,
@@ -139,7 +139,7 @@ impl Node {
         net::power_on(self.id);
         sim::trace(&format!("n{} starts, boot {}", self.id, self.boots));
         let runtime_seed = rng.next_u64();
-        let host = Host::new(self.id, rng.next_u64(), plan.disk_behaviour);
+        let platform = Platform::new(self.id, rng.next_u64(), plan.disk_behaviour);
         let runtime = Builder::new_current_thread()
             .enable_time()
             .start_paused(true)
@@ -173,7 +173,7 @@ impl Node {
             Arc::clone(&parts),
             stopped,
         );
-        let started = sim::run_as(&host, || {
+        let started = sim::run_as(&platform, || {
             runtime.block_on(async {
                 let started = tokio::time::Instant::now();
                 tokio::spawn(opening);
@@ -181,7 +181,7 @@ impl Node {
             })
         });
         self.process = Some(Process {
-            host,
+            platform,
             runtime,
             parts,
             started_ms: sim::now_ms(),
@@ -200,7 +200,7 @@ impl Node {
         self.paused_until_ms = None;
         let running_for = Duration::from_millis(sim::now_ms() - process.started_ms);
         let now = process.started + running_for;
-        sim::run_as(&process.host, || {
+        sim::run_as(&process.platform, || {
             process.runtime.block_on(async {
                 if paused_until_ms.is_some() {
                     // After a pause, all the missed time passes at once, and every timer is late.
@@ -211,7 +211,7 @@ impl Node {
                 }
             });
         });
-        process.host.ended()
+        process.platform.ended()
     }
 
     /// Pauses the process, as with SIGSTOP. Its sockets still receive data, but it reads nothing.
@@ -238,8 +238,8 @@ impl Node {
         };
         sim::trace(&format!("n{} is ended: {how:?}", self.id));
         net::end_process(self.id, how == End::Killed);
-        let host = Arc::clone(&process.host);
-        sim::run_as(&host, || drop(process));
+        let platform = Arc::clone(&process.platform);
+        sim::run_as(&platform, || drop(process));
         disk::crash(&self.folder, how, rng);
     }
 
@@ -262,7 +262,7 @@ fn settings(node: &Node, plan: &Plan) -> Settings {
         cluster_name: None,
         seeds: Vec::new(),
         tls: None,
-        users: holdfast_raft::host::Users::All,
+        users: holdfast_raft::platform::Users::All,
         holds_level: false,
     }
 }

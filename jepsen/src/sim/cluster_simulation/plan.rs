@@ -2,8 +2,8 @@
 //!
 //! The order of the random numbers is part of the meaning of a seed.
 
-use holdfast_raft::host::sim::net::Link;
-use holdfast_raft::host::sim::{Dice, DiskBehaviour};
+use holdfast_raft::platform::sim::net::Link;
+use holdfast_raft::platform::sim::{Dice, DiskBehaviour};
 use holdfast_raft::{LogRetention, Profile};
 
 use super::disk_faults::DiskFaults;

@@ -10,9 +10,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use holdfast_node::machine::Engine;
-use holdfast_raft::host::sim::disk::{self, End};
-use holdfast_raft::host::sim::net::{self, Link};
-use holdfast_raft::host::sim::{self, DiskBehaviour};
+use holdfast_raft::platform::sim::disk::{self, End};
+use holdfast_raft::platform::sim::net::{self, Link};
+use holdfast_raft::platform::sim::{self, DiskBehaviour};
 use holdfast_raft::{GroupId, LogRetention, NodeId, Replica, Status};
 
 use super::checks::{have_converged, is_leader, members};
@@ -194,7 +194,7 @@ fn stop(world: &mut World, at: usize, how: End, for_ms: u64) {
 /// Sets the behaviour of the disk of a node, if its process runs.
 fn set_disk_behaviour(world: &World, at: usize, disk_behaviour: DiskBehaviour) {
     if let Some(process) = &world.nodes[at].process {
-        process.host.set_disk(disk_behaviour);
+        process.platform.set_disk(disk_behaviour);
     }
 }
 

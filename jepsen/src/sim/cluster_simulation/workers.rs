@@ -12,7 +12,7 @@ use holdfast_node::{
     streams::{AttachedWorker, Outgoing, Stream},
 };
 use holdfast_proto::v1;
-use holdfast_raft::host::sim;
+use holdfast_raft::platform::sim;
 use holdfast_scheduler::{
     entry::{Advance, Attach, ClientCommand, Operation, OperationKind},
     ids::{

@@ -10,8 +10,8 @@ use std::io::Write;
 
 use holdfast_raft::NodeId;
 use holdfast_raft::groups::InitMember;
-use holdfast_raft::host::sim::disk::{self, End};
-use holdfast_raft::host::sim::{self, Dice, net};
+use holdfast_raft::platform::sim::disk::{self, End};
+use holdfast_raft::platform::sim::{self, Dice, net};
 
 use super::checks::Checks;
 use super::clients::Clients;

@@ -137,7 +137,7 @@ impl Generator {
             node,
             incarnation: name("i"),
             boot: name(&format!("b{node}")),
-            levels: (levels::FIRST, levels::NEWEST),
+            levels: (levels::RELEASE_0_1_0, levels::NEWEST),
             anchor,
         });
         self.now = self.now.max(anchor);

@@ -274,9 +274,9 @@ impl ClusterApi {
         call: &Call<v1::SetSettingRequest>,
     ) -> Result<v1::SetSettingReply, Status> {
         let (level, what) = if setting.name.as_str() == LOG_FILTER {
-            (levels::THIRD, "a log filter for all nodes needs")
+            (levels::RELEASE_0_2_0, "a log filter for all nodes needs")
         } else {
-            (levels::SECOND, "cluster settings need")
+            (levels::RELEASE_0_1_1, "cluster settings need")
         };
         self.0.verify_level(partition, level, what).await?;
         let command = ClientCommand::SetSetting(setting);
@@ -313,7 +313,9 @@ impl ClusterApi {
             return Ok(None);
         };
         let what = "the retention of a single workflow needs";
-        self.0.verify_level(partition, levels::THIRD, what).await?;
+        self.0
+            .verify_level(partition, levels::RELEASE_0_2_0, what)
+            .await?;
         let workflow = Name::from_stored(own.workflow);
         let read = self.0.read(partition, Freshness::Linear, move |rows| {
             if rows.workflow(&workflow)?.is_some() {

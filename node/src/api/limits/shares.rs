@@ -24,7 +24,8 @@ impl Api {
             return Ok(());
         }
         let what = "limits for the whole cluster need";
-        self.verify_level(partition, levels::FOURTH, what).await
+        self.verify_level(partition, levels::RELEASE_0_3_0, what)
+            .await
     }
 
     /// The limit that a partition stores. `spec` is the decoded form of `declared`.

@@ -27,7 +27,7 @@ impl RunsApi {
         let id = restart.run.clone();
         let partition = self.0.partition_of(&id)?;
         self.0
-            .verify_level(&partition, levels::SECOND, "restarts need")
+            .verify_level(&partition, levels::RELEASE_0_1_1, "restarts need")
             .await?;
         self.verify_restart_point(&partition, &restart.from).await?;
         // This also refuses a caller whose API key is not meant for the workflow.
@@ -54,7 +54,9 @@ impl RunsApi {
             return Ok(());
         }
         let what = "restarts from a failure need";
-        self.0.verify_level(partition, levels::THIRD, what).await
+        self.0
+            .verify_level(partition, levels::RELEASE_0_2_0, what)
+            .await
     }
 
     pub(super) async fn preview_restart(

@@ -22,7 +22,8 @@ impl Api {
     ) -> Result<(), Status> {
         if start.run.root() != start.run.as_str() {
             let what = "IDs with a ~ need";
-            self.verify_level(partition, levels::FOURTH, what).await?;
+            self.verify_level(partition, levels::RELEASE_0_3_0, what)
+                .await?;
         }
         if start.order == RunOrder::default() {
             return Ok(());
@@ -40,6 +41,7 @@ impl Api {
             }
         }
         let what = "serial keys and priorities need";
-        self.verify_level(partition, levels::SECOND, what).await
+        self.verify_level(partition, levels::RELEASE_0_1_1, what)
+            .await
     }
 }

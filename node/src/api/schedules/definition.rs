@@ -67,11 +67,11 @@ impl SchedulesApi {
         let partition = self.partition_of(&name)?;
         let (level, what) = if spec.is_partitioned {
             (
-                levels::FOURTH,
+                levels::RELEASE_0_3_0,
                 "schedules in a cluster with several partitions need",
             )
         } else {
-            (levels::SECOND, "schedules need")
+            (levels::RELEASE_0_1_1, "schedules need")
         };
         self.0.verify_level(&partition, level, what).await?;
         let existing = self.read_schedule(&partition, name).await?;
@@ -113,7 +113,9 @@ impl SchedulesApi {
     ) -> Result<Plan, Status> {
         if spec.input_is_template || !spec.timing.first_time().is_empty() {
             let what = "schedules with a template or a first time need";
-            self.0.verify_level(partition, levels::THIRD, what).await?;
+            self.0
+                .verify_level(partition, levels::RELEASE_0_2_0, what)
+                .await?;
         }
         let now = partition.approximate_now();
         let next = times(&spec.timing)?
@@ -141,7 +143,9 @@ impl SchedulesApi {
         changes: Option<Digest>,
     ) -> Result<Plan, Status> {
         let what = "updates of schedules need";
-        self.0.verify_level(partition, levels::THIRD, what).await?;
+        self.0
+            .verify_level(partition, levels::RELEASE_0_2_0, what)
+            .await?;
         let times = times_of_update(existing, &spec, partition.approximate_now());
         let (passed, next) = times.map_err(|error| invalid(&error))?;
         let schedule = Schedule::new(spec.clone(), next, existing.created);

@@ -21,11 +21,11 @@ pub const PROTOCOLS: RangeInclusive<Protocol> = Protocol::FIRST..=Protocol::CONF
 /// The newest protocol that both sides speak, if any. A newer protocol is used only once all nodes
 /// support it, because older nodes cannot store everything that such a worker sends.
 pub(super) fn agree_on_protocol(hello: &v1::Hello, level: FeatureLevel) -> Option<Protocol> {
-    let newest = if level >= levels::FOURTH {
+    let newest = if level >= levels::RELEASE_0_3_0 {
         Protocol::CONFIRMS_STOPS
-    } else if level >= levels::THIRD {
+    } else if level >= levels::RELEASE_0_2_0 {
         Protocol::WITHDRAWS_DROPPED
-    } else if level >= levels::SECOND {
+    } else if level >= levels::RELEASE_0_1_1 {
         SAVES_VALUES
     } else {
         Protocol::FIRST
@@ -73,10 +73,10 @@ mod tests {
     #[test]
     fn a_newer_protocol_is_used_once_all_nodes_support_it() {
         let agreed = |level| agreed_protocol(1, 5, level);
-        assert_eq!(agreed(levels::FIRST), Some(1));
-        assert_eq!(agreed(levels::SECOND), Some(3));
-        assert_eq!(agreed(levels::THIRD), Some(4));
-        assert_eq!(agreed(levels::FOURTH), Some(5));
+        assert_eq!(agreed(levels::RELEASE_0_1_0), Some(1));
+        assert_eq!(agreed(levels::RELEASE_0_1_1), Some(3));
+        assert_eq!(agreed(levels::RELEASE_0_2_0), Some(4));
+        assert_eq!(agreed(levels::RELEASE_0_3_0), Some(5));
         let of_released_worker = agreed_protocol(1, 2, levels::NEWEST);
         assert_eq!(of_released_worker, Some(2));
     }

@@ -111,7 +111,9 @@ impl WorkflowsApi {
     ) -> Result<(), Status> {
         self.0.disk.verify_proposals()?;
         let what = "moves of runs need";
-        self.0.verify_level(partition, levels::SECOND, what).await?;
+        self.0
+            .verify_level(partition, levels::RELEASE_0_1_1, what)
+            .await?;
         if let Some(request) = request.clone() {
             let version = target.version;
             let read = self.0.read(partition, Freshness::Linear, move |rows| {

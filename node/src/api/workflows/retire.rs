@@ -67,7 +67,9 @@ impl WorkflowsApi {
         let (mut registered, mut open, mut named) = (Vec::new(), 0, Vec::new());
         for partition in &partitions {
             let what = "retiring a version needs";
-            self.0.verify_level(partition, levels::SECOND, what).await?;
+            self.0
+                .verify_level(partition, levels::RELEASE_0_1_1, what)
+                .await?;
             if self.0.first_call(partition, &command).await?.is_some() {
                 registered.push(partition.number); // it was retired there, and may be in use again
                 continue;

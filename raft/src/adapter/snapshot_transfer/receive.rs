@@ -38,7 +38,7 @@ impl Inbox {
         change: impl FnOnce(&mut Option<PartStaging>) -> Result<T, StorageFault> + Send + 'static,
     ) -> Result<T, Status> {
         let staging = Arc::clone(&self.staging);
-        let changing = crate::host::blocking(move || change(&mut staging.lock()));
+        let changing = crate::platform::blocking(move || change(&mut staging.lock()));
         let changed = changing.await.map_err(|panic| invalid(&panic))?;
         changed.map_err(|fault| cannot_store(&fault))
     }
@@ -90,7 +90,7 @@ impl Transfers {
             .try_lock()
             .and_then(|mut staging| staging.take_if(is_outdated));
         if let Some(outdated) = outdated {
-            drop(crate::host::blocking(move || outdated.discard()).await);
+            drop(crate::platform::blocking(move || outdated.discard()).await);
         }
     }
 
@@ -205,7 +205,7 @@ async fn receive_blocks(
     loop {
         match next_part(&mut frames).await? {
             Some(Part::Block(block)) => {
-                let write = crate::host::blocking(move || {
+                let write = crate::platform::blocking(move || {
                     let written = staging.write(&block_from_wire(block));
                     (staging, written)
                 });
@@ -215,7 +215,7 @@ async fn receive_blocks(
             }
             Some(Part::Trailer(trailer)) => {
                 let trailer = trailer_from_wire(&trailer)?;
-                let finish = crate::host::blocking(move || staging.finish(&trailer));
+                let finish = crate::platform::blocking(move || staging.finish(&trailer));
                 let finished = finish.await.map_err(|panic| invalid(&panic))?;
                 return finished.map_err(|fault| cannot_store(&fault));
             }

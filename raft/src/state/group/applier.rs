@@ -18,9 +18,9 @@ use twox_hash::XxHash3_128;
 use super::{Answer, Call, Shared, ToApply};
 use crate::error::StorageFault;
 use crate::failpoints;
-use crate::host::rocksdb::{ReadTier, WriteBatch};
-use crate::host::{JobQueue, Worker};
 use crate::machine::Machine;
+use crate::platform::rocksdb::{ReadTier, WriteBatch};
+use crate::platform::{JobQueue, Worker};
 use crate::state::db::{index_prefix, prefix};
 use crate::state::key_gaps::KeyGaps;
 use crate::state::pointer;
@@ -187,7 +187,7 @@ impl<M: Machine> Applier<M> {
         recent.add(writes);
         drop(recent);
         #[cfg(holdfast_sim)]
-        crate::host::sim::applied(self.shared.group, entry, digest);
+        crate::platform::sim::applied(self.shared.group, entry, digest);
         self.shared.digests.lock().add(at, digest);
         self.machine.applied(at, digest);
         self.shared.effects.push(at, effects);

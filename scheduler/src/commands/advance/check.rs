@@ -88,7 +88,7 @@ fn check(
         let why = "the run has used the numbers of all operations; continue in another run";
         return Err(Rejected::Invalid(why.to_owned()));
     }
-    if level < levels::SECOND {
+    if level < levels::RELEASE_0_1_1 {
         check_attributes(run, advance)?;
     }
     let mut from_ending = advance.operations.iter().skip_while(|i| !i.is_ending());
@@ -132,7 +132,7 @@ fn check_outputs(run: &Run, advance: &Advance, level: FeatureLevel) -> Result<()
     Ok(())
 }
 
-/// Below level `THIRD`, the output of an item cannot be large.
+/// Below level `RELEASE_0_2_0`, the output of an item cannot be large.
 pub fn check_item(
     run: &Run,
     operation: OperationNo,
@@ -140,7 +140,7 @@ pub fn check_item(
     level: FeatureLevel,
 ) -> Result<(), Rejected> {
     match large_output {
-        Some(large) if level < levels::THIRD && run.is_item(operation) => {
+        Some(large) if level < levels::RELEASE_0_2_0 && run.is_item(operation) => {
             let max = bounds::INLINE_PAYLOAD_BYTES_MAX;
             Err(too_large("an item's output", large.bytes as usize, max))
         }

@@ -32,7 +32,7 @@ pub(super) fn accept<R: Rows>(
     has_unseen_deliveries: bool,
     changes: &mut Changes,
 ) -> Result<(), Fault> {
-    if context.level >= levels::SECOND {
+    if context.level >= levels::RELEASE_0_1_1 {
         run.add_warnings(&advance.warnings);
     }
     let accepted = &mut changes.accepted_operations;
@@ -96,7 +96,7 @@ pub(super) fn accept<R: Rows>(
 
 /// The operation as the journal has it. Earlier releases do not know which payloads are expected.
 fn recorded(mut operation: Operation, level: FeatureLevel) -> Operation {
-    if level < levels::SECOND {
+    if level < levels::RELEASE_0_1_1 {
         match &mut operation.kind {
             OperationKind::Wait { shape, .. } => *shape = None,
             OperationKind::Step(spec) => spec.output_shape = None,

@@ -27,7 +27,7 @@ use crate::{
 
 /// A run with many children or generations needs several commands. They reply `Processed`, and the last one `Changed`.
 pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result<Reply, Fault> {
-    if context.level < levels::THIRD {
+    if context.level < levels::RELEASE_0_2_0 {
         return Ok(Rejected::Invalid("not all nodes can delete runs".to_owned()).into());
     }
     if let Some(open) = context.run(id)? {
@@ -139,7 +139,9 @@ fn next_child<R: ReadRows>(
             };
             // Clients also choose IDs with `~`, so that runs share a partition.
             let has_no_parent = |run: &FinishedRun| !run.forgotten && run.parent_run.is_none();
-            if matches!(&row, Row::Finished(run) if has_no_parent(run)) && level >= levels::FOURTH {
+            if matches!(&row, Row::Finished(run) if has_no_parent(run))
+                && level >= levels::RELEASE_0_3_0
+            {
                 return true;
             }
             found = found

@@ -27,13 +27,13 @@ pub struct FinishedRun {
     pub digest: Digest,
     pub value_digest: Option<Digest>,
     pub started: Timestamp,
-    /// `None` also if the run ended below level `SECOND`.
+    /// `None` also if the run ended below level `RELEASE_0_1_1`.
     pub timeout: Option<Millis>,
     pub ended: Timestamp,
     /// How far the group clock had jumped in total when the run ended.
     pub jumped: Millis,
     pub end: End,
-    /// The step whose error the run has failed with. `None` also if it failed below level `THIRD`.
+    /// The step whose error the run has failed with. `None` also if it failed below level `RELEASE_0_2_0`.
     pub failed_step: Option<FailedStep>,
     /// The number of rows in the journal.
     pub journal_rows: Seq,
@@ -45,7 +45,7 @@ pub struct FinishedRun {
     pub warnings: Vec<Warning>,
     pub parent: Option<ParentSpan>,
     pub parent_run: Option<ParentRun>,
-    /// `None` if the run ended below level `SECOND`, or if its data is deleted.
+    /// `None` if the run ended below level `RELEASE_0_1_1`, or if its data is deleted.
     pub restart: Option<RestartData>,
     pub order: RunOrder,
     /// Whether the steps of this child are undone if its parent fails. Its data is kept as long as that of its parent.

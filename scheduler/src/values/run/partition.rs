@@ -26,7 +26,7 @@ pub struct PartitionRow {
 impl Default for PartitionRow {
     fn default() -> Self {
         Self {
-            level: levels::FIRST,
+            level: levels::RELEASE_0_1_0,
             clock: Timestamp::default(),
             jumped: Millis::default(),
             epoch: 0,

@@ -15,7 +15,7 @@ pub struct Workflow {
     /// The version that new runs take, except for those of the ramp.
     pub current: Version,
     pub ramp: Option<Ramp>,
-    /// `None` if no run has failed since one has completed, and below level `THIRD`.
+    /// `None` if no run has failed since one has completed, and below level `RELEASE_0_2_0`.
     pub failures: Option<Failures>,
 }
 

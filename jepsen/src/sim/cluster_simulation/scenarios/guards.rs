@@ -2,9 +2,9 @@
 //!
 //! `docs/internals/decisions/0075-faults-of-openraft.md` describes each fault and its guard.
 
-use holdfast_raft::host::sim::disk::End;
-use holdfast_raft::host::sim::net;
-use holdfast_raft::host::sim::{self, Work};
+use holdfast_raft::platform::sim::disk::End;
+use holdfast_raft::platform::sim::net;
+use holdfast_raft::platform::sim::{self, Work};
 use holdfast_raft::{NodeId, Status};
 
 use super::{
@@ -19,7 +19,7 @@ const HANG_MS: u64 = 20_000;
 
 fn hang(world: &World, at: usize, work: Work, for_ms: u64) -> Outcome {
     let process = world.nodes[at].process.as_ref();
-    process.ok_or("a node is down")?.host.hang(work, for_ms);
+    process.ok_or("a node is down")?.platform.hang(work, for_ms);
     Ok(())
 }
 

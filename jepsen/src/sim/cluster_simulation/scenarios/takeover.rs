@@ -1,9 +1,9 @@
 //! Scenarios in which the process of the leader dies, and a follower has to take over without an election timeout.
 
 use holdfast_raft::NodeId;
-use holdfast_raft::host::sim::disk::End;
-use holdfast_raft::host::sim::net::{self, Link};
-use holdfast_raft::host::sim::{self, Work};
+use holdfast_raft::platform::sim::disk::End;
+use holdfast_raft::platform::sim::net::{self, Link};
+use holdfast_raft::platform::sim::{self, Work};
 
 use super::{CUT, Outcome, ensure, leader, others, set_links, status, stop};
 use crate::sim::cluster_simulation::faults::transfer_leadership;
@@ -17,7 +17,7 @@ const TAKEOVER_MS_MAX: u64 = 150;
 pub(super) fn with_a_slow_disk(world: &mut World) -> Outcome {
     each_takeover(world, |world, roles| {
         if let Some(process) = &world.nodes[roles.longer].process {
-            process.host.hang(Work::WritingLog, 50);
+            process.platform.hang(Work::WritingLog, 50);
         }
     })
 }

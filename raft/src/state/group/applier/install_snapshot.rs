@@ -5,8 +5,8 @@ use std::sync::Arc;
 use super::Applier;
 use crate::error::StorageFault;
 use crate::failpoints;
-use crate::host::rocksdb::WriteBatch;
 use crate::machine::Machine;
+use crate::platform::rocksdb::WriteBatch;
 use crate::state::key_gaps::KeyGaps;
 use crate::state::pointer::{self, Pointer};
 use crate::state::rows::Recent;
@@ -52,7 +52,7 @@ impl<M: Machine> Applier<M> {
         self.shared.applied.send_replace(index);
         self.shared.effects.push_everything(index);
         #[cfg(holdfast_sim)]
-        crate::host::sim::installed(group, meta.last, digest);
+        crate::platform::sim::installed(group, meta.last, digest);
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! Checks the demands in the folder `conformance`, whose README describes their format.
+//! Checks the demands in the folder `sdk-cases`, whose README describes their format.
 
 mod programs;
 
@@ -47,7 +47,7 @@ enum Action {
 }
 
 fn folder() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../conformance")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../sdk-cases")
 }
 
 /// Creates a test for each file of demands.

@@ -10,8 +10,8 @@ use tokio::sync::oneshot;
 use holdfast_proto::tls::{Begin, NodeTls, PeerCertificate, Port, Stream};
 
 use super::is_from_this_user;
-use crate::host::Users;
 use crate::peer::credentials::Credentials;
+use crate::platform::Users;
 
 /// A node sends its first byte at once.
 const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(5);

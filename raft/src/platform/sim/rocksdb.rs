@@ -347,20 +347,20 @@ impl DB {
 
     /// Only the log calls this. Its disk may fail here, and its process may die here.
     pub(crate) fn flush_wal(&self, sync: bool) -> Result<(), Error> {
-        let host = current();
-        let disk = host.disk();
+        let platform = current();
+        let disk = platform.disk();
         has_room(&self.path)?;
         self.store.lock().flush_wal();
-        if host.happens(disk.dies_at_sync_ppm) {
+        if platform.happens(disk.dies_at_sync_ppm) {
             end(AT_A_SYNC);
         }
-        if host.happens(disk.sync_fails_ppm) {
+        if platform.happens(disk.sync_fails_ppm) {
             return Err(Error("Input/output error".to_owned()));
         }
         let mut store = self.store.lock();
         if sync {
             store.sync();
-            trace(&format!("n{} synced {}", host.node, store.sequence()));
+            trace(&format!("n{} synced {}", platform.node, store.sequence()));
         }
         Ok(())
     }

@@ -25,7 +25,7 @@ pub use crate::dice::Dice;
 pub const AT_A_SYNC: &str = "at a sync";
 
 thread_local! {
-    static CURRENT: RefCell<Option<Arc<Host>>> = const { RefCell::new(None) };
+    static CURRENT: RefCell<Option<Arc<Platform>>> = const { RefCell::new(None) };
     static NOW_MS: Cell<u64> = const { Cell::new(0) };
     static STATE_CHANGES: RefCell<Vec<StateChange>> = const { RefCell::new(Vec::new()) };
     static TRACE: RefCell<Option<Box<dyn FnMut(&str)>>> = const { RefCell::new(None) };
@@ -67,7 +67,7 @@ pub enum Work {
 }
 
 /// One process of the simulation, from its start to its end.
-pub struct Host {
+pub struct Platform {
     pub node: u64,
     rng: Mutex<Dice>,
     disk: Mutex<DiskBehaviour>,
@@ -75,7 +75,7 @@ pub struct Host {
     ended: Mutex<Option<&'static str>>,
 }
 
-impl Host {
+impl Platform {
     pub fn new(node: u64, seed: u64, disk: DiskBehaviour) -> Arc<Self> {
         Arc::new(Self {
             node,
@@ -119,20 +119,20 @@ impl Host {
 }
 
 /// Runs `code` as this process: files, sockets and randomness in it are those of the process.
-pub fn run_as<T>(host: &Arc<Host>, code: impl FnOnce() -> T) -> T {
-    struct Restore(Option<Arc<Host>>);
+pub fn run_as<T>(platform: &Arc<Platform>, code: impl FnOnce() -> T) -> T {
+    struct Restore(Option<Arc<Platform>>);
     impl Drop for Restore {
         fn drop(&mut self) {
             CURRENT.with_borrow_mut(|current| *current = self.0.take());
         }
     }
-    let before = CURRENT.with_borrow_mut(|current| current.replace(Arc::clone(host)));
+    let before = CURRENT.with_borrow_mut(|current| current.replace(Arc::clone(platform)));
     let _restore = Restore(before);
     code()
 }
 
 /// The process that runs now.
-pub(crate) fn current() -> Arc<Host> {
+pub(crate) fn current() -> Arc<Platform> {
     let current = CURRENT.with_borrow(Option::clone);
     current.expect("code of a node runs inside `run_as`")
 }
@@ -146,9 +146,9 @@ pub(crate) async fn wait_while_hanging(work: Work) {
 
 /// Ends this process: unwinds its current task; the test then drops the others.
 pub(crate) fn end(why: &'static str) -> ! {
-    let host = current();
-    trace(&format!("n{} ends: {why}", host.node));
-    host.ended.lock().get_or_insert(why);
+    let platform = current();
+    trace(&format!("n{} ends: {why}", platform.node));
+    platform.ended.lock().get_or_insert(why);
     std::panic::resume_unwind(Box::new(why))
 }
 

@@ -1,4 +1,4 @@
-//! The simulated counterparts of `host::real`, under the same names.
+//! The simulated counterparts of `platform::real`, under the same names.
 
 use std::io;
 use std::path::Path;
@@ -16,10 +16,10 @@ pub(crate) use super::disk as fs;
 pub(crate) use super::disk::FileExt;
 pub(crate) use super::rocksdb;
 
-use super::{Host, Work, current, net, wait_while_hanging};
+use super::{Platform, Work, current, net, wait_while_hanging};
 use crate::error::StorageFault;
-use crate::host::Worker;
 use crate::peer::credentials::Credentials;
+use crate::platform::Worker;
 
 /// The socket for connections from peers.
 pub type Listener = net::Listener;
@@ -36,9 +36,9 @@ pub fn listener(socket: std::net::TcpListener) -> Listener {
 }
 
 pub(crate) fn uuid() -> Uuid {
-    let host = current();
+    let platform = current();
     uuid::Builder::from_random_bytes(
-        (u128::from(host.draw()) << 64 | u128::from(host.draw())).to_be_bytes(),
+        (u128::from(platform.draw()) << 64 | u128::from(platform.draw())).to_be_bytes(),
     )
     .into_uuid()
 }
@@ -93,7 +93,7 @@ pub(crate) fn blocking<T: Send + 'static>(
 pub(crate) fn incoming(
     listener: Listener,
     _: Option<Arc<NodeTls>>,
-    _: crate::host::Users,
+    _: crate::platform::Users,
 ) -> io::Result<impl Stream<Item = io::Result<(net::Connection, Credentials)>> + Send> {
     Ok(listener.map_ok(|connection| (connection, Credentials::NotRequired)))
 }
@@ -165,15 +165,15 @@ pub(crate) fn start_worker<W: Worker>(
     Ok(WorkerThread)
 }
 
-fn disk_time_ms(host: &Host, is_log: bool) -> u64 {
-    let disk = host.disk();
+fn disk_time_ms(platform: &Platform, is_log: bool) -> u64 {
+    let disk = platform.disk();
     if !is_log {
-        return host.below(disk.apply_ms_max + 1);
+        return platform.below(disk.apply_ms_max + 1);
     }
-    if host.happens(disk.stall_permille * 1_000) {
-        return host.below(disk.stall_ms_max + 1);
+    if platform.happens(disk.stall_permille * 1_000) {
+        return platform.below(disk.stall_ms_max + 1);
     }
-    host.below(disk.sync_ms_max + 1)
+    platform.below(disk.sync_ms_max + 1)
 }
 
 async fn pause(ms: u64) {

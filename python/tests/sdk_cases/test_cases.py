@@ -1,4 +1,4 @@
-"""Checks the demands in the folder `conformance`, and that they write the same journals as in Rust."""
+"""Checks the demands in the folder `sdk-cases`, and that they write the same journals as in Rust."""
 
 import json
 import logging
@@ -13,7 +13,7 @@ from programs import Steps, World, doubled, typed
 import holdfast as hf
 from holdfast.testing import Cluster, crash_everywhere
 
-FOLDER = Path(__file__).parents[3] / "conformance"
+FOLDER = Path(__file__).parents[3] / "sdk-cases"
 DEMANDS = {
     name: demand for file in sorted(FOLDER.glob("*.json")) for name, demand in json.loads(file.read_text()).items()
 }

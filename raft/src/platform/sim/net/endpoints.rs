@@ -21,7 +21,7 @@ use tonic::{
 };
 
 use super::{Event, ListenQueue, NET, Packet, Pipe, wake, with_net};
-use crate::host::sim::now_ms;
+use crate::platform::sim::now_ms;
 
 /// A writer waits while this many bytes are unread in its direction of the connection.
 const WINDOW_BYTES: usize = 1 << 20;
