@@ -10,32 +10,32 @@ mod failing_steps;
 mod finished_run;
 mod folded_journal;
 mod items;
+mod mode;
+mod open_operations;
 mod partition;
 mod session;
 mod signals;
+mod undos;
 mod wake_sources;
 mod workflow;
 
 use std::sync::Arc;
 
-use litemap::LiteMap;
-
 use crate::{
     bounds,
-    entry::{Fallible, OperationKind},
     entry::{Operation, Work},
     ids::{
         AdvanceNo, DeliveryNo, Digest, Fence, Generation, Name, OperationNo, ParentSpan, ProcessId,
         Protocol, RequestId, RunId, Seq, SessionId, StepKey, Token, Version,
     },
-    reply::{Advanced, End, Status},
+    reply::{Advanced, End},
     time::{Millis, Timestamp},
     values::{
         attribute::Attributes,
         child::{ChildrenToEnd, ParentRun},
         map::Map,
         run_order::{RunOrder, SerialPlace},
-        step::{AttemptState, Attempts, PendingUndo, Step},
+        step::{Attempts, PendingUndo},
         warning::Warning,
     },
 };
@@ -46,14 +46,13 @@ pub use finished_run::{
     EarlierGeneration, FinishedRun, KeptOperations, KeySource, RestartData, UnansweredStep,
 };
 pub use folded_journal::FoldedJournal;
+pub use mode::{Mode, ResumeState};
+pub use open_operations::{OpenKind, OpenOperation, OpenOperations};
 pub use partition::PartitionRow;
 pub use session::Session;
 pub use signals::{BufferedSignal, NumberedSignal, Question, SignalNumbers};
 pub use wake_sources::{LeaseTarget, LimitWaiter, LiveLease, ReadyWork, WakeSource};
 pub use workflow::{Failures, Ramp, VersionRow, Workflow};
-
-/// A sorted vector, because most runs have few open operations and every command looks through them.
-pub type OpenOperations = LiteMap<OperationNo, OpenOperation>;
 
 /// An open run, which is one that has not ended. `FinishedRun` takes its place at the end.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -164,34 +163,6 @@ pub struct Answer {
     pub folded_token: Option<Token>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Mode {
-    /// Starts at this time.
-    Scheduled { at: Timestamp },
-    /// Ready, running or waiting, as `drive` and `ready_since` say.
-    Live,
-    /// Ends as `end` says once no step is leased and no undo is left.
-    Undoing { end: End },
-    Paused {
-        reason: String,
-        by_system: bool,
-        resume_state: ResumeState,
-    },
-    /// Its workers died, its code diverged from the journal, or a command on it panicked.
-    Quarantined {
-        evidence: String,
-        resume_state: ResumeState,
-    },
-}
-
-/// Where a paused or quarantined run continues.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ResumeState {
-    Scheduled { at: Timestamp },
-    Live,
-    Undoing { end: End },
-}
-
 /// The lease of the worker that drives a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DriverLease {
@@ -226,79 +197,6 @@ pub struct LastAdvance {
     /// The first and the last row of the journal that have the deliveries of the reply. `reply` has
     /// none then. Below level `RELEASE_0_1_1` it has all of them.
     pub delivered: Option<(Seq, Seq)>,
-}
-
-/// An operation of the workflow that has no outcome yet.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct OpenOperation {
-    pub key: StepKey,
-    pub kind: OpenKind,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum OpenKind {
-    Step(Arc<Step>),
-    Timer {
-        due: Timestamp,
-    },
-    /// The fields are those of `OperationKind::Wait`.
-    Wait {
-        signal: Name,
-        due: Option<Timestamp>,
-        ask: Option<String>,
-        token: Option<Token>,
-        yes_or_no: bool,
-        shape: Option<Arc<str>>,
-        fallible: Option<Fallible>,
-        since: Timestamp,
-        last_heartbeat: Option<Timestamp>,
-    },
-    /// The steps since this operation are being undone.
-    UndoTo(OperationNo),
-}
-
-impl OpenKind {
-    /// The wait that an operation has opened at this time. `None` for other operations.
-    pub fn wait(operation: &OperationKind, since: Timestamp) -> Option<Self> {
-        let OperationKind::Wait {
-            signal,
-            timeout,
-            ask,
-            token,
-            yes_or_no,
-            shape,
-            fallible,
-        } = operation
-        else {
-            return None;
-        };
-        Some(Self::Wait {
-            signal: signal.clone(),
-            due: timeout.map(|timeout| since.after(timeout)),
-            ask: ask.clone(),
-            token: *token,
-            yes_or_no: *yes_or_no,
-            shape: shape.clone(),
-            fallible: *fallible,
-            since,
-            last_heartbeat: None,
-        })
-    }
-
-    /// When a wait fails unless it gets a heartbeat.
-    pub fn heartbeat_due(&self) -> Option<Timestamp> {
-        let Self::Wait {
-            fallible,
-            since,
-            last_heartbeat,
-            ..
-        } = self
-        else {
-            return None;
-        };
-        let longest = fallible.as_ref()?.heartbeat?;
-        Some(last_heartbeat.unwrap_or(*since).after(longest))
-    }
 }
 
 /// After the loss of this many workers, a run only gets a worker without other work.
@@ -366,213 +264,12 @@ impl Run {
         }
     }
 
-    pub fn status(&self) -> Status {
-        match &self.mode {
-            Mode::Scheduled { .. } => Status::Scheduled,
-            Mode::Live if self.drive.is_some() => Status::Running,
-            Mode::Live if self.ready_since.is_some() => Status::Ready,
-            Mode::Live => Status::Waiting,
-            Mode::Undoing { .. } => Status::Undoing,
-            Mode::Paused { .. } => Status::Paused,
-            Mode::Quarantined { .. } => Status::Quarantined,
-        }
-    }
-
-    /// Whether the workflow may continue. An open run can also be scheduled, paused, quarantined or
-    /// undoing.
-    pub fn is_live(&self) -> bool {
-        matches!(self.mode, Mode::Live)
-    }
-
-    pub fn is_paused_or_quarantined(&self) -> bool {
-        matches!(self.mode, Mode::Paused { .. } | Mode::Quarantined { .. })
-    }
-
-    /// Whether the run is quarantined because the code of its workers does not fit its journal. Only the reason says so,
-    /// which is a stored text and never changes.
-    pub fn has_diverged(&self) -> bool {
-        matches!(&self.mode, Mode::Quarantined { evidence, .. } if evidence.starts_with("replay diverged"))
-    }
-
-    /// Whether the run was paused without a request, usually because a step gave up.
-    pub fn is_paused_by_system(&self) -> bool {
-        matches!(
-            self.mode,
-            Mode::Paused {
-                by_system: true,
-                ..
-            }
-        )
-    }
-
-    /// How the run ends, if it undoes its steps now or will do so once it is resumed.
-    pub fn planned_end(&self) -> Option<&End> {
-        match &self.mode {
-            Mode::Undoing { end }
-            | Mode::Paused {
-                resume_state: ResumeState::Undoing { end },
-                ..
-            }
-            | Mode::Quarantined {
-                resume_state: ResumeState::Undoing { end },
-                ..
-            } => Some(end),
-            Mode::Scheduled { .. }
-            | Mode::Live
-            | Mode::Paused { .. }
-            | Mode::Quarantined { .. } => None,
-        }
-    }
-
-    /// Whether earlier runs of the serial key have to end before anything in this run is executed.
-    pub fn waits_for_turn(&self) -> bool {
-        self.serial_place.is_some_and(|place| !place.is_first)
-    }
-
-    pub fn is_ending(&self) -> bool {
-        self.planned_end().is_some()
-    }
-
-    /// Where the run continues after a pause, whether it is paused now or not.
-    pub fn resume_state(&self) -> ResumeState {
-        match &self.mode {
-            Mode::Scheduled { at } => ResumeState::Scheduled { at: *at },
-            Mode::Live => ResumeState::Live,
-            Mode::Undoing { end } => ResumeState::Undoing { end: end.clone() },
-            Mode::Paused { resume_state, .. } | Mode::Quarantined { resume_state, .. } => {
-                resume_state.clone()
-            }
-        }
-    }
-
-    /// The start time of a scheduled run, whether it is paused or not.
-    pub fn starts_at(&self) -> Option<Timestamp> {
-        match self.resume_state() {
-            ResumeState::Scheduled { at } => Some(at),
-            ResumeState::Live | ResumeState::Undoing { .. } => None,
-        }
-    }
-
-    pub fn pause_by_person(&mut self, reason: String) {
-        self.pause(reason, false);
-    }
-
-    pub fn pause_by_system(&mut self, reason: String) {
-        self.pause(reason, true);
-    }
-
-    /// A run that is paused or quarantined keeps that state: only a person may end the pause of a
-    /// person, and a quarantine says more than a pause.
-    fn pause(&mut self, reason: String, by_system: bool) {
-        if !self.is_paused_or_quarantined() {
-            self.mode = Mode::Paused {
-                reason,
-                by_system,
-                resume_state: self.resume_state(),
-            };
-        }
-    }
-
-    /// Ends the driver's lease as well.
-    pub fn quarantine(&mut self, evidence: String) {
-        self.refused_by.clear();
-        self.mode = Mode::Quarantined {
-            evidence,
-            resume_state: self.resume_state(),
-        };
-        self.drive = None;
-    }
-
-    /// Continues a paused or quarantined run. It becomes ready, because the journal may have grown since. It has its
-    /// whole timeout again: the old deadline may have passed during the pause, and the run would be undone at once.
-    pub fn resume(&mut self, now: Timestamp) {
-        self.mode = match self.resume_state() {
-            ResumeState::Scheduled { at } => Mode::Scheduled { at },
-            ResumeState::Live => Mode::Live,
-            ResumeState::Undoing { end } => Mode::Undoing { end },
-        };
-        if let Some(timeout) = self.timeout {
-            let begins = self.starts_at().unwrap_or(now).max(now);
-            self.due = Some(begins.after(timeout));
-        }
-        self.suspects.clear();
-        self.refused_by.clear();
-        self.panics = 0;
-        self.folded.idle_folds = 0;
-        if self.is_live() && self.drive.is_none() && !self.waits_for_turn() {
-            self.ready_since = Some(now);
-        }
-    }
-
     /// Makes the run ready, unless it has a driver or waits for its turn. The driver reads in the
     /// journal what happened.
     pub fn wake(&mut self, now: Timestamp) {
         if self.drive.is_none() && self.ready_since.is_none() && !self.waits_for_turn() {
             self.ready_since = Some(now);
         }
-    }
-
-    pub fn add_open_operation(&mut self, operation: OperationNo, key: StepKey, kind: OpenKind) {
-        let before = self.open.insert(operation, OpenOperation { key, kind });
-        assert!(
-            before.is_none(),
-            "intent {operation} of run {} was opened twice",
-            self.id
-        );
-    }
-
-    pub fn step(&self, operation: OperationNo) -> Option<&Step> {
-        match self.open.get(&operation).map(|open| &open.kind) {
-            Some(OpenKind::Step(step)) => Some(step),
-            Some(OpenKind::Timer { .. } | OpenKind::Wait { .. } | OpenKind::UndoTo(_)) | None => {
-                None
-            }
-        }
-    }
-
-    pub fn step_mut(&mut self, operation: OperationNo) -> Option<&mut Step> {
-        match self.open.get_mut(&operation).map(|open| &mut open.kind) {
-            Some(OpenKind::Step(step)) => Some(Arc::make_mut(step)),
-            Some(OpenKind::Timer { .. } | OpenKind::Wait { .. } | OpenKind::UndoTo(_)) | None => {
-                None
-            }
-        }
-    }
-
-    pub fn steps(&self) -> impl Iterator<Item = (OperationNo, &Step)> {
-        self.open
-            .iter()
-            .filter_map(|(operation, open)| match &open.kind {
-                OpenKind::Step(step) => Some((*operation, &**step)),
-                OpenKind::Timer { .. } | OpenKind::Wait { .. } | OpenKind::UndoTo(_) => None,
-            })
-    }
-
-    /// All open waits that people are expected to answer, each with the time when it began.
-    pub fn questions(&self) -> impl Iterator<Item = (OperationNo, Timestamp)> {
-        self.open
-            .iter()
-            .filter_map(|(operation, open)| match &open.kind {
-                OpenKind::Wait {
-                    ask: Some(_),
-                    since,
-                    ..
-                } => Some((*operation, *since)),
-                OpenKind::Wait { .. }
-                | OpenKind::Step(_)
-                | OpenKind::Timer { .. }
-                | OpenKind::UndoTo(_) => None,
-            })
-    }
-
-    pub fn undo(&self, operation: OperationNo) -> Option<&PendingUndo> {
-        self.undos.iter().find(|undo| undo.operation == operation)
-    }
-
-    pub fn undo_mut(&mut self, operation: OperationNo) -> Option<&mut PendingUndo> {
-        self.undos
-            .iter_mut()
-            .find(|undo| undo.operation == operation)
     }
 
     /// The attempts at a step or an undo. `None` for the run itself.
@@ -584,106 +281,9 @@ impl Run {
         }
     }
 
-    pub fn remove_undo(&mut self, operation: OperationNo) {
-        self.undos.retain(|undo| undo.operation != operation);
-    }
-
     /// The number of runs that wait for this one, directly or through others.
     pub fn depth(&self) -> u32 {
         self.parent_run.as_ref().map_or(0, |parent| parent.depth)
-    }
-
-    /// The undo that is executed now or next: the newest one that must run. `None` while its step is
-    /// still open, or a child that has to end before.
-    pub fn next_undo(&self) -> Option<&PendingUndo> {
-        if self.undos.is_empty() {
-            return None;
-        }
-        // One undo after the other: newer steps may have to be undone since this one began.
-        if let Some(undo) = self.leased_undo() {
-            return Some(undo);
-        }
-        if self.undos_wait_for_children() {
-            return None;
-        }
-        let undo = self.undos.iter().rev().find(|undo| self.must_undo(undo))?;
-        let step_is_over = self.step(undo.operation).is_none();
-        step_is_over.then_some(undo)
-    }
-
-    pub fn leased_undo(&self) -> Option<&PendingUndo> {
-        let is_leased = |attempts: &Attempts| attempts.lease().is_some();
-        let mut undos = self.undos.iter();
-        undos.find(|undo| undo.attempts.as_ref().is_some_and(is_leased))
-    }
-
-    /// Whether children have to end before the next undo begins.
-    pub fn undos_wait_for_children(&self) -> bool {
-        let children = if self.is_ending() {
-            self.open_children
-        } else {
-            self.withdrawn_children
-        };
-        children > 0 || self.children_to_end.is_some()
-    }
-
-    /// Whether the steps of this child are undone if its parent fails after this end.
-    pub fn is_undone_with_parent(&self, end: &End) -> bool {
-        let link = self.parent_run.as_ref();
-        let is_needed = link.is_some_and(|link| !link.detached && link.withdrawn.is_none());
-        matches!(end, End::Completed(_)) && is_needed && self.can_be_undone()
-    }
-
-    /// Whether its steps or its completed children have undos.
-    pub fn can_be_undone(&self) -> bool {
-        !self.undos.is_empty() || self.has_undoable_children
-    }
-
-    /// Whether this undo has to run now: the workflow has requested it, or the run can end only
-    /// after it.
-    pub fn must_undo(&self, undo: &PendingUndo) -> bool {
-        let precedes_end = match self.planned_end() {
-            None => false,
-            // A terminated run is open only until its children have ended.
-            Some(End::Terminated { .. }) => return false,
-            Some(End::Completed(_)) => undo.withdrawn,
-            Some(End::Failed { .. } | End::Cancelled(_) | End::TimedOut(_)) => true,
-        };
-        undo.requested || precedes_end
-    }
-
-    /// Whether the result of an open step is not needed any more, so that it is not retried.
-    pub fn is_withdrawn(&self, operation: OperationNo) -> bool {
-        self.is_ending() || self.step(operation).is_some_and(|step| step.withdrawn)
-    }
-
-    /// Whether no operation of the workflow is open.
-    pub fn awaits_nothing(&self) -> bool {
-        self.open.is_empty() && self.maps.is_empty() && self.open_children == 0
-    }
-
-    pub fn has_leased_step(&self) -> bool {
-        self.steps()
-            .any(|(_, step)| step.attempts.lease().is_some())
-    }
-
-    /// Whether the driver executes a local step, or will be able to as soon as it has a free slot.
-    pub fn has_local_work(&self) -> bool {
-        self.steps().any(|(_, step)| {
-            step.is_local()
-                && matches!(
-                    step.attempts.state,
-                    AttemptState::Leased(_) | AttemptState::Scheduled { .. }
-                )
-        })
-    }
-
-    /// The number of local steps that the driver executes now.
-    pub fn local_steps_in_flight(&self) -> u32 {
-        let leased = self
-            .steps()
-            .filter(|(_, step)| step.is_local() && step.attempts.lease().is_some());
-        u32::try_from(leased.count()).unwrap_or(u32::MAX)
     }
 
     pub fn remembers_request(&self, request: &RequestId) -> bool {
