@@ -23,9 +23,11 @@ simulator = cargo build --profile sim -p holdfast-jepsen --no-default-features -
 simulate = "$$CARGO_TARGET_DIR/sim/jepsen-sim"
 simulate_clusters = $(simulate) --jobs $(processors)
 
-.PHONY: help demo test quick pytest pythons newest-python ci ahead night fix format lint bench chaos faults mixed sim selftest images fuzz fuzz-api browser shipped released openapi packets monitoring console dist book package wheel pip pip-git mac installed manifests rules python
-help: ## lists these targets
-	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile
+.PHONY: $(shell sed -n 's/^\([a-z-]*\):.*/\1/p' Makefile)
+help:
+	@awk -F ':.*## ' '/^## / { print "\n" substr($$0, 4) } /^[a-z-]+:.*## / { printf "  %-22s%s\n", $$1, $$2 }' Makefile
+
+## Everyday tasks
 demo: ## runs 30 orders on three nodes, kills the leader and audits the result (KILL=worker kills a worker; STAY=1 lets you do it again in the console)
 	@$(ready)
 	$(program)
@@ -34,37 +36,27 @@ test: ## runs the tests of all crates and of the Python package; needs no Docker
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
 	scripts/test $(if $(ONLY),'$(ONLY)')
-quick: ## runs the tests that need no RocksDB: those of the core, the stored formats, the messages and the client library
+quick: ## runs the tests that need no RocksDB: those of the core, the stored formats, the messages, the client library and the manual
 	@scripts/setup python3
-	python3 scripts/python/run_tests.py -- -p holdfast-scheduler -p holdfast-codec -p holdfast-proto -p holdfast --all-features --tests
-pytest: ## runs only the tests of the Python package (ONLY=… selects some by name)
+	python3 scripts/python/run_tests.py -- -p holdfast-scheduler -p holdfast-codec -p holdfast-proto -p holdfast -p holdfast-checks --all-features --tests
+wheel: ## builds only the two wheels, with the Python package and with the program, in target/package
+	@scripts/setup python3/ensurepip:python3-venv strip:binutils
+	scripts/wheel
+fix: ## formats the code and applies lints
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
-	scripts/pytest $(if $(ONLY),-k '$(ONLY)')
-pythons: ## runs the tests of the Python package with the oldest and the newest Python (needs both, or micromamba)
-	@scripts/setup python3/ensurepip:python3-venv
-	$(ready)
-	scripts/pythons
-newest-python: ## runs the quick tests of the Python package with the newest Python, as CI does
-	@scripts/setup python3/ensurepip:python3-venv
-	$(ready)
-	VERSIONS=3.15 scripts/pythons -m quick
-format:
-	@scripts/setup
-	cargo fmt --all --check
-python: ## checks the formatting, the lints and the types of all Python code
-	@scripts/setup python3/ensurepip:python3-venv
-	scripts/lint-python
-lint: format python ## checks formatting and lints; changes no files
-	@$(ready)
-	cargo clippy --workspace --all-targets --all-features -- -D warnings
+	scripts/lint-python --fix
+	cargo fmt --all
+	cargo clippy --workspace --all-targets --all-features --fix --allow-dirty --allow-staged
+
+## Everything
 ci: lint ## runs everything that CI runs
 	@set -m
 	nice -n 19 $(MAKE) ahead >/dev/null 2>&1 </dev/null &
 	trap "kill -- -$$! 2>/dev/null || true" EXIT
 	set +m
-	$(MAKE) --no-print-directory test newest-python packets openapi manifests pip demo shipped browser released chaos
-# Tests leave the processor idle while they wait. CI uses this time for the builds that `released` and `chaos` need. These
+	$(MAKE) --no-print-directory test test-newest-python test-namespaces test-openapi test-manifests test-wheels demo check-no-failpoints test-console-short test-releases chaos
+# Tests leave the processor idle while they wait. CI uses this time for the builds that `test-releases` and `chaos` need. These
 # targets wait for a build that is not done, and repeat one that has failed, so its errors are shown there.
 ahead:
 	@$(ready)
@@ -72,27 +64,107 @@ ahead:
 	scripts/released
 night: ## runs what is too long for CI, with new seeds (root; ONLY=… selects parts, SEED=… repeats a night)
 	@scripts/night $(ONLY)
-fix: ## formats the code and applies lints
+
+## Build
+dist: ## builds the program with profile-guided optimization, and prints its path
+	@scripts/dist
+package: wheel ## builds the wheels, and a Debian package of the program that scripts/dist builds, in target/package
+	@scripts/setup dpkg-shlibdeps:dpkg-dev strip:binutils python3
+	scripts/package
+book: ## builds the documentation in target/book; installs mdbook first if it is missing
+	@scripts/setup
+	command -v mdbook >/dev/null || cargo install mdbook --version 0.5.4 --locked --no-default-features --features search
+	mdbook build docs
+kubernetes-alerts: ## writes the alerts of deploy/monitoring/alerts.yml to the rules for Kubernetes
+	@scripts/rules >deploy/kubernetes/monitoring/rules.yaml
+bench: ## prints the table of docs/operate/performance.md; measures Restate as well if PEERS_DIR has restate3.sh
+	@bin=$$(scripts/dist)
+	"$$bin" bench table --local 3 --secs 5 --repeats 3 $(if $(PEERS_DIR),--peer $(PEERS_DIR)/restate3.sh)
+
+## Check without running
+lint: check-format check-python ## checks formatting and lints; changes no files
+	@$(ready)
+	cargo clippy --workspace --all-targets --all-features -- -D warnings
+check-format: ## checks the formatting of all Rust code
+	@scripts/setup
+	cargo fmt --all --check
+check-python: ## checks the formatting, the lints and the types of all Python code
+	@scripts/setup python3/ensurepip:python3-venv
+	scripts/lint-python
+check-console: ## checks, tests and builds the web console, and compares console/dist with the committed files (Node.js 20.19)
+	@scripts/console
+check-mac: ## checks that the client, the host and the server compile for macOS (needs its target of rustup, or micromamba)
+	@scripts/setup
+	scripts/check-mac
+check-no-failpoints: ## checks that the program contains no failpoints
+	@$(ready)
+	$(program)
+	scripts/shipped $(bin)
+
+## Test one part
+test-python: ## runs only the tests of the Python package (ONLY=… selects some by name)
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
-	scripts/lint-python --fix
-	cargo fmt --all
-	cargo clippy --workspace --all-targets --all-features --fix --allow-dirty --allow-staged
-released: ## tests programs, workers, nodes and data of earlier releases together with this one
+	scripts/pytest $(if $(ONLY),-k '$(ONLY)')
+test-python-versions: ## runs the tests of the Python package with the oldest and the newest Python (needs both, or micromamba)
+	@scripts/setup python3/ensurepip:python3-venv
+	$(ready)
+	scripts/pythons
+test-newest-python: ## runs the quick tests of the Python package with the newest Python, as CI does
+	@scripts/setup python3/ensurepip:python3-venv
+	$(ready)
+	VERSIONS=3.15 scripts/pythons -m quick
+test-console: ## builds console/dist, compares it with the committed files, and tests the console in Chromium with three nodes
+	@$(ready)
+	$(program) --example checkout --bin holdfast-host
+	scripts/console $(bin)
+test-console-short: ## does the same as `make test-console`, but only with the browser tests that have the tag @short
+	@$(ready)
+	$(program) --example checkout --bin holdfast-host
+	scripts/console $(bin) --grep @short
+test-releases: ## tests programs, workers, nodes and data of earlier releases together with this one
 	@scripts/setup python3/ensurepip:python3-venv faketime
 	$(ready)
 	cargo build --workspace --all-features --example 'released-*'
 	scripts/pytest -m released python/tests/releases
 	cargo test --workspace --all-features --test releases -- --ignored --skip worker_process --test-threads=1
-openapi: ## validates docs/openapi.json, and starts a run with a Python client that is generated from it
+test-wheels: ## installs wheels without Rust, and tries a new project, and the host in an empty root (root; WHEELS=FOLDER tries these)
+	@scripts/setup python3/ensurepip:python3-venv strip:binutils
+	$(ready)
+	$(if $(WHEELS),,$(program))
+	scripts/try-wheel $(if $(WHEELS),'$(WHEELS)',$(bin))
+	scripts/try-pip-git --without-cargo
+test-pip-git: ## installs the Python package with pip from a git repository, which builds its host
+	@scripts/setup python3/ensurepip:python3-venv
+	scripts/try-pip-git
+test-debian-package: ## installs, starts, upgrades and removes the Debian package in a Debian system of its own (root)
+	@scripts/setup debootstrap systemd-nspawn:systemd-container dpkg-shlibdeps:dpkg-dev strip:binutils
+	$(ready)
+	$(program)
+	scripts/try-package $(bin)
+test-manifests: ## validates the Kubernetes manifests and docker/compose.yaml, with their commands and settings
+	@scripts/setup python3/ensurepip:python3-venv
+	$(ready)
+	$(program)
+	scripts/manifests $(bin)
+test-monitoring: ## tests the alerts and the dashboard with Prometheus and three nodes
+	@scripts/setup promtool:prometheus
+	$(ready)
+	promtool check config deploy/monitoring/prometheus.yml
+	promtool test rules deploy/monitoring/alerts.test.yml deploy/kubernetes/monitoring/pod-alerts.test.yml
+	cargo test --workspace --all-features --test program -- --ignored prometheus_
+test-openapi: ## validates docs/openapi.json, and starts a run with a Python client that is generated from it
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
 	$(program)
 	scripts/openapi $(bin)
-shipped: ## checks that the program contains no failpoints
-	@$(ready)
-	$(program)
-	scripts/shipped $(bin)
+test-namespaces: ## tests what needs namespaces: packet rules of the tests under faults, and signals in containers (root)
+	@scripts/setup ip:iproute2 iptables
+	$(ready)
+	cargo test --workspace --all-features --test netns -- --include-ignored --test-threads=1
+	cargo test --workspace --all-features --test program -- --ignored first_process --test-threads=1
+
+## Test under faults
 chaos: ## simulates the core and whole clusters, then tests real processes under faults (PROFILE=ci, night, rest or release)
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
@@ -108,12 +180,6 @@ faults: ## only tests real processes under faults, with nodes that have failpoin
 	$(harness) --bin holdfast
 	scripts/released >/dev/null
 	$(jepsen) run --bin $(bin) --profile $(or $(PROFILE),ci) --seed $(or $(SEED),42) --jobs $(or $(JOBS),$(processors))
-mixed: ## tests a cluster whose nodes change between this release and the last one, while leaders are killed
-	@$(ready)
-	$(program)
-	$(harness)
-	scripts/released >/dev/null
-	$(jepsen) run --bin $(bin) --workload mix --nemesis mixed-cluster,kill-leader --duration $(or $(FOR),100s) --seed $(or $(SEED),42)
 sim: ## simulates the core (SEEDS=0..100000) and whole clusters (CLUSTERS=0..200)
 	@$(ready)
 	$(simulated)
@@ -121,27 +187,22 @@ sim: ## simulates the core (SEEDS=0..100000) and whole clusters (CLUSTERS=0..200
 	$(simulator)
 	$(simulate) core --seeds $(or $(SEEDS),0..100000)
 	$(simulate_clusters) --seeds $(or $(CLUSTERS),0..200)
-selftest: ## plants bugs in a copy of the sources, and checks that the tests find them
+test-mixed-cluster: ## tests a cluster whose nodes change between this release and the last one, while leaders are killed
 	@$(ready)
+	$(program)
 	$(harness)
-	$(jepsen) selftest --tests --clusters
-packets: ## tests what needs namespaces: packet rules of the tests under faults, and signals in containers (root)
-	@scripts/setup ip:iproute2 iptables
-	$(ready)
-	cargo test --workspace --all-features --test netns -- --include-ignored --test-threads=1
-	cargo test --workspace --all-features --test program -- --ignored first_process --test-threads=1
-monitoring: ## tests the alerts and the dashboard with Prometheus and three nodes
-	@scripts/setup promtool:prometheus
-	$(ready)
-	promtool check config docker/prometheus.yml
-	promtool test rules docker/alerts.test.yml deploy/kubernetes/monitoring/pod-alerts.test.yml
-	cargo test --workspace --all-features --test program -- --ignored prometheus_
-images: ## tests the disk of a node after power cuts and with damaged files (IMAGES=1200)
+	scripts/released >/dev/null
+	$(jepsen) run --bin $(bin) --workload mix --nemesis mixed-cluster,kill-leader --duration $(or $(FOR),100s) --seed $(or $(SEED),42)
+test-crash-images: ## tests the disk of a node after power cuts and with damaged files (IMAGES=1200)
 	@scripts/setup strace
 	$(ready)
 	$(program)
 	$(harness)
 	$(jepsen) images --bin $(bin) --images $(or $(IMAGES),1200)
+test-planted-bugs: ## plants bugs in a copy of the sources, and checks that the tests find them
+	@$(ready)
+	$(harness)
+	$(jepsen) selftest --tests --clusters
 fuzz: ## gives arbitrary bytes to every decoder (FOR=1m of processor time for each)
 	@$(ready)
 	$(harness)
@@ -151,50 +212,26 @@ fuzz-api: ## sends a node random HTTP requests, and compares its responses with 
 	$(ready)
 	$(program)
 	scripts/fuzz-api $(bin) $(if $(SEED),--seed $(SEED))
-package: wheel ## builds the wheels, and a Debian package of the program that scripts/dist builds, in target/package
-	@scripts/setup dpkg-shlibdeps:dpkg-dev strip:binutils python3
-	scripts/package
-wheel: ## builds only the two wheels, with the Python package and with the program, in target/package
-	@scripts/setup python3/ensurepip:python3-venv strip:binutils
-	scripts/wheel
-pip: ## installs wheels without Rust, and tries a new project, and the host in an empty root (root; WHEELS=FOLDER tries these)
-	@scripts/setup python3/ensurepip:python3-venv strip:binutils
-	$(ready)
-	$(if $(WHEELS),,$(program))
-	scripts/try-wheel $(if $(WHEELS),'$(WHEELS)',$(bin))
-	scripts/try-pip-git --without-cargo
-pip-git: ## installs the Python package with pip from a git repository, which builds its host
-	@scripts/setup python3/ensurepip:python3-venv
-	scripts/try-pip-git
-mac: ## checks that the client, the host and the server compile for macOS (needs its target of rustup, or micromamba)
-	@scripts/setup
-	scripts/check-mac
-installed: ## installs, starts, upgrades and removes the Debian package in a Debian system of its own (root)
-	@scripts/setup debootstrap systemd-nspawn:systemd-container dpkg-shlibdeps:dpkg-dev strip:binutils
-	$(ready)
-	$(program)
-	scripts/try-package $(bin)
-manifests: ## validates the Kubernetes manifests and docker/compose.yaml, with their commands and settings
-	@scripts/setup python3/ensurepip:python3-venv
-	$(ready)
-	$(program)
-	scripts/manifests $(bin)
-rules: ## writes the alerts of docker/alerts.yml to the rules for Kubernetes
-	@scripts/rules >deploy/kubernetes/monitoring/rules.yaml
-bench: ## prints the table of docs/operate/performance.md; measures Restate as well if PEERS_DIR has restate3.sh
-	@bin=$$(scripts/dist)
-	"$$bin" bench table --local 3 --secs 5 --repeats 3 $(if $(PEERS_DIR),--peer $(PEERS_DIR)/restate3.sh)
-console: ## builds console/dist, compares it with the committed files, and tests the console in Chromium with three nodes
-	@$(ready)
-	$(program) --example checkout --bin holdfast-host
-	scripts/console $(bin)
-browser: ## does the same as `make console`, but only with the browser tests that have the tag @short
-	@$(ready)
-	$(program) --example checkout --bin holdfast-host
-	scripts/console $(bin) --grep @short
-dist: ## checks, tests and builds the web console, and compares console/dist with the committed files (Node.js 20.19)
-	@scripts/console
-book: ## builds the documentation in target/book; installs mdbook first if it is missing
-	@scripts/setup
-	command -v mdbook >/dev/null || cargo install mdbook --version 0.5.4 --locked --no-default-features --features search
-	mdbook build docs
+
+# Earlier names of targets.
+browser: test-console-short
+console: test-console
+format: check-format
+images: test-crash-images
+installed: test-debian-package
+mac: check-mac
+manifests: test-manifests
+mixed: test-mixed-cluster
+monitoring: test-monitoring
+newest-python: test-newest-python
+openapi: test-openapi
+packets: test-namespaces
+pip: test-wheels
+pip-git: test-pip-git
+pytest: test-python
+python: check-python
+pythons: test-python-versions
+released: test-releases
+rules: kubernetes-alerts
+selftest: test-planted-bugs
+shipped: check-no-failpoints

@@ -109,8 +109,8 @@ services:
     profiles: [observability]
     restart: unless-stopped
     volumes:
-      - ./prometheus.yml:/etc/prometheus/prometheus.yml:ro
-      - ./alerts.yml:/etc/prometheus/alerts.yml:ro
+      - ../deploy/monitoring/prometheus.yml:/etc/prometheus/prometheus.yml:ro
+      - ../deploy/monitoring/alerts.yml:/etc/prometheus/alerts.yml:ro
       - prometheus:/prometheus
     ports: ["127.0.0.1:9090:9090"]
   grafana:
@@ -120,8 +120,8 @@ services:
     profiles: [observability]
     restart: unless-stopped
     volumes:
-      - ./grafana/provisioning:/etc/grafana/provisioning:ro
-      - ./grafana/holdfast-overview.json:/etc/holdfast/dashboards/holdfast-overview.json:ro
+      - ../deploy/monitoring/grafana/provisioning:/etc/grafana/provisioning:ro
+      - ../deploy/monitoring/grafana/holdfast-overview.json:/etc/holdfast/dashboards/holdfast-overview.json:ro
     ports: ["127.0.0.1:3000:3000"]
     depends_on: [prometheus]
 

@@ -1,7 +1,7 @@
 //! Tests of packet rules in real network namespaces: which packets arrive, and what each side learns.
 //!
 //! Each test runs on a thread in a network of its own. The tests need root, `ip`, `tc`, `ss` and `iptables`, so
-//! `make packets` runs them and not `make test`. There a machine without these is a failure.
+//! `make test-namespaces` runs them and not `make test`. There a machine without these is a failure.
 
 #![cfg(feature = "run")]
 #![expect(clippy::unwrap_used, reason = "tests")]
@@ -97,7 +97,7 @@ async fn receives_nothing(stream: &mut TcpStream) {
 }
 
 #[test]
-#[ignore = "needs root and namespaces: make packets"]
+#[ignore = "needs root and namespaces: make test-namespaces"]
 fn a_cut_stops_one_direction_and_its_bytes_arrive_once_it_is_removed() {
     in_own_network(async |test: TestNetwork| {
         let (mut near, mut far) = TestNetwork::connect(&test.n1, &test.n2).await;
@@ -116,7 +116,7 @@ fn a_cut_stops_one_direction_and_its_bytes_arrive_once_it_is_removed() {
 }
 
 #[test]
-#[ignore = "needs root and namespaces: make packets"]
+#[ignore = "needs root and namespaces: make test-namespaces"]
 fn connecting_across_a_cut_gets_no_answer_and_to_a_closed_port_is_refused() {
     in_own_network(async |test: TestNetwork| {
         assert_eq!(test.try_connect("n1", "n2").await, ConnectOutcome::Refused);
@@ -137,7 +137,7 @@ fn connecting_across_a_cut_gets_no_answer_and_to_a_closed_port_is_refused() {
 }
 
 #[test]
-#[ignore = "needs root and namespaces: make packets"]
+#[ignore = "needs root and namespaces: make test-namespaces"]
 fn clients_are_cut_off_in_either_direction_but_the_admin_port_stays_reachable() {
     in_own_network(async |test: TestNetwork| {
         let space = test.n1.network_namespace.as_ref().unwrap();
@@ -161,7 +161,7 @@ fn clients_are_cut_off_in_either_direction_but_the_admin_port_stays_reachable() 
 }
 
 #[test]
-#[ignore = "needs root and namespaces: make packets"]
+#[ignore = "needs root and namespaces: make test-namespaces"]
 fn a_half_open_connection_is_reset_for_one_side_only() {
     in_own_network(async |test: TestNetwork| {
         let (mut near, mut far) = TestNetwork::connect(&test.n1, &test.n2).await;
@@ -181,7 +181,7 @@ fn a_half_open_connection_is_reset_for_one_side_only() {
 }
 
 #[test]
-#[ignore = "needs root and namespaces: make packets"]
+#[ignore = "needs root and namespaces: make test-namespaces"]
 fn lost_and_duplicated_packets_do_not_change_what_arrives() {
     in_own_network(async |test: TestNetwork| {
         // Only data is lost. If confirmations were lost too, TCP could pause for longer than the test waits.
@@ -208,7 +208,7 @@ fn lost_and_duplicated_packets_do_not_change_what_arrives() {
 }
 
 #[test]
-#[ignore = "needs root and namespaces: make packets"]
+#[ignore = "needs root and namespaces: make test-namespaces"]
 fn a_slow_link_delivers_everything_and_can_be_cleared() {
     in_own_network(async |test: TestNetwork| {
         let links = [link("n1", "n2"), link("n2", "n1")];
@@ -228,7 +228,7 @@ fn a_slow_link_delivers_everything_and_can_be_cleared() {
 }
 
 #[test]
-#[ignore = "needs root and namespaces: make packets"]
+#[ignore = "needs root and namespaces: make test-namespaces"]
 fn a_reset_breaks_the_connections_of_a_node_on_both_sides() {
     in_own_network(async |test: TestNetwork| {
         let (mut near, mut far) = TestNetwork::connect(&test.n1, &test.n2).await;
@@ -241,7 +241,7 @@ fn a_reset_breaks_the_connections_of_a_node_on_both_sides() {
 }
 
 #[test]
-#[ignore = "needs root and namespaces: make packets"]
+#[ignore = "needs root and namespaces: make test-namespaces"]
 fn simultaneous_faults_are_removed_independently() {
     in_own_network(async |test: TestNetwork| {
         let (cut, reset) = ([link("n1", "n2")], [link(CLIENTS, "n2")]);
@@ -260,7 +260,7 @@ fn simultaneous_faults_are_removed_independently() {
 }
 
 #[test]
-#[ignore = "needs root and namespaces: make packets"]
+#[ignore = "needs root and namespaces: make test-namespaces"]
 fn packet_rules_cannot_break_a_connection_after_some_bytes() {
     in_own_network(async |test: TestNetwork| {
         let links = [link("n1", "n2")];
@@ -272,7 +272,7 @@ fn packet_rules_cannot_break_a_connection_after_some_bytes() {
 }
 
 #[test]
-#[ignore = "needs root and namespaces: make packets"]
+#[ignore = "needs root and namespaces: make test-namespaces"]
 fn the_next_run_is_not_affected_by_the_previous_one() {
     in_own_network(async |test: TestNetwork| {
         let links = [link("n1", "n2")];

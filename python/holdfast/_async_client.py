@@ -1,6 +1,6 @@
 """`AsyncClient`: starts runs, reads and changes them, and answers their questions.
 
-`_client.py` is made from this file. After a change, run `UPDATE=1 make pytest ONLY=made_from`.
+`_client.py` is made from this file. After a change, run `UPDATE=1 make test-python ONLY=made_from`.
 """
 
 from __future__ import annotations

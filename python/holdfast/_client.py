@@ -1,7 +1,7 @@
 """`Client`: starts runs, reads and changes them, and answers their questions.
 
 This file is made from `_async_client.py`, so change that one.
-Then run `UPDATE=1 make pytest ONLY=made_from`.
+Then run `UPDATE=1 make test-python ONLY=made_from`.
 """
 
 from __future__ import annotations

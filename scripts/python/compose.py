@@ -94,7 +94,7 @@ for name, service in ours.items():
             is_known = address in addresses or address.startswith("0.0.0.0:")
             assert is_known, f"{name} calls {address}, where nothing listens"
 assert ",".join(peers) in services["init"]["command"], f"init forms a cluster of other nodes than {peers}"
-for job in yaml.safe_load(Path("docker/prometheus.yml").read_text())["scrape_configs"]:
+for job in yaml.safe_load(Path("deploy/monitoring/prometheus.yml").read_text())["scrape_configs"]:
     for target in job["static_configs"][0]["targets"]:
         assert target in addresses, f"Prometheus reads {target}, where nothing listens"
 print(f"manifests: the {len(services)} services of docker/compose.yaml fit the program")

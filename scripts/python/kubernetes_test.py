@@ -188,11 +188,11 @@ class KubernetesTest(unittest.TestCase):
         self.assertIn({"targetLabel": "job", "replacement": job}, endpoint["relabelings"])
 
     def test_the_rules_are_the_alerts_of_prometheus(self) -> None:
-        files = [Path("docker/alerts.yml"), FOLDER / "monitoring/pod-alerts.yml"]
+        files = [Path("deploy/monitoring/alerts.yml"), FOLDER / "monitoring/pod-alerts.yml"]
         groups = [group for file in files for group in yaml.safe_load(file.read_text())["groups"]]
         rules = named(EVERYTHING, "PrometheusRule")["spec"]["groups"]
         is_current = rules == [{**group, "interval": "5s"} for group in groups]
-        self.assertTrue(is_current, "the alerts have changed; run `make rules`")
+        self.assertTrue(is_current, "the alerts have changed; run `make kubernetes-alerts`")
 
 
 if __name__ == "__main__":

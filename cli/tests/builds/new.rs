@@ -52,7 +52,7 @@ impl Project {
     /// Asserts that the program and its tests are those of the example `template`, which Cargo builds and tests with
     /// this workspace. Its workflow and its queue have the names that they get in the project `greeter`.
     fn assert_equals_template(&self) {
-        let template = Path::new(env!("CARGO_MANIFEST_DIR")).join("../client/examples/template");
+        let template = Path::new(env!("CARGO_MANIFEST_DIR")).join("templates/rust");
         for name in ["main.rs", "tests.rs"] {
             let created = std::fs::read(self.path().join("src").join(name));
             assert_eq!(

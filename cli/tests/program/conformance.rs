@@ -6,7 +6,7 @@ use holdfast_proto::forms;
 
 use crate::support::{CommandOutput, RAFT_TIMES, call_args, holdfast};
 
-const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../client/examples/remote");
+const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../python/http_worker");
 
 /// Judges a worker that Python starts with these arguments, in the folder of the example.
 fn judge(arguments: &str) -> CommandOutput {

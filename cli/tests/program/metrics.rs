@@ -305,8 +305,8 @@ async fn docs_metrics_md_lists_exactly_what_nodes_export_and_nothing_else_is_use
     }
     let mut used = BTreeSet::new();
     for path in [
-        "docker/grafana/holdfast-overview.json",
-        "docker/alerts.yml",
+        "deploy/monitoring/grafana/holdfast-overview.json",
+        "deploy/monitoring/alerts.yml",
         "docs/operate/monitor.md",
         "README.md",
     ] {
@@ -467,7 +467,10 @@ async fn a_removed_node_is_not_ready_and_logs_why() {
 #[test]
 fn every_alert_has_a_test_and_a_row_that_says_what_to_do() {
     let read = |path: &str| std::fs::read_to_string(repository_file(path)).unwrap();
-    let (alerts, tests) = (read("docker/alerts.yml"), read("docker/alerts.test.yml"));
+    let (alerts, tests) = (
+        read("deploy/monitoring/alerts.yml"),
+        read("deploy/monitoring/alerts.test.yml"),
+    );
     let page = read("docs/operate/monitor.md");
     let names = alerts.lines().map(str::trim);
     let names: Vec<&str> = names
@@ -509,8 +512,11 @@ impl Prometheus {
         let targets: Vec<String> = targets
             .map(|id| format!("\"127.0.0.1:{}\"", test.cluster.ports(id).admin))
             .collect();
-        let alerts = repository_file("docker/alerts.yml").canonicalize().unwrap();
-        let config = std::fs::read_to_string(repository_file("docker/prometheus.yml")).unwrap();
+        let alerts = repository_file("deploy/monitoring/alerts.yml")
+            .canonicalize()
+            .unwrap();
+        let config =
+            std::fs::read_to_string(repository_file("deploy/monitoring/prometheus.yml")).unwrap();
         let config = config
             .replace("5s", "1s")
             .replace("alerts.yml", &alerts.display().to_string())
@@ -538,7 +544,7 @@ impl Prometheus {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a Prometheus: make monitoring"]
+#[ignore = "needs a Prometheus: make test-monitoring"]
 async fn prometheus_has_data_for_the_whole_dashboard_and_raises_the_expected_alerts() {
     let test = TestCluster::new().await;
     let prometheus = Prometheus::start(&test);
@@ -550,7 +556,7 @@ async fn prometheus_has_data_for_the_whole_dashboard_and_raises_the_expected_ale
     .await;
     run_orders(&test).await;
     use_http_api(&test).await;
-    let dashboard = repository_file("docker/grafana/holdfast-overview.json");
+    let dashboard = repository_file("deploy/monitoring/grafana/holdfast-overview.json");
     let dashboard = std::fs::read_to_string(dashboard).unwrap();
     let queries = dashboard_queries(&serde_json::from_str(&dashboard).unwrap());
     assert!(queries.len() > 40, "{queries:?}");
@@ -590,7 +596,7 @@ async fn prometheus_has_data_for_the_whole_dashboard_and_raises_the_expected_ale
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a Prometheus: make monitoring"]
+#[ignore = "needs a Prometheus: make test-monitoring"]
 async fn prometheus_finds_no_mistake_in_the_metrics() {
     let test = TestCluster::new().await;
     run_orders(&test).await;

@@ -100,7 +100,7 @@ async fn await_true(what: &str, is_true: impl Fn() -> bool) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root and namespaces: make packets"]
+#[ignore = "needs root and namespaces: make test-namespaces"]
 async fn every_first_process_of_a_container_ends_before_docker_kills_it() {
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name).display().to_string();
@@ -152,7 +152,7 @@ async fn every_first_process_of_a_container_ends_before_docker_kills_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs root and namespaces: make packets"]
+#[ignore = "needs root and namespaces: make test-namespaces"]
 async fn a_node_that_is_the_first_process_of_a_container_ends_during_a_long_start() {
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name).display().to_string();

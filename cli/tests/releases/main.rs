@@ -1,6 +1,6 @@
 //! What users have from a release works with the current build: programs, data, and nodes in the same cluster.
 //!
-//! `make released` runs these tests.
+//! `make test-releases` runs these tests.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 

@@ -1,4 +1,4 @@
-//! Programs, workers and data of all releases work with the current build; `make released` runs these tests.
+//! Programs, workers and data of all releases work with the current build; `make test-releases` runs these tests.
 
 use std::{
     path::{Path, PathBuf},
@@ -130,7 +130,7 @@ async fn complete_order(program: &Path, api: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make released"]
+#[ignore = "make test-releases"]
 async fn programs_written_for_a_release_compile_and_run_unchanged() {
     for release in releases() {
         let dev = DevNode::new(33_000);
@@ -157,7 +157,7 @@ async fn programs_written_for_a_release_compile_and_run_unchanged() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "make released"]
+#[ignore = "make test-releases"]
 async fn workers_and_clients_of_a_release_work_with_current_nodes() {
     for release in releases() {
         let program = build_released(&[release, "order"]);
@@ -194,7 +194,7 @@ fn has_python(release: &str) -> bool {
 }
 
 #[test]
-#[ignore = "make released"]
+#[ignore = "make test-releases"]
 fn data_of_a_release_opens_completely_and_its_runs_continue_with_the_current_sdks() {
     for release in releases() {
         // The worker for the data of the first release is part of the current program.
@@ -205,7 +205,7 @@ fn data_of_a_release_opens_completely_and_its_runs_continue_with_the_current_sdk
 }
 
 #[test]
-#[ignore = "make released"]
+#[ignore = "make test-releases"]
 fn runs_in_the_data_of_a_release_continue_with_its_own_sdks() {
     for release in releases().filter(|release| code_of(release, "office").is_some()) {
         let office = build_released(&[release, "office"]);

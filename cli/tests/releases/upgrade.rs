@@ -1,6 +1,6 @@
 //! A cluster can be upgraded from the newest release, node by node, under load and with killed leaders.
 //!
-//! This needs the released program, which takes minutes to build: `make released` builds it and runs the test.
+//! This needs the released program, which takes minutes to build: `make test-releases` builds it and runs the test.
 
 use std::{path::Path, time::Duration};
 
@@ -131,7 +131,7 @@ async fn check_refusal(test: &TestCluster, released: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released program: make released"]
+#[ignore = "needs the released program: make test-releases"]
 async fn a_cluster_is_upgraded_node_by_node_under_load_and_can_go_back_until_the_level_rises() {
     let (released, current) = (build_released(&[]), Path::new(CURRENT));
     let test = TestCluster::start(ClusterOptions {
@@ -204,7 +204,7 @@ async fn a_cluster_is_upgraded_node_by_node_under_load_and_can_go_back_until_the
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released program: make released"]
+#[ignore = "needs the released program: make test-releases"]
 async fn a_backup_of_the_newest_release_is_restored_with_all_its_runs() {
     let released = build_released(&[]);
     let old = TestCluster::start(ClusterOptions {

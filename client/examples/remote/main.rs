@@ -1,6 +1,6 @@
 //! A workflow with a step that a Python program executes.
 //!
-//! Start `holdfast dev` in one terminal, `cargo run --example remote` in another, `python3 client/examples/remote/worker.py` in a
+//! Start `holdfast dev` in one terminal, `cargo run --example remote` in another, `python3 python/http_worker/worker.py` in a
 //! third, and a run in a fourth: `holdfast run start analysis '[4, 8, 15, 16, 23, 42]' --id analysis-1 --wait`.
 
 use holdfast::{Client, ClientError, Cx, Fail, Step, Worker, Workflow};

@@ -1,4 +1,4 @@
-//! Clients and workers against scripted nodes, programs that must not compile, and the code in the documentation.
+//! Clients and workers against scripted nodes, and programs that must not compile.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
@@ -6,7 +6,6 @@ mod client;
 #[expect(dead_code, reason = "these tests only need its delay")]
 #[path = "../../../local/src/proxy.rs"]
 mod proxy;
-mod snippets;
 mod support;
 mod ui;
 mod worker;

@@ -20,7 +20,7 @@ export function timesOf({ cron, zone, every, from }: Timing): string {
   return `${cron ?? `every ${every}`}${from ? ` from ${formatScheduled(from)}` : ''}${zone ? ` in ${zone}` : ''}`;
 }
 
-/** The alert in `docker/alerts.yml` waits as long. */
+/** The alert in `deploy/monitoring/alerts.yml` waits as long. */
 const OVERDUE_MS = 15 * 60_000;
 
 /** Whether a schedule should have started a run so long ago that it needs attention. */

@@ -1,4 +1,4 @@
-# The alerts that only Kubernetes needs. `make rules` adds them to rules.yaml, and `make monitoring` tests them.
+# The alerts that only Kubernetes needs. `make kubernetes-alerts` adds them to rules.yaml, and `make test-monitoring` tests them.
 groups:
   # A pod that was deleted or finds no machine is no target of Prometheus, so it is not reported as down.
   - name: holdfast-pods

@@ -1,4 +1,4 @@
-# Generated from docker/alerts.yml and pod-alerts.yml by `make rules`. Change those files, and not this one.
+# Generated from deploy/monitoring/alerts.yml and pod-alerts.yml by `make kubernetes-alerts`. Change those files, and not this one.
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:

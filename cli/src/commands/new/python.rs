@@ -1,6 +1,6 @@
 //! The project in Python.
 //!
-//! The program is `python/examples/template`, which is tested together with the package. Holdfast is not on PyPI, where
+//! The program is `cli/templates/python`, which is tested together with the package. Holdfast is not on PyPI, where
 //! its name may belong to another project, so the project gets copies of the wheels.
 
 use std::path::{Path, PathBuf};
@@ -13,9 +13,9 @@ use super::{
 };
 use crate::output::Failure;
 
-const PROGRAM: &str = include_str!("../../../../python/examples/template/greeter.py");
-const TESTS: &str = include_str!("../../../../python/examples/template/test_greeter.py");
-const MANIFEST: &str = include_str!("pyproject.toml.txt");
+const PROGRAM: &str = include_str!("../../../templates/python/greeter.py");
+const TESTS: &str = include_str!("../../../templates/python/test_greeter.py");
+const MANIFEST: &str = include_str!("../../../templates/python/pyproject.toml.txt");
 const IGNORED: &str = ".venv/\n__pycache__/\n";
 const TAKEN_MODULES: &str = include_str!("taken-modules.txt");
 const WHEELS: &str = "wheels";

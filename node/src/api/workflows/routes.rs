@@ -146,7 +146,7 @@ pub struct MissingWorkflow {
     nearest: Option<String>,
 }
 
-/// A workflow needs attention after this many failures in a row. The alert in `docker/alerts.yml` has the same number.
+/// A workflow needs attention after this many failures in a row. The alert in `deploy/monitoring/alerts.yml` has the same number.
 const FAILING_FROM: u32 = 3;
 
 /// Number of open runs in each status.

@@ -1,4 +1,4 @@
-# Tests that each alert fires when it should, and none in a healthy cluster: `promtool test rules docker/alerts.test.yml`.
+# Tests that each alert fires when it should, and none in a healthy cluster: `promtool test rules deploy/monitoring/alerts.test.yml`.
 rule_files: [alerts.yml]
 evaluation_interval: 5s
 

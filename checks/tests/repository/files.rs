@@ -172,7 +172,7 @@ fn every_source_file_follows_the_rules() {
     for source in sources() {
         found.extend(bad_summary(&source));
         // These tests plant violations.
-        if !source.path.starts_with("scheduler/tests/tidy/") {
+        if !source.path.starts_with("checks/tests/repository/") {
             found.extend(misplaced_paths(&source));
             found.extend(internals_in_harness(&source));
             found.extend(public_async_functions(&source));

@@ -45,6 +45,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str, Option<&str>)] = &[
     ("holdfast-jepsen", "holdfast-codec", Some("sim")),
     ("holdfast-jepsen", "holdfast-raft", Some("sim-cluster")),
     ("holdfast-jepsen", "holdfast-node", Some("sim-cluster")),
+    ("holdfast-released", "holdfast", Some(TESTS_ONLY)),
     ("holdfast-fuzz", "holdfast", None),
     ("holdfast-fuzz", "holdfast-codec", None),
     ("holdfast-fuzz", "holdfast-proto", None),

@@ -1,24 +1,21 @@
-//! Lints for the whole workspace that rustfmt and clippy do not have.
+//! Checks of the whole repository that rustfmt and clippy do not have.
 //!
-//! They are in this crate because it is the fastest to build. Each rule is a function that returns
-//! what it finds, and each has a test with a planted violation.
+//! Each rule is a function that returns what it finds, and each has a test with a planted violation.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails here")]
-#![allow(
-    clippy::disallowed_types,
-    clippy::disallowed_methods,
-    reason = "the bans are for the core itself; this reads the files of the workspace"
-)]
 
 mod architecture;
 mod dependencies;
 mod examples;
 mod files;
+mod links;
+mod released;
+mod snippets;
 
 use std::path::{Path, PathBuf};
 
 /// The folders of all crates.
-const CRATES: [&str; 10] = [
+const CRATES: [&str; 11] = [
     "scheduler",
     "proto",
     "codec",
@@ -29,6 +26,7 @@ const CRATES: [&str; 10] = [
     "cli",
     "jepsen",
     "fuzz",
+    "checks",
 ];
 
 struct Source {

@@ -2,17 +2,12 @@
 //!
 //! Each rule is a function that returns what it finds, and each has a test with a planted
 //! violation. Other tests check the commands and the code on the pages: `cli/src/snippets.rs`,
-//! `cli/tests/builds/book.rs` and `client/tests/sdk/snippets.rs`.
-
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails here")]
-#![allow(
-    clippy::disallowed_types,
-    clippy::disallowed_methods,
-    reason = "the bans are for the core itself; this reads the files of the workspace"
-)]
+//! `cli/tests/builds/book.rs` and `checks/tests/repository/snippets.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
+
+use super::{assert_none, root};
 
 /// The book's table of contents.
 const SUMMARY: &str = "docs/SUMMARY.md";
@@ -222,17 +217,6 @@ fn an_unknown_make_target_is_found() {
     )]);
     let found = unknown_targets(&pages, "demo: ## x\n\tcargo run\ntest:\n");
     assert_eq!(found, ["a.md:2: unknown `make tset`"]);
-}
-
-fn assert_none(found: &[String]) {
-    assert!(found.is_empty(), "{}", found.join("\n"));
-}
-
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .parent()
-        .unwrap()
-        .to_path_buf()
 }
 
 fn pages() -> Pages {

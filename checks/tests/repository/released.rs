@@ -6,19 +6,14 @@
 //! that were corrected. `cli/tests/releases/` checks released programs and data, and
 //! `python/tests/releases/` the Python package.
 
-#![expect(clippy::unwrap_used, reason = "tests")]
-#![allow(
-    clippy::disallowed_types,
-    clippy::disallowed_methods,
-    reason = "the bans are for the core itself; this reads the files of the workspace"
-)]
-
 use std::{
     collections::BTreeSet,
     path::{Path, PathBuf},
 };
 
 use serde_json::Value;
+
+use super::root;
 
 type Facts = BTreeSet<String>;
 
@@ -33,10 +28,6 @@ const PAGES: &[(&str, Parser)] = &[
     ("reference/metrics.md", |text| table_facts(text, 2)),
     ("reference/errors.md", |text| table_facts(text, 4)),
 ];
-
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
-}
 
 fn read(path: &Path) -> String {
     std::fs::read_to_string(path).unwrap_or_else(|cause| panic!("{}: {cause}", path.display()))
@@ -252,12 +243,12 @@ fn the_list_names_every_release() {
 
 #[test]
 fn every_released_program_is_compiled_unless_an_earlier_release_has_the_same() {
-    let manifest = read(&root().join("client/Cargo.toml"));
+    let manifest = read(&root().join("released/Cargo.toml"));
     let mut seen = BTreeSet::new();
     for release in releases() {
         let number = release.file_name().unwrap().to_str().unwrap();
         for name in names_in(&release.join("client")) {
-            let path = format!("../released/{number}/client/{name}");
+            let path = format!("\"{number}/client/{name}");
             let code = read(&release.join("client").join(&name));
             let is_new = seen.insert((name, code));
             assert_eq!(manifest.contains(&path), is_new, "{path}");

@@ -2,9 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
-}
+use super::root;
 
 /// Adds all files below a folder that have this extension.
 fn find_files(folder: &Path, extension: &str, found: &mut Vec<PathBuf>) {
@@ -49,7 +47,12 @@ fn assert_snippets_are_in_examples(language: &str, extension: &str) {
     let mut pages = vec![root().join("README.md")];
     find_files(&root().join("docs"), "md", &mut pages);
     let mut examples = Vec::new();
-    for folder in ["client/examples", "python/examples"] {
+    for folder in [
+        "client/examples",
+        "python/examples",
+        "python/http_worker",
+        "cli/templates",
+    ] {
         find_files(&root().join(folder), extension, &mut examples);
     }
     let examples: Vec<String> = examples
