@@ -63,7 +63,7 @@ fn lines_outside_blocks(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Joins `docs/workflows` and `../errors/HF1001.md` to `docs/reference/errors/HF1001.md`. Returns nothing for
+/// Joins `docs/workflows` and `../start/concepts.md` to `docs/start/concepts.md`. Returns nothing for
 /// links that leave the repository.
 fn join(folder: &str, link: &str) -> Option<String> {
     let mut parts: Vec<&str> = folder.split('/').filter(|part| !part.is_empty()).collect();
@@ -77,6 +77,11 @@ fn join(folder: &str, link: &str) -> Option<String> {
         }
     }
     Some(parts.join("/"))
+}
+
+/// The book has no pages for folders.
+fn is_in_book(path: &str) -> bool {
+    path.starts_with("docs/") && !path.starts_with("docs/internals/") && path.contains('.')
 }
 
 fn dead_links(pages: &Pages, exists: impl Fn(&str) -> bool) -> Vec<String> {
@@ -95,9 +100,7 @@ fn dead_links(pages: &Pages, exists: impl Fn(&str) -> bool) -> Vec<String> {
                 found.push(format!("{page}:{number}: {link} does not exist"));
                 continue;
             };
-            // The book has only the files in `docs`, and no links to folders.
-            let is_in_book = target.starts_with("docs/") && target.contains('.');
-            if page.starts_with("docs/") && !is_in_book {
+            if is_in_book(page) && !is_in_book(&target) {
                 found.push(format!(
                     "{page}:{number}: {link} is not in the book; write its path instead: `{target}`"
                 ));
@@ -116,8 +119,9 @@ fn dead_links(pages: &Pages, exists: impl Fn(&str) -> bool) -> Vec<String> {
 /// Finds pages that the table of contents does not list exactly once.
 fn unlisted_pages(pages: &Pages) -> Vec<String> {
     let listed = links(&pages[SUMMARY]);
-    let book = pages.keys().filter_map(|page| page.strip_prefix("docs/"));
-    book.filter(|page| *page != "SUMMARY.md")
+    let book = pages.keys().filter(|page| is_in_book(page));
+    book.filter_map(|page| page.strip_prefix("docs/"))
+        .filter(|page| *page != "SUMMARY.md")
         .filter_map(|page| {
             let count = listed.iter().filter(|(_, link)| link == page).count();
             (count != 1).then(|| format!("{SUMMARY} lists docs/{page} {count} times, not once"))
@@ -159,6 +163,19 @@ fn the_book_has_every_page() {
 }
 
 #[test]
+fn the_index_of_decisions_has_every_note() {
+    let pages = pages();
+    let listed = links(&pages["docs/internals/decisions/README.md"]);
+    let notes = pages
+        .keys()
+        .filter_map(|page| page.strip_prefix("docs/internals/decisions/"));
+    let unlisted = notes
+        .filter(|note| *note != "README.md" && !listed.iter().any(|(_, link)| link == note))
+        .map(|note| format!("the index of decisions lacks {note}"));
+    assert_none(&unlisted.collect::<Vec<_>>());
+}
+
+#[test]
 fn make_has_every_target_that_pages_name() {
     let makefile = std::fs::read_to_string(root().join("Makefile")).unwrap();
     assert_none(&unknown_targets(&pages(), &makefile));
@@ -182,6 +199,8 @@ fn dead_links_and_links_out_of_the_book_are_found() {
             "docs/b/c.md",
             "[x](../a.md#a-b-c) [x](https://a.b/c)\n# C\n",
         ),
+        ("docs/d.md", "[x](internals/e.md)\n"),
+        ("docs/internals/e.md", "[x](../../Makefile) [x](../a.md)\n"),
         ("README.md", "[x](docs/b) [x](../out)\n"),
     ]);
     let found = dead_links(&pages, |path| ["Makefile", "docs/b"].contains(&path));
@@ -191,6 +210,7 @@ fn dead_links_and_links_out_of_the_book_are_found() {
         "docs/a.md:2: gone.md does not exist",
         "docs/a.md:2: ../Makefile is not in the book; write its path instead: `Makefile`",
         "docs/a.md:2: b is not in the book; write its path instead: `docs/b`",
+        "docs/d.md:1: internals/e.md is not in the book; write its path instead: `docs/internals/e.md`",
     ];
     assert_eq!(found, expected);
 }
@@ -202,6 +222,7 @@ fn pages_that_are_listed_twice_or_never_are_found() {
         ("docs/a.md", ""),
         ("docs/b/c.md", ""),
         ("docs/d.md", ""),
+        ("docs/internals/e.md", ""),
         ("README.md", ""),
     ]);
     let found = unlisted_pages(&pages);

@@ -1,8 +1,15 @@
-//! Checks that all Rust and Python code in README.md and docs/ is part of an example.
+//! Checks that all Rust and Python code in README.md and docs/ is part of an example, and that guides show each
+//! language.
 
 use std::path::{Path, PathBuf};
 
-use super::root;
+use super::{assert_none, root};
+
+/// What begins the blocks of one example. `docs/tabs.js` shows them as tabs.
+const LANGUAGE_BLOCKS: [&str; 2] = [
+    "<details open><summary>Python</summary>",
+    "<details><summary>Rust</summary>",
+];
 
 /// Adds all files below a folder that have this extension.
 fn find_files(folder: &Path, extension: &str, found: &mut Vec<PathBuf>) {
@@ -46,6 +53,8 @@ fn is_part_of(block: &[String], example: &str) -> bool {
 fn assert_snippets_are_in_examples(language: &str, extension: &str) {
     let mut pages = vec![root().join("README.md")];
     find_files(&root().join("docs"), "md", &mut pages);
+    // This page is generated from docstrings, and `test_docstrings.py` runs their examples.
+    pages.retain(|page| !page.ends_with("reference/python.md"));
     let mut examples = Vec::new();
     for folder in [
         "client/examples",
@@ -74,17 +83,37 @@ fn assert_snippets_are_in_examples(language: &str, extension: &str) {
     assert!(count > 0, "README.md shows a workflow");
 }
 
-/// The workflow is the text of the example from `start` to the first `end` after it.
-fn assert_readme_shows_workflow(language: &str, path: &str, start: &str, end: &str) {
-    let example = std::fs::read_to_string(root().join(path)).unwrap();
-    let readme = std::fs::read_to_string(root().join("README.md")).unwrap();
-    let rest = &example[example.find(start).unwrap()..];
-    let workflow = rest[..rest.find(end).unwrap() + end.len()].trim_end();
-    let blocks = code_blocks(&readme, language);
-    assert!(
-        blocks.iter().any(|(_, block)| block.join("\n") == workflow),
-        "the workflow in README.md is not the one of {path}; copy it from there"
-    );
+/// Finds examples that lack a language, unless their heading names the one that they have.
+fn missing_languages(page: &str) -> Vec<String> {
+    let mut found = Vec::new();
+    let mut heading = String::new();
+    let (mut is_in_code, mut is_in_block, mut next_block) = (false, false, 0);
+    for (number, line) in (1..).zip(page.lines()) {
+        if let Some(language) = line.strip_prefix("```") {
+            is_in_code = !is_in_code;
+            let has_twins = ["python", "rust"].contains(&language);
+            if has_twins && !is_in_block && !heading.contains(language) {
+                found.push(format!("{number}: only {language} is shown"));
+            }
+        } else if line.starts_with("<details") {
+            if line != LANGUAGE_BLOCKS[next_block] {
+                found.push(format!(
+                    "{number}: expected {}",
+                    LANGUAGE_BLOCKS[next_block]
+                ));
+            }
+            is_in_block = true;
+            next_block = (next_block + 1) % LANGUAGE_BLOCKS.len();
+        } else if line == "</details>" {
+            is_in_block = false;
+        } else if line.starts_with('#') && !is_in_code {
+            heading = line.to_lowercase();
+        }
+    }
+    if next_block != 0 {
+        found.push(format!("end: expected {}", LANGUAGE_BLOCKS[next_block]));
+    }
+    found
 }
 
 #[test]
@@ -98,13 +127,45 @@ fn every_python_snippet_is_a_part_of_an_example() {
 }
 
 #[test]
-fn readme_shows_the_whole_workflow_of_the_order_example() {
-    let path = "client/examples/order.rs";
-    assert_readme_shows_workflow("rust", path, "async fn order(", "\n}\n");
+fn readme_shows_the_whole_workflow_of_the_shop() {
+    let example = super::read("python/examples/shop.py");
+    let workflow = &example[example.find("@hf.workflow").unwrap()..];
+    let workflow = &workflow[..workflow.find("\n\n\n").unwrap()];
+    assert!(
+        super::read("README.md").contains(&format!("```python\n{workflow}\n```")),
+        "the workflow in README.md is not the one of python/examples/shop.py; copy it from there"
+    );
 }
 
 #[test]
-fn readme_shows_the_whole_workflow_of_the_shop_in_python() {
-    let path = "python/examples/shop.py";
-    assert_readme_shows_workflow("python", path, "@hf.workflow", "\n\n\n");
+fn every_guide_shows_its_examples_in_each_language() {
+    let mut pages = Vec::new();
+    for part in ["docs/start", "docs/workflows", "docs/operate"] {
+        find_files(&root().join(part), "md", &mut pages);
+    }
+    let mut found = Vec::new();
+    for page in pages {
+        let missing = missing_languages(&std::fs::read_to_string(&page).unwrap());
+        found.extend(
+            missing
+                .iter()
+                .map(|what| format!("{}:{what}", page.display())),
+        );
+    }
+    assert_none(&found);
+}
+
+#[test]
+fn an_example_in_one_language_is_found_unless_its_heading_names_the_language() {
+    let page = format!(
+        "# In Rust\n```rust\n```\n# Undo\n```rust\n```\n{}\n```python\n```\n</details>\n",
+        LANGUAGE_BLOCKS[0]
+    );
+    assert_eq!(
+        missing_languages(&page),
+        [
+            "5: only rust is shown",
+            "end: expected <details><summary>Rust</summary>"
+        ]
+    );
 }
