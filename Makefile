@@ -9,7 +9,7 @@ SHELL := /bin/bash
 export PATH := $(HOME)/.cargo/bin:$(PATH)
 # These are separate steps, because a failure inside of "eval $(…)" would not stop the target.
 ready = scripts/setup; exports=$$(scripts/rocksdb); eval "$$exports"
-# The program is not optimized, so it compiles in half the time. `scripts/dist` builds the one for measurements.
+# The program is not optimized, so it compiles in half the time. `make wheel` and `make dist` build optimized ones.
 program = scripts/build
 processors = $$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
 bin = "$${CARGO_TARGET_DIR:-target}/debug/holdfast"
@@ -39,7 +39,7 @@ test: ## runs the tests of all crates and of the Python package; needs no Docker
 quick: ## runs the tests that need no RocksDB: those of the core, the stored formats, the messages, the client library and the manual
 	@scripts/setup python3
 	python3 scripts/python/run_tests.py -- -p holdfast-scheduler -p holdfast-codec -p holdfast-proto -p holdfast -p holdfast-checks --all-features --tests
-wheel: ## builds only the two wheels, with the Python package and with the program, in target/package
+wheel: ## builds the two wheels, with the Python package and with the program, in target/package
 	@scripts/setup python3/ensurepip:python3-venv strip:binutils
 	scripts/wheel
 fix: ## formats the code and applies lints
@@ -77,9 +77,8 @@ book: ## builds the documentation in target/book; installs mdbook first if it is
 	mdbook build docs
 kubernetes-alerts: ## writes the alerts of deploy/monitoring/alerts.yml to the rules for Kubernetes
 	@scripts/rules >deploy/kubernetes/monitoring/rules.yaml
-bench: ## prints the table of docs/operate/performance.md; measures Restate as well if PEERS_DIR has restate3.sh
-	@bin=$$(scripts/dist)
-	"$$bin" bench table --local 3 --secs 5 --repeats 3 $(if $(PEERS_DIR),--peer $(PEERS_DIR)/restate3.sh)
+bench: wheel ## prints the figures of docs/operate/performance.md; measures Restate as well if PEERS_DIR has restate3.sh
+	@scripts/bench "$${CARGO_TARGET_DIR:-target}/package" $(if $(PEERS_DIR),'$(PEERS_DIR)/restate3.sh')
 
 ## Check without running
 lint: check-format check-python ## checks formatting and lints; changes no files
