@@ -100,7 +100,7 @@ impl<'a, T, E> Branches<'a, T, E> {
     /// Sets how many branches may be in progress at the same time. They begin in their order.
     ///
     /// # Panics
-    /// The number is 0, and there are branches. The run is then quarantined, and continues with mended code.
+    /// The number is 0, and there are branches. The run is then quarantined, and continues with fixed code.
     #[track_caller]
     pub fn max_in_flight(mut self, n: u32) -> Self {
         let n = super::in_flight::checked(&self.state, n, self.set.branches.len());

@@ -154,7 +154,7 @@ impl<I: Data, O: Data> MapCall<I, O> {
     /// counts as 1,000.
     ///
     /// # Panics
-    /// The number is 0, and there are items. The run is then quarantined, and continues with mended code.
+    /// The number is 0, and there are items. The run is then quarantined, and continues with fixed code.
     #[track_caller]
     pub fn max_in_flight(self, n: u32) -> Self {
         let n = in_flight::checked(&self.operation.state, n, self.items as usize);

@@ -61,7 +61,7 @@ fn find_errors(table: &str, expected_rows: usize, tests: &BTreeSet<String>) -> V
             errors.push(format!("row {number} has another number or no text: {row}"));
         }
         let names: Vec<&str> = caught_by.split('`').skip(1).step_by(2).collect();
-        let reasons = ["later: ", "cannot happen"];
+        let reasons = ["no test: ", "cannot happen"];
         if names.is_empty() && !reasons.iter().any(|reason| caught_by.starts_with(reason)) {
             errors.push(format!("{found}: neither a test nor a reason"));
         }
@@ -111,7 +111,7 @@ fn a_missing_test_a_missing_row_and_an_invalid_reason_are_errors() {
     assert_eq!(errors(&rows), Vec::<String>::new());
     for wrong in [
         "| 1 | a mistake | `another_test` |",
-        "| 2 | a mistake | later: a reason |",
+        "| 2 | a mistake | no test: a reason |",
         "| 1 | a mistake | soon |",
     ] {
         let mut changed = rows.clone();

@@ -1,4 +1,4 @@
-"""Checks the demands in the folder `sdk-cases`, and that they write the same journals as in Rust."""
+"""Checks the test cases in the folder `sdk-cases`, and that they write the same journals as in Rust."""
 
 import json
 import logging
@@ -14,8 +14,8 @@ import holdfast as hf
 from holdfast.testing import Cluster, crash_everywhere
 
 FOLDER = Path(__file__).parents[3] / "sdk-cases"
-DEMANDS = {
-    name: demand for file in sorted(FOLDER.glob("*.json")) for name, demand in json.loads(file.read_text()).items()
+CASES = {
+    name: case for file in sorted(FOLDER.glob("*.json")) for name, case in json.loads(file.read_text()).items()
 }
 JOURNALS = dict(
     journal.removeprefix("# ").split("\n", 1)
@@ -24,39 +24,39 @@ JOURNALS = dict(
 )
 
 
-@pytest.mark.parametrize("name", DEMANDS)
-def test_the_demand_is_met_with_the_journal_of_rust(
+@pytest.mark.parametrize("name", CASES)
+def test_the_case_passes_with_the_journal_of_rust(
     name: str, holdfast: Cluster, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.DEBUG)
-    demand = DEMANDS[name]
-    observed = play(holdfast, name, demand) | {"log": lines_of(caplog.records, name)}
+    case = CASES[name]
+    observed = play(holdfast, name, case) | {"log": lines_of(caplog.records, name)}
     # The test outlives the worker that its cluster kills, so it still logs the outcome of the last attempt.
-    observed["log"] = [line for line in observed["log"] if line != f"{demand.get('kill_worker_after')} 1 done"]
-    assert {what: observed.get(what, "nothing") for what in demand["expect"]} == demand["expect"]
+    observed["log"] = [line for line in observed["log"] if line != f"{case.get('kill_worker_after')} 1 done"]
+    assert {what: observed.get(what, "nothing") for what in case["expect"]} == case["expect"]
     journal = re.sub(r"panicked: SystemExit: (.*?) \(\S+\.py:\d+\)", r"panicked: \1", holdfast.journal(name).strip())
     assert re.sub("[0-9a-f]{32}", "TOKEN", journal) == JOURNALS[name]
 
     def crashing(cluster: Cluster) -> None:
-        crashed = play(cluster, name, demand)
+        crashed = play(cluster, name, case)
         for what in ("output", "fails", "children", "executed"):
             assert crashed.get(what) == observed.get(what)
 
-    if demand.get("crash_everywhere"):
+    if case.get("crash_everywhere"):
         crash_everywhere(crashing)
 
 
-def play(cluster: Cluster, id: str, demand: dict[str, Any]) -> dict[str, Any]:
-    """Runs the program of a demand, and returns what it can expect."""
+def play(cluster: Cluster, id: str, case: dict[str, Any]) -> dict[str, Any]:
+    """Runs the program of a test case, and returns what it can expect."""
     world = World()
     steps = Steps(world, "")
     cluster.serve(steps.script(), typed, doubled, *steps.all, queue="main")
     cluster.serve(*Steps(world, "other ").all, queue="other")
-    if "kill_worker_after" in demand:
-        cluster.crash_worker_after(hf.Step(demand["kill_worker_after"]))
+    if "kill_worker_after" in case:
+        cluster.crash_worker_after(hf.Step(case["kill_worker_after"]))
     begin = cluster.now()
-    run = cluster.start(hf.Workflow[Any, Any](demand["program"]), id, demand["input"])
-    for second, action in demand.get("outside", []):
+    run = cluster.start(hf.Workflow[Any, Any](case["program"]), id, case["input"])
+    for second, action in case.get("outside", []):
         cluster.advance(begin + timedelta(seconds=second) - cluster.now())
         act(cluster, run, world, action)
     try:

@@ -1,4 +1,4 @@
-//! Checks the demands in the folder `sdk-cases`, whose README describes their format.
+//! Checks the test cases in the folder `sdk-cases`, whose README describes their format.
 
 mod programs;
 
@@ -24,7 +24,7 @@ use programs::World;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Demand {
+struct Case {
     #[serde(rename = "list")]
     _list: Option<String>,
     program: String,
@@ -50,7 +50,7 @@ fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../sdk-cases")
 }
 
-/// Creates a test for each file of demands.
+/// Creates a test for each file of test cases.
 macro_rules! files {
     ($($file:ident),+) => {
         const FILES: &[&str] = &[$(stringify!($file)),+];
@@ -77,7 +77,7 @@ files!(
 );
 
 #[test]
-fn every_file_of_demands_has_a_test() {
+fn every_file_of_cases_has_a_test() {
     for entry in std::fs::read_dir(folder()).unwrap() {
         let file = entry.unwrap().file_name().into_string().unwrap();
         if let Some(name) = file.strip_suffix(".json") {
@@ -86,21 +86,21 @@ fn every_file_of_demands_has_a_test() {
     }
 }
 
-#[expect(clippy::print_stdout, reason = "it reports each demand by name")]
+#[expect(clippy::print_stdout, reason = "it reports each test case by name")]
 async fn check_file(file: &str) {
     logs::capture();
     let text = std::fs::read_to_string(folder().join(format!("{file}.json"))).unwrap();
-    let demands: BTreeMap<String, Demand> = serde_json::from_str(&text).unwrap();
+    let cases: BTreeMap<String, Case> = serde_json::from_str(&text).unwrap();
     let (mut unmet, mut journals) = (Vec::new(), String::new());
-    for (name, demand) in &demands {
-        let checked = AssertUnwindSafe(check(name, demand)).catch_unwind().await;
+    for (name, case) in &cases {
+        let checked = AssertUnwindSafe(check(name, case)).catch_unwind().await;
         println!("{} {name}", if checked.is_ok() { "met" } else { "UNMET" });
         match checked {
             Ok(journal) => journals.extend(["# ", name, "\n", &journal, "\n"]),
             Err(_) => unmet.push(name),
         }
     }
-    assert!(unmet.is_empty(), "unmet demands: {unmet:#?}");
+    assert!(unmet.is_empty(), "failed test cases: {unmet:#?}");
     let path = folder().join(format!("journals/{file}.txt"));
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(&path, &journals).unwrap();
@@ -113,14 +113,14 @@ async fn check_file(file: &str) {
 }
 
 /// Returns the journal of the run.
-async fn check(name: &str, demand: &Demand) -> String {
-    let observed = play(&TestCluster::new(), name, demand).await;
-    for (what, expected) in &demand.expect {
+async fn check(name: &str, case: &Case) -> String {
+    let observed = play(&TestCluster::new(), name, case).await;
+    for (what, expected) in &case.expect {
         assert_eq!(observed.get(what), Some(expected), "{name}: {what}");
     }
-    if demand.crash_everywhere {
+    if case.crash_everywhere {
         crash_everywhere(async |cluster| {
-            let crashed = play(&cluster, name, demand).await;
+            let crashed = play(&cluster, name, case).await;
             for what in ["output", "fails", "children", "executed"] {
                 assert_eq!(crashed.get(what), observed.get(what), "{name}: {what}");
             }
@@ -130,20 +130,20 @@ async fn check(name: &str, demand: &Demand) -> String {
     observed["journal"].as_str().unwrap().to_owned()
 }
 
-/// Runs the program of a demand, and returns everything that a demand can expect.
-async fn play(cluster: &TestCluster, id: &str, demand: &Demand) -> Value {
+/// Runs the program of a test case, and returns everything that a test case can expect.
+async fn play(cluster: &TestCluster, id: &str, case: &Case) -> Value {
     let (client, world) = (cluster.client(), Arc::new(World::default()));
     for worker in programs::workers(&client, &world) {
         cluster.spawn(worker).await;
     }
-    if let Some(step) = &demand.kill_worker_after {
+    if let Some(step) = &case.kill_worker_after {
         cluster.crash_worker_after(Step::<(), ()>::new(programs::name(step)));
     }
     let begin = cluster.now();
     let elapsed = || cluster.now().duration_since(begin).unwrap();
-    let run = client.start_json(&demand.program, id, &demand.input);
+    let run = client.start_json(&case.program, id, &case.input);
     let run = run.await.unwrap();
-    for (second, action) in &demand.outside {
+    for (second, action) in &case.outside {
         let left = Duration::from_secs(*second).saturating_sub(elapsed());
         cluster.advance(left).await;
         act(&client, &run, &world, action).await;

@@ -1,4 +1,4 @@
-//! The programs that the demands name, as the README in the folder `sdk-cases` describes them.
+//! The programs that the test cases name, as the README in the folder `sdk-cases` describes them.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
