@@ -338,14 +338,24 @@ fn read_page(name: &str) -> String {
     std::fs::read_to_string(root().join("docs").join(name)).unwrap()
 }
 
-/// Replaces the worker of a page by the one that the page names for Python. It uses the package in the sources, and
-/// finds the host on the path; `scripts/try-wheel` tests the wheel.
+/// Replaces the command that starts the worker of a page, which is the one for Python.
+fn with_worker(page: &str, example: &str, command: &str) -> String {
+    let shown = format!("$ python python/examples/{example}.py &");
+    assert!(page.contains(&shown));
+    page.replace(&shown, &format!("$ {command}"))
+}
+
+/// The worker uses the package in the sources, and finds the host on the path; `scripts/try-wheel` tests the wheel.
 fn in_python(page: &str, example: &str) -> String {
-    let rust = format!("$ cargo run --example {example} &");
-    let python = format!("`target/venv/bin/python python/examples/{example}.py &`");
-    assert!(page.contains(&rust) && page.contains(&python));
-    let worker = format!("$ python3 \"$PYTHONPATH/examples/{example}.py\" &");
-    page.replace(&rust, &worker)
+    let command = format!("python3 \"$PYTHONPATH/examples/{example}.py\" &");
+    with_worker(page, example, &command)
+}
+
+/// Uses the command that the text of the page names for Rust.
+fn in_rust(page: &str, example: &str) -> String {
+    let command = format!("cargo run --example {example} &");
+    assert!(page.contains(&format!("`{command}`")));
+    with_worker(page, example, &command)
 }
 
 fn check_quickstart(page: &str) {
@@ -359,22 +369,23 @@ fn check_quickstart(page: &str) {
 
 #[test]
 fn the_quickstart_prints_what_it_shows() {
-    check_quickstart(&read_page("start/quickstart.md"));
-}
-
-#[test]
-fn the_quickstart_prints_the_same_with_the_worker_in_python() {
     check_quickstart(&in_python(&read_page("start/quickstart.md"), "hello"));
 }
 
 #[test]
-fn the_tutorial_prints_what_it_shows() {
-    Setup::new().check("tutorial", &parse_page(&read_page("start/tutorial.md")));
+fn the_quickstart_prints_the_same_with_the_worker_in_rust() {
+    check_quickstart(&in_rust(&read_page("start/quickstart.md"), "hello"));
 }
 
 #[test]
-fn the_tutorial_prints_the_same_with_the_worker_in_python() {
+fn the_tutorial_prints_what_it_shows() {
     let page = in_python(&read_page("start/tutorial.md"), "order");
+    Setup::new().check("tutorial", &parse_page(&page));
+}
+
+#[test]
+fn the_tutorial_prints_the_same_with_the_worker_in_rust() {
+    let page = in_rust(&read_page("start/tutorial.md"), "order");
     Setup::new().check("tutorial", &parse_page(&page));
 }
 
