@@ -34,20 +34,23 @@ IfEnded = Literal["return_result", "reject", "new_generation", "retry_failed"]
 
 
 class AsyncClient:
-    """A client of a cluster, for async programs. All tasks and threads can share one, also over a fork.
+    """A client of a cluster, for async programs. All tasks and threads can share one, and it survives a fork.
 
-    Each call raises `ClientError` if it fails. It is repeated at other nodes first, and takes effect only once.
+    A call that a node does not answer is retried on other nodes, and takes effect only once. A call that fails raises
+    `ClientError`. Use the client as a context manager to close it.
 
     Args:
         *endpoints: The addresses of nodes, or a folder such as `"file:./shop-data"`, on which the client starts a node
-            unless one runs there. By default it reads `HOLDFAST_ENDPOINTS`, or finds `holdfast dev`. In a step
-            under test, a client without endpoints reaches the cluster of the test.
-        api_key: The API key. By default it reads `HOLDFAST_KEY`.
-        ca_certificate: The PEM file with the CA certificate of the cluster.
-        client_certificate: The PEM file with a certificate and a key that identify this program.
+            unless one runs there. The default is `HOLDFAST_ENDPOINTS`, then the profile of the command line, and then
+            `127.0.0.1:7100`, where `holdfast dev` listens. In a step under test, a client without endpoints reaches
+            the cluster of the test.
+        api_key: The API key. The default is `HOLDFAST_KEY`, or the content of the file in `HOLDFAST_KEY_FILE`.
+        ca_certificate: The PEM file with the CA certificate of the cluster. The default is `HOLDFAST_CA`.
+        client_certificate: The PEM file with a certificate and a key that identify this program. The default is
+            `HOLDFAST_CERTIFICATE`.
         codec: Encodes all payloads, for example to encrypt them.
-        timeout: How long a call tries to reach a node. Without it, that is up to 20 seconds. It does not apply to
-            waiting for a result, nor to a batch.
+        timeout: How long a call tries to reach a node. The default is up to 20 seconds. It does not apply to
+            waiting for a result, or to a batch.
 
     Example:
         ```python
@@ -89,25 +92,26 @@ class AsyncClient:
         traceparent: str | None = None,
         **options: Unpack[StartOptions],
     ) -> AsyncRun[Out]:
-        """Starts a run, and returns once the cluster has it. The same call again starts no second run.
+        """Starts a run, and returns once the cluster has stored it. Repeating the call starts no second run.
 
         Args:
             workflow: The workflow.
             id: The ID of the run. Derive it from your own data, such as the number of an order.
             input: The input of the workflow.
             at: The time at which the run begins. By default it begins now.
-            if_ended: What happens if a run with this ID has ended. "return_result" starts nothing, "reject" raises,
-                "new_generation" starts it again, and "retry_failed" does that unless it has completed.
+            if_ended: What happens if a run with this ID has ended. "return_result" starts nothing, "reject" raises
+                `ClientError`, and "new_generation" starts the run again. "retry_failed" starts it again only if it has
+                failed or timed out.
             signal: A signal and its value, which the run gets whether it is new or not.
-            signal_id: The run gets signals with the same ID only once.
-            request: An idempotency key. It is needed to repeat a start with "new_generation" safely.
-            traceparent: The header of the request that has caused the start, so that the run joins its trace.
+            signal_id: An ID for that signal. The run gets signals with the same ID only once.
+            request: An idempotency key. You need it to repeat a start with "new_generation" or "retry_failed" safely.
+            traceparent: The header `traceparent` of the request that has caused the start. The run joins its trace.
             **options: See `StartOptions`.
 
         Raises:
             ClientError: The kind is `ID_CONFLICT` if the ID belongs to a run with another workflow or input, and
                 `NOT_FOUND` if no worker has ever registered the workflow.
-            BadValue: The input would not arrive as it is sent.
+            BadValue: The input does not match its type, or cannot be stored as JSON without a change.
         """
         start = {
             **options_for_host(options),
@@ -128,7 +132,7 @@ class AsyncClient:
     @overload
     def run(self, id: str, *, request: str | None = None) -> AsyncRun[Any]: ...
     def run(self, id: str, workflow: Workflow[Any, Any] | None = None, *, request: str | None = None) -> AsyncRun[Any]:
-        """Returns a handle for a run that exists. This makes no call.
+        """Returns a handle for a run that exists. This sends no request.
 
         Args:
             id: The ID of the run.
@@ -143,7 +147,7 @@ class AsyncClient:
         return AsyncRun(self._connection, id, workflow, request)
 
     async def runs(self, limit: int = 1000, **filters: Unpack[RunFilter]) -> list[RunSummary]:
-        """Lists the newest runs that pass all filters.
+        """Lists the newest runs that match all filters.
 
         Args:
             limit: The largest number of runs to return.
@@ -158,7 +162,7 @@ class AsyncClient:
         return list(map(RunSummary, await self._connection.ask_async({"runs": filter_for_host(limit, filters)})))
 
     def batch(self, id: str, limit: int = 10_000, **filters: Unpack[RunFilter]) -> AsyncBatch:
-        """Returns a handle for one change of all runs that pass the filters. This makes no call.
+        """Returns a handle for one change of all runs that match the filters. This sends no request.
 
         Args:
             id: A name for this change. If it is repeated with the same one, it changes no run twice.
@@ -191,7 +195,7 @@ class AsyncClient:
     async def resolve(
         self, token: str, value: object, *, by: str | None = None, signal: Signal[Any] | None = None
     ) -> None:
-        """Answers a wait with a value. The same answer again has no further effect.
+        """Answers a wait with a value. Repeating the same answer has no further effect.
 
         Args:
             token: The token of the wait.
@@ -216,19 +220,19 @@ class AsyncClient:
         await self._answer(token, {"approve": {}}, by)
 
     async def reject(self, token: str, reason: str = "", *, code: str | None = None, by: str | None = None) -> None:
-        """Answers no to a question, or lets a fallible wait fail.
+        """Answers no to a question, or makes a fallible wait fail.
 
         Args:
             token: The token of the wait.
-            reason: Why.
-            code: With a code, the wait raises `WaitFailed`. It needs the option `fallible`.
+            reason: The reason for the rejection.
+            code: With a code, the wait raises `WaitFailed`. The wait needs the option `fallible` for this.
             by: Who has answered. The run records it.
         """
         answer = {"reject": {"reason": reason}} if code is None else {"fail": {"code": code, "message": reason}}
         await self._answer(token, answer, by)
 
     async def heartbeat(self, token: str) -> None:
-        """Shows a wait with the option `heartbeat` that its answer is still to come.
+        """Sends a heartbeat to a wait with the option `heartbeat`, to show that its answer is still being worked on.
 
         Args:
             token: The token of the wait.
@@ -251,7 +255,9 @@ class AsyncClient:
         input_is_template: bool = False,
         **options: Unpack[StartOptions],
     ) -> AsyncSchedule:
-        """Starts runs at certain times. If the schedule exists, it gets these settings and the defaults of the others.
+        """Creates a schedule, which starts runs at certain times.
+
+        If the schedule exists, its definition is replaced, and settings that you leave out get their defaults.
 
         Args:
             workflow: The workflow of the runs.
@@ -263,9 +269,10 @@ class AsyncClient:
             zone: The time zone of `cron` or `starting`, such as "Europe/Berlin". The default is UTC.
             overlap: What happens to a time that comes while an earlier run is open. "skip" starts no run, "queue"
                 starts it after that one, "allow" starts it at once, and "cancel" cancels the earlier one first.
-            catch_up: A time that has passed longer ago than this starts no run.
+            catch_up: How late a run may start, for example after an outage. The default is 10 minutes.
             jitter: Each run starts up to this much later than its time.
-            input_is_template: Whether the placeholders in the input get the time of each run.
+            input_is_template: Whether `{{time}}`, `{{date}}` and `{{month}}` in the input are replaced by the time of
+                each run.
             **options: See `StartOptions`.
 
         Example:
@@ -291,7 +298,7 @@ class AsyncClient:
     def schedule(
         self, name: str, workflow: Workflow[Any, Any] | None = None, *, request: str | None = None
     ) -> AsyncSchedule:
-        """Returns a handle for a schedule that exists. This makes no call.
+        """Returns a handle for a schedule that exists. This sends no request.
 
         Args:
             name: The name of the schedule.
@@ -305,7 +312,7 @@ class AsyncClient:
         return list(map(ScheduleDescription, await self._connection.ask_async({"schedules": {}})))
 
     async def aclose(self) -> None:
-        """Ends the child process that makes the calls. It also ends with the client or the program."""
+        """Stops the child process that sends the requests. It also stops with the client or the program."""
         await self._connection.close_async()
 
     async def __aenter__(self) -> Self:
@@ -339,31 +346,31 @@ class _AsyncChanges(Generic[Out]):
             value: Its value.
 
         Raises:
-            BadValue: The value would not arrive as it is sent.
+            BadValue: The value does not match its type, or cannot be stored as JSON without a change.
         """
         return await self._change({"signal": _signal_fields(self._connection, signal, value)})
 
     async def cancel(self, reason: str = "") -> Out:
-        """Stops the running steps, undoes the others, and ends as cancelled.
+        """Cancels the run. Its running steps are stopped, its undos run, and it ends as cancelled.
 
         Args:
-            reason: Why. The run records it.
+            reason: The reason, which is stored with the run.
         """
         return await self._change({"cancel": {"reason": reason}})
 
     async def pause(self, reason: str = "") -> Out:
-        """Lets nothing new begin until `resume`.
+        """Pauses the run until `resume`. Steps that are running finish, and nothing new starts.
 
         Args:
-            reason: Why. The run records it.
+            reason: The reason, which is stored with the run.
         """
         return await self._change({"pause": {"reason": reason}})
 
     async def resume(self, reason: str = "") -> Out:
-        """Continues after a pause or a quarantine.
+        """Resumes the run if it is paused or quarantined.
 
         Args:
-            reason: Why. The run records it.
+            reason: The reason, which is stored with the run.
         """
         return await self._change({"resume": {"reason": reason}})
 
@@ -376,10 +383,10 @@ class _AsyncChanges(Generic[Out]):
         return await self._change({"retry": {"step": step}})
 
     async def restart(self, step: str | None = None, *, from_failure: bool = False) -> Out:
-        """Begins again after the end. By default that is at the start, so all steps are executed again.
+        """Restarts a run that has ended. By default it starts from the beginning, so all steps are executed again.
 
         Args:
-            step: Begins at this step, and keeps the results before it.
+            step: Restarts from the step with this name, and keeps the results before it.
             from_failure: Repeats only what has failed, and keeps the other results.
         """
         return await self._change({"restart": {"step": step, "from_failure": from_failure}})
@@ -388,7 +395,8 @@ class _AsyncChanges(Generic[Out]):
 class AsyncBatch(_AsyncChanges[dict[str, str | None]]):
     """Many runs, which `AsyncClient.batch` selects.
 
-    A change returns a dictionary with the ID of each run. Its value is None, or the reason why it was not changed.
+    Each method applies to every selected run. A change returns a dictionary with the run IDs as keys. The value is None
+    if the run was changed, and otherwise the reason why it was not.
     """
 
     def __init__(self, connection: Connection, fields: dict[str, Any]) -> None:
@@ -396,10 +404,10 @@ class AsyncBatch(_AsyncChanges[dict[str, str | None]]):
         self._fields = fields
 
     async def delete(self, reason: str = "") -> dict[str, str | None]:
-        """Deletes the runs that have ended, with their children. Open runs refuse it, and stay.
+        """Deletes the runs that have ended, with their children. Runs that are still open are not deleted.
 
         Args:
-            reason: Why. The audit log records it.
+            reason: The reason, which is stored in the audit log.
         """
         return await self._change({"delete": {"reason": reason or _NO_REASON}})
 
@@ -424,7 +432,7 @@ class AsyncBatch(_AsyncChanges[dict[str, str | None]]):
         """Returns for each run what `restart` would repeat, or why it cannot be restarted. It changes nothing.
 
         Args:
-            step: Begins at this step, and keeps the results before it.
+            step: Restarts from the step with this name, and keeps the results before it.
             from_failure: Repeats only what has failed, and keeps the other results.
         """
         previews = await self._ask({"preview_restart": {"step": step, "from_failure": from_failure}})
@@ -439,9 +447,10 @@ class AsyncBatch(_AsyncChanges[dict[str, str | None]]):
 
 
 class AsyncRun(_AsyncChanges[Status], Generic[Out]):
-    """One run, which `AsyncClient.start` or `AsyncClient.run` returns. A change returns its status afterwards.
+    """One run, which `AsyncClient.start` or `AsyncClient.run` returns.
 
-    Awaiting the run itself gives its output. A change raises `ClientError` if the status does not allow it.
+    A method that changes the run returns its new `Status`, or raises `ClientError` if the status does not allow the
+    change. Awaiting the run itself gives its output.
 
     Attributes:
         id: The ID of the run.
@@ -462,13 +471,13 @@ class AsyncRun(_AsyncChanges[Status], Generic[Out]):
         """Waits for the end of the run, and returns its output.
 
         Args:
-            timeout: How long to wait. The run goes on after that.
+            timeout: How long to wait. By default there is no limit. The run itself is not affected.
             unless_held: Raises instead of waiting if the run is paused or quarantined. Test clusters always do that.
 
         Raises:
             RunFailed: The run has failed, was cancelled or terminated, or has timed out.
             TimeoutError: The timeout has passed.
-            ClientError: The kind is `HELD` if the run needs a person.
+            ClientError: With `unless_held`, the kind is `HELD` if the run is paused or quarantined.
         """
         if unless_held or (timeout is None and self._connection.is_test):
             timeout_s = None if timeout is None else seconds(timeout)
@@ -510,7 +519,7 @@ class AsyncRun(_AsyncChanges[Status], Generic[Out]):
         """Returns the state of the run, with its input, its output and its open steps.
 
         Args:
-            generation: The generation before a restart. By default it is the newest one.
+            generation: The number of the generation before the last restart. The default is the current generation.
         """
         return RunDescription(await self._ask({"describe": {"generation": generation}}))
 
@@ -518,7 +527,7 @@ class AsyncRun(_AsyncChanges[Status], Generic[Out]):
         """Returns all that the run has recorded since its last fold.
 
         Args:
-            generation: The generation before a restart. By default it is the newest one.
+            generation: The number of the generation before the last restart. The default is the current generation.
         """
         return list(map(JournalRow, await self._ask({"journal": {"generation": generation}})))
 
@@ -526,7 +535,7 @@ class AsyncRun(_AsyncChanges[Status], Generic[Out]):
         """Returns the first three and the last ten failed attempts of each step, with their errors and tracebacks.
 
         Args:
-            generation: The generation before a restart. By default it is the newest one.
+            generation: The number of the generation before the last restart. The default is the current generation.
         """
         return list(map(FailedAttempt, await self._ask({"failed_attempts": {"generation": generation}})))
 
@@ -534,7 +543,7 @@ class AsyncRun(_AsyncChanges[Status], Generic[Out]):
         """Returns the effects that `restart` would repeat, and changes nothing.
 
         Args:
-            step: Begins at this step, and keeps the results before it.
+            step: Restarts from the step with this name, and keeps the results before it.
             from_failure: Repeats only what has failed, and keeps the other results.
         """
         return RestartPreview(await self._ask({"preview_restart": {"step": step, "from_failure": from_failure}}))
@@ -543,7 +552,7 @@ class AsyncRun(_AsyncChanges[Status], Generic[Out]):
         """Ends the run at once, without its undos.
 
         Args:
-            reason: Why. The run records it.
+            reason: The reason, which is stored with the run.
         """
         return await self._change({"terminate": {"reason": reason or _NO_REASON}})
 
@@ -551,34 +560,34 @@ class AsyncRun(_AsyncChanges[Status], Generic[Out]):
         """Deletes a run that has ended, with its input, its output and its journal.
 
         Args:
-            reason: Why. The audit log records it.
+            reason: The reason, which is stored in the audit log.
         """
         return await self._change({"delete": {"reason": reason or _NO_REASON}})
 
     async def complete_step(
         self, step: Step[Any, Any] | str, output: object, *, by: str = "", reason: str = ""
     ) -> Status:
-        """States the output of a step that waits for a person, so that the run continues.
+        """Records the output of a step that waits for a person's decision, so that the run continues.
 
         Args:
             step: The step, its name, or its entry in the journal, such as "#3".
             output: Its output. With a `Step`, it is checked against its type.
-            by: Who states it.
-            reason: Why.
+            by: The name of the person who has decided.
+            reason: The reason, which is stored with the run.
         """
         name, converter = (step, OWN_CLASS) if isinstance(step, str) else (step.name, step._output)
         text = self._connection.send(f"the output of step {name}", output, converter)
         return await self._change({"complete_step": {"step": name, "output": text, "by": by, "reason": reason}})
 
     async def fail_step(self, step: str, code: str, message: str = "", *, by: str = "", reason: str = "") -> Status:
-        """Lets a step that waits for a person fail, so that the workflow gets `StepFailed`.
+        """Marks a step that waits for a person's decision as failed, so that the workflow gets `StepFailed`.
 
         Args:
             step: The name of the step, or its entry in the journal, such as "#3".
             code: The code of the failure.
             message: Its message.
-            by: Who states it.
-            reason: Why.
+            by: The name of the person who has decided.
+            reason: The reason, which is stored with the run.
         """
         failure = {"code": code, "message": message}
         return await self._change({"fail_step": {"step": step, "failure": failure, "by": by, "reason": reason}})
@@ -620,7 +629,7 @@ class AsyncSchedule:
         return f"{type(self).__name__}({self.name!r})"
 
     async def describe(self) -> ScheduleDescription:
-        """Returns the settings of the schedule, its next times, and what has become of its last ones."""
+        """Returns the settings of the schedule, its next times, and what has happened at its recent times."""
         return ScheduleDescription(await self._ask({"describe": {}}))
 
     async def update(self, **changes: Unpack[ScheduleChanges]) -> ScheduleDescription:
@@ -648,10 +657,10 @@ class AsyncSchedule:
         return ScheduleDescription(await self._ask({"update": {"settings": settings, "unset": unset}}))
 
     async def pause(self, reason: str = "") -> None:
-        """Starts no more runs until `resume`. Runs that are open go on.
+        """Starts no more runs until `resume`. Runs that are open continue.
 
         Args:
-            reason: Why. The schedule shows it.
+            reason: The reason, which is stored with the schedule.
         """
         await self._ask({"pause": {"reason": reason}})
 

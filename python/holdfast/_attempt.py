@@ -78,14 +78,14 @@ class Attempt:
         self.check()
 
     def lease_remaining(self) -> float:
-        """Returns the seconds for which the attempt may continue. They are renewed as long as the cluster answers."""
+        """Returns the seconds for which the attempt may continue. The lease is renewed while the cluster answers."""
         return 0 if self._is_stopped else max(self._lease_left(), 0)
 
     def heartbeat(self, progress: object = None) -> None:
         """Shows that the attempt is alive, and records its progress for the next one.
 
         Args:
-            progress: What `Attempt.progress` returns in a later attempt. The last ones before a crash may be lost.
+            progress: What `Attempt.progress` returns in a later attempt. The last values before a crash may be lost.
 
         Raises:
             Stopped: The attempt has to stop.
@@ -116,7 +116,7 @@ class Attempt:
         return None
 
     def save(self, value: object) -> None:
-        """Saves a value for the next attempts and for the undo, and returns once the cluster has it.
+        """Saves a value for the next attempts and for the undo, and returns once the cluster has stored it.
 
         Args:
             value: A value of up to 16 KiB, such as the ID of a job that the step has started.

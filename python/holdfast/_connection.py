@@ -24,14 +24,18 @@ Path = str | os.PathLike[str]
 class Codec(Protocol):
     """Encodes payloads before they leave the program, for example to encrypt them.
 
-    Equal payloads must give equal bytes, in every process. Clients and workers need the same codec.
+    Equal payloads must give equal bytes, in every process. Clients and workers need the same codec. Any object with
+    these two methods is a codec. Pass it as `Client(codec=…)`.
+
+    A codec that changes its encryption key also needs a method `digest_secret() -> bytes`. It has to return the same
+    secret as before the change, because replays compare payloads by digests that depend on it.
     """
 
     def encode(self, payload: bytes, /) -> bytes:
         """Returns what the cluster stores in place of this JSON."""
 
     def decode(self, encoded: bytes, /) -> bytes:
-        """Returns the JSON that `encode` has got, or raises an exception if it cannot."""
+        """Returns the JSON that was passed to `encode`, or raises an exception if it cannot."""
 
 
 class _RefusedValue(BadValue, ClientError):

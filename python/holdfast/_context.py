@@ -25,7 +25,8 @@ this_thread = _Thread()
 def is_replaying() -> bool:
     """Returns whether the caller is in a workflow function that is being replayed, like `Cx.is_replaying`.
 
-    This is for code without a `Cx`, such as the filter of a logger. The module `logging` needs none.
+    This is for code without a `Cx`, such as the filter of a logger. The module `logging` needs no such filter,
+    because its records are dropped during a replay.
 
     Example:
         ```python

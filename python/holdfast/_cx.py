@@ -36,7 +36,7 @@ from ._values.records import Record
 from ._workflows import Workflow
 
 Op = Coroutine[Any, Any, T]
-"""An operation. It starts when it is awaited, or given to `gather` or `create_task`."""
+"""An operation of `Cx`. It starts when it is awaited, or passed to `asyncio.gather` or `asyncio.create_task`."""
 
 Mark = NewType("Mark", int)
 """A place in a workflow function, to which `Cx.undo_to` goes back."""
@@ -49,7 +49,7 @@ class OpenWait(Operation[T], Generic[T]):
     """A wait that `Cx.open_wait` has opened. Await it for its value. `cancel()` closes it.
 
     Attributes:
-        token: Whoever has this text can answer the wait, for example with `Client.resolve`.
+        token: Anyone who has this string can answer the wait, for example with `Client.resolve`.
     """
 
     token: str
@@ -113,10 +113,10 @@ class Cx:
         """Runs a step, records its output, and returns it.
 
         Args:
-            step: A function with the decorator `step`.
+            step: A function with the decorator `@step`, or a `Step` that stands for code on another worker.
             input: Its input.
             *more_inputs: Its other inputs, if it has several.
-            undo: A step that takes the effect back if the run fails, is cancelled or times out. It gets an `Undo`.
+            undo: A step that reverses the effect if the run fails, is cancelled or times out. It gets an `Undo`.
             reconcile: A step that looks for the effect if the worker dies during an attempt. It gets a `Probe`, and
                 returns a `Found`.
             **options: These replace the options of the decorator; see `StepOptions`.
@@ -190,7 +190,8 @@ class Cx:
     def map(self, step: Step[Any, Out], items: Iterable[Any], **options: Unpack[ItemOptions]) -> Op[list[Out]]:
         """Runs a step for up to 100,000 items, and returns the outputs in their order.
 
-        This costs far less than as many calls of `step`.
+        This costs far less than a call of `Cx.step` for each item. With the option `enough` or `tolerate`, the list has
+        only the outputs of the items that have succeeded.
 
         Args:
             step: A step that this worker has registered.
@@ -245,7 +246,7 @@ class Cx:
     @overload
     def child(self, workflow: Workflow[In, Out], input: In, **options: Unpack[ChildOptions]) -> Op[Out]: ...
     def child(self, workflow: Workflow[Any, Out], input: Any = None, **options: Unpack[ChildOptions]) -> Op[Out]:
-        """Starts another run, and waits for its output. It is cancelled if this run ends first.
+        """Starts a child run, and waits for its output. The child run is cancelled if this run ends first.
 
         Args:
             workflow: The workflow of the child run.
@@ -294,7 +295,8 @@ class Cx:
     def wait(self, signal: Readable[Any] | str, **options: Unpack[WaitOptions]) -> Op[Any]:
         """Waits for a signal, or for a person's answer to a question, and returns its value.
 
-        The run needs no worker meanwhile. A signal that arrives early is kept, and one of another type is ignored.
+        The run needs no worker while it waits. A signal that arrives early is buffered. A signal whose value has
+        another type is ignored.
 
         Args:
             signal: A `Signal`, or the name of one whose value is read as plain JSON.
@@ -360,7 +362,7 @@ class Cx:
         return wait
 
     def signal(self, run: str, signal: Signal[T] | str, value: T) -> Op[None]:
-        """Sends a signal to another run. It arrives once, also if this worker dies in between.
+        """Sends a signal to another run. It arrives exactly once, even if this worker crashes.
 
         Args:
             run: The ID of the other run.
@@ -383,7 +385,7 @@ class Cx:
         return self._await({"signal": {"run": run, "name": named.name, "value": text}}, "cx.signal")
 
     def sleep(self, duration: Duration) -> Op[None]:
-        """Sleeps without a worker, for years if need be. `asyncio.sleep` does the same.
+        """Sleeps for any length of time, even years, without using a worker. `asyncio.sleep` does the same.
 
         Args:
             duration: A `timedelta`, or a number of seconds.
@@ -404,7 +406,8 @@ class Cx:
     async def race(self, *branches: Awaitable[T]) -> tuple[int, T]:
         """Waits for the first of several operations or coroutines, and returns its position and its result.
 
-        The others are cancelled, which withdraws their operations. If the first one raises, so does this.
+        The others are cancelled, which withdraws their operations. If the first one to end raises an exception, `race`
+        raises it.
 
         Args:
             *branches: At least one operation or coroutine.
@@ -489,7 +492,7 @@ class Cx:
         return self._await({"mark": {}}, "mark", converter_for(int))
 
     def undo_to(self, mark: Mark) -> Op[None]:
-        """Undoes all steps since a mark, the newest first, and cancels the child runs since then. The run goes on.
+        """Undoes all steps since a mark, the newest first, and cancels the child runs since then. The run continues.
 
         Args:
             mark: What `Cx.mark` has returned.
@@ -526,10 +529,10 @@ class Cx:
         return self._patches[change]
 
     def fold(self, state: object) -> NoReturn:
-        """Drops the journal and begins the function again, so that a loop can run for years. It never returns.
+        """Discards the journal and starts the function again, so that a loop can run for years. It never returns.
 
         Args:
-            state: What `Cx.folded` returns then.
+            state: The value that `Cx.folded` returns when the function starts again.
 
         Example:
             ```python
@@ -560,9 +563,10 @@ class Cx:
         return None if text is None else self._function.receive(text, self._state_of_fold)
 
     def publish(self, view: View[T], value: T) -> None:
-        """Publishes a value that clients read with `Run.view`, even while no worker runs. It replaces the one before.
+        """Publishes a value that clients read with `Run.view`, even while no worker runs.
 
-        A value that cannot be recorded is left out, and the run gets a warning.
+        It replaces the previous value of the view. A value that cannot be recorded is left out, and the run gets a
+        warning.
 
         Args:
             view: The name and the type of the value.
@@ -616,7 +620,8 @@ class Cx:
     def scheduled_for(self) -> datetime | None:
         """Returns the time for which a schedule has started this run, in its zone. It is None for other runs.
 
-        The time is the end of the ID of the run. So a test starts a run such as `daily/2026-12-21T09:00:00+01:00`.
+        The time is read from the end of the run ID. To test it, start a run with an ID such as
+        `daily/2026-12-21T09:00:00+01:00`.
         """
         found = _TIME_IN_RUN_ID.search(self.run_id)
         if found is None:
@@ -638,7 +643,7 @@ class Cx:
 
     @property
     def is_replaying(self) -> bool:
-        """Whether the function repeats what it has done before. Use it for metrics and spans, never to decide.
+        """Whether the function is being replayed. Use it for metrics and spans, never to decide what the run does.
 
         Example:
             ```python

@@ -6,11 +6,14 @@ from enum import StrEnum
 
 
 class Fail(Exception):
-    """Ends a step without a retry, or a run as failed. The run first undoes its steps.
+    """Raise this to fail a step without a retry, or to fail a run.
+
+    If a step raises it, the workflow gets `StepFailed`. If the workflow function raises it or does not catch it, the
+    run undoes its steps and ends as failed.
 
     Attributes:
         code: A short name of the cause for programs, such as `CARD_DECLINED`.
-        message: The cause for people.
+        message: A description of the cause for people.
 
     Example:
         ```python
@@ -35,7 +38,7 @@ class StepFailed(Fail):
 
     Attributes:
         step: The name of the step.
-        attempts: How often it was executed.
+        attempts: The number of its attempts.
         item: The position of the item that has failed, if the step belongs to a map.
     """
 
@@ -81,7 +84,7 @@ class TryAgain(Exception):
     """Retries a step, as any other exception does, but without a traceback in the log.
 
     Attributes:
-        after: Replaces the delay of the retry policy. It may be the text of the header `Retry-After`.
+        after: Replaces the delay of the retry policy. It may be the value of the HTTP header `Retry-After`.
     """
 
     def __init__(self, message: str = "", after: timedelta | float | str | None = None) -> None:
@@ -94,7 +97,8 @@ class Throttled(TryAgain):
 
     Attributes:
         limit: The name of the limit.
-        after: How long the limit stays closed, a minute by default. It may be the text of the header `Retry-After`.
+        after: How long the limit stays closed, a minute by default. It may be the value of the HTTP header
+            `Retry-After`.
     """
 
     def __init__(self, limit: str, after: timedelta | float | str | None = None, message: str = "") -> None:
@@ -103,7 +107,7 @@ class Throttled(TryAgain):
 
 
 class NotYet(TryAgain):
-    """Says that a step polls, and that nothing has failed. It is executed again after the time `after`."""
+    """Raise this in a step that polls. The step is executed again after the time `after`, and no failure is counted."""
 
     def __init__(self, after: timedelta | float) -> None:
         super().__init__("not yet", after)
@@ -136,9 +140,9 @@ class ClientError(Exception):
     """A call of a client has failed.
 
     Attributes:
-        kind: What the caller can do about it.
+        kind: The kind of the error. Use it to decide what to do next.
         code: The code of the error, such as `HF3003`. It is empty if no node has sent one.
-        message: The cause for people.
+        message: A description of the cause for people.
 
     Example:
         ```python

@@ -21,7 +21,7 @@ class Inputs(tuple[*Ts], Generic[*Ts]):
 
 @dataclass(frozen=True)
 class Undo(Generic[In, Out]):
-    """The input of an undo, which is a step that takes back the effect of another one.
+    """The input of an undo, which is a step that reverses the effect of another one.
 
     Attributes:
         input: The input of the step that is undone.
@@ -49,7 +49,7 @@ class Probe(Generic[In]):
 
 @dataclass(frozen=True)
 class Found(Generic[Out]):
-    """The answer of a probe.
+    """The answer of a probe, such as `Found("done", receipt)` or `Found("absent")`.
 
     Attributes:
         finding: With "done", the step has had its effect, and is not repeated. With "absent", it is repeated. With
@@ -61,7 +61,7 @@ class Found(Generic[Out]):
     output: Out | None = None
 
     def to_json(self) -> object:
-        """Returns the form that probes have in every language."""
+        """Returns the JSON format that the answer of a probe has in every language."""
         return {"Done": self.output} if self.finding == "done" else self.finding.capitalize()
 
     @classmethod

@@ -69,4 +69,14 @@ class View(Readable[T]):
 
     Attributes:
         name: The name, with letters, digits and `. _ - : @ /`.
+
+    Example:
+        ```python
+        PERCENT_DONE = hf.View[int]("percent-done")
+
+        @hf.workflow
+        async def convert(cx: hf.Cx) -> None:
+            cx.publish(PERCENT_DONE, 50)
+            await cx.sleep(60)
+        ```
     """

@@ -15,7 +15,10 @@ Attributes = Mapping[str, str | int | bool]
 
 @dataclass(frozen=True, kw_only=True)
 class Retry:
-    """When a step or a child run is retried.
+    """A retry policy, which says when a step or a child run is retried.
+
+    When the policy of a step gives up, the run pauses by default. So `Retry(max_attempts=5)` pauses the run after the
+    fifth failure. Add `then="fail"` to get `StepFailed` in the workflow instead.
 
     Attributes:
         max_attempts: The number of attempts after which it gives up. With this, the default of `give_up_after` does not
@@ -64,12 +67,12 @@ class Retry:
 
 @dataclass(frozen=True, kw_only=True)
 class Limit:
-    """How many steps with the option `limit` may begin, over all runs and workers. It needs a rate or a concurrency.
+    """How many steps with the option `limit` may start, across all runs and workers. It needs a rate or a concurrency.
 
     Attributes:
-        rate: The number of steps that may begin in each time `per`.
-        per: The time that `rate` refers to, a second by default.
-        burst: How many steps may begin at once after a quiet time, 1 by default. It needs a `rate`.
+        rate: The number of steps that may start in each period `per`.
+        per: The period that `rate` refers to, a second by default.
+        burst: How many steps may start at once after an idle period, 1 by default. It needs a `rate`.
         concurrency: How many steps may run at the same time.
         whole_cluster: Whether these numbers are for all partitions of the cluster together, and not for each of them.
             `burst` and `concurrency` must then be at least the number of partitions, which is also the default burst.
@@ -90,7 +93,7 @@ class MapOptions(TypedDict, total=False):
     """The options that single steps and the items of a map have in common.
 
     Attributes:
-        retry: When a failed attempt is repeated.
+        retry: The retry policy. By default a step is retried for 24 hours, and then the run pauses.
         timeout: How long one attempt may take.
         limit: The name of a `Limit` that each attempt has to pass, or several names.
     """
@@ -104,7 +107,7 @@ class StepOptions(MapOptions, total=False):
     """The options of `@step` and `Cx.step`.
 
     Attributes:
-        retry: When a failed attempt is repeated.
+        retry: The retry policy. By default a step is retried for 24 hours, and then the run pauses.
         timeout: How long one attempt may take.
         limit: The name of a `Limit` that each attempt has to pass, or several names.
         heartbeat: An attempt fails if it does not call `Attempt.heartbeat` for this long.
@@ -135,11 +138,11 @@ class ItemOptions(MapOptions, BranchOptions, total=False):
     """The options of `Cx.map`.
 
     Attributes:
-        retry: When a failed attempt at an item is repeated.
+        retry: The retry policy of each item.
         timeout: How long one attempt may take.
         limit: The name of a `Limit` that each attempt has to pass, or several names.
         max_in_flight: How many items run at the same time, 64 by default.
-        enough: After this many items have succeeded, no more begin.
+        enough: The map ends after this many items have succeeded. Items that are still running are stopped.
         tolerate: This many items may fail. One more failure ends the map.
     """
 
@@ -150,8 +153,10 @@ class WaitOptions(TypedDict, total=False):
     Attributes:
         ask: A question. The console, `holdfast wait list` and `Client.waits` show it, so that a person can answer.
         timeout: After this time, the wait raises `WaitTimedOut`.
-        fallible: Whether `Client.reject` with a code lets the wait raise `WaitFailed`.
-        heartbeat: The wait raises `WaitFailed` if `Client.heartbeat` is not called for this long.
+        fallible: Whether the wait accepts a failure as its answer. `Client.reject` with a code then raises `WaitFailed`
+            in the workflow.
+        heartbeat: The wait raises `WaitFailed` if `Client.heartbeat` is not called for this long. This implies
+            `fallible`.
     """
 
     ask: str
@@ -178,20 +183,20 @@ class ChildOptions(DetachOptions, total=False):
     Attributes:
         id: The ID of the child run. By default it is derived from that of this run.
         timeout: How long the child run may take.
-        retry: When a child run that has failed is started again. By default it is not.
+        retry: The policy by which a failed child run is started again. By default it is not retried.
     """
 
     retry: Retry | None
 
 
 class StartOptions(TypedDict, total=False):
-    """The options that starts and schedules give a run.
+    """The options of a run, for `Client.start` and `Client.create_schedule`.
 
     Attributes:
         timeout: How long the run may take. After that, it undoes its steps and ends as timed out.
         attributes: Up to eight values by which `Client.runs` finds the run.
         serial_key: Runs with the same key run one after another, in the order of their starts.
-        priority: If workers are busy, the runs with the higher number go first. The default is 0.
+        priority: If workers are busy, runs with a higher number go first. It is from -100 to 100, and 0 by default.
     """
 
     timeout: Duration
@@ -205,13 +210,14 @@ class ScheduleChanges(TypedDict, total=False):
 
     Attributes:
         input: The input of each run.
-        input_is_template: Whether the placeholders in `input` get the time of the run. It needs `input`.
+        input_is_template: Whether `{{time}}`, `{{date}}` and `{{month}}` in `input` are replaced by the time of each
+            run. It needs `input`.
         cron: The times as a cron expression.
         every: The times as an interval.
         starting: The first time of an interval, such as "2027-01-08T09:00:00".
         zone: The time zone of `cron` or `starting`.
         overlap: What happens to a time that comes while an earlier run is open.
-        catch_up: A time that has passed longer ago than this starts no run.
+        catch_up: How late a run may start, for example after an outage.
         jitter: Each run starts up to this much later than its time.
         timeout: How long each run may take.
         attributes: The attributes of each run.
@@ -235,7 +241,7 @@ class ScheduleChanges(TypedDict, total=False):
 
 
 class RunFilter(TypedDict, total=False):
-    """What `Client.runs` and `Client.batch` select. A run has to pass all filters.
+    """What `Client.runs` and `Client.batch` select. A run has to match all filters.
 
     Attributes:
         status: A `Status`, or several of which the run has one.
@@ -244,10 +250,10 @@ class RunFilter(TypedDict, total=False):
         parent: The ID of the run that has started it.
         attributes: Attributes that it has.
         retrying: Whether one of its steps has failed and is retried.
-        step: The step that fails, or that has let the run fail.
+        step: The name of the step that is failing, or that has made the run fail.
         code: The code of its error.
         cause: The key of the cause of its error, as in `RunError.cause`.
-        text: A part of its ID.
+        text: A part of its ID or of its error message, in upper or lower case.
         started_after: It was started after this time.
         started_before: It was started before this time.
         ended_after: It has ended after this time.

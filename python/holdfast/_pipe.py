@@ -56,7 +56,7 @@ def find_host() -> str:
 
 
 def _environment_of_host() -> dict[str, str] | None:
-    """Names the program of the wheel `holdfast_server`, which is not on the PATH unless its environment is activated."""
+    """Names the program of the wheel `holdfast_server`, which is on the PATH only if its environment is activated."""
     if os.environ.get("HOLDFAST_BIN"):
         return None
     # The first folder is that of `pip install --target`.

@@ -26,13 +26,14 @@ class WorkerOptions(TypedDict, total=False):
 
     Attributes:
         name: The name in lists of workers. By default it has the queue, the machine and the process.
-        slots: How many steps run at the same time, 64 by default.
+        slots: How many steps of other workers' runs it executes at the same time, 64 by default. Steps of the runs that
+            this worker drives start at once. To restrict them, use a `Limit`.
         grace: How long running steps may take when the worker stops, 10 seconds by default.
         limits: Limits by their names. The worker declares those that the cluster does not have yet.
         around_attempt: A function that gets each `Attempt` and returns a context manager, which is entered around the
-            step, in its thread or task. Use it for a span, a tenant or a scope of Sentry.
+            step, in its thread or task. Use it for a tracing span, a tenant context or a Sentry scope.
         blocked_after: A workflow function that blocks or computes for this long is quarantined, 10 seconds by default.
-        frozen_after: If the program shows no life for this long, its runs go to other workers, 60 seconds by default.
+        frozen_after: If the program is unresponsive for this long, its runs go to other workers, 60 seconds by default.
         if_stuck: What happens if a step still runs when its lease ends. With "exit", the default, the program ends with
             exit code 70. With "go_on", two attempts may overlap.
     """

@@ -94,14 +94,28 @@ def _typed(plain: Any, hint: Any) -> Any:
 
 
 class Failure(Resource):
-    """Why a run has failed: a `code` for programs, and a `message` for people."""
+    """Why a run has failed.
+
+    Attributes:
+        code: A short name of the cause for programs.
+        message: A description of the cause for people.
+    """
 
     code: str
     message: str
 
 
 class RunError(Resource):
-    """The error of a run in a list. Runs with the same `cause` fail in the same way, and `RunFilter` takes this key."""
+    """The error of a run in a list.
+
+    Attributes:
+        cause: A key that all runs have which fail in the same way. `RunFilter` takes it as `cause`.
+        code: It is None until a step has failed for good.
+        message: The first 300 bytes of the message.
+        step: The step or undo. It is None if the workflow function itself has failed, or if the run is quarantined.
+        since: When the first attempt failed.
+        next_try: When the next attempt starts, if one is planned.
+    """
 
     cause: str
     code: str | None
@@ -112,6 +126,17 @@ class RunError(Resource):
 
 
 class _RunFields(Resource):
+    """What lists and descriptions of runs have in common.
+
+    Attributes:
+        generation: It starts at 1, and grows with each restart.
+        retrying: Whether a step or an undo has failed and is retried.
+        diverged: Whether the run is quarantined because the code does not fit its journal.
+        parent: The ID of the run that has started this one as its child.
+        started: When the run started. While it is scheduled, this is the time of the request.
+        starts: When a scheduled run will start. It is None after that.
+    """
+
     id: str
     workflow: str
     version: int
@@ -129,14 +154,24 @@ class _RunFields(Resource):
 
 
 class RunSummary(_RunFields):
-    """A run in the list of `Client.runs`. `starts` is the time for which its start was scheduled."""
+    """A run in the list of `Client.runs`.
+
+    Attributes:
+        error: The error that the run has now, or has failed with.
+        sentence: Why the run is in this state, if the list has explanations. Otherwise use `Run.explain`.
+    """
 
     error: RunError | None
     sentence: str | None
 
 
 class ItemCounts(Resource):
-    """How far a map has got."""
+    """The progress of a map.
+
+    Attributes:
+        in_flight: The number of items that have started and not ended.
+        stuck_entry: The number in the journal of the first item that is stuck.
+    """
 
     all: int
     done: int
@@ -146,7 +181,20 @@ class ItemCounts(Resource):
 
 
 class OpenStep(Resource):
-    """A step, a timer, a wait, a map or a child run that has no outcome yet."""
+    """A step, a timer, a wait, a map or a child run that has no outcome yet.
+
+    Attributes:
+        entry: Its number in the journal.
+        name: The name of the step or the signal, or "sleep" for a timer.
+        state: Such as "scheduled", "leased", "backoff" or "held" for a step, or "timer", "wait" or "map".
+        attempt: The number of attempts so far.
+        due: When the next attempt starts, the timer fires or the wait times out.
+        item_counts: The progress of a map. Its key in the dictionary is "items".
+        saved: The value that the step has saved with `Attempt.save`.
+        schema: The JSON Schema of the answer to a wait, if it is known.
+        fence: The fence of the lease.
+        session: The session of the worker that holds the lease.
+    """
 
     _keys: ClassVar = {"item_counts": "items"}
 
@@ -167,7 +215,16 @@ class OpenStep(Resource):
 
 
 class OwedUndo(Resource):
-    """An undo that runs if its run does not complete."""
+    """An undo that runs if its run does not complete.
+
+    Attributes:
+        entry: The number of the step in the journal.
+        step: The name of the step to undo.
+        undo: The name of the undo.
+        state: It is "owed" until the undo starts.
+        attempt: The number of attempts so far.
+        saved: The value that the undo has saved, or else the one that its step has saved.
+    """
 
     entry: int
     step: str
@@ -195,7 +252,15 @@ class GivenAnswer(Resource):
 
 
 class AuditRecord(Resource):
-    """A change that a person or a program has made to a run. `address` is where the call came from."""
+    """A change that a person or a program has made to a run.
+
+    Attributes:
+        action: The kind of change, such as "cancel".
+        by: The name of the API key, or the subject of the client certificate.
+        address: The network address of the client. Its key in the dictionary is "from".
+        subject: The run that was changed.
+        detail: A reason, a new value or other details.
+    """
 
     _keys: ClassVar = {"address": "from"}
 
@@ -208,7 +273,27 @@ class AuditRecord(Resource):
 
 
 class RunDescription(_RunFields):
-    """All that the cluster knows about a run, except for its journal. `input` and `output` are plain JSON."""
+    """All that the cluster knows about a run, except for its journal. `Run.describe` returns it.
+
+    Attributes:
+        input: The input, as plain JSON.
+        output: The output, as plain JSON.
+        failure: Why the run has failed, or why it is undoing its steps.
+        reason: Why the run is paused, quarantined, cancelled, terminated or timed out.
+        timeout: The timeout of the whole run, such as "3d".
+        open: The operations that have no outcome yet.
+        undos: The undos that run if the run does not complete.
+        not_undone: The completed steps that were not undone because the run was terminated.
+        warnings: The first eight attributes, views and signals that were left out.
+        answers: The answers to its waits, the newest last.
+        changes: The first 20 changes that were made with API keys or client certificates.
+        signals_buffered: The number of signals that the run has not read yet.
+        unread_signals: Up to eight names of these signals.
+        earlier_generation: The generation before the last restart, if it can still be read.
+        crashes: The number of workers that have crashed while they executed the run, since its last progress.
+        worker: The name of the worker that executes the workflow function.
+        driver_fence: The fence of the lease of that worker.
+    """
 
     input: Any
     input_bytes: int
@@ -234,7 +319,15 @@ class RunDescription(_RunFields):
 
 
 class FailedAttempt(Resource):
-    """An attempt that has raised, has timed out or was lost. `traceback` says where it has raised."""
+    """An attempt that has raised an exception, has timed out or was lost. `Run.failed_attempts` returns them.
+
+    Attributes:
+        entry: The number of the step in the journal.
+        attempt: The number of the attempt, from 1.
+        wait_ms: The planned delay until the next attempt, if there is one.
+        code: The code of a `Fail`, or `RETRYABLE`, `THROTTLED`, `PANICKED`, `UNSURE`, `TIMED_OUT` or `LOST`.
+        traceback: Where the attempt has failed. Only the newest 100 attempts have one.
+    """
 
     entry: int
     kind: Literal["step", "probe", "undo"]
@@ -273,7 +366,12 @@ class Outcome(Resource):
 
 
 class ItemOutcomes(Resource):
-    """The outcomes of some items of the map with the number `entry`."""
+    """The outcomes of some items of a map.
+
+    Attributes:
+        entry: The number of the map in the journal. Its first item has the next number.
+        done: The number of completed items that `outcomes` leaves out.
+    """
 
     entry: int
     done: int
@@ -281,7 +379,16 @@ class ItemOutcomes(Resource):
 
 
 class JournalRow(Resource):
-    """What a run has recorded at one time."""
+    """What a run has recorded at one time. `Run.journal` returns the rows.
+
+    Attributes:
+        intents: The operations that the workflow has requested.
+        outcomes: The operations that have ended.
+        item_outcomes: The items of a map that have ended. Its key in the dictionary is "items".
+        cancel: The reason of a cancellation.
+        note: What else has happened, such as a pause, a retry or a lost lease.
+        position: The position in the log of the cluster.
+    """
 
     _keys: ClassVar = {"item_outcomes": "items"}
 
@@ -298,7 +405,17 @@ class JournalRow(Resource):
 
 
 class Question(Resource):
-    """An open wait that asks a person. `Client.resolve`, `approve` and `reject` take its `token`."""
+    """An open wait that asks a person. `Client.waits` returns them.
+
+    Attributes:
+        ask: The question.
+        token: What `Client.resolve`, `Client.approve` and `Client.reject` take. It is None if only a signal can answer
+            the wait.
+        due: When the wait times out.
+        yes_or_no: Whether a plain yes or no is a valid answer.
+        fallible: Whether a failure with a code is a valid answer.
+        schema: The JSON Schema of the answer, if it is known.
+    """
 
     run_id: str
     workflow: str
@@ -313,7 +430,13 @@ class Question(Resource):
 
 
 class PastTime(Resource):
-    """What has become of one time of a schedule."""
+    """What has happened at one time of a schedule.
+
+    Attributes:
+        run: The ID of the run that belongs to this time.
+        last_missed: The last of the times that were missed together with this one.
+        superseded: Whether the time was within `catch_up`, but a newer one has counted instead.
+    """
 
     time: datetime
     run: str
@@ -323,7 +446,17 @@ class PastTime(Resource):
 
 
 class ScheduleDescription(Resource):
-    """The settings of a schedule, its `next` times and its `recent` ones. Durations are strings such as "30s"."""
+    """The settings and the state of a schedule. Durations are strings such as "30s".
+
+    Attributes:
+        input: The input of the runs, as plain JSON. It is None in the list of `Client.schedules`.
+        starting: The first time of an interval. Its key in the dictionary is "from".
+        next: The next ten times, or only the next one in a list. A paused schedule has none.
+        recent: The last ten times, the newest first.
+        waiting: The number of runs that have not started, because an earlier one is open.
+        blocking_run: The ID of the open run because of which the next one is overdue.
+        overdue_since: Since when a run should have started.
+    """
 
     _keys: ClassVar = {"starting": "from"}
 
@@ -353,7 +486,15 @@ class ScheduleDescription(Resource):
 
 
 class RepeatedEffect(Resource):
-    """Calls of one step or workflow that a restart repeats. `state` says what is known about their first effect."""
+    """Calls of one step or workflow that a restart repeats.
+
+    Attributes:
+        name: The name of the step, or of the workflow of a child run.
+        state: What is known about their first effect.
+        entry: The number of the first call in the journal.
+        child_run: The ID of the first child run. It is None for steps.
+        failed_items: For a map, the positions of up to ten items that have failed.
+    """
 
     name: str
     state: Literal["done", "unclear", "failed", "undone"]
@@ -364,7 +505,16 @@ class RepeatedEffect(Resource):
 
 
 class RestartPreview(Resource):
-    """What happens again if a run is restarted. If it is `incomplete`, parts of the journal are deleted."""
+    """What happens again if a run is restarted. `Run.preview_restart` returns it.
+
+    Attributes:
+        kept_child_runs: Up to ten child runs that do not run again, because they were repaired, or are detached and
+            still open.
+        open_child_runs: Up to ten child runs that cannot start again, because they are still open.
+        incomplete: Whether parts of the journal are deleted, so that other effects may happen again as well.
+        earlier_version: The version of the workflow that the run had.
+        version: The version that it gets.
+    """
 
     repeated: list[RepeatedEffect]
     kept_child_runs: list[str]
@@ -382,7 +532,12 @@ class ExistingRun(Resource):
 
 
 class BackfillPreview(Resource):
-    """The IDs of all `runs` of a backfill, and those of them that are `existing` already."""
+    """What `Schedule.backfill` would start.
+
+    Attributes:
+        runs: The IDs of all runs, in the order of their times.
+        existing: Those of the runs that exist already, and are not started again.
+    """
 
     runs: list[str]
     existing: list[ExistingRun]

@@ -27,7 +27,7 @@ Optional = TypeVar("Optional", contravariant=True)
 class Step(Named, Generic[In, Out]):
     """A function whose output is recorded, so that it is not executed again after a crash.
 
-    The decorator `step` makes one with its code. Without code, as in `Step[Order, Receipt]("charge")`, it stands for a
+    The decorator `@step` makes one with its code. Without code, as in `Step[Order, Receipt]("charge")`, it stands for a
     step that another worker has registered, in any language.
 
     Args:
@@ -37,7 +37,7 @@ class Step(Named, Generic[In, Out]):
 
     Attributes:
         name: The name in the journal.
-        function: The code. A unit test can call it directly.
+        function: The undecorated function. A unit test can call it directly, as in `charge.function(order)`.
 
     Raises:
         ValueError: The name has other characters.
@@ -113,8 +113,10 @@ class _WithDefault(Protocol[Optional, Out]):
 class _StepDecorator:
     """Makes a function a step. It may be an `async def`, a method, a `partial`, or an object that can be called.
 
-    The parameters of the function are the inputs of the step, except for one that gets the `Attempt`: the one with this
-    type, or the second one if it has neither a type nor a default. An exception retries the step, and `Fail` ends it.
+    The parameters of the function are the inputs of the step, except for one that gets the `Attempt`. That is the
+    parameter with this type, or the second one if it has neither a type nor a default.
+
+    If the function raises `Fail`, the step fails at once. After any other exception, it is retried.
 
     Args:
         name: The name in the journal. By default it is that of the function.

@@ -4,7 +4,7 @@ import math
 from datetime import UTC, datetime, timedelta
 
 Duration = timedelta | float
-"""A time span. A number counts seconds."""
+"""A time span: a `timedelta`, or a number of seconds."""
 
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _SECONDS_MAX = 1e15

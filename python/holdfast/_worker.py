@@ -32,12 +32,12 @@ class Worker:
     pools. With `with`, they share an event loop in another thread. Each `def` step has a thread of its own.
 
     The block begins once the cluster has registered the worker. If no cluster answers for 5 seconds, it begins with a
-    warning, and the worker goes on trying. At its end, the worker finishes its steps.
+    warning, and the worker keeps trying. At the end of the block, the worker finishes its steps.
 
     Args:
         *code: Workflows and steps, modules that have them, or objects with methods that are steps.
         queue: The name of the queue that the worker serves.
-        client: Has the addresses, the API key and the codec. The default is `Client()`.
+        client: The client whose addresses, API key and codec the worker uses. The default is `Client()`.
         **options: See `WorkerOptions`.
 
     Raises:
@@ -204,7 +204,7 @@ def serve(
     Args:
         *code: Workflows and steps, modules that have them, or objects with methods that are steps.
         queue: The name of the queue that the worker serves.
-        client: Has the addresses, the API key and the codec. The default is `Client()`.
+        client: The client whose addresses, API key and codec the worker uses. The default is `Client()`.
         **options: See `WorkerOptions`.
 
     Raises:

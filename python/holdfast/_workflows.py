@@ -24,13 +24,13 @@ Optional = TypeVar("Optional", contravariant=True)
 class Workflow(Named, Generic[In, Out]):
     """An async function that survives crashes.
 
-    The decorator `workflow` makes one with its code. Without code, as in `Workflow[Order, Receipt]("purchase")`, it is
+    The decorator `@workflow` makes one with its code. Without code, as in `Workflow[Order, Receipt]("purchase")`, it is
     enough to start runs of a workflow that another program has registered, in any language.
 
     Args:
         name: The name in the cluster, with letters, digits and `. _ - : @ /`.
         function: The code.
-        version: A run stays with the version with which it has begun.
+        version: The version of the code. A run keeps the version with which it has started.
 
     Attributes:
         name: The name in the cluster.
@@ -39,7 +39,7 @@ class Workflow(Named, Generic[In, Out]):
 
     Raises:
         ValueError: The name has other characters.
-        TypeError: The function is no `async def`, or needs more than `cx` and one input.
+        TypeError: The function is not an `async def`, or needs more than `cx` and one input.
     """
 
     def __init__(self, name: str, function: Callable[..., Any] | None = None, version: int = 1) -> None:
@@ -74,7 +74,7 @@ class _WithDefault(Protocol[Optional, Out]):
 class _WorkflowDecorator:
     """Makes an async function a workflow. It gets a `Cx`, and one input if it has a second parameter.
 
-    The function is replayed after a crash, so it must decide the same each time. I/O belongs in steps.
+    The function is replayed after a crash, so it must make the same decisions each time. I/O belongs in steps.
 
     Args:
         name: The name in the cluster. By default it is that of the function.

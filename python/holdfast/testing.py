@@ -26,10 +26,10 @@ class Cluster(Client):
     """A cluster in memory, and its client.
 
     Its clock starts at 2026-01-01, and moves in `advance` and while a result is awaited. `Run.result` also raises if
-    the run needs a person, or if a replay of its function decides something else.
+    the run needs a person, or if a replay of its function makes different decisions.
 
     Args:
-        has_codec: Whether the program has a codec in production. Its values may then have secrets.
+        has_codec: Whether the program has a codec in production. Only then may its values contain secrets.
 
     Example:
         ```python
@@ -82,7 +82,7 @@ class Cluster(Client):
         return EPOCH + timedelta(milliseconds=self._test({"now": {}}))
 
     def journal(self, run: str) -> str:
-        """Returns one line for each operation of a run. The text is the same in every execution of a test.
+        """Returns one line for each operation of a run. The string is the same in every execution of a test.
 
         Args:
             run: The ID of the run.
@@ -103,7 +103,7 @@ class Cluster(Client):
         self._mocks[self._registered(step)] = function
 
     def fail_times(self, step: Step[Any, Any], times: int, error: BaseException) -> None:
-        """Lets the next attempts of a step raise an exception instead of executing its code.
+        """Makes the next attempts of a step raise an exception instead of executing its code.
 
         Args:
             step: A step that a worker of this cluster has.
@@ -140,11 +140,11 @@ class Cluster(Client):
 
 
 def crash_everywhere(scenario: Callable[[Cluster], object], *, has_codec: bool = False) -> int:
-    """Plays a test again and again, with a worker that dies before and after each of its commits.
+    """Runs a test scenario many times, and kills the worker before or after a different commit each time.
 
     Args:
         scenario: Serves the code on the cluster that it gets, waits for the result of a run, and checks the effects.
-        has_codec: Whether the program has a codec in production. Its values may then have secrets.
+        has_codec: Whether the program has a codec in production. Only then may its values contain secrets.
 
     Returns:
         The number of moments at which a worker has died.
@@ -191,7 +191,7 @@ def replay(exported: str, *code: Code, codec: Codec | None = None) -> None:
         codec: The codec that has encoded the run.
 
     Raises:
-        AssertionError: The code requests something else than the journal has.
+        AssertionError: The code requests something other than what is in the journal.
     """
     pipe = Connection(("127.0.0.1:1",), codec=codec).start_host()  # a replay calls no node
     try:

@@ -1,4 +1,4 @@
-"""The reference says for each method of Rust what Python has, and type checkers know the types."""
+"""docs/internals/sdk-parity.md says what each method of Rust is in Python, and type checkers know the types."""
 
 import re
 import subprocess
@@ -11,7 +11,7 @@ import holdfast as hf
 import holdfast.testing
 
 ROOT = Path(__file__).parents[2]
-PAGE = (ROOT / "docs/reference/python.md").read_text()
+PAGE = (ROOT / "docs/internals/sdk-parity.md").read_text()
 ROWS = [[cell.strip() for cell in row.split("|")[1:3]] for row in PAGE.splitlines() if re.match(r"\| `\w+::", row)]
 TYPES = ["Cx", "StepCx", "Call", "MapCall", "Child", "Wait", "FallibleWait", "Branches", "Retry", "Worker", "Client"]
 
@@ -24,13 +24,13 @@ def methods_in_rust(name: str) -> set[str]:
 
 
 @pytest.mark.parametrize("name", [*TYPES, "Run", "Start", "Schedule", "TestCluster"])
-def test_each_method_of_rust_has_a_row_in_the_reference(name: str) -> None:
+def test_each_method_of_rust_has_a_row_in_the_parity_tables(name: str) -> None:
     listed = {method for rust, _ in ROWS if rust.startswith(f"`{name}::") for method in re.findall(r"(\w+)`", rust)}
     assert methods_in_rust(name)
     assert methods_in_rust(name) - listed == set()
 
 
-def test_each_method_that_the_reference_names_exists_in_python() -> None:
+def test_each_method_that_the_parity_tables_name_exists_in_python() -> None:
     owners = {"cx": hf.Cx, "attempt": hf.Attempt, "client": hf.Client, "run": hf.Run, "schedule": hf.Schedule}
     owners |= {"holdfast": holdfast.testing.Cluster, "worker": hf.Worker}
     named = [call for _, python in ROWS for call in re.findall(r"`(?:await )?(\w+)\.(\w+)\(", python)]

@@ -7,12 +7,12 @@ _KINDS = {dict: "an object", list: "a list", str: "a text", bool: "a flag", type
 
 
 class BadValue(ValueError):
-    """A value cannot be sent or read, because it would not arrive as it was sent.
+    """A value cannot be sent or read, because it does not match its type or would change on its way through JSON.
 
-    The text names the field. It never quotes the value, which a codec may have to hide.
+    The message names the field. It never quotes the value, which a codec may have to hide.
 
     Attributes:
-        path: The way to the field, such as `.lines[2].price`. It is empty for the value as a whole.
+        path: The path to the field, such as `.lines[2].price`. It is empty for the value as a whole.
     """
 
     def __init__(self, why: str, path: str = "") -> None:
