@@ -14,7 +14,7 @@ from ._errors import ClientError, ErrorKind, HostError
 from ._guard import refuse_in_workflow
 from ._pipe import Answer, Pipe, error_frame
 from ._places import describe
-from ._threads import in_thread
+from ._threads import in_thread, threads
 from ._time import Duration, seconds
 from ._values import BadValue, Converter, send
 
@@ -140,7 +140,7 @@ class Connection:
     def start_host(self) -> Pipe:
         """Starts a host that only the caller uses."""
         pipe = Pipe(has_codec=self.has_codec)
-        pipe.handlers["codec"] = partial(_use_codec, self._codec, pipe)
+        pipe.handlers["codec"] = partial(_start_codec, self._codec, threading.Lock(), pipe)
         try:
             pipe.ask({"connect": self._settings})
         except BaseException:
@@ -188,6 +188,16 @@ class TestConnection(Connection):
 
     def _follows_test(self) -> bool:
         return False
+
+
+def _start_codec(codec: Any, one_at_a_time: threading.Lock, pipe: Pipe, call: int, fields: dict[str, Any]) -> None:
+    """A codec may block, and the thread that reads the pipe has to go on."""
+
+    def job() -> None:
+        with one_at_a_time:
+            _use_codec(codec, pipe, call, fields)
+
+    threads().submit(job)
 
 
 def _use_codec(codec: Any, pipe: Pipe, call: int, fields: dict[str, Any]) -> None:

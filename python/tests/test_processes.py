@@ -74,6 +74,32 @@ def test_a_program_whose_host_dies_stops_its_steps_and_starts_another_host(node:
     assert "the host has ended with code -9, so another one starts" in worker.log()
 
 
+def test_a_program_whose_codec_blocks_notices_the_end_of_its_host(node: Node) -> None:
+    program = node.write("""
+        class BlocksOnce:
+            def encode(self, payload: bytes) -> bytes:
+                if payload == b'"output"' and not (marker := Path(os.environ["FOLDER"], "blocked")).exists():
+                    marker.touch()
+                    time.sleep(600)
+                return payload
+
+            def decode(self, encoded: bytes) -> bytes:
+                return encoded
+
+        @hf.workflow
+        async def order(cx: hf.Cx) -> str:
+            return "output"
+
+        hf.serve(order, queue="q", client=hf.Client(codec=BlocksOnce()))
+    """)
+    worker = node.serve(program)
+    run = node.run("order", "run", None)
+    until((node.folder / "blocked").exists)
+    for host in worker.hosts():
+        os.kill(host, signal.SIGKILL)
+    until(lambda: run.status() == "completed")
+
+
 @pytest.mark.parametrize("fault", [signal.SIGKILL, signal.SIGSTOP])
 def test_a_step_that_outlasts_its_lease_ends_the_program_and_is_named(fault: int, node: Node) -> None:
     worker, _ = begin_gated(node, checks=False)
