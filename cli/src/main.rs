@@ -163,7 +163,7 @@ enum Command {
     #[cfg(feature = "server")]
     #[command(name = holdfast_proto::folder::COMMAND, hide = true)]
     ServeFolder(commands::serve_folder::ServeFolder),
-    /// Continue with one node after a majority was lost for good
+    /// Continue with one node after a majority of the nodes was lost permanently
     #[cfg(feature = "server")]
     Recover(commands::recover::Recover),
     /// Benchmark a cluster

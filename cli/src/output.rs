@@ -24,9 +24,9 @@ pub enum Format {
     Table,
     /// One JSON value, with the fields of the HTTP API.
     Json,
-    /// A JSON value a line.
+    /// One JSON value per line.
     Jsonl,
-    /// Ids alone, a line each.
+    /// Only ids, one per line.
     Id,
 }
 

@@ -233,6 +233,9 @@ class Cx:
         return self._map(step, items, {**options, "settle": True})
 
     def _map(self, step: Step[Any, Any], items: Iterable[Any], options: Any) -> Op[Any]:
+        for option in ("at_most_once", "heartbeat", "queue"):
+            if step._options.get(option):
+                raise TypeError(f"step {step.name} has the option {option}, which the items of a map cannot have")
         inputs = []
         for position, item in enumerate(items):
             packed = step._pack(item if step._needs_several else [item])
@@ -599,7 +602,7 @@ class Cx:
         if isinstance(value, str) or (isinstance(value, int) and abs(value) < 2**63):
             self._function.request({"attribute": {"name": name, "value": value}}, place_of())
         else:
-            self._leave_out(f"attribute.{name}", "an attribute is a text, a flag or a whole number of 64 bits")
+            self._leave_out(f"attribute.{name}", "an attribute is a string, a boolean or an integer of 64 bits")
 
     def _leave_out(self, label: str, why: str) -> None:
         self._function.request({"leave_out": {"label": label, "why": why}}, place_of())

@@ -129,7 +129,10 @@ class ErrorKind(StrEnum):
     NOT_ALLOWED = "not_allowed"
     """The API key is missing, or does not permit the call."""
     UNAVAILABLE = "unavailable"
-    """No node has answered in time. The call may or may not have taken effect, and is safe to repeat."""
+    """No node has answered in time. The call may or may not have taken effect.
+
+    A start is safe to repeat. A signal, or a start with `new_generation`, is safe to repeat only with its `request`.
+    """
     HELD = "held"
     """The run is paused or quarantined, so it needs a person."""
     CRASHED = "crashed"

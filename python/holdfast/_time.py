@@ -15,7 +15,7 @@ def ms(time: Duration | datetime | None) -> int | None:
     if time is None:
         return None
     if isinstance(time, str):
-        raise TypeError(f"{time!r} is a text; write a timedelta, or a number of seconds")
+        raise TypeError(f"{time!r} is a string; write a timedelta, or a number of seconds")
     if isinstance(time, datetime):
         if time.utcoffset() is None:
             raise ValueError(f"the time {time} has no zone; give it one, such as tzinfo=UTC")

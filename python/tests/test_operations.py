@@ -166,7 +166,7 @@ def test_an_output_of_another_type_stops_the_run_and_names_the_field(holdfast: C
     async def reading(cx: hf.Cx) -> Verdict:
         return await cx.step(hf.Step[Any, Verdict]("echo"), {"approved": "yes", "by": "ada"})
 
-    assert "is of another type: approved is a text, and not of type bool" in reason_of(holdfast, reading)
+    assert "is of another type: approved is a string, and not of type bool" in reason_of(holdfast, reading)
 
 
 def test_a_node_refuses_an_input_that_the_workflow_cannot_read(holdfast: Cluster) -> None:
@@ -345,3 +345,14 @@ def test_a_run_warns_about_a_step_that_its_sleeping_function_requests_after_a_ca
     run.cancel()
     [warning] = until(lambda: run.describe()["warnings"])
     assert warning["left_out"] == "step echo"
+
+
+def test_a_map_names_an_option_of_its_step_that_items_cannot_have(holdfast: Cluster) -> None:
+    @hf.step(heartbeat=5)
+    def resize(number: int) -> None: ...
+
+    @hf.workflow
+    async def album(cx: hf.Cx) -> None:
+        await cx.map(resize, [1])
+
+    assert "step resize has the option heartbeat, which the items of a map" in reason_of(holdfast, album, resize)

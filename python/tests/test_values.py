@@ -136,9 +136,9 @@ def test_a_value_that_json_cannot_hold_names_its_field() -> None:
 def test_a_text_that_a_type_cannot_read_names_its_field_and_not_its_value() -> None:
     for text, hint, why in [
         ('{"items":["red","secret"]}', Box[Colour], r"^items\[1\] is no valid Colour \(ValueError\)$"),
-        ('{"items":"secret"}', Box[int] | None, "^items is a text, and not of type list$"),
+        ('{"items":"secret"}', Box[int] | None, "^items is a string, and not of type list$"),
         ("{}", Box[int], "^the value lacks the field items$"),
-        ("true", int, "is a flag, and not of type int"),
+        ("true", int, "is a boolean, and not of type int"),
         ("[1]", Point, "has 1 items instead of 2"),
         ('{"at":"secret"}', Everything, "^at is refused: Input should be a valid datetime"),
     ]:

@@ -56,7 +56,7 @@ pub enum Backup {
         /// Folder for the temporary copy [default: that of the system]
         #[arg(long, value_name = "DIR")]
         temp: Option<PathBuf>,
-        /// Verify again after this time, for containers without a timer; after a failure, at the latest after an hour
+        /// Repeat the check at this interval, for containers without cron; a failed check is retried within an hour
         #[arg(long, value_name = "DURATION", value_parser = parse::time_limit)]
         every: Option<Duration>,
     },

@@ -98,7 +98,7 @@ pub enum Change {
         #[command(flatten)]
         selection: Selection,
     },
-    /// Restart runs that have failed or timed out, or those with another --status
+    /// Restart finished runs; without --status, those that failed or timed out
     #[command(
         after_help = "Examples:\n  holdfast batch restart --attr customer=ada --dry-run\n  holdfast batch restart --step charge-payment --ended-after 2h"
     )]
@@ -149,7 +149,7 @@ pub struct Selection {
     /// All runs, instead of a filter
     #[arg(long)]
     all: bool,
-    /// Runs in this file or - for stdin, one id per line, not a filter
+    /// File with run ids, one per line, or - for stdin; replaces the filters
     #[arg(long, value_name = "FILE", conflicts_with = "all")]
     runs: Option<PathBuf>,
     /// Maximum number of runs

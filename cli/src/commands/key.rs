@@ -24,7 +24,7 @@ pub enum Key {
         after_help = "Examples:\n  holdfast key create ada --role admin --grace 1h --to ada.key\n  holdfast key create ci --role operator --workflow order --expires 90d\n\nFrom the first key on, requests without one are refused."
     )]
     Create(NewKey),
-    /// List the keys, without their texts
+    /// List the API keys, without their secrets
     #[command(after_help = "Examples:\n  holdfast key list\n  holdfast key list -o json")]
     List,
     /// Revoke a key; every node refuses it within a second

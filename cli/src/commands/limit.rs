@@ -22,7 +22,7 @@ pub enum Limit {
         after_help = "Examples:\n  holdfast limit set netsuite --rate 10/s --burst 20 --concurrency 5\n  holdfast limit set erp --concurrency 2\n  holdfast limit set 'stripe:*' --rate 20/s"
     )]
     Set {
-        /// Name of the limit; 'stripe:*' sets one for each key, e.g. stripe:acct_42
+        /// Name of the limit; 'stripe:*' gives each key its own limit, e.g. stripe:acct_42
         name: String,
         /// Steps that may start per time, e.g. 10/s
         #[arg(long, value_parser = forms::rate)]
@@ -53,7 +53,7 @@ pub enum Limit {
     /// List limits with the steps that use them or wait for them
     #[command(after_help = "Examples:\n  holdfast limit list\n  holdfast limit list -o json")]
     List,
-    /// Show one limit, also that of a key that is not in use
+    /// Show one limit, even for a key that is not in use
     #[command(
         after_help = "Examples:\n  holdfast limit show netsuite\n  holdfast limit show stripe:acct_42"
     )]

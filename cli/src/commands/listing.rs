@@ -42,7 +42,7 @@ pub struct Filter {
     /// Only the children of this run
     #[arg(long, hide_short_help = true, value_name = "RUN", value_parser = NonEmptyStringValueParser::new())]
     parent: Option<String>,
-    /// Only runs in which this step fails, or that it has let fail
+    /// Only runs in which this step is failing, or that failed because of it
     #[arg(long, value_parser = NonEmptyStringValueParser::new().try_map(parse::step_name))]
     pub step: Option<String>,
     /// Only runs that have failed with this error code

@@ -21,7 +21,7 @@ pub struct New {
     /// Language of the project
     #[arg(long, value_enum, ignore_case = true, default_value = "rust")]
     lang: Language,
-    /// Folder `client` of Holdfast's source, to build with [default: that of this binary]
+    /// Build with the Rust SDK in this folder (`client` in Holdfast's source) [default: that of this binary]
     #[arg(long, value_name = "DIR")]
     sdk: Option<PathBuf>,
     /// URL of Holdfast's git repository, to build with instead of a folder

@@ -56,7 +56,7 @@ pub enum Wait {
         #[command(flatten)]
         actor: Actor,
     },
-    /// Show that the side that will answer is alive
+    /// Send a heartbeat to a wait, to show that its answer is still being worked on
     #[command(
         after_help = "Examples:\n  holdfast wait heartbeat 3f0c…\n  holdfast wait heartbeat 3f0c… --endpoints n1:7100"
     )]

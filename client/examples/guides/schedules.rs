@@ -48,6 +48,10 @@ mod tests {
     async fn a_test_cluster_has_no_schedules() {
         let cluster = TestCluster::new();
         let refusal = start_reports_earlier(&cluster.client()).await.unwrap_err();
-        assert!(matches!(refusal, ClientError::Refused { .. }), "{refusal}");
+        let refusal = refusal.to_string();
+        assert!(
+            refusal.contains("a test cluster does not support"),
+            "{refusal}"
+        );
     }
 }

@@ -133,7 +133,7 @@ impl<O: Data> Child<O> {
     pub async fn retry(self, policy: Retry) -> Result<O, ChildFailed> {
         assert!(
             !policy.pauses_or_compensates(),
-            "the function gets the last failure of a child run; remove `.then(…)` from its retry policy"
+            "the function gets the last failure of a child run; remove `then` from its retry policy"
         );
         let (mut run, mut first_failure_ms) = (self.run, None);
         let Operation {

@@ -156,7 +156,7 @@ impl State {
             "Waits/Resolve" => encode(&self.resolve(&decode(request)?)?),
             _ => {
                 let why = format!("a test cluster does not support the call {call}");
-                return Err(Status::unimplemented(why));
+                return Err(refused(codes::INVALID_INPUT, why));
             }
         })
     }

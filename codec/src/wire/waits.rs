@@ -132,7 +132,7 @@ fn payload_for(
         Some(GivenAnswer::Verdict(_)) => {
             return Err(invalid(
                 "verdict",
-                "this wait needs more than yes or no; answer with JSON of the signal's type",
+                "this wait takes no plain yes or no; answer with JSON of the signal's type",
             ));
         }
         Some(GivenAnswer::Failure(_) | GivenAnswer::Heartbeat(_)) | None => {

@@ -50,7 +50,7 @@ pub(super) const KEYS: [Key; 46] = [
     key(
         "listen.private",
         "false",
-        "accept only connections from this machine, of the user of the node or of root",
+        "accept only local connections from the node's user or from root",
     ),
     key(
         "advertise.api",
@@ -70,7 +70,7 @@ pub(super) const KEYS: [Key; 46] = [
     key(
         "cluster.seeds",
         "",
-        "peer addresses of other nodes, with which this one checks that it has the right disk",
+        "peer addresses of other nodes; this node asks them whether its data folder is the right one",
     ),
     key(
         "access.recovery_key",
@@ -130,7 +130,7 @@ pub(super) const KEYS: [Key; 46] = [
     key(
         "lease.term",
         "5s",
-        "a worker without a heartbeat for this time is lost",
+        "a worker that sends no heartbeat for this long loses its leases",
     ),
     key(
         "retention.completed",
@@ -205,7 +205,7 @@ pub(super) const KEYS: [Key; 46] = [
     key(
         "tls.ca",
         "",
-        "PEM file with the CA certificates from which other nodes and clients have theirs",
+        "PEM file with the CA certificates that have signed the certificates of other nodes and clients",
     ),
     key(
         "tls.clients",
@@ -225,7 +225,7 @@ pub(super) const KEYS: [Key; 46] = [
     key(
         "testing.demo_show",
         "",
-        "for holdfast demo: its loopback address, to which this node passes the requests of the show",
+        "for holdfast demo: its loopback address, to which this node forwards the requests of the demo page",
     ),
     key(
         "testing.clock_ahead",

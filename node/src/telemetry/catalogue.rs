@@ -183,7 +183,7 @@ pub static SECTIONS: [(&str, &[Metric]); 6] = [
             ),
             gauge(
                 "holdfast_backup_place_failed",
-                "1 if this node cannot use the place of the backups, or does not find there what another node has stored",
+                "1 if this node cannot use the backup location, or does not find there what another node has stored",
             ),
             counter(
                 "holdfast_backup_failures_total",
@@ -232,7 +232,7 @@ pub static SECTIONS: [(&str, &[Metric]); 6] = [
             ),
             gauge(
                 "holdfast_runs_quarantined",
-                "by `group`: runs that crashed their workers, do not fit their code any more, or broke a rule; alert above 0",
+                "by `group`: runs that crashed their workers, no longer match their code, or violated an internal invariant; alert above 0",
             ),
             gauge(
                 "holdfast_runs_stranded",
@@ -244,7 +244,7 @@ pub static SECTIONS: [(&str, &[Metric]); 6] = [
             ),
             gauge(
                 "holdfast_workflow_failures_in_a_row",
-                "by `group` and `workflow`: runs that have failed or timed out since the last one has completed, or 0 if none has for two days; alert from 3",
+                "by `group` and `workflow`: consecutive runs that failed or timed out; reset by a completed run, or after two days without a failure; alert from 3",
             ),
             gauge(
                 "holdfast_schedule_overdue_seconds",
@@ -289,7 +289,7 @@ pub static SECTIONS: [(&str, &[Metric]); 6] = [
             ),
             counter(
                 "holdfast_advances_total",
-                "by `outcome`: messages (Advances) with which workers report the progress of a run",
+                "by `outcome`: messages with which workers report the progress of a run",
             ),
             gauge(
                 "holdfast_leases_live",

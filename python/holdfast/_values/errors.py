@@ -3,7 +3,7 @@
 from typing import Self
 
 _PATH_CHARACTERS_MAX = 200
-_KINDS = {dict: "an object", list: "a list", str: "a text", bool: "a flag", type(None): "null"}
+_KINDS = {dict: "an object", list: "a list", str: "a string", bool: "a boolean", type(None): "null"}
 
 
 class BadValue(ValueError):

@@ -58,7 +58,7 @@ def encode_as_released(value: object) -> str:
 def to_text(plain: object) -> str:
     text = dumps(plain)
     if not text.isascii() and text.encode(errors="replace").decode() != text:
-        raise BadValue("has a text that is not Unicode, such as a file name in another encoding")
+        raise BadValue("has a string that is not Unicode, such as a file name in another encoding")
     return text
 
 

@@ -14,9 +14,7 @@ import holdfast as hf
 from holdfast.testing import Cluster, crash_everywhere
 
 FOLDER = Path(__file__).parents[3] / "sdk-cases"
-CASES = {
-    name: case for file in sorted(FOLDER.glob("*.json")) for name, case in json.loads(file.read_text()).items()
-}
+CASES = {name: case for file in sorted(FOLDER.glob("*.json")) for name, case in json.loads(file.read_text()).items()}
 JOURNALS = dict(
     journal.removeprefix("# ").split("\n", 1)
     for file in FOLDER.glob("journals/*.txt")

@@ -87,7 +87,7 @@ struct Layout {
     /// Column that becomes an attribute (repeatable)
     #[arg(long, value_name = "COLUMN")]
     attr_column: Vec<String>,
-    /// Column that is no part of the input (repeatable)
+    /// Column to leave out of the input (repeatable)
     #[arg(long, value_name = "COLUMN")]
     ignore_column: Vec<String>,
     /// Type of a column: text, integer, number, boolean, date or json (repeatable)

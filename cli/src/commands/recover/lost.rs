@@ -22,7 +22,7 @@ pub(super) struct Loss {
         requires = "accept_loss"
     )]
     lost: Vec<u64>,
-    /// Address of a lost node that accepts connections all the same, for example because a proxy answers there
+    /// Address of a lost node that still accepts connections, for example because a proxy answers there
     #[arg(long, value_name = "ADDRESS", requires = "accept_loss")]
     ignore_address: Vec<String>,
 }
