@@ -37,7 +37,9 @@ def crates_in_program(selection: list[str]) -> list[Crate]:
     tree = cargo("tree", "--locked", "--edges=normal,no-proc-macro", "--prefix=none", "--format={p}", *selection)
     linked = {tuple(line.split()[:2]) for line in tree.splitlines()}
     host = cargo("--version", "--verbose").partition("host: ")[2].split()[0]
-    metadata = json.loads(cargo("metadata", "--locked", "--all-features", "--format-version=1", "--filter-platform", host))
+    metadata = json.loads(
+        cargo("metadata", "--locked", "--all-features", "--format-version=1", "--filter-platform", host)
+    )
     return [crate for crate in metadata["packages"] if (crate["name"], f"v{crate['version']}") in linked]
 
 
@@ -74,7 +76,9 @@ def main(arguments: list[str]) -> None:
         if crate["source"] is None:
             continue  # it is a part of Holdfast
         name = f"{crate['name']} {crate['version']}"
-        print(f"{name}: {crate['license'] or 'see its notices below'}, {crate['repository'] or ', '.join(crate['authors'])}")
+        print(
+            f"{name}: {crate['license'] or 'see its notices below'}, {crate['repository'] or ', '.join(crate['authors'])}"
+        )
         for text in dict.fromkeys(map(str.strip, notices_in(Path(crate["manifest_path"]).parent))):
             owners_of_text[text].append(name)
     if any(crate["name"] == "holdfast-node" for crate in crates):

@@ -2,9 +2,8 @@
 
 from datetime import timedelta
 
-from code_guide import ADDRESS, STAGE, Order, checkout, delivery
-
 import holdfast as hf
+from code_guide import ADDRESS, STAGE, Order, checkout, delivery
 
 
 def connect() -> hf.Client:

@@ -2,10 +2,10 @@
 
 import asyncio
 
-import approval_guide as guide
 import httpx
 import pytest
 
+import approval_guide as guide
 import holdfast as hf
 from holdfast.testing import Cluster
 

@@ -2,11 +2,11 @@
 
 from pathlib import Path
 
-import code_guide
 import pytest
-from code_guide import Order, add_tax
 
+import code_guide
 import holdfast as hf
+from code_guide import Order, add_tax
 from holdfast.testing import Cluster
 
 ORDER = Order("ada", 4200)

@@ -5,11 +5,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-import deploy_guide
 import pytest
-from deploy_guide import Purchase, mail, news, purchase_v2
 
+import deploy_guide
 import holdfast as hf
+from deploy_guide import Purchase, mail, news, purchase_v2
 from holdfast.testing import Cluster, replay
 from support import Node, running_node
 

@@ -1,8 +1,8 @@
 """Tests of the examples of docs/workflows/effects.md."""
 
-import effects_guide as guide
 import pytest
 
+import effects_guide as guide
 import holdfast as hf
 from holdfast.testing import Cluster
 

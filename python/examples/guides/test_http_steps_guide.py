@@ -2,12 +2,12 @@
 
 from pathlib import Path
 
-import http_steps_guide
 import pytest
-from http_steps_guide import Summary, analysis
 
 import holdfast as hf
+import http_steps_guide
 from holdfast.testing import Cluster
+from http_steps_guide import Summary, analysis
 from support import PACKAGE, running_node
 
 

@@ -4,9 +4,8 @@ from datetime import timedelta
 from pathlib import Path
 
 import limits_guide
-from limits_guide import LIMITS, sync_customer, sync_customers
-
 from holdfast.testing import Cluster
+from limits_guide import LIMITS, sync_customer, sync_customers
 from support import running_node
 
 

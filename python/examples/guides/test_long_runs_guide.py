@@ -3,9 +3,8 @@
 from datetime import timedelta
 
 import long_runs_guide
-from long_runs_guide import Rounds, digest, transcript
-
 from holdfast.testing import Cluster
+from long_runs_guide import Rounds, digest, transcript
 
 
 def test_a_loop_sends_each_digest_once_and_keeps_only_the_rounds_since_its_last_fold(holdfast: Cluster) -> None:

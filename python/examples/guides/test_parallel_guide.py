@@ -2,10 +2,10 @@
 
 from datetime import timedelta
 
-import parallel_guide as guide
 import pytest
 
 import holdfast as hf
+import parallel_guide as guide
 from holdfast.testing import Cluster
 
 

@@ -4,11 +4,11 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-import schedules_guide
-from schedules_guide import invoices, mail_report, report, schedule_reports, send_invoices
 
 import holdfast as hf
+import schedules_guide
 from holdfast.testing import Cluster
+from schedules_guide import invoices, mail_report, report, schedule_reports, send_invoices
 from support import running_node, until
 
 

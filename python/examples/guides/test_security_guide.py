@@ -8,9 +8,9 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from security_guide import connect_with_codec, connect_with_tls
 
 import holdfast as hf
+from security_guide import connect_with_codec, connect_with_tls
 
 PROGRAM = os.environ.get("HOLDFAST_BIN", "holdfast")
 

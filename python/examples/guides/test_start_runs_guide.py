@@ -4,12 +4,12 @@ import asyncio
 from datetime import timedelta
 from pathlib import Path
 
-import code_guide
 import pytest
+
+import code_guide
+import holdfast as hf
 import start_runs_guide as guide
 from code_guide import Order
-
-import holdfast as hf
 from holdfast.testing import Cluster
 
 ORDER = Order("ada", 4200)

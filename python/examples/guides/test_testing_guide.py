@@ -4,10 +4,10 @@ from datetime import timedelta
 from pathlib import Path
 
 import pytest
-from testing_guide import COLLECTED, charge, charges, order, remind
 
 import holdfast as hf
 from holdfast.testing import Cluster, crash_everywhere, replay
+from testing_guide import COLLECTED, charge, charges, order, remind
 
 
 @pytest.fixture(autouse=True)

@@ -3,9 +3,9 @@
 from datetime import timedelta
 
 import pytest
-import waits_guide as guide
 
 import holdfast as hf
+import waits_guide as guide
 from holdfast.testing import Cluster
 
 

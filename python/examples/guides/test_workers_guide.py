@@ -3,9 +3,9 @@
 import logging
 
 import pytest
-import workers_guide
 
 import holdfast as hf
+import workers_guide
 from holdfast.testing import Cluster
 
 

@@ -1,0 +1,15 @@
+//! The Rust code of the guides that no other example has. Each module has the tests that run its code:
+//! `cargo test -p holdfast --features testing --example guides`.
+
+#![cfg_attr(not(test), expect(dead_code, reason = "only the tests run this code"))]
+
+mod code;
+mod effects;
+mod limits;
+mod schedules;
+mod security;
+mod start_runs;
+mod waits;
+mod workers;
+
+fn main() {}
