@@ -184,10 +184,29 @@ class TestConnection(Connection):
         weakref.finalize(self, pipe.kill)
 
     def start_host(self) -> Pipe:
+        if self._pipe and self._pipe.is_open:
+            raise HostError("a Worker cannot use a test cluster; call `serve` of the cluster instead")
         raise HostError("this test cluster has ended")
 
     def _follows_test(self) -> bool:
         return False
+
+
+class SharedTestConnection(Connection):
+    """A further client of a cluster in memory. Closing it does not end the cluster."""
+
+    def __init__(self, owner: TestConnection) -> None:
+        super().__init__(())
+        self._owner = owner
+
+    def close(self) -> None:
+        pass
+
+    def start_host(self) -> Pipe:
+        return self._owner.start_host()
+
+    def _open_pipe(self) -> Pipe | None:
+        return self._owner._open_pipe()
 
 
 def _start_codec(codec: Any, one_at_a_time: threading.Lock, pipe: Pipe, call: int, fields: dict[str, Any]) -> None:

@@ -11,7 +11,7 @@ from typing import Any, NoReturn, Unpack, overload
 
 from ._async_client import AsyncClient
 from ._client import Client
-from ._connection import Codec, Connection, TestConnection
+from ._connection import Codec, Connection, SharedTestConnection, TestConnection
 from ._guest import Guest
 from ._inputs import In, Inputs, Out, Ts
 from ._pipe import Pipe
@@ -42,7 +42,7 @@ class Cluster(Client):
 
     def __init__(self, *, has_codec: bool = False) -> None:
         self._host = Pipe(has_codec=has_codec, is_test=True)
-        self._connection = TestConnection(self._host)
+        self._connection: TestConnection = TestConnection(self._host)
         self._guest = Guest(self._host, is_strict=True)
         self._guest.find_replacement = self._find_replacement
         self._mocks: dict[str, Callable[..., Any]] = {}
@@ -64,9 +64,12 @@ class Cluster(Client):
         self._test({"spawn": self._guest.add(registry)})
 
     def async_client(self) -> AsyncClient:
-        """Returns an async client of this cluster, for example for the handlers of a web application under test."""
+        """Returns an async client of this cluster, for example for the handlers of a web application under test.
+
+        Closing it does not end the cluster.
+        """
         client = AsyncClient()
-        client._connection = self._connection
+        client._connection = SharedTestConnection(self._connection)
         return client
 
     def advance(self, duration: Duration = 0) -> None:

@@ -1,4 +1,4 @@
-"""Executes the step of the workflow in `main.rs`, which lies next to this file."""
+"""An example for the library `holdfast_worker.py`: the step of the workflow in `client/examples/remote/main.rs`."""
 
 import statistics
 import sys

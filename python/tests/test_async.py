@@ -110,3 +110,25 @@ def test_a_wait_for_a_result_that_is_cancelled_ends_in_the_host_too(holdfast: Cl
 
     holdfast.serve(waiting, echo)
     asyncio.run(asyncio.wait_for(program(), 60))
+
+
+def test_closing_an_async_client_of_a_test_cluster_does_not_end_the_cluster(holdfast: Cluster) -> None:
+    @hf.workflow
+    async def echo(cx: hf.Cx, word: str) -> str:
+        return word
+
+    async def start() -> None:
+        async with holdfast.async_client() as client:
+            await client.start(echo, "run", "hello")
+
+    holdfast.serve(echo)
+    asyncio.run(start())
+    assert holdfast.run("run", echo).result() == "hello"
+
+
+def test_a_worker_with_the_client_of_a_test_cluster_says_what_to_call_instead(holdfast: Cluster) -> None:
+    @hf.workflow
+    async def idle(cx: hf.Cx) -> None: ...
+
+    with pytest.raises(hf.HostError, match="call `serve` of the cluster"):
+        hf.Worker(idle, queue="q", client=holdfast.async_client()).start()

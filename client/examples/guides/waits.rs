@@ -34,7 +34,7 @@ async fn order(cx: Cx, id: String) -> Result<String, Fail> {
 
 async fn answer_order(client: &Client, id: &str, answer: Approval) -> Result<(), ClientError> {
     let run = client.run(ORDER, &format!("order-{id}"));
-    run.signal(APPROVAL, answer).id("approval").await?; // with this ID, only the first answer counts
+    run.signal(APPROVAL, answer).id("approval").await?; // the ID refuses a second signal
     Ok(())
 }
 

@@ -61,9 +61,10 @@ async def place_order(order_id: str) -> None:
 
 @app.post("/orders/{order_id}/approval", status_code=202)
 async def answer_order(order_id: str, answer: Approval) -> None:
-    run = client.run(f"order-{order_id}", request="approval")  # with this key, only the first answer counts
+    run = client.run(f"order-{order_id}", request="approval")  # the key refuses a second signal
     try:
         await run.signal(APPROVAL, answer)
     except hf.ClientError as error:
-        statuses = {hf.ErrorKind.NOT_FOUND: 404, hf.ErrorKind.REFUSED: 409}
-        raise HTTPException(statuses.get(error.kind, 503), error.message) from None
+        if error.kind == hf.ErrorKind.REFUSED:
+            raise HTTPException(409, "the order has an answer already, or has ended") from None
+        raise HTTPException(404 if error.kind == hf.ErrorKind.NOT_FOUND else 503, error.message) from None
