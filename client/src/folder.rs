@@ -1,4 +1,4 @@
-//! `Folder`: an endpoint such as `file:./shop-data`. A client joins the node that runs on it, or starts one.
+//! `Folder`: an endpoint such as `file:./shop-data`, whose node a client joins or starts.
 //!
 //! Invariant: each new connection asks the folder for its node. So a node that has ended is started again by whichever
 //! client needs it first, and no client calls a port that another program has taken over.

@@ -236,6 +236,14 @@ fn consensus_threads() -> usize {
     (cores / 2).clamp(1, 4)
 }
 
+fn connection_limits(settings: &Settings, connections_max: usize) -> Limits {
+    Limits {
+        connections_max,
+        idle: Some(settings.listen.idle).filter(|idle| !idle.is_zero()),
+        users: settings.listen.users,
+    }
+}
+
 impl Node {
     /// Starts a node on the current runtime. Consensus gets a runtime of its own.
     pub async fn start(settings: Settings) -> Result<Self, ServeError> {
@@ -300,11 +308,7 @@ impl Node {
             Arc::new(context),
             stopped.clone(),
         ));
-        let limits = Limits {
-            connections_max,
-            idle: Some(settings.listen.idle).filter(|idle| !idle.is_zero()),
-            users: settings.listen.users,
-        };
+        let limits = connection_limits(&settings, connections_max);
         node.spawn_api(&settings, listeners.api, limits, tls, &clock)?;
         node.spawn_admin(listeners.admin, limits.for_admin(), &stopped)?;
         node.spawn_background_tasks(&settings, &stopped);

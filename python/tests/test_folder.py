@@ -271,7 +271,7 @@ def test_a_folder_of_a_newer_release_is_named(shop: Shop) -> None:
 
 
 def test_a_missing_or_an_old_program_is_named(shop: Shop) -> None:
-    host = shutil.copy(os.environ["HOLDFAST_HOST"], shop.folder)  # so that no program is beside it
+    host = str(shutil.copy(os.environ["HOLDFAST_HOST"], shop.folder))  # so that no program is beside it
     variables = {"HOLDFAST_ENDPOINTS": shop.address, "HOLDFAST_HOST": host, "HOLDFAST_BIN": "", "PATH": ""}
     missing = run_python("import holdfast; holdfast.Client().runs()", **variables).stderr
     assert "the program holdfast is not on the PATH; install it (for Python, the wheel holdfast_server)" in missing

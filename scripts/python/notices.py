@@ -59,9 +59,10 @@ def is_notice(path: PurePath) -> bool:
 
 
 def system_libraries() -> str:
+    glibc = os.confstr("CS_GNU_LIBC_VERSION")
     licence = LGPL.read_text() if LGPL.exists() else "https://www.gnu.org/licenses/old-licenses/lgpl-2.1.txt"
     return (
-        f"The program is linked statically with {os.confstr('CS_GNU_LIBC_VERSION')} (LGPL-2.1-or-later), whose source is at\n"
+        f"The program is linked statically with {glibc} (LGPL-2.1-or-later), whose source is at\n"
         "https://sourceware.org/glibc, and with runtime libraries of GCC (GPL-3.0-or-later WITH GCC-exception-3.1).\n"
         "To link it with another glibc, run `make wheel` in the source of Holdfast on a system that has this one.\n\n"
         f"{licence}"
@@ -76,9 +77,8 @@ def main(arguments: list[str]) -> None:
         if crate["source"] is None:
             continue  # it is a part of Holdfast
         name = f"{crate['name']} {crate['version']}"
-        print(
-            f"{name}: {crate['license'] or 'see its notices below'}, {crate['repository'] or ', '.join(crate['authors'])}"
-        )
+        origin = crate["repository"] or ", ".join(crate["authors"])
+        print(f"{name}: {crate['license'] or 'see its notices below'}, {origin}")
         for text in dict.fromkeys(map(str.strip, notices_in(Path(crate["manifest_path"]).parent))):
             owners_of_text[text].append(name)
     if any(crate["name"] == "holdfast-node" for crate in crates):

@@ -133,6 +133,11 @@ fn command_line_facts(text: &str) -> Facts {
             {
                 facts.insert(format!("{command}: <{optional}> {default}"));
             }
+        } else if let Some(value) = line.trim_start().strip_prefix("- ")
+            && line.starts_with("  ")
+        {
+            let (value, _explanation) = value.split_once(':').unwrap_or((value, ""));
+            facts.insert(format!("{command}: value {value}"));
         } else if line.trim_start().starts_with('-') && line.starts_with("  ") {
             facts.insert(format!("{command}: {}", line.trim()));
         } else if let Some((code, _)) = line

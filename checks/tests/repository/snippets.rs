@@ -1,5 +1,4 @@
-//! Checks that all Rust and Python code in README.md and docs/ is part of an example, and that guides show each
-//! language.
+//! Checks that all code in README.md and docs/ is part of an example, and that guides show each language.
 
 use std::path::{Path, PathBuf};
 

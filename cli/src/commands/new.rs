@@ -27,7 +27,7 @@ pub struct New {
     /// URL of Holdfast's git repository, to build with instead of a folder
     #[arg(long, value_name = "URL", conflicts_with = "sdk")]
     git: Option<String>,
-    /// Wheel of Holdfast, for a project in Python [default: the installed one, or that of `make wheel`]
+    /// Wheel of Holdfast, for a project in Python; an installed program prefers its own [default: the one that `make wheel` has built]
     #[arg(long, value_name = "FILE")]
     wheel: Option<PathBuf>,
 }

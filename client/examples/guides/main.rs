@@ -1,4 +1,6 @@
-//! The Rust code of the guides that no other example has. Each module has the tests that run its code:
+//! The Rust code of the guides that no other example has.
+//!
+//! Each module has the tests that run its code:
 //! `cargo test -p holdfast --features testing --example guides`.
 
 #![cfg_attr(not(test), expect(dead_code, reason = "only the tests run this code"))]

@@ -1,4 +1,4 @@
-//! Checks that docs/internals/pitfalls.md and docs/internals/catalogue.md name an existing test, or a reason, for every mistake.
+//! Checks that the pitfalls and the catalogue in docs/internals name an existing test, or a reason, for every mistake.
 
 use std::collections::BTreeSet;
 use std::fs;

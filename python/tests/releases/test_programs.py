@@ -1,6 +1,7 @@
 """Programs of every release run unchanged with today's package, and the package of a release works with today's host.
 
-The tests with the mark `released` take long or need the commits of the releases, so only `make test-releases` runs them.
+The tests with the mark `released` take long or need the commits of the releases, so only `make test-releases` runs
+them.
 """
 
 import subprocess

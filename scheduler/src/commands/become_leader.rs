@@ -22,17 +22,17 @@ pub fn apply<R: Rows>(
 ) -> Applied {
     // The machines may be wrong. So later leaders go on with the time that they have measured, and jump by a command.
     let is_first = partition.boot.is_none();
-    let partition =
-        if partition.level < levels::RELEASE_0_2_0 || partition.clock == Timestamp::default() {
-            PartitionRow {
-                clock: partition.clock.max(command.anchor),
-                ..partition
-            }
-        } else if is_first {
-            partition.after_jump(command.anchor) // a restored or recovered cluster, whose rows are old
-        } else {
-            partition
-        };
+    let has_no_jumps = partition.level < levels::RELEASE_0_2_0;
+    let partition = if has_no_jumps || partition.clock == Timestamp::default() {
+        PartitionRow {
+            clock: partition.clock.max(command.anchor),
+            ..partition
+        }
+    } else if is_first {
+        partition.after_jump(command.anchor) // a restored or recovered cluster, whose rows are old
+    } else {
+        partition
+    };
     let partition = PartitionRow {
         epoch: log_index.0,
         boot: Some(command.boot.clone()),

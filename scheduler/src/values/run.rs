@@ -19,16 +19,14 @@ mod undos;
 mod wake_sources;
 mod workflow;
 
-use std::sync::Arc;
-
 use crate::{
     bounds,
     entry::{Operation, Work},
     ids::{
         AdvanceNo, DeliveryNo, Digest, Fence, Generation, Name, OperationNo, ParentSpan, ProcessId,
-        Protocol, RequestId, RunId, Seq, SessionId, StepKey, Token, Version,
+        Protocol, RequestId, RunId, Seq, SessionId, Token, Version,
     },
-    reply::{Advanced, End},
+    reply::Advanced,
     time::{Millis, Timestamp},
     values::{
         attribute::Attributes,

@@ -114,6 +114,7 @@ mod tests {
         let refused = accept(
             Err(io::Error::other("too many open files")),
             None,
+            Users::All,
             displaced,
         )
         .await;

@@ -93,8 +93,8 @@ mod table {
         use super::*;
 
         fn owner_in(lines: &[&str]) -> Option<u32> {
-            let [client, server] = ["127.0.0.1:40000", "127.0.0.1:7100"].map(str::parse);
-            owner(&lines.join("\n"), client.unwrap(), server.unwrap())
+            let [client, server] = [40_000, 7100].map(|port| ([127, 0, 0, 1], port).into());
+            owner(&lines.join("\n"), client, server)
         }
 
         #[test]
