@@ -213,6 +213,7 @@ test('a completed run is restarted only from a point that was chosen, or run aga
   await expect(page.locator('dialog select:invalid')).toBeFocused();
   await page.getByLabel('Restart from').selectOption('The beginning');
   await expect(page.getByRole('dialog')).toContainText('charge-card #1: completed, so it happens twice');
+  await expectGoodLooks(page, 'restart-dialog');
   await page.keyboard.press('Escape');
   await laneOf(page, 'ship-parcel').click();
   await page.getByRole('button', { name: 'Restart from here…' }).click();
