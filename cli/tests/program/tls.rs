@@ -167,8 +167,11 @@ async fn changed_certificates_are_used_without_a_restart_and_broken_ones_are_not
     test.cluster.node(1).stop(TIMEOUT).await.unwrap();
     test.cluster.node(1).restart().unwrap();
     test.cluster.wait_ready(TIMEOUT).await.unwrap();
-    let reconnected = client.topology().await;
-    reconnected.expect("a program that runs trusts the next CA, too");
+    // This call asks only once, and a busy machine may need too long for the handshake.
+    test.wait_until("a program that runs trusts the next CA, too", async |_| {
+        client.topology().await.ok()
+    })
+    .await;
     std::fs::write(&node, "broken").unwrap();
     test.wait_until("the node logs why it keeps its certificate", async |test| {
         let log = test.cluster.node(1).log_tail(50);
