@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 
 use crate::checker::excuses;
 use crate::checker::findings::Findings;
-use crate::checker::log::{LogEntry, new_leader};
+use crate::checker::log::{LogEntry, is_final, new_leader};
 use crate::checker::status;
 use crate::checker::test_run::{MS, TestRun};
 use crate::records::{AppliedCommand, AppliedEntry, FinalRun, Verdict};
@@ -100,7 +100,8 @@ pub fn s15(test: &TestRun<'_>) -> Verdict {
         }
     }
     let mut first_runs: BTreeMap<(&str, u32), (&str, &FinalRun)> = BTreeMap::new();
-    for (node, run) in test.final_runs() {
+    // The nodes are read one after the other, and an open run may change in between.
+    for (node, run) in test.final_runs().filter(|(_, run)| is_final(&run.status)) {
         let key = (run.run.as_str(), run.generation);
         let (first_node, first) = *first_runs.entry(key).or_insert((node, run));
         if std::ptr::eq(run, first) {

@@ -11,7 +11,7 @@ use holdfast_jepsen::records::{
 use super::builders::lease_began;
 use super::generator::{MS, correct_test_run};
 use super::mutations::{
-    any, change_entry, change_run, entries_with_command, grants_step, last_index, ops, runs,
+    any, change_entry, change_run, entries_with_command, grants_step, keeps, last_index, ops, runs,
     violates,
 };
 use super::steady_cluster::SteadyCluster;
@@ -39,6 +39,25 @@ fn a_replica_with_another_digest_violates_s15() {
         let record = dice.index(records.len());
         records[record].digest = "ff".into();
         Some(())
+    });
+}
+
+#[test]
+fn a_finished_run_with_a_shorter_journal_on_one_node_violates_s15() {
+    violates("S15", "idempotent", |recorded, _| {
+        let mut runs = recorded.journals.get_mut("n3")?.iter_mut();
+        let run = runs.find(|run| run.status == "completed")?;
+        run.journal.pop().map(drop)
+    });
+}
+
+#[test]
+fn a_run_that_ends_while_the_nodes_are_read_keeps_s15() {
+    keeps("S15", "idempotent", |recorded, _| {
+        let mut runs = recorded.journals.get_mut("n1")?.iter_mut();
+        let run = runs.find(|run| run.status == "completed")?;
+        run.status = "running".into();
+        run.journal.pop().map(drop)
     });
 }
 
