@@ -21,6 +21,8 @@ SOURCES = Path(__file__).resolve().parents[2]
 NOTICE_NAME = re.compile(r"(licen[cs]e|copying|copyright|notice|unlicense)(?!.*\.(rs|py|cc|h|js)$)", re.IGNORECASE)
 # Crates for C libraries contain these folders, but the program has none of their code.
 UNUSED_FOLDERS = {"snappy", "third-party", "java", "docs", "tests", "examples", "programs", "contrib", "node_modules"}
+# The build script of the first crate puts the files of the second one into the program.
+EMBEDDING_CRATE, EMBEDDED_CRATE = "utoipa-swagger-ui", "utoipa-swagger-ui-vendored"
 CONSOLE_NOTICES = SOURCES / "console/dist/licenses.md"
 LGPL = Path("/usr/share/common-licenses/LGPL-2.1")
 RULE = "=" * 100
@@ -40,7 +42,10 @@ def crates_in_program(selection: list[str]) -> list[Crate]:
     metadata = json.loads(
         cargo("metadata", "--locked", "--all-features", "--format-version=1", "--filter-platform", host)
     )
-    return [crate for crate in metadata["packages"] if (crate["name"], f"v{crate['version']}") in linked]
+    crates = [crate for crate in metadata["packages"] if (crate["name"], f"v{crate['version']}") in linked]
+    if any(crate["name"] == EMBEDDING_CRATE for crate in crates):
+        crates += [crate for crate in metadata["packages"] if crate["name"] == EMBEDDED_CRATE]
+    return crates
 
 
 def notices_in(folder: Path) -> Iterator[str]:
