@@ -112,7 +112,7 @@ test-python-versions: ## runs the tests of the Python package with the oldest an
 test-newest-python: ## runs the quick tests of the Python package with the newest Python, as CI does
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
-	VERSIONS=3.15 scripts/pythons -m quick
+	VERSIONS=3.15 scripts/pythons -m quick --numprocesses 2
 test-console: ## builds console/dist, compares it with the committed files, and tests the console in Chromium with three nodes
 	@$(ready)
 	$(program) --example checkout --bin holdfast-host
