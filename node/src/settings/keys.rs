@@ -130,7 +130,7 @@ pub(super) const KEYS: [Key; 46] = [
     key(
         "lease.term",
         "5s",
-        "a worker that sends no heartbeat for this long loses its leases",
+        "a worker without a heartbeat for this time is lost",
     ),
     key(
         "retention.completed",
