@@ -103,7 +103,11 @@ class Unprintable(Exception):
     ],
     ids=["plain", "unprintable", "surrogate", "huge", "exit"],
 )
-def test_an_exception_is_named_whatever_its_text(error: BaseException, text: str, holdfast: Cluster) -> None:
+def test_an_exception_is_named_whatever_its_text(
+    error: BaseException, text: str, holdfast: Cluster, caplog: pytest.LogCaptureFixture
+) -> None:
+    caplog.set_level("CRITICAL", logger="holdfast")  # pytest-xdist cannot pass on a log with a surrogate
+
     @hf.workflow
     async def raising(cx: hf.Cx) -> None:
         raise error.with_traceback(None)  # here

@@ -46,7 +46,7 @@ fn a_replica_with_another_digest_violates_s15() {
 fn a_finished_run_with_a_shorter_journal_on_one_node_violates_s15() {
     violates("S15", "idempotent", |recorded, _| {
         let mut runs = recorded.journals.get_mut("n3")?.iter_mut();
-        let run = runs.find(|run| run.status == "completed")?;
+        let run = runs.find(|run| run.status == "COMPLETED")?;
         run.journal.pop().map(drop)
     });
 }
@@ -55,8 +55,8 @@ fn a_finished_run_with_a_shorter_journal_on_one_node_violates_s15() {
 fn a_run_that_ends_while_the_nodes_are_read_keeps_s15() {
     keeps("S15", "idempotent", |recorded, _| {
         let mut runs = recorded.journals.get_mut("n1")?.iter_mut();
-        let run = runs.find(|run| run.status == "completed")?;
-        run.status = "running".into();
+        let run = runs.find(|run| run.status == "COMPLETED")?;
+        run.status = "RUNNING".into();
         run.journal.pop().map(drop)
     });
 }
