@@ -1,6 +1,6 @@
 //! `Folder`: an endpoint such as `file:./shop-data`, whose node a client joins or starts.
 //!
-//! Invariant: each new connection asks the folder for its node. So a node that has ended is started again by whichever
+//! Invariant: each call asks the folder for its node. So a node that has ended is started again by whichever
 //! client needs it first, and no client calls a port that another program has taken over.
 
 mod start;
@@ -81,9 +81,14 @@ impl Folder {
             return Ok(address.to_owned());
         }
         let node = self.node().await?;
-        // With its scheme, the address has no TLS, whatever certificates the program has.
-        let scheme = if node.is_on_demand { "http://" } else { "" };
-        Ok(format!("{scheme}{}", node.api))
+        Ok(address_of(&node))
+    }
+
+    /// Whether a node that a client has started is no longer at this address, which `resolve` has returned.
+    pub(crate) fn has_left(&self, address: &str) -> bool {
+        let is_there = |node: Announcement| address_of(&node) == address;
+        self.is_on_demand.load(Ordering::Relaxed)
+            && Announcement::of_running(&self.path).is_ok_and(|node| !node.is_some_and(is_there))
     }
 
     /// Announces the console of a node that another program has started.
@@ -148,6 +153,12 @@ impl Folder {
         let folder = self.path.display();
         ClientError::Unavailable(format!("no node can run on the folder {folder}: {why}"))
     }
+}
+
+fn address_of(node: &Announcement) -> String {
+    // With its scheme, the address has no TLS, whatever certificates the program has.
+    let scheme = if node.is_on_demand { "http://" } else { "" };
+    format!("{scheme}{}", node.api)
 }
 
 /// Makes a missing or empty folder one for a node. A mistyped endpoint such as `file:.` must not fill another one.

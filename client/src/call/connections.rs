@@ -46,6 +46,8 @@ pub(super) struct Connection {
     pub(super) channel: Channel,
     /// How long the node may take for an answer that needs no other node.
     pub(super) patience: Duration,
+    /// Where it leads. The address under which it is known may be a folder.
+    target: String,
     /// Identifies the connection.
     made_at: Instant,
     refusal: Refusal,
@@ -150,6 +152,7 @@ impl Connections {
             return Ok(Connection {
                 channel: connected.map_err(|cause| unreachable(address, &cause))?,
                 patience: IN_PROCESS,
+                target: address.to_owned(),
                 made_at,
                 refusal,
             });
@@ -169,6 +172,7 @@ impl Connections {
         Ok(Connection {
             channel: connected.map_err(|cause| unreachable(address, &cause))?,
             patience,
+            target: address.clone(),
             made_at,
             refusal,
         })
@@ -176,7 +180,15 @@ impl Connections {
 
     /// Returns the connection to this address if it is open.
     pub(super) fn known(&self, address: &str) -> Option<Arc<Connection>> {
-        self.addresses.lock().get(address)?.connection.clone()
+        let connection = self.addresses.lock().get(address)?.connection.clone()?;
+        // A channel reconnects by itself, also if another program has taken the port of the node.
+        if let Some(folder) = &self.folder
+            && folder.has_left(&connection.target)
+        {
+            self.discard(address, &connection, Duration::ZERO);
+            return None;
+        }
+        Some(connection)
     }
 
     /// Judges the distance of a node by the time that it took for an answer, or for not answering.
