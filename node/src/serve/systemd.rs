@@ -43,7 +43,8 @@ fn abstract_address(_: &[u8]) -> io::Result<SocketAddr> {
     ))
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use std::{os::linux::net::SocketAddrExt, time::Duration};
 
