@@ -35,7 +35,7 @@ const NEW_LEADER_AFTER: Duration = Duration::from_secs(1);
 /// Operators free space, and so does the end of retention periods.
 const FREED_AFTER: Duration = Duration::from_secs(10);
 /// A node takes over leadership at the soft mark only if it has this much more space. So two nodes whose disks fill
-/// together do not pass the leadership back and forth.
+/// together do not pass the leadership back and forth. A soft mark of 0 is switched off, and needs no reserve.
 const RESERVE_PERCENT: u64 = 5;
 /// A node whose log lacks more entries does not take over at the soft mark, because the cluster has no leader until it
 /// has them.
@@ -137,9 +137,10 @@ impl Disk {
     /// What other nodes have to know about this disk.
     fn summary(&self) -> DiskSpace {
         let free_percent = self.free_percent.load(Ordering::Relaxed);
+        let soft_percent = u64::from(self.marks.soft_percent);
         if self.is_below_hard() {
             DiskSpace::Full
-        } else if free_percent < u64::from(self.marks.soft_percent) + RESERVE_PERCENT {
+        } else if soft_percent > 0 && free_percent < soft_percent + RESERVE_PERCENT {
             DiskSpace::Low
         } else {
             DiskSpace::Enough
