@@ -4,12 +4,14 @@ use std::{env, error::Error, fs, path::PathBuf};
 
 use prost::Message;
 
-const FILES: [&str; 12] = [
+const FILES: [&str; 14] = [
     "v1/common.proto",
     "v1/runs.proto",
     "v1/work.proto",
     "v1/steps.proto",
     "v1/waits.proto",
+    "v1/requests.proto",
+    "v1/streams.proto",
     "v1/admin.proto",
     "v1/access.proto",
     "v1/backups.proto",

@@ -87,6 +87,12 @@ keys! {
     102 => NumberedSignal(run, number),
     110 => StoppingAttempt(fence),
     120 => EndedRuns(minute, workflow),
+    130 => Request(run, id),
+    131 => OpenRequest(run, number),
+    132 => RequestNumbers(run),
+    133 => SettledRequest(run, number),
+    140 => Streams(run),
+    141 => Batch(run, generation, name, place),
 }
 
 pub fn encode(key: &Key) -> Bytes {

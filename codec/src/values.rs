@@ -7,9 +7,9 @@ use bytes::Bytes;
 use holdfast_scheduler::{
     entry::{KeyHash, NodeSecret},
     ids::{
-        AdvanceNo, DeliveryNo, Digest, Epoch, FeatureLevel, Fence, Generation, LimitName, Name,
-        NodeId, OperationNo, ParentSpan, PayloadId, Priority, ProcessId, Protocol, RequestId,
-        RunId, Seq, SerialKey, SessionId, Token, Version,
+        AdvanceNo, BatchPlace, DeliveryNo, Digest, Epoch, FeatureLevel, Fence, Generation,
+        LimitName, Name, NodeId, OperationNo, ParentSpan, PayloadId, Priority, ProcessId, Protocol,
+        RequestId, RunId, Seq, SerialKey, SessionId, Token, Version,
     },
     time::{Millis, Timestamp},
 };
@@ -160,6 +160,7 @@ macro_rules! newtypes {
 }
 newtypes!(
     AdvanceNo,
+    BatchPlace,
     DeliveryNo,
     Epoch,
     FeatureLevel,

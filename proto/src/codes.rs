@@ -47,7 +47,7 @@ codes! {
     ID_CONFLICT = HF2001 IdConflict 409 AlreadyExists 8;
     /// The run has ended, or its state does not allow the change.
     RUN_ENDED = HF2002 RunEnded 409 FailedPrecondition 8;
-    /// The run has too many unread signals.
+    /// The run has too many unread signals, or too many requests without a reply.
     SIGNAL_OVERFLOW = HF2003 SignalOverflow 429 ResourceExhausted 8;
     /// The run's journal does not match the code of the requested workflow version.
     WOULD_DIVERGE = HF2004 WouldDiverge 409 FailedPrecondition 8;
@@ -57,6 +57,16 @@ codes! {
     TOKEN_SPENT = HF2006 TokenSpent 409 FailedPrecondition 8;
     /// The idempotency key was used for another request.
     KEY_REUSED = HF2007 KeyReused 409 AlreadyExists 8;
+    /// The workflow function has refused the request.
+    REQUEST_REFUSED = HF2008 RequestRefused 422 FailedPrecondition 8;
+    /// The request was withdrawn before the workflow function received it.
+    REQUEST_WITHDRAWN = HF2009 RequestWithdrawn 409 Aborted 8;
+    /// The run has ended before its function received the request.
+    REQUEST_NOT_RECEIVED = HF2010 RequestNotReceived 409 FailedPrecondition 8;
+    /// The workflow function has received the request, and has ended or folded without a reply.
+    REQUEST_UNANSWERED = HF2011 RequestUnanswered 409 FailedPrecondition 8;
+    /// Batches after this position of a stream are deleted.
+    POSITION_GONE = HF2012 PositionGone 410 OutOfRange 3;
     /// A schedule with this name exists and has another definition.
     SCHEDULE_CONFLICT = HF2100 ScheduleConflict 409 AlreadyExists 8;
     /// A value exceeds its limit.

@@ -1,6 +1,6 @@
 //! Removes values that error texts quote, for people who may not see payloads.
 
-use crate::v1::{self, intent, outcome};
+use crate::v1::{self, intent, outcome, reply_intent};
 
 /// A message with error texts. They may quote a part of a payload, such as the one that a workflow could not read.
 pub trait ErrorTexts {
@@ -64,7 +64,14 @@ impl ErrorTexts for v1::JournalRow {
             items.outcomes.cut_at_quotes();
         }
         for intent in &mut self.intents {
-            if let Some(intent::Kind::Fail(failure)) = &mut intent.kind {
+            if let Some(
+                intent::Kind::Fail(failure)
+                | intent::Kind::Reply(v1::ReplyIntent {
+                    kind: Some(reply_intent::Kind::Refusal(failure)),
+                    ..
+                }),
+            ) = &mut intent.kind
+            {
                 failure.cut_at_quotes();
             }
         }
@@ -77,8 +84,15 @@ impl ErrorTexts for v1::Outcome {
         match &mut self.kind {
             Some(Kind::Failed(failed)) => failed.message.cut_at_quotes(),
             Some(Kind::Cancelled(cancelled)) => cancelled.cut_at_quotes(),
-            Some(Kind::Done(_) | Kind::Fired(_) | Kind::TimedOut(_)) | None => {}
+            Some(Kind::Done(_) | Kind::Request(_) | Kind::Fired(_) | Kind::TimedOut(_)) | None => {}
         }
+    }
+}
+
+impl ErrorTexts for v1::RequestStatus {
+    fn cut_at_quotes(&mut self) {
+        self.refusal.cut_at_quotes();
+        self.explanation.cut_at_quotes();
     }
 }
 

@@ -5,12 +5,12 @@ use crate::{
     audit_log,
     commands::{
         admit_waiters, advance, answer_wait, attach, become_leader, change_keys, change_run,
-        change_schedule, collect_expired_runs, complete_step, deploy, diverged_runs, expire_leases,
-        fire_due, grant_lease,
+        change_schedule, collect_expired_runs, complete_step, deploy, diverged_runs, emit,
+        expire_leases, fire_due, grant_lease,
         idempotency::{self, CallIdentity},
-        jump_clock, move_run, progress, ramp_version, repair, report, restart_run, retire_version,
-        retry_now, return_leases, run_schedule, save_value, set_limit, set_setting, signal, start,
-        store_part,
+        jump_clock, move_run, progress, ramp_version, repair, report, request, restart_run,
+        retire_version, retry_now, return_leases, run_schedule, save_value, set_limit, set_setting,
+        signal, start, store_part,
     },
     effect::Effect,
     entry::{Body, ClientCommand, Command, Entry, LeaderCommand},
@@ -113,6 +113,9 @@ fn apply_client_command<R: Rows>(
     match command {
         ClientCommand::Start(start) => on_run(context, &start.run, start, start::apply),
         ClientCommand::Signal(signal) => on_run(context, &signal.run, signal, signal::apply),
+        ClientCommand::SendRequest(send) => on_run(context, &send.run, send, request::send),
+        ClientCommand::WithdrawRequest(sent) => on_run(context, &sent.run, sent, request::withdraw),
+        ClientCommand::Emit(emit) => on_run(context, &emit.run, emit, emit::apply),
         ClientCommand::AnswerWait(answer) => {
             on_run(context, &answer.run, answer, answer_wait::apply)
         }

@@ -12,10 +12,10 @@ use std::{
 };
 
 use crate::{
-    commands::signal,
+    commands::{open_requests, signal},
     effect::Effect,
     entry::{Requester, Work},
-    ids::{FeatureLevel, Fence, LimitName, LogIndex, Name, RunId, Seq, Slot, Ticket},
+    ids::{BatchPlace, FeatureLevel, Fence, LimitName, LogIndex, Name, RunId, Seq, Slot, Ticket},
     index_rows, levels,
     memory_indexes::MemoryIndexes,
     pending_rows::PendingRows,
@@ -50,6 +50,7 @@ pub struct ApplyContext<'a, R: Rows> {
     incarnation: u8,
     fences_minted: u32,
     tickets_issued: u32,
+    places_issued: u32,
     /// What the current command has written.
     pending: PendingRows,
     /// The effects of all commands, including the current one.
@@ -76,6 +77,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
             incarnation: partition.incarnation,
             fences_minted: 0,
             tickets_issued: 0,
+            places_issued: 0,
             pending: PendingRows::default(),
             effects: Vec::new(),
         }
@@ -244,6 +246,14 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
         ticket
     }
 
+    /// Issues a place that comes after those of all earlier batches.
+    pub fn next_place(&mut self) -> BatchPlace {
+        let number =
+            u16::try_from(self.places_issued).expect("512 commands of 128 operations fit 16 bits");
+        self.places_issued += 1;
+        BatchPlace::mint(self.incarnation, self.log_index, number)
+    }
+
     pub fn emit(&mut self, effect: Effect) {
         self.effects.push(effect);
     }
@@ -299,6 +309,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
             }
         }
         signal::delete_unread(self, &mut run)?;
+        open_requests::settle_at_end(self, &mut run, end.status())?;
         self.delete(Key::Run(run.id.clone()));
         serial_queue::begin_next(self, &run)?;
         self.count_end(&run.workflow, &end)?;

@@ -56,6 +56,18 @@ pub const LARGE_SIGNAL_BYTES_PER_RUN_MAX: u64 = 64 * 1024 * 1024;
 /// The signals whose ids a generation of a run remembers as long as it exists. A new generation deletes them in one
 /// command. The ids of further signals expire.
 pub const LASTING_SIGNALS_MAX: u32 = 10_000;
+/// The requests of a run that have no outcome yet. The row of the run lists them.
+pub const OPEN_REQUESTS_MAX: usize = 1_000;
+/// The size of the inputs of these requests.
+pub const OPEN_REQUEST_BYTES_MAX: u64 = 4 * 1024 * 1024;
+/// The names of requests that one `Receive` accepts.
+pub const NAMES_PER_RECEIVE_MAX: usize = 16;
+/// The streams of one generation of a run. One row lists them, which each batch writes again.
+pub const STREAMS_PER_RUN_MAX: usize = 64;
+/// The batches that a run keeps of all of its streams. A new one deletes the oldest.
+pub const BATCHES_PER_RUN_MAX: u32 = 4_096;
+/// The size of these batches.
+pub const BATCH_BYTES_PER_RUN_MAX: u64 = 16 * 1024 * 1024;
 /// The highest priority of a run. The lowest one is its negative. Each priority in use adds to the work
 /// when the queue of a limit changes.
 pub const PRIORITY_MAX: i32 = 100;

@@ -25,6 +25,10 @@ impl ClientCommand {
             // Clients start and change runs. The key of a start depends on the feature level: see `commands/start.rs`.
             Self::Start(start) => of_run("start", &start.run).recorded(start.workflow.as_str()).starts_runs(),
             Self::Signal(signal) => of_run("signal", &signal.run).recorded(signal.name.as_str()),
+            // An entity gets requests without end, and its audit records would never expire.
+            Self::SendRequest(send) if send.start.is_some() => of_run("request", &send.run).starts_runs(),
+            Self::SendRequest(send) => of_run("request", &send.run),
+            Self::WithdrawRequest(withdrawal) => of_run("withdraw-request", &withdrawal.run),
             Self::AnswerWait(beat) if beat.kind == Some(AnswerKind::Heartbeat) => of_run("heartbeat", &beat.run),
             Self::AnswerWait(answer) => of_run("answer", &answer.run).recorded(answer.by.as_str()),
             Self::ChangeRun(action, change) => of_change(*action, change),
@@ -59,6 +63,7 @@ impl ClientCommand {
             Self::Report(report) => of_run("report", &report.run),
             Self::Progress(progress) => of_run("progress", &progress.run),
             Self::SaveValue(save) => of_run("save-value", &save.run),
+            Self::Emit(emit) => of_run("emit", &emit.run),
             Self::StorePart(part) => of_run("store-part", &part.run),
             Self::ReturnLeases(_) => of_other("return").frees_space(),
             Self::Detach(_) => of_other("detach").frees_space(),

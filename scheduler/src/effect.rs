@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use crate::{
     entry::Work,
-    ids::{Fence, LimitName, Name, Priority, Protocol, RunId, SessionId, Version},
+    ids::{Fence, LimitName, Name, Priority, Protocol, RequestId, RunId, SessionId, Version},
     reply::{JournalRow, Status, StepGrant},
     time::{Millis, Timestamp},
     values::run::Run,
@@ -109,6 +109,12 @@ pub enum Effect {
     },
     /// A session ended, or its worker has left and its leases are still to be ended.
     SessionEnded(SessionId),
+    /// A request has its outcome.
+    RequestSettled { run: RunId, id: RequestId },
+    /// A stream of this run has another batch.
+    Emitted(RunId),
+    /// This run has published a view.
+    Published(RunId),
     /// A run has another status.
     RunChanged {
         run: RunId,

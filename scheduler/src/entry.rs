@@ -18,14 +18,15 @@ pub use self::{
         AdmitWaiters, CollectExpiredRuns, ExpireLeases, GrantLease, Work, WorkflowCutoff,
     },
     operations::{
-        ChildSpec, Fallible, MapSpec, Operation, OperationKind, StepSpec, TimerSpec, Withdrawal,
+        ChildSpec, Fallible, MapSpec, Operation, OperationKind, RequestReply, StepSpec, TimerSpec,
+        Withdrawal,
     },
     schedules::{
         ChangeSchedule, NewSchedule, PassedTime, RunSchedule, ScheduleChange, ScheduleUpdate,
     },
     worker_commands::{
-        Advance, Attach, AttemptOutcome, Progress, Report, ReturnLeases, SaveValue, StepResult,
-        StorePart, WorkflowFailure,
+        Advance, Attach, AttemptOutcome, Emit, Progress, Report, ReturnLeases, SaveValue,
+        StepResult, StorePart, WorkflowFailure,
     },
 };
 
@@ -157,6 +158,9 @@ pub enum ClientCommand {
     ChangeSchedule(ChangeSchedule),
     StorePart(StorePart),
     RememberCall(RememberCall),
+    SendRequest(SendRequest),
+    WithdrawRequest(WithdrawRequest),
+    Emit(Emit),
 }
 
 /// Changes the list of API keys.
@@ -317,6 +321,27 @@ pub struct Signal {
     /// A repeat with the same id has no effect.
     pub id: RequestId,
     pub payload: Bytes,
+}
+
+/// Sends a message to which the function of a run replies.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SendRequest {
+    pub run: RunId,
+    pub name: Name,
+    /// A repeat with the same id gets the same outcome.
+    pub id: RequestId,
+    pub input: Bytes,
+    /// The digest of the input's value.
+    pub digest: Digest,
+    /// Starts the run if it is not open. It has the same run, no signal and no idempotency key.
+    pub start: Option<Box<Start>>,
+}
+
+/// Takes a request back, unless the function has received it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct WithdrawRequest {
+    pub run: RunId,
+    pub id: RequestId,
 }
 
 /// Answers the wait that has this token.

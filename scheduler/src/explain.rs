@@ -3,6 +3,7 @@
 mod for_log;
 mod for_reader;
 mod pause;
+mod requests;
 mod signals;
 mod undoing;
 
@@ -84,6 +85,7 @@ pub fn run_for<R: ReadRows + ?Sized>(
             let mut evidence = evidence(run, now);
             evidence.extend(signals::ignored(run));
             evidence.extend(signals::unread(rows, run)?);
+            evidence.extend(requests::open(run));
             evidence.extend(unserved_steps(reader, rows, run)?);
             Ok(Explanation { sentence, evidence })
         }
@@ -345,6 +347,11 @@ fn explain_waiting<R: ReadRows + ?Sized>(
         let due = open.next_due();
         (due.is_none(), due)
     });
+    let expiry = |due: &Option<Timestamp>| {
+        due.map_or(String::new(), |due| {
+            format!(" · expires in {}", format_span(due.since(now)))
+        })
+    };
     Ok(match first.map(|open| &open.kind) {
         Some(OpenKind::Timer { due }) => {
             format!("sleeping, wakes in {}", format_span(due.since(now)))
@@ -364,9 +371,7 @@ fn explain_waiting<R: ReadRows + ?Sized>(
                 None => format!("signal {signal}"),
             };
             let waited = format_span(now.since(*since));
-            let expiry = due.map_or(String::new(), |due| {
-                format!(" · expires in {}", format_span(due.since(now)))
-            });
+            let expiry = expiry(due);
             let heartbeat = wait.heartbeat_due().map_or(String::new(), |due| {
                 format!(
                     " · needs a heartbeat within {}",
@@ -374,6 +379,10 @@ fn explain_waiting<R: ReadRows + ?Sized>(
                 )
             });
             format!("waiting for {awaited} for {waited}{expiry}{heartbeat}")
+        }
+        Some(OpenKind::Receive { names, due, since }) => {
+            let (names, waited) = (requests::any_of(names), format_span(now.since(*since)));
+            format!("waiting for request {names} for {waited}{}", expiry(due))
         }
         Some(OpenKind::Step(_) | OpenKind::UndoTo(_)) | None => {
             "nothing will wake this run, which is a bug in Holdfast; please report it".to_owned()
@@ -647,12 +656,13 @@ pub fn activity_at_timeout(run: &Run, now: Timestamp) -> String {
     if run.open_children > 0 {
         return format!("{after}, waiting for child runs");
     }
-    let signal = run.open.values().find_map(|open| match &open.kind {
-        OpenKind::Wait { signal, .. } => Some(signal),
+    let awaited = run.open.values().find_map(|open| match &open.kind {
+        OpenKind::Wait { signal, .. } => Some(format!("signal {signal}")),
+        OpenKind::Receive { names, .. } => Some(format!("request {}", requests::any_of(names))),
         OpenKind::Step(_) | OpenKind::Timer { .. } | OpenKind::UndoTo(_) => None,
     });
-    match signal {
-        Some(signal) => format!("{after}, waiting for signal {signal}"),
+    match awaited {
+        Some(awaited) => format!("{after}, waiting for {awaited}"),
         None if run.waits_for_turn() => format!("{after}, waiting for its turn"),
         None if run.drive.is_none() && run.ready_since.is_some() => {
             format!("{after}, waiting for a worker")

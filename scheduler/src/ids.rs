@@ -65,6 +65,8 @@ impl Protocol {
     pub const WITHDRAWS_DROPPED: Self = Self(4);
     /// Since this protocol, workers confirm that an attempt has stopped.
     pub const CONFIRMS_STOPS: Self = Self(5);
+    /// Since this protocol, workflows receive requests, and steps and workflows emit to streams.
+    pub const REQUESTS_AND_STREAMS: Self = Self(6);
 }
 
 impl Version {
@@ -116,6 +118,55 @@ impl Fence {
 impl fmt::Display for Fence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.log_index(), self.0 & 0xffff)
+    }
+}
+
+/// The place of a batch in its stream. It has the bits of a fence, so it is the same on all nodes, and a later batch has a
+/// larger one, even after a restore. 0 comes before all batches.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+pub struct BatchPlace(pub u64);
+
+impl BatchPlace {
+    pub(crate) fn mint(incarnation: u8, log_index: LogIndex, number: u16) -> Self {
+        Self(Fence::mint(incarnation, log_index, number).0)
+    }
+
+    /// The incarnation of the partition in which the place was issued.
+    pub const fn incarnation(self) -> u8 {
+        Fence(self.0).incarnation()
+    }
+
+    pub const fn log_index(self) -> LogIndex {
+        Fence(self.0).log_index()
+    }
+}
+
+/// Where a reader continues. Its text has 24 hexadecimal digits, and sorts like the position.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct StreamPosition {
+    pub generation: Generation,
+    pub place: BatchPlace,
+}
+
+impl StreamPosition {
+    /// Returns `None` for any text that `Display` does not write.
+    pub fn parse(text: &str) -> Option<Self> {
+        if text.len() != 24 || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+            return None;
+        }
+        let (generation, place) = text.split_at(8);
+        let generation = u32::from_str_radix(generation, 16).ok()?;
+        let place = u64::from_str_radix(place, 16).ok()?;
+        (generation > 0).then_some(Self {
+            generation: Generation(generation),
+            place: BatchPlace(place),
+        })
+    }
+}
+
+impl fmt::Display for StreamPosition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:08x}{:016x}", self.generation.0, self.place.0)
     }
 }
 
@@ -289,13 +340,13 @@ macro_rules! names {
 names! {
     /// The id that a caller chose for a run. `~` is reserved, and callers cannot use it.
     RunId("run id", bounds::RUN_ID_BYTES_MAX, Symbols::Text);
-    /// The name of a workflow, step, signal or view. Queues and attributes have this type, too, but may have the
+    /// The name of a workflow, step, signal, request, stream or view. Queues and attributes have this type, too, but may have the
     /// size and the characters of a run id.
     Name("name", bounds::NAME_BYTES_MAX, Symbols::Listed("._-:@/"));
     /// The name of a limit. The part behind its first colon is a key: `stripe:acct_42` is a member of
     /// the family `stripe:*`.
     LimitName("limit name", bounds::RUN_ID_BYTES_MAX, Symbols::Text);
-    /// The idempotency key of a call, or the id of a signal. A repeat gets the first reply.
+    /// The idempotency key of a call, or the id of a signal or a request. A repeat gets the first reply.
     RequestId("request id", bounds::RUN_ID_BYTES_MAX, Symbols::Printable);
     /// Runs of one key run one after the other.
     SerialKey("serial key", bounds::RUN_ID_BYTES_MAX, Symbols::Text);

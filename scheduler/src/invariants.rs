@@ -1,6 +1,8 @@
 //! Checks whether all rows and memory indexes fit together, in tests, in simulations and when a backup is verified.
 
 mod history;
+mod requests;
+mod streams;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -55,6 +57,8 @@ pub fn check<R: ReadRows + ?Sized>(
     check_questions(rows, &runs, &mut violations)?;
     check_limits(rows, &runs, &mut violations)?;
     history::check(rows, &mut violations)?;
+    requests::check(rows, &runs, &mut violations)?;
+    streams::check(rows, &mut violations)?;
     check_calls(rows, &mut violations)?;
     check_cluster_calls(rows, &mut violations)?;
     if let Some(keys) = rows.api_keys()?

@@ -248,7 +248,7 @@ pub fn replayed_bytes(row: &JournalRow) -> u64 {
     let items = row.items.iter().flat_map(|items| &items.outcomes);
     let outcomes = row.outcomes.iter().chain(items);
     let outcomes = outcomes.map(|(_, outcome)| match outcome {
-        Outcome::Done(output) => whole(output),
+        Outcome::Done(output) | Outcome::Request { input: output, .. } => whole(output),
         Outcome::Failed { code, message, .. } => (code.len() + message.len()) as u64,
         Outcome::Fired | Outcome::TimedOut | Outcome::Cancelled(_) => 0,
     });

@@ -16,6 +16,7 @@
 //! - how a run ended (`End`), which includes `explain::activity_at_timeout`;
 //! - why a child has failed or was not started (`values::child`), which includes `Rejected::UnknownWorkflow`;
 //! - why an attribute, a view or a signal was left out (`Warning`);
+//! - why a request was refused, if its function has not said so (`RequestOutcome`);
 //! - the actions and details of audit records (`AuditRecord`).
 //!
 //! All other refusals (`Rejected`) and explanations are not stored.
@@ -109,7 +110,8 @@ pub const RELEASE_0_2_0: FeatureLevel = FeatureLevel(5);
 /// - failed attempts keep their tracebacks, and the first three of a step stay;
 /// - runs are counted by the minute in which they end (`EndedRuns`);
 /// - limits can apply to the whole cluster (`LimitShare`), and clusters with several partitions have schedules;
-/// - a run whose ID only looks like that of a child is not deleted with the supposed parent.
+/// - a run whose ID only looks like that of a child is not deleted with the supposed parent;
+/// - workflows receive requests and reply to them (`SendRequest`), and runs have streams (`Emit`).
 pub const RELEASE_0_3_0: FeatureLevel = FeatureLevel(6);
 /// The newest level that this release supports.
 pub const NEWEST: FeatureLevel = RELEASE_0_3_0;

@@ -193,6 +193,12 @@ pub struct ItemOutcomes {
 pub enum Outcome {
     /// The output of a step, or the payload of a signal.
     Done(Bytes),
+    /// What a `Receive` has waited for.
+    Request {
+        name: Name,
+        id: RequestId,
+        input: Bytes,
+    },
     /// A step failed, and is not retried.
     Failed {
         code: String,
@@ -266,6 +272,14 @@ pub enum Rejected {
         signals: u32,
         bytes: u64,
     },
+    #[error(
+        "run {run} has {requests} requests without a reply, with {bytes} bytes; retry after it has replied to some"
+    )]
+    RequestOverflow {
+        run: RunId,
+        requests: u32,
+        bytes: u64,
+    },
     #[error("no approval or question has this token; `holdfast wait list` shows the open ones")]
     NoSuchToken,
     /// The wait of this token was answered or is over.
@@ -321,6 +335,11 @@ impl Rejected {
             max: bounds::INLINE_PAYLOAD_BYTES_MAX as u64,
             advice: "store it elsewhere and pass a reference".to_owned(),
         }
+    }
+
+    /// Refuses what belongs to `levels::RELEASE_0_3_0` below that level.
+    pub fn needs_requests_and_streams() -> Self {
+        Self::Invalid("not all nodes support requests and streams".to_owned())
     }
 
     pub fn too_many_attributes(count: usize) -> Self {

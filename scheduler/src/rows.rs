@@ -10,8 +10,8 @@ use bytes::Bytes;
 use crate::{
     entry::CallKind,
     ids::{
-        Digest, Fence, Generation, LimitName, Name, OperationNo, PayloadId, RequestId, RunId, Seq,
-        SessionId, Ticket, Token, Version,
+        BatchPlace, Digest, Fence, Generation, LimitName, Name, OperationNo, PayloadId, RequestId,
+        RunId, Seq, SessionId, Ticket, Token, Version,
     },
     reply::{JournalRow, Status},
     time::Timestamp,
@@ -23,6 +23,7 @@ use crate::{
         ended_runs::EndedRuns,
         failed_attempt::FailedAttempt,
         limit::Limit,
+        request::{RequestInput, RequestNumbers, RequestRecord, SettledRequest},
         run::{
             BufferedSignal, Call, CallNumbers, EarlierGeneration, FinishedRun, NumberedCall,
             NumberedSignal, PartitionRow, Question, Run, Session, SignalNumbers, VersionRow,
@@ -30,6 +31,7 @@ use crate::{
         },
         schedule::Schedule,
         stopping_attempt::StoppingAttempt,
+        streams::{Batch, Streams},
     },
 };
 
@@ -117,6 +119,17 @@ pub enum Key {
     StoppingAttempt(Fence),
     /// The runs of a workflow that have ended in this minute of the day.
     EndedRuns(u32, Name),
+    /// A request that is open, or that has had its outcome for less than a day.
+    Request(RunId, RequestId),
+    /// The input of an open request. The row of the run has its number.
+    OpenRequest(RunId, u64),
+    /// Which numbers the settled requests of a run have.
+    RequestNumbers(RunId),
+    /// Leads from a number to its settled request.
+    SettledRequest(RunId, u64),
+    /// Which streams a run has.
+    Streams(RunId),
+    Batch(RunId, Generation, Name, BatchPlace),
 }
 
 /// For errors, which get into logs: without the value of an attribute.
@@ -238,6 +251,12 @@ pub enum Row {
     NumberedSignal(NumberedSignal),
     StoppingAttempt(StoppingAttempt),
     EndedRuns(EndedRuns),
+    Request(Arc<RequestRecord>),
+    OpenRequest(RequestInput),
+    RequestNumbers(RequestNumbers),
+    SettledRequest(SettledRequest),
+    Streams(Arc<Streams>),
+    Batch(Batch),
 }
 
 /// This replica cannot continue: it cannot decode a row, or does not know a command or a level.
@@ -339,6 +358,12 @@ impl KeyRange {
             (Key::NumberedSignal(a, x), Key::NumberedSignal(b, y)) => (a == b, x == y),
             (Key::StoppingAttempt(a), Key::StoppingAttempt(b)) => (a == b, true),
             (Key::EndedRuns(a, x), Key::EndedRuns(b, y)) => (a == b, x == y),
+            (Key::Request(a, x), Key::Request(b, y)) => (a == b, x == y),
+            (Key::OpenRequest(a, x), Key::OpenRequest(b, y)) => (a == b, x == y),
+            (Key::RequestNumbers(a), Key::RequestNumbers(b)) => (a == b, true),
+            (Key::SettledRequest(a, x), Key::SettledRequest(b, y)) => (a == b, x == y),
+            (Key::Streams(a), Key::Streams(b)) => (a == b, true),
+            (Key::Batch(a, x, ..), Key::Batch(b, y, ..)) => (a == b, x == y),
             _ => return false, // of another kind
         };
         match self.depth {
@@ -455,6 +480,12 @@ typed! {
     signal_numbers(run: &RunId) -> SignalNumbers(SignalNumbers) = Key::SignalNumbers(run.clone());
     numbered_signal(run: &RunId, number: u64) -> NumberedSignal(NumberedSignal)
         = Key::NumberedSignal(run.clone(), number);
+    request(run: &RunId, id: &RequestId) -> Request(Arc<RequestRecord>) = Key::Request(run.clone(), id.clone());
+    open_request(run: &RunId, number: u64) -> OpenRequest(RequestInput) = Key::OpenRequest(run.clone(), number);
+    request_numbers(run: &RunId) -> RequestNumbers(RequestNumbers) = Key::RequestNumbers(run.clone());
+    settled_request(run: &RunId, number: u64) -> SettledRequest(SettledRequest)
+        = Key::SettledRequest(run.clone(), number);
+    streams(run: &RunId) -> Streams(Arc<Streams>) = Key::Streams(run.clone());
     stopping_attempt(fence: Fence) -> StoppingAttempt(StoppingAttempt) = Key::StoppingAttempt(fence);
     ended_runs(minute: u32, workflow: &Name) -> EndedRuns(EndedRuns) = Key::EndedRuns(minute, workflow.clone());
     undoable_child(parent: &RunId, generation: Generation, operation: OperationNo) -> UndoableChild(Arc<Run>)

@@ -9,11 +9,13 @@ mod limits;
 mod open_operations;
 mod open_runs;
 mod questions;
+mod requests;
 mod run_counts;
 mod run_errors;
 mod run_filter;
 mod run_indexes;
 mod run_lists;
+mod streams;
 mod workflows;
 
 use std::sync::Arc;
@@ -40,10 +42,12 @@ pub use self::{
     open_operations::{ItemCounts, OpenView, attempt_state, open_operations, undo_state},
     open_runs::{open_runs, open_runs_after},
     questions::{QuestionStart, QuestionView, question, questions, questions_of},
+    requests::{RequestCounts, RequestView, request, request_counts},
     run_counts::{Counter, Counts, EndedCounts, VersionCounts},
     run_errors::{RunError, errors},
     run_filter::{ErrorFilter, Filter, Reader, TimeRange},
     run_lists::{PageStart, count_paused, list, list_any},
+    streams::{Gone, StreamPage, read_stream},
     workflows::{MissingWorkflow, WorkflowView, missing_workflows, unknown_workflow, workflows},
 };
 pub(crate) use self::{

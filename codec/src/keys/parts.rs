@@ -5,8 +5,8 @@ use std::cmp::Reverse;
 use holdfast_scheduler::{
     entry::CallKind,
     ids::{
-        Fence, Generation, LimitName, Name, OperationNo, PayloadId, RequestId, RunId, Seq,
-        SessionId, Token, Version,
+        BatchPlace, Fence, Generation, LimitName, Name, OperationNo, PayloadId, RequestId, RunId,
+        Seq, SessionId, Token, Version,
     },
     rows::{NewestFirst, RetentionClass, StatusClass},
     time::Timestamp,
@@ -82,7 +82,7 @@ parts! {
     u8, u32, u64, u128 =>
         |number, out| out.extend_from_slice(&number.to_be_bytes()),
         |rest| rest.take().map(Self::from_be_bytes);
-    Day, Generation, Seq, SessionId, Timestamp, Version, OperationNo =>
+    BatchPlace, Day, Generation, Seq, SessionId, Timestamp, Version, OperationNo =>
         |number, out| number.0.write(out),
         |rest| KeyPart::read(rest).map(Self);
     LimitName, Name, RequestId, RunId =>

@@ -4,12 +4,12 @@ use holdfast_scheduler::{
     entry::{
         AdmitWaiters, Advance, AnswerKind, AnswerWait, Attach, AttemptOutcome, BecomeLeader,
         Certainty, ChangeRun, ChildSpec, ClientCommand, CollectExpiredRuns, CompleteStep, Deploy,
-        ExpireLeases, Fallible, GiveUp, GrantLease, IfEnded, LeaderCommand, LimitSpec, MapSpec,
-        MoveRun, Operation, OperationKind, Progress, RampVersion, RememberCall, Report,
-        RestartPoint, RestartRun, RetireVersion, RetryNow, RetryPolicy, ReturnLeases, RunAction,
-        RunOrder, SaveValue, SetLimit, SetSetting, Signal, Start, StatedOutcome, StepResult,
-        StepSelector, StepSpec, StorePart, TimerSpec, Warning, Withdrawal, Work, WorkflowCutoff,
-        WorkflowFailure,
+        Emit, ExpireLeases, Fallible, GiveUp, GrantLease, IfEnded, LeaderCommand, LimitSpec,
+        MapSpec, MoveRun, Operation, OperationKind, Progress, RampVersion, RememberCall, Report,
+        RequestReply, RestartPoint, RestartRun, RetireVersion, RetryNow, RetryPolicy, ReturnLeases,
+        RunAction, RunOrder, SaveValue, SendRequest, SetLimit, SetSetting, Signal, Start,
+        StatedOutcome, StepResult, StepSelector, StepSpec, StorePart, TimerSpec, Warning,
+        WithdrawRequest, Withdrawal, Work, WorkflowCutoff, WorkflowFailure,
     },
     ids::{Fence, LimitName, Name, OperationNo, RequestId, RunId, StepKey, Version},
     values::{attribute::Attribute, child::ChildRefusal, limit::LimitShare},
@@ -59,6 +59,9 @@ one_of! {
         60 => StorePart(part),
         100 => RememberCall(call),
         111 => ChangeRun[RunAction::Delete](change),
+        130 => SendRequest(request),
+        131 => WithdrawRequest(request),
+        132 => Emit(emit),
     }
 
     LeaderCommand {
@@ -99,6 +102,8 @@ message! {
     }
     Warning { 1 => left_out, 2 => reason }
     Signal { 1 => run, 2 => name, 3 => id, 4 => payload }
+    SendRequest { 1 => run, 2 => name, 3 => id, 4 => input, 5 => digest, 6 => start }
+    WithdrawRequest { 1 => run, 2 => id }
     AnswerWait { 1 => run, 2 => token, 3 => by, 4 => payload, _ => kind }
     ChangeRun { 1 => run, 2 => reason, 3 => request }
     RetryNow { 1 => run, 2 => step, 3 => request }
@@ -151,6 +156,7 @@ message! {
     Report { 1 => run, 2 => result }
     Progress { 1 => run, 2 => operation, 3 => fence, 4 => progress }
     SaveValue { 1 => run, 2 => operation, 3 => fence, 4 => number, 5 => value }
+    Emit { 1 => run, 2 => operation, 3 => fence, 4 => number, 5 => stream, 6 => pieces }
     StorePart { 1 => run, 2 => payload, 3 => number, 4 => bytes, 5 => of_client }
     ReturnLeases { 1 => runs, 2 => steps, 3 => unbegun, 4 => rest_of, 5 => stopped }
 }
@@ -235,7 +241,11 @@ one_of! {
         61 => UndoTo(mark),
         70 => Map(spec),
         71 => Fold(state),
+        80 => Receive { 1 => names, 2 => timeout },
+        81 => Reply { 1 => id, _ => reply },
+        82 => Emit { 1 => stream, 2 => pieces },
     }
+    RequestReply { 2 => Value(value), 3 => Refusal { 1 => code, 2 => message } }
     TimerSpec { 5 => After(span), 6 => At(time) }
 }
 

@@ -86,6 +86,7 @@ message! {
         120 => failure_rows,
         121 => diverged_at,
         122 => lasting_signals,
+        130 => open_requests,
     }
     FinishedRun {
         1 => id,
@@ -187,6 +188,7 @@ one_of! {
             8 => fallible,
             9 => last_heartbeat,
         },
+        6 => Receive { 1 => names, 2 => due, 3 => since },
         60 => UndoTo(mark),
     }
 }
@@ -289,6 +291,7 @@ one_of! {
         4 => Fired {},
         5 => TimedOut {},
         6 => Cancelled(reason),
+        7 => Request { 1 => name, 2 => id, 3 => input },
     }
 }
 

@@ -5,6 +5,7 @@
 //! are not such a row are a [`DecodeError`].
 
 mod messages;
+mod requests_and_streams;
 
 use bytes::Bytes;
 
@@ -71,6 +72,12 @@ fn write_row(out: &mut Writer, row: &Row) {
         Row::NumberedSignal(signal) => signal.write_fields(out),
         Row::StoppingAttempt(attempt) => attempt.write_fields(out),
         Row::EndedRuns(runs) => runs.write_fields(out),
+        Row::Request(record) => record.write_fields(out),
+        Row::OpenRequest(input) => input.write_fields(out),
+        Row::RequestNumbers(numbers) => numbers.write_fields(out),
+        Row::SettledRequest(settled) => settled.write_fields(out),
+        Row::Streams(streams) => streams.write_fields(out),
+        Row::Batch(batch) => batch.write_fields(out),
     }
 }
 
@@ -130,6 +137,12 @@ pub fn decode(key: &Key, bytes: &Bytes) -> Result<Row, DecodeError> {
         Key::NumberedSignal(..) => Row::NumberedSignal(Message::read_fields(reader)?),
         Key::StoppingAttempt(_) => Row::StoppingAttempt(Message::read_fields(reader)?),
         Key::EndedRuns(..) => Row::EndedRuns(Message::read_fields(reader)?),
+        Key::Request(..) => Row::Request(Message::read_fields(reader)?),
+        Key::OpenRequest(..) => Row::OpenRequest(Message::read_fields(reader)?),
+        Key::RequestNumbers(_) => Row::RequestNumbers(Message::read_fields(reader)?),
+        Key::SettledRequest(..) => Row::SettledRequest(Message::read_fields(reader)?),
+        Key::Streams(_) => Row::Streams(Message::read_fields(reader)?),
+        Key::Batch(..) => Row::Batch(Message::read_fields(reader)?),
     })
 }
 

@@ -137,6 +137,7 @@ fn live_run<R: ReadRows + ?Sized>(rows: &R, run: &Run) -> Result<v1::RunDescript
         crashes: u32::try_from(run.suspects.len()).unwrap_or(u32::MAX),
         signals_buffered: run.buffered.0,
         unread_signals: unread_signals.iter().map(Name::to_string).collect(),
+        open_requests: wire::run_requests::open_requests(run),
         answers: run.answers.iter().map(answer).collect(),
         warnings: run.warnings.iter().map(warning).collect(),
         timeout_ms: run.timeout.unwrap_or_default().0,

@@ -12,9 +12,12 @@ pub mod offers;
 pub mod payloads;
 mod replies;
 mod requests;
+pub mod run_requests;
 mod schedules;
 pub mod spellings;
 pub mod steps;
+pub mod streams;
+pub mod views;
 pub mod waits;
 pub mod wide_names;
 
@@ -86,7 +89,9 @@ pub fn error_code(rejected: &Rejected) -> Code {
         | Rejected::VersionInUse { .. } => codes::RUN_ENDED,
         Rejected::StaleFence(_) => codes::STALE_FENCE,
         Rejected::SessionEnded(_) => codes::SESSION_ENDED,
-        Rejected::SignalOverflow { .. } => codes::SIGNAL_OVERFLOW,
+        Rejected::SignalOverflow { .. } | Rejected::RequestOverflow { .. } => {
+            codes::SIGNAL_OVERFLOW
+        }
         Rejected::TokenSpent { .. } => codes::TOKEN_SPENT,
         Rejected::TooLarge { .. } => codes::TOO_LARGE,
         Rejected::Invalid(_) => codes::INVALID_INPUT,

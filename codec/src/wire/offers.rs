@@ -555,9 +555,11 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
         let mut outcomes = outcomes.filter(|(of, _)| *of == operation);
         Ok(outcomes.find_map(|(_, outcome)| match outcome {
             Outcome::Done(output) => Some(output),
-            Outcome::Failed { .. } | Outcome::Fired | Outcome::TimedOut | Outcome::Cancelled(_) => {
-                None
-            }
+            Outcome::Request { .. }
+            | Outcome::Failed { .. }
+            | Outcome::Fired
+            | Outcome::TimedOut
+            | Outcome::Cancelled(_) => None,
         }))
     }
 }

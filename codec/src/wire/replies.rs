@@ -5,9 +5,10 @@ use bytes::Bytes;
 use holdfast_scheduler::{
     commands::restart_run::plan::RestartPreview,
     entry::{
-        Certainty, ChildSpec, LimitSpec, MapSpec, Operation, OperationKind, StepSpec, TimerSpec,
+        Certainty, ChildSpec, LimitSpec, MapSpec, Operation, OperationKind, RequestReply, StepSpec,
+        TimerSpec,
     },
-    ids::{Generation, LimitName, Name, OperationNo, ParentSpan, RunId, Token},
+    ids::{Generation, LimitName, Name, OperationNo, ParentSpan, RequestId, RunId, Token},
     reply::{AdvanceOutcome, ItemOutcomes, JournalRow, Outcome, Status, StepGrant},
     values::{attribute::Attribute, ended_operations::EffectState, run::KeySource},
 };
@@ -189,6 +190,11 @@ fn outcome_to_wire((operation, outcome): &(OperationNo, Outcome), payloads: bool
     use v1::outcome::Kind;
     let kind = match outcome {
         Outcome::Done(output) => Kind::Done(payload_if(payloads, output)),
+        Outcome::Request { name, id, input } => Kind::Request(v1::ReceivedRequest {
+            name: name.to_string(),
+            request_id: id.to_string(),
+            input: payload_if(payloads, input),
+        }),
         Outcome::Failed {
             code,
             message,
@@ -212,8 +218,22 @@ fn outcome_to_wire((operation, outcome): &(OperationNo, Outcome), payloads: bool
 }
 
 fn operation_to_wire(operation: &Operation, payloads: bool) -> v1::Intent {
+    let key = v1::StepKey {
+        scope: operation.key.scope.to_string(),
+        name: operation.key.name.to_string(),
+        occurrence: operation.key.occurrence,
+    };
+    v1::Intent {
+        entry: operation.number.0,
+        key: Some(key),
+        digest: operation.digest.0,
+        kind: Some(kind_to_wire(&operation.kind, payloads)),
+    }
+}
+
+fn kind_to_wire(kind: &OperationKind, payloads: bool) -> v1::intent::Kind {
     use v1::intent::Kind;
-    let kind = match &operation.kind {
+    match kind {
         OperationKind::Step(spec) => Kind::Step(step_spec_to_wire(spec, payloads)),
         OperationKind::Child(spec) => Kind::Child(child_spec_to_wire(spec, payloads)),
         OperationKind::Map(spec) => Kind::Map(map_spec_to_wire(spec, payloads)),
@@ -245,6 +265,15 @@ fn operation_to_wire(operation: &Operation, payloads: bool) -> v1::Intent {
                 .and_then(|wait| wait.heartbeat)
                 .map_or(0, |span| span.0),
         }),
+        OperationKind::Receive { names, timeout } => Kind::Receive(v1::ReceiveIntent {
+            names: names.iter().map(Name::to_string).collect(),
+            timeout_ms: timeout.map_or(0, |timeout| timeout.0),
+        }),
+        OperationKind::Reply { id, reply } => Kind::Reply(reply_to_wire(id, reply, payloads)),
+        OperationKind::Emit { stream, pieces } => Kind::Emit(v1::EmitIntent {
+            stream: stream.to_string(),
+            pieces: payload_if(payloads, pieces),
+        }),
         OperationKind::Record(value) => Kind::Record(payload_if(payloads, value)),
         OperationKind::Publish { view, value } => Kind::Publish(v1::PublishIntent {
             view: view.to_string(),
@@ -265,16 +294,20 @@ fn operation_to_wire(operation: &Operation, payloads: bool) -> v1::Intent {
             code: code.clone(),
             message: message.clone(),
         }),
+    }
+}
+
+fn reply_to_wire(id: &RequestId, reply: &RequestReply, payloads: bool) -> v1::ReplyIntent {
+    use v1::reply_intent::Kind;
+    let kind = match reply {
+        RequestReply::Value(value) => Kind::Value(payload_if(payloads, value)),
+        RequestReply::Refusal { code, message } => Kind::Refusal(v1::Failure {
+            code: code.clone(),
+            message: message.clone(),
+        }),
     };
-    let key = v1::StepKey {
-        scope: operation.key.scope.to_string(),
-        name: operation.key.name.to_string(),
-        occurrence: operation.key.occurrence,
-    };
-    v1::Intent {
-        entry: operation.number.0,
-        key: Some(key),
-        digest: operation.digest.0,
+    v1::ReplyIntent {
+        request_id: id.to_string(),
         kind: Some(kind),
     }
 }

@@ -38,8 +38,7 @@ use operations::{operation, step_key};
 pub use outcomes::report;
 use outcomes::step_result;
 use run_order::run_order;
-use sizes::given_payload;
-pub(super) use sizes::{check_size, payload};
+pub(super) use sizes::{check_size, given_payload, payload};
 
 pub(super) type Checked<T> = Result<T, BadRequest>;
 
@@ -76,7 +75,7 @@ fn optional_span(ms: u64) -> Option<Millis> {
     (ms != 0).then_some(Millis(ms))
 }
 
-fn request_id(text: &str) -> Checked<RequestId> {
+pub(super) fn request_id(text: &str) -> Checked<RequestId> {
     valid("request_id", text, RequestId::new)
 }
 

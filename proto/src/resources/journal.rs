@@ -7,8 +7,9 @@ use super::{
     attributes::{self, Attributes},
     format,
     payload::Payload,
+    requests::Refusal,
 };
-use crate::v1::{self, intent, outcome};
+use crate::v1::{self, intent, outcome, reply_intent};
 
 /// A row of the journal. Rows never change.
 ///
@@ -65,6 +66,15 @@ pub enum OutcomeKind {
         /// Output or payload, if requested with `payloads=true`.
         #[schema(value_type = Value)]
         value: Payload,
+    },
+    /// A request arrived.
+    Request {
+        /// Name of the request.
+        request: String,
+        request_id: String,
+        /// Input of the request, if requested with `payloads=true`.
+        #[schema(value_type = Value)]
+        input: Payload,
     },
     /// A step failed, and no attempts are left.
     Failed {
@@ -140,6 +150,29 @@ pub enum IntentKind {
         timeout: Option<String>,
         /// Question to a person.
         ask: Option<String>,
+    },
+    /// Wait for a request.
+    Receive {
+        /// Names of the requests.
+        requests: Vec<String>,
+        /// Time limit.
+        timeout: Option<String>,
+    },
+    /// Reply to a request, or refuse it.
+    Reply {
+        request_id: String,
+        /// The reply, if requested with `payloads=true`.
+        #[schema(value_type = Value)]
+        value: Payload,
+        refusal: Option<Refusal>,
+    },
+    /// Add a batch to a stream.
+    Emit {
+        /// Name of the stream.
+        stream: String,
+        /// The pieces of the batch, if requested with `payloads=true`.
+        #[schema(value_type = Value)]
+        pieces: Payload,
     },
     /// Record a time, a random number or a UUID.
     Record {
@@ -265,6 +298,11 @@ impl Outcome {
             outcome::Kind::Done(value) => OutcomeKind::Done {
                 value: Payload::from_stored(&value),
             },
+            outcome::Kind::Request(request) => OutcomeKind::Request {
+                request: request.name,
+                request_id: request.request_id,
+                input: Payload::from_stored(&request.input),
+            },
             outcome::Kind::Failed(failure) => OutcomeKind::Failed {
                 code: failure.code,
                 message: failure.message,
@@ -321,6 +359,15 @@ impl From<intent::Kind> for IntentKind {
                 timeout: format::optional_duration(wait.timeout_ms),
                 ask: format::optional_text(wait.ask),
             },
+            intent::Kind::Receive(receive) => Self::Receive {
+                requests: receive.names,
+                timeout: format::optional_duration(receive.timeout_ms),
+            },
+            intent::Kind::Reply(reply) => reply.into(),
+            intent::Kind::Emit(emit) => Self::Emit {
+                stream: emit.stream,
+                pieces: Payload::from_stored(&emit.pieces),
+            },
             intent::Kind::Record(value) => Self::Record {
                 value: Payload::from_stored(&value),
             },
@@ -348,6 +395,23 @@ impl From<intent::Kind> for IntentKind {
                 code: failure.code,
                 message: failure.message,
             },
+        }
+    }
+}
+
+impl From<v1::ReplyIntent> for IntentKind {
+    fn from(reply: v1::ReplyIntent) -> Self {
+        let (value, refusal) = match reply.kind {
+            Some(reply_intent::Kind::Value(value)) => (Payload::from_stored(&value), None),
+            Some(reply_intent::Kind::Refusal(refusal)) => {
+                (Payload::default(), Some(refusal.into()))
+            }
+            None => (Payload::default(), None),
+        };
+        Self::Reply {
+            request_id: reply.request_id,
+            value,
+            refusal,
         }
     }
 }

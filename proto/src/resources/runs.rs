@@ -8,6 +8,7 @@ use super::{
     attributes::{self, Attributes},
     format,
     payload::Payload,
+    requests::OpenRequests,
 };
 use crate::{forms, v1};
 
@@ -168,6 +169,8 @@ pub struct Run {
     signals_buffered: u32,
     /// Names of these signals, at most 8.
     unread_signals: Vec<String>,
+    /// Requests that have no outcome yet, for at most 16 names.
+    open_requests: Vec<OpenRequests>,
     /// Open steps, timers and waits.
     open: Vec<OpenStep>,
     /// Undos that have to run before the run ends.
@@ -218,6 +221,7 @@ impl From<v1::RunDescription> for Run {
             crashes: run.crashes,
             signals_buffered: run.signals_buffered,
             unread_signals: run.unread_signals,
+            open_requests: run.open_requests.into_iter().map(Into::into).collect(),
             open: run.open.into_iter().map(OpenStep::from).collect(),
             undos: run.undos.into_iter().map(OwedUndo::from).collect(),
             not_undone: run.not_undone,
@@ -280,7 +284,7 @@ pub struct OpenStep {
     entry: u32,
     /// Name of the step or signal. `sleep` for a timer.
     name: String,
-    /// `scheduled`, `leased`, `backoff`, `polling`, `waits_for_limit` or `held` for a step, `timer`, `wait`, or `map`.
+    /// `scheduled`, `leased`, `backoff`, `polling`, `waits_for_limit` or `held` for a step, `timer`, `wait`, `receive`, or `map`.
     state: String,
     /// Attempts so far.
     attempt: u32,

@@ -417,6 +417,9 @@ pub fn step_input(row: &JournalRow, operation: OperationNo) -> Option<Bytes> {
         | OperationKind::Wait { .. }
         | OperationKind::Record(_)
         | OperationKind::Publish { .. }
+        | OperationKind::Receive { .. }
+        | OperationKind::Reply { .. }
+        | OperationKind::Emit { .. }
         | OperationKind::SetAttribute { .. }
         | OperationKind::Withdraw(_)
         | OperationKind::UndoTo(_)

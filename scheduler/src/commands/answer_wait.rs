@@ -174,6 +174,7 @@ fn open_wait(run: &Run, question: &Question) -> Option<(OperationNo, Name)> {
     match &run.open.get(&operation)?.kind {
         OpenKind::Wait { signal, .. } if same_generation => Some((operation, signal.clone())),
         OpenKind::Wait { .. }
+        | OpenKind::Receive { .. }
         | OpenKind::Step(_)
         | OpenKind::Timer { .. }
         | OpenKind::UndoTo(_) => None,

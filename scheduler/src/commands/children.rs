@@ -283,7 +283,10 @@ pub fn withdraw_next_children<R: Rows>(
 fn is_undone(run: &Run, operation: OperationNo) -> bool {
     run.open.iter().any(|(request, open)| match open.kind {
         OpenKind::UndoTo(mark) => (mark..*request).contains(&operation),
-        OpenKind::Step(_) | OpenKind::Timer { .. } | OpenKind::Wait { .. } => false,
+        OpenKind::Step(_)
+        | OpenKind::Timer { .. }
+        | OpenKind::Wait { .. }
+        | OpenKind::Receive { .. } => false,
     })
 }
 

@@ -15,8 +15,9 @@ use crate::{
     apply_context::ApplyContext,
     audit_log, bounds,
     commands::{
-        answer_wait::delete_folded_tokens, completed_children, earlier_generation, failed_attempts,
-        fold_journal::delete_payloads, idempotency, received_signals, store_part,
+        answer_wait::delete_folded_tokens, completed_children, earlier_generation, emit,
+        failed_attempts, fold_journal::delete_payloads, idempotency, received_signals,
+        settled_requests, store_part,
     },
     entry::{CollectExpiredRuns, Operation},
     ids::{Generation, Name, OperationNo, RequestId, RunId, Seq},
@@ -59,7 +60,10 @@ pub fn apply<R: Rows>(
             has_more = true;
             break;
         }
-        rows += context.finished(id)?.map_or(1, |run| rows_of(&run));
+        rows += match context.finished(id)? {
+            Some(run) => rows_of(context, &run)?,
+            None => 1,
+        };
         let reply =
             context.with_run_savepoint(id, |context| collect_or_move(context, command, key, id))?;
         let is_continued = matches!(reply, Reply::Processed { .. });
@@ -79,7 +83,12 @@ pub fn apply<R: Rows>(
 }
 
 /// About how many rows a run has.
-pub fn rows_of(run: &FinishedRun) -> u64 {
+pub fn rows_of<R: ReadRows>(rows: &R, run: &FinishedRun) -> Result<u64, Fault> {
+    let requests = settled_requests::rows_of(rows, &run.id)?;
+    Ok(rows_of_generation(run) + requests + emit::rows_of(rows, &run.id)?)
+}
+
+fn rows_of_generation(run: &FinishedRun) -> u64 {
     let failures = run.failure_rows.min(bounds::FAILED_ATTEMPTS_PER_RUN_MAX);
     u64::from(run.journal_rows.0) + u64::from(failures) + 8
 }
@@ -185,7 +194,10 @@ pub fn collect<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result
         return Ok(Reply::Processed { count, has_more });
     }
     let has_batches = !run.forgotten && context.level >= levels::RELEASE_0_3_0;
-    if has_batches && received_signals::delete_batch(context, id)? {
+    if has_batches
+        && (received_signals::delete_batch(context, id)?
+            || settled_requests::delete_some(context, id)?)
+    {
         let (count, has_more) = (1, true);
         return Ok(Reply::Processed { count, has_more });
     }
@@ -238,7 +250,7 @@ fn collect_earlier_generations<R: Rows>(
     if let Some(kept) = earlier_generation::before(context, &run.id, run.generation)? {
         earlier_generation::forget(context, &kept);
         // Otherwise each run that was restarted would need a command of its own.
-        if rows_of(&kept.run) <= 2 * rows_of(run) {
+        if rows_of_generation(&kept.run) <= 2 * rows_of_generation(run) {
             delete_generation(context, &run.id, kept.run.generation, |_| false)?;
         }
     }
@@ -260,6 +272,7 @@ fn delete_data<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result
     let journals = KeyRange::starting_at(first, PrefixDepth::One);
     delete_journal(context, &journals, |_| false)?;
     audit_log::delete_records_of(context, id)?;
+    emit::delete_all(context, id)?;
     for payload in store_part::payloads_of(context, id)? {
         store_part::delete(context, id, payload);
     }

@@ -107,7 +107,10 @@ fn undone_operations(run: &Run) -> Vec<Range<OperationNo>> {
             let requests = run.open.iter();
             let requests = requests.filter_map(|(request, open)| match open.kind {
                 OpenKind::UndoTo(mark) => Some(mark..*request),
-                OpenKind::Step(_) | OpenKind::Timer { .. } | OpenKind::Wait { .. } => None,
+                OpenKind::Step(_)
+                | OpenKind::Timer { .. }
+                | OpenKind::Wait { .. }
+                | OpenKind::Receive { .. } => None,
             });
             requests.collect()
         }

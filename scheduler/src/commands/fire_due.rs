@@ -146,6 +146,7 @@ fn fire_operations<R: Rows>(
         let outcome = match run.open.get(&operation).map(|open| &open.kind) {
             Some(OpenKind::Timer { .. }) => Outcome::Fired,
             Some(OpenKind::Wait { due, .. }) if *due == Some(at) => Outcome::TimedOut,
+            Some(OpenKind::Receive { .. }) => Outcome::TimedOut,
             Some(OpenKind::Wait { .. }) => Outcome::Failed {
                 code: "HEARTBEAT_MISSED".to_owned(),
                 message: "the side that has to answer has sent no heartbeat in time".to_owned(),

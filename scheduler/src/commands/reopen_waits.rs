@@ -1,10 +1,10 @@
-//! Reopens waits whose signal or answer the workflow cannot read, with the same token, question and deadline.
+//! Reopens waits whose signal, answer or request the workflow cannot read, with the same token, question and deadline.
 
 use std::sync::Arc;
 
 use crate::{
     apply_context::ApplyContext,
-    commands::signal::take_buffered,
+    commands::{open_requests, signal::take_buffered},
     entry::{Advance, Operation, OperationKind},
     ids::{DeliveryNo, OperationNo, Protocol, Token},
     journal::Delivery,
@@ -53,31 +53,29 @@ fn reopen_wait<R: Rows>(
     if has_newer_outcome(context, run, number, seen)? {
         return Ok(());
     }
-    let OperationKind::Wait {
-        signal,
-        timeout,
-        token,
-        ..
-    } = operation.kind.clone()
-    else {
-        return Ok(());
+    let (timeout, note) = match &operation.kind {
+        OperationKind::Wait {
+            signal, timeout, ..
+        } => {
+            run.add_warnings(&[Warning::of_unreadable_signal(signal, why)]);
+            (*timeout, format!("{signal} was ignored"))
+        }
+        OperationKind::Receive { timeout, .. } => {
+            open_requests::refuse_unreadable(context, run, number, why)?;
+            (*timeout, "a request was refused".to_owned())
+        }
+        _ => return Ok(()),
     };
     run.protocol = run.protocol.max(PROTOCOL);
-    if let Some(token) = token {
+    if let Some(token) = operation.token() {
         clear_answer(context, run, token)?;
     }
-    let note = format!(
-        "{signal} was ignored, its function cannot read it: {}",
-        truncated(why)
-    );
-    if context.level >= levels::RELEASE_0_1_1 {
-        run.add_warnings(&[Warning::of_unreadable_signal(&signal, why)]);
-    }
+    let note = format!("{note}, its function cannot read it: {}", truncated(why));
     let since = since.max(run.started); // a restart gives kept waits their whole timeout again
     let due = timeout.map(|timeout| since.after(timeout));
     let is_over = due.is_some_and(|due| due <= context.now);
     // A signal that came while the wait was closed counts, although its deadline may have passed since.
-    let received = take_buffered(context, run, &signal)?.map(Outcome::Done);
+    let received = take_waiting(context, run, &operation)?;
     let outcome = received.or(is_over.then_some(Outcome::TimedOut));
     if outcome.is_none()
         && let Some(mut wait) = OpenKind::wait(&operation.kind, since)
@@ -102,6 +100,23 @@ fn reopen_wait<R: Rows>(
     };
     context.deliver(run, delivery);
     Ok(())
+}
+
+/// Takes the oldest signal or request that has arrived before this wait was open.
+pub fn take_waiting<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    wait: &Operation,
+) -> Result<Option<Outcome>, Fault> {
+    match &wait.kind {
+        OperationKind::Wait { signal, .. } => {
+            Ok(take_buffered(context, run, signal)?.map(Outcome::Done))
+        }
+        OperationKind::Receive { names, .. } => {
+            open_requests::receive(context, run, wait.number, names)
+        }
+        _ => Ok(None),
+    }
 }
 
 /// Finds the operation of a wait in the journal, and the time at which it was recorded. `None` if the

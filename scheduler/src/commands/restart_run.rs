@@ -244,11 +244,14 @@ fn reopen<R: Rows>(
             }
             OpenKind::wait(&operation.kind, now)?
         }
+        OperationKind::Receive { .. } => OpenKind::wait(&operation.kind, now)?,
         OperationKind::Step(_)
         | OperationKind::Child(_)
         | OperationKind::Map(_)
         | OperationKind::Record(_)
         | OperationKind::Publish { .. }
+        | OperationKind::Reply { .. }
+        | OperationKind::Emit { .. }
         | OperationKind::SetAttribute { .. }
         | OperationKind::Withdraw(_)
         | OperationKind::UndoTo(_)

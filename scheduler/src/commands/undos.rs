@@ -75,7 +75,10 @@ pub fn continue_requested_undos<R: Rows>(
         .iter()
         .filter_map(|(operation, open)| match open.kind {
             OpenKind::UndoTo(mark) => Some((*operation, mark..*operation)),
-            OpenKind::Step(_) | OpenKind::Timer { .. } | OpenKind::Wait { .. } => None,
+            OpenKind::Step(_)
+            | OpenKind::Timer { .. }
+            | OpenKind::Wait { .. }
+            | OpenKind::Receive { .. } => None,
         });
     let mut outcomes = Vec::new();
     for (operation, undone) in requests {

@@ -5,7 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::{
-    ids::{Digest, LimitName, Name, OperationNo, ParentSpan, Protocol, RunId, StepKey, Token},
+    ids::{
+        Digest, LimitName, Name, OperationNo, ParentSpan, Protocol, RequestId, RunId, StepKey,
+        Token,
+    },
     time::{Millis, Timestamp},
     values::{
         attribute::Attribute, child::ChildRefusal, retry_policy::RetryPolicy, step::Certainty,
@@ -37,6 +40,9 @@ impl Operation {
             | OperationKind::Timer(_)
             | OperationKind::Record(_)
             | OperationKind::Publish { .. }
+            | OperationKind::Receive { .. }
+            | OperationKind::Reply { .. }
+            | OperationKind::Emit { .. }
             | OperationKind::SetAttribute { .. }
             | OperationKind::Withdraw(_)
             | OperationKind::UndoTo(_)
@@ -56,6 +62,9 @@ impl Operation {
             | OperationKind::Wait { .. }
             | OperationKind::Record(_)
             | OperationKind::Publish { .. }
+            | OperationKind::Receive { .. }
+            | OperationKind::Reply { .. }
+            | OperationKind::Emit { .. }
             | OperationKind::SetAttribute { .. }
             | OperationKind::Withdraw(_)
             | OperationKind::UndoTo(_)
@@ -74,10 +83,17 @@ impl Operation {
             OperationKind::Map(spec) => Some(&spec.step.input),
             OperationKind::Record(value)
             | OperationKind::Publish { value, .. }
+            | OperationKind::Reply {
+                reply: RequestReply::Value(value),
+                ..
+            }
+            | OperationKind::Emit { pieces: value, .. }
             | OperationKind::Complete(value)
             | OperationKind::Fold(value) => Some(value),
             OperationKind::Timer(_)
             | OperationKind::Wait { .. }
+            | OperationKind::Receive { .. }
+            | OperationKind::Reply { .. }
             | OperationKind::SetAttribute { .. }
             | OperationKind::Withdraw(_)
             | OperationKind::UndoTo(_)
@@ -94,6 +110,7 @@ impl Operation {
                 | OperationKind::Map(_)
                 | OperationKind::Timer(_)
                 | OperationKind::Wait { .. }
+                | OperationKind::Receive { .. }
                 | OperationKind::UndoTo(_)
         )
     }
@@ -117,6 +134,9 @@ impl Operation {
             | OperationKind::SetAttribute { .. }
             | OperationKind::Complete(_)
             | OperationKind::Fail { .. } => Protocol::FIRST,
+            OperationKind::Receive { .. }
+            | OperationKind::Reply { .. }
+            | OperationKind::Emit { .. } => Protocol::REQUESTS_AND_STREAMS,
         }
     }
 
@@ -131,6 +151,9 @@ impl Operation {
             OperationKind::Timer(_)
             | OperationKind::Record(_)
             | OperationKind::Publish { .. }
+            | OperationKind::Receive { .. }
+            | OperationKind::Reply { .. }
+            | OperationKind::Emit { .. }
             | OperationKind::SetAttribute { .. }
             | OperationKind::Withdraw(_)
             | OperationKind::UndoTo(_)
@@ -170,6 +193,21 @@ pub enum OperationKind {
         /// `None` if the workflow accepts no failure as the outcome.
         fallible: Option<Fallible>,
     },
+    /// Waits for the oldest request with one of these names.
+    Receive {
+        names: Vec<Name>,
+        timeout: Option<Millis>,
+    },
+    /// Gives a request its outcome, unless it has one.
+    Reply {
+        id: RequestId,
+        reply: RequestReply,
+    },
+    /// Adds a batch to a stream.
+    Emit {
+        stream: Name,
+        pieces: Bytes,
+    },
     /// A value that replay must not compute again: a time, a random number, a UUID.
     Record(Bytes),
     Publish {
@@ -194,6 +232,13 @@ pub enum OperationKind {
     },
 }
 
+/// What a workflow function answers to a request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum RequestReply {
+    Value(Bytes),
+    Refusal { code: String, message: String },
+}
+
 /// How a wait can fail, besides by an answer that is a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Fallible {
@@ -206,7 +251,7 @@ pub struct Fallible {
 pub struct Withdrawal {
     /// All of them except the waits.
     pub operations: Vec<OperationNo>,
-    /// A signal that one of these has received is kept for the next wait.
+    /// A signal or a request that one of these has received is kept for the next wait.
     pub waits: Vec<OperationNo>,
     /// The child runs among the operations. They are cancelled.
     pub children: Vec<RunId>,

@@ -141,6 +141,19 @@ pub struct SaveValue {
     pub value: Bytes,
 }
 
+/// An attempt adds a batch to a stream of its run.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Emit {
+    pub run: RunId,
+    pub operation: OperationNo,
+    pub fence: Fence,
+    /// Counts the batches of the attempt, so that a repeat has no effect.
+    pub number: u32,
+    pub stream: Name,
+    /// At most `INLINE_PAYLOAD_BYTES_MAX`.
+    pub pieces: Bytes,
+}
+
 /// Stores a part of a payload that is too large for a command. The parts come in order, and before
 /// the command that refers to the payload.
 #[derive(Debug, Clone, PartialEq, Eq)]

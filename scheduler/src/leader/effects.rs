@@ -11,9 +11,12 @@ use super::{LeaderCore, Output, messages};
 
 impl LeaderCore {
     pub(super) fn handle_effect(&mut self, effect: Effect, mono: u64) {
-        let is_leader = self.epoch.is_some();
         match effect {
-            Effect::EpochStarted { .. } | Effect::RunChanged { .. } => {}
+            Effect::EpochStarted { .. }
+            | Effect::RequestSettled { .. }
+            | Effect::Emitted(_)
+            | Effect::Published(_)
+            | Effect::RunChanged { .. } => {}
             Effect::Granted {
                 work,
                 session,
@@ -59,17 +62,7 @@ impl LeaderCore {
                 self.renew_session(session, mono);
                 self.view.apply_effect(effect, mono);
             }
-            Effect::SessionEnded(session) => {
-                // If this node is not the leader, `begin_epoch` informs the worker later.
-                let is_informed_now = is_leader || !self.sessions.is_open(session);
-                if is_informed_now && self.sessions.remove(session) {
-                    self.outputs.push(Output::SessionEnded(session));
-                }
-                self.view.apply_effect(effect, mono);
-                if is_leader && self.view.has_leases(session) {
-                    self.expire_session(session); // its worker has left, with leases on many runs
-                }
-            }
+            Effect::SessionEnded(session) => self.handle_ended_session(session, mono),
             Effect::Ready { .. }
             | Effect::NotReady(_)
             | Effect::LeaseBegan { .. }
@@ -80,6 +73,19 @@ impl LeaderCore {
             | Effect::Due(_)
             | Effect::LimitWaits { .. }
             | Effect::ScheduleDue { .. } => self.view.apply_effect(effect, mono),
+        }
+    }
+
+    fn handle_ended_session(&mut self, session: SessionId, mono: u64) {
+        let is_leader = self.epoch.is_some();
+        // If this node is not the leader, `begin_epoch` informs the worker later.
+        let is_informed_now = is_leader || !self.sessions.is_open(session);
+        if is_informed_now && self.sessions.remove(session) {
+            self.outputs.push(Output::SessionEnded(session));
+        }
+        self.view.apply_effect(Effect::SessionEnded(session), mono);
+        if is_leader && self.view.has_leases(session) {
+            self.expire_session(session); // its worker has left, with leases on many runs
         }
     }
 

@@ -228,6 +228,9 @@ impl LeaderView {
             | Effect::Stop { .. }
             | Effect::ConfirmStop { .. }
             | Effect::MissedCancel(_)
+            | Effect::RequestSettled { .. }
+            | Effect::Emitted(_)
+            | Effect::Published(_)
             | Effect::RunChanged { .. } => {}
         }
     }

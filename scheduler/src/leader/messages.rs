@@ -95,6 +95,13 @@ impl Input {
             ClientCommand::Signal(signal) => {
                 read_run(&signal.run).filter(|run| first_wait(run, &signal.name).is_some())?
             }
+            ClientCommand::SendRequest(send) => match read_run(&send.run) {
+                Some(run) => Some(run).filter(|run| run.awaits_request(&send.name))?,
+                None => {
+                    let (run, workflow) = (send.run.clone(), send.start.as_ref()?.workflow.clone());
+                    return Some(Self::RunStarting { run, workflow });
+                }
+            },
             ClientCommand::AnswerWait(answer) if answer.kind != Some(AnswerKind::Heartbeat) => {
                 read_run(&answer.run)?
             }

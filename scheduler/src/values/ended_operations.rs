@@ -168,6 +168,9 @@ impl EndedOperations {
             | OperationKind::Wait { .. }
             | OperationKind::Record(_)
             | OperationKind::Publish { .. }
+            | OperationKind::Receive { .. }
+            | OperationKind::Reply { .. }
+            | OperationKind::Emit { .. }
             | OperationKind::SetAttribute { .. }
             | OperationKind::Fold(_)
             | OperationKind::Complete(_)
@@ -416,7 +419,7 @@ impl EndedOperation {
 
 fn state_after(outcome: &Outcome) -> EffectState {
     match outcome {
-        Outcome::Done(_) => EffectState::Done,
+        Outcome::Done(_) | Outcome::Request { .. } => EffectState::Done,
         Outcome::Failed { code, .. } if !UNCLEAR_CODES.contains(&code.as_str()) => {
             EffectState::Failed
         }

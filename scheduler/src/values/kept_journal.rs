@@ -139,7 +139,10 @@ impl KeptJournal {
         if operation.opens() && !self.open_maps.contains(&operation.number) {
             self.open.insert(operation.number, operation.clone());
         }
-        if matches!(operation.kind, OperationKind::Wait { .. }) {
+        if matches!(
+            operation.kind,
+            OperationKind::Wait { .. } | OperationKind::Receive { .. }
+        ) {
             self.waits.insert(operation.number);
         }
         match &operation.kind {
@@ -181,6 +184,9 @@ impl KeptJournal {
             | OperationKind::Wait { .. }
             | OperationKind::Record(_)
             | OperationKind::Publish { .. }
+| OperationKind::Receive { .. }
+| OperationKind::Reply { .. }
+| OperationKind::Emit { .. }
             | OperationKind::SetAttribute { .. }
             | OperationKind::Fold(_) // the journal of a run that has folded is not kept
             | OperationKind::Complete(_)
@@ -203,7 +209,10 @@ impl KeptJournal {
             if self.lost.contains(operation) {
                 continue;
             }
-            let is_result = matches!(outcome, Outcome::Done(_) | Outcome::Fired);
+            let is_result = matches!(
+                outcome,
+                Outcome::Done(_) | Outcome::Request { .. } | Outcome::Fired
+            );
             // The outcomes of the items of a map are in several rows, which are not kept.
             let opened = self.open.get(operation);
             let is_map = opened.is_some_and(|opened| matches!(opened.kind, OperationKind::Map(_)));
@@ -235,7 +244,7 @@ fn payload_bytes(row: &JournalRow) -> usize {
 
 fn output_bytes(outcome: &Outcome) -> usize {
     match outcome {
-        Outcome::Done(output) => output.len(),
+        Outcome::Done(output) | Outcome::Request { input: output, .. } => output.len(),
         Outcome::Failed { .. } | Outcome::Fired | Outcome::TimedOut | Outcome::Cancelled(_) => 0,
     }
 }

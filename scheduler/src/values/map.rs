@@ -120,7 +120,11 @@ impl Map {
                 }
             }
             // The item was stopped, because the map or the run is ending.
-            Outcome::Failed { .. } | Outcome::Cancelled(_) | Outcome::Fired | Outcome::TimedOut => {
+            Outcome::Failed { .. }
+            | Outcome::Cancelled(_)
+            | Outcome::Request { .. }
+            | Outcome::Fired
+            | Outcome::TimedOut => {
                 return;
             }
         }
@@ -196,7 +200,7 @@ fn bytes_of(outcome: &Outcome) -> usize {
     match outcome {
         Outcome::Done(output) => large_payload::whole_size(output), // workers get it whole
         Outcome::Failed { code, message, .. } => code.len() + message.len(),
-        Outcome::Fired | Outcome::TimedOut | Outcome::Cancelled(_) => 0,
+        Outcome::Request { .. } | Outcome::Fired | Outcome::TimedOut | Outcome::Cancelled(_) => 0,
     }
 }
 

@@ -32,6 +32,7 @@ use crate::{
         attribute::Attributes,
         child::{ChildrenToEnd, ParentRun},
         map::Map,
+        request::OpenRequests,
         run_order::{RunOrder, SerialPlace},
         step::{Attempts, PendingUndo},
         warning::Warning,
@@ -113,6 +114,7 @@ pub struct Run {
     pub buffered: (u32, u64),
     /// How many signals have a row under `Key::ReceivedSignal`. Those from before level `RELEASE_0_3_0` do not count.
     pub lasting_signals: u32,
+    pub open_requests: OpenRequests,
     /// The newest answers of people, at most `ANSWERS_SHOWN_MAX`.
     pub answers: Vec<Answer>,
     pub attributes: Attributes,
@@ -243,6 +245,7 @@ impl Run {
             reports: Vec::new(),
             buffered: (0, 0),
             lasting_signals: 0,
+            open_requests: OpenRequests::default(),
             answers: Vec::new(),
             attributes: Attributes::new(),
             warnings: Vec::new(),

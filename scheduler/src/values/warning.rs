@@ -64,6 +64,23 @@ impl Warning {
         counts.iter().zip(1..=named).map(warning).collect()
     }
 
+    pub fn of_unreadable_request(name: &Name, why: &str) -> Self {
+        let reason = format!("it was refused, because its function cannot read it: {why}");
+        Self::new(&format!("request {name}"), &reason)
+    }
+
+    /// `verb` says how the function has ended.
+    pub fn of_missing_reply(name: &Name, verb: &str) -> Self {
+        let reason = format!("the function has received the request, and {verb} without a reply");
+        Self::new(&format!("reply to request {name}"), &reason)
+    }
+
+    pub fn too_many_streams(name: &Name) -> Self {
+        let max = bounds::STREAMS_PER_RUN_MAX;
+        let reason = format!("a run has at most {max} streams");
+        Self::new(&format!("stream {name}"), &reason)
+    }
+
     pub fn is_about_signal(&self) -> bool {
         self.signal().is_some() || self.left_out.starts_with(UNREAD_SIGNAL)
     }

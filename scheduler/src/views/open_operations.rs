@@ -18,9 +18,9 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OpenView {
     pub operation: OperationNo,
-    /// The name of the step or signal, or `sleep`.
+    /// The name of the step or signal, the names of the requests, or `sleep`.
     pub name: String,
-    /// One of `attempt_state`, or `timer`, `wait` or `map`.
+    /// One of `attempt_state`, or `timer`, `wait`, `receive` or `map`.
     pub state: &'static str,
     /// The number of attempts so far.
     pub attempt: u32,
@@ -67,6 +67,13 @@ pub fn open_operations(run: &Run) -> Vec<OpenView> {
                 shape: shape.clone(),
                 ..without_attempts(*operation, signal.as_str(), "wait")
             },
+            OpenKind::Receive { names, due, .. } => {
+                let names: Vec<&str> = names.iter().map(Name::as_str).collect();
+                OpenView {
+                    due: *due,
+                    ..without_attempts(*operation, &names.join(", "), "receive")
+                }
+            }
             OpenKind::UndoTo(_) => return None, // its undos are listed
         };
         Some(view)

@@ -4,19 +4,19 @@ use holdfast_proto::v1;
 use holdfast_scheduler::{
     bounds,
     entry::{
-        Certainty, Fallible, GiveUp, MapSpec, Operation, OperationKind, RetryPolicy, StepSpec,
-        TimerSpec, Withdrawal,
+        Certainty, Fallible, GiveUp, MapSpec, Operation, OperationKind, RequestReply, RetryPolicy,
+        StepSpec, TimerSpec, Withdrawal,
     },
     ids::{Digest, Name, OperationNo, StepKey},
     time::{Millis, Timestamp},
-    values::step::truncated_to,
+    values::step::{truncated, truncated_to},
 };
 
 use super::{
     Checked,
     attributes::attribute,
     children::child_spec,
-    invalid, limit_name, name, optional_span, queue, required, run_id,
+    invalid, limit_name, name, optional_span, queue, request_id, required, run_id,
     sizes::{large_payload, payload},
     token,
 };
@@ -59,6 +59,12 @@ pub(super) fn operation(operation: v1::Intent) -> Checked<Operation> {
                 heartbeat: optional_span(wait.heartbeat_ms),
             }),
         },
+        Kind::Receive(receive) => receive_operation(&receive)?,
+        Kind::Reply(reply) => reply_operation(reply)?,
+        Kind::Emit(emit) => OperationKind::Emit {
+            stream: name("emit.stream", &emit.stream)?,
+            pieces: payload("a batch of a stream", emit.pieces)?,
+        },
         Kind::Record(value) => OperationKind::Record(payload("a recorded value", value)?),
         Kind::Publish(publish) => OperationKind::Publish {
             view: name("publish.view", &publish.view)?,
@@ -92,6 +98,27 @@ pub(super) fn operation(operation: v1::Intent) -> Checked<Operation> {
         digest: Digest(operation.digest),
         kind,
     })
+}
+
+fn receive_operation(receive: &v1::ReceiveIntent) -> Checked<OperationKind> {
+    let names = receive.names.iter().map(|text| name("receive.names", text));
+    Ok(OperationKind::Receive {
+        names: names.collect::<Checked<_>>()?,
+        timeout: optional_span(receive.timeout_ms),
+    })
+}
+
+fn reply_operation(intent: v1::ReplyIntent) -> Checked<OperationKind> {
+    use v1::reply_intent::Kind;
+    let reply = match required("reply", intent.kind)? {
+        Kind::Value(value) => RequestReply::Value(payload("a reply", value)?),
+        Kind::Refusal(refusal) => RequestReply::Refusal {
+            code: truncated(&refusal.code),
+            message: truncated(&refusal.message),
+        },
+    };
+    let id = request_id(&intent.request_id)?;
+    Ok(OperationKind::Reply { id, reply })
 }
 
 /// Cuts a question that contains, for example, a whole document.

@@ -25,7 +25,7 @@ fn payload_below(field: &'static str, bytes: Bytes, max: usize) -> Checked<Bytes
 }
 
 /// A payload of a client, which may be large. It is `null` if the client has left it out, as in the HTTP API.
-pub(super) fn given_payload(field: &'static str, bytes: Bytes) -> Checked<Bytes> {
+pub fn given_payload(field: &'static str, bytes: Bytes) -> Checked<Bytes> {
     if bytes.is_empty() {
         return Ok(Bytes::from_static(b"null"));
     }

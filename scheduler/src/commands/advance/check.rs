@@ -7,7 +7,8 @@ use crate::{
     bounds,
     commands::store_part,
     entry::{
-        Advance, AttemptOutcome, Certainty, MapSpec, Operation, OperationKind, StepSpec, Withdrawal,
+        Advance, AttemptOutcome, Certainty, MapSpec, Operation, OperationKind, RequestReply,
+        StepSpec, Withdrawal,
     },
     ids::{FeatureLevel, Name, OperationNo, PayloadId, Seq},
     large_payload, levels,
@@ -155,6 +156,12 @@ fn check_operation(operation: &Operation) -> Result<(), Rejected> {
         OperationKind::Map(spec) => check_map(spec),
         OperationKind::Record(value) => check_payload("a recorded value", value.len()),
         OperationKind::Publish { value, .. } => check_payload("a view's value", value.len()),
+        OperationKind::Receive { names, .. } => check_receive(names),
+        OperationKind::Reply { reply, .. } => match reply {
+            RequestReply::Value(value) => check_payload("a reply", value.len()),
+            RequestReply::Refusal { .. } => Ok(()),
+        },
+        OperationKind::Emit { pieces, .. } => check_payload("a batch of a stream", pieces.len()),
         OperationKind::Withdraw(withdrawal) => check_withdrawal(operation.number, withdrawal),
         OperationKind::UndoTo(mark) => check_reference(operation.number, *mark),
         OperationKind::Complete(output) => check_payload("the run's output", output.len()),
@@ -164,6 +171,16 @@ fn check_operation(operation: &Operation) -> Result<(), Rejected> {
         | OperationKind::SetAttribute { .. }
         | OperationKind::Fail { .. } => Ok(()),
     }
+}
+
+fn check_receive(names: &[Name]) -> Result<(), Rejected> {
+    let (count, max) = (names.len(), bounds::NAMES_PER_RECEIVE_MAX);
+    if !(1..=max).contains(&count) {
+        return Err(Rejected::Invalid(format!(
+            "a receive has 1 to {max} names of requests, and not {count}"
+        )));
+    }
+    Ok(())
 }
 
 fn check_withdrawal(operation: OperationNo, withdrawal: &Withdrawal) -> Result<(), Rejected> {

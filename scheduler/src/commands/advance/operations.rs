@@ -9,9 +9,10 @@ use super::{
 use crate::{
     apply_context::ApplyContext,
     commands::{
-        answer_wait::register_token, children::start_child, grant_lease::remember_undo,
-        limit_queue::schedule_step, signal, undos,
+        answer_wait::register_token, children::start_child, emit, grant_lease::remember_undo,
+        limit_queue::schedule_step, open_requests, reopen_waits::take_waiting, undos,
     },
+    effect::Effect,
     entry::{Advance, Certainty, Operation, OperationKind, StepSpec, TimerSpec},
     ids::FeatureLevel,
     levels,
@@ -48,50 +49,55 @@ pub(super) fn accept<R: Rows>(
         run.next_operation = operation.next_number();
         let recorded = recorded(operation.clone(), context.level);
         changes.accepted_operations.push(recorded);
-        match &operation.kind {
-            OperationKind::Step(spec) => open_step(context, run, operation, spec)?,
-            OperationKind::Child(spec) => {
-                let outcome = start_child(context, run, operation, spec)?;
-                changes
-                    .undelivered_outcomes
-                    .extend(outcome.map(|outcome| (operation.number, outcome)));
-            }
-            OperationKind::Map(spec) => {
-                let map = Map::new(operation.number, operation.key.clone(), spec.clone());
-                run.maps.push(map);
-            }
-            OperationKind::Timer(spec) => {
-                let outcome = open_timer(context, run, operation, *spec);
-                changes
-                    .undelivered_outcomes
-                    .extend(outcome.map(|outcome| (operation.number, outcome)));
-            }
-            OperationKind::Wait { .. } => {
-                let outcome = open_wait(context, run, operation)?;
-                changes
-                    .undelivered_outcomes
-                    .extend(outcome.map(|outcome| (operation.number, outcome)));
-            }
-            OperationKind::Record(_) => {}
-            OperationKind::Publish { view, value } => {
-                let key = Key::View(run.id.clone(), view.clone());
-                context.put(key, Row::Bytes(value.clone()));
-            }
-            OperationKind::SetAttribute { name, value } => run.set_attribute(name, value),
-            OperationKind::Withdraw(withdrawal) => withdraw(context, run, withdrawal, changes)?,
-            OperationKind::UndoTo(mark) => undos::undo_to(context, run, operation, *mark)?,
-            OperationKind::Fold(_) => {
-                close_waits(context, run, changes)?;
-                changes.is_folded = true;
-            }
-            OperationKind::Complete(output) => changes.end = Some(End::Completed(output.clone())),
-            OperationKind::Fail { code, message } => {
-                let (code, message) = (code.clone(), truncated(message));
-                changes.end = Some(End::Failed { code, message });
-            }
-        }
+        let outcome = accept_one(context, run, operation, changes)?;
+        let outcome = outcome.map(|outcome| (operation.number, outcome));
+        changes.undelivered_outcomes.extend(outcome);
     }
     Ok(())
+}
+
+/// Returns the outcome of the operation, if it has one at once.
+fn accept_one<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    operation: &Operation,
+    changes: &mut Changes,
+) -> Result<Option<Outcome>, Fault> {
+    match &operation.kind {
+        OperationKind::Step(spec) => open_step(context, run, operation, spec)?,
+        OperationKind::Child(spec) => return start_child(context, run, operation, spec),
+        OperationKind::Map(spec) => {
+            let map = Map::new(operation.number, operation.key.clone(), spec.clone());
+            run.maps.push(map);
+        }
+        OperationKind::Timer(spec) => return Ok(open_timer(context, run, operation, *spec)),
+        OperationKind::Wait { .. } | OperationKind::Receive { .. } => {
+            return open_wait(context, run, operation);
+        }
+        OperationKind::Reply { id, reply } => open_requests::reply(context, run, id, reply)?,
+        OperationKind::Emit { stream, pieces } => {
+            emit::from_function(context, run, stream, pieces)?;
+        }
+        OperationKind::Record(_) => {}
+        OperationKind::Publish { view, value } => {
+            let key = Key::View(run.id.clone(), view.clone());
+            context.put(key, Row::Bytes(value.clone()));
+            context.emit(Effect::Published(run.id.clone()));
+        }
+        OperationKind::SetAttribute { name, value } => run.set_attribute(name, value),
+        OperationKind::Withdraw(withdrawal) => withdraw(context, run, withdrawal, changes)?,
+        OperationKind::UndoTo(mark) => undos::undo_to(context, run, operation, *mark)?,
+        OperationKind::Fold(_) => {
+            close_waits(context, run, changes)?;
+            changes.is_folded = true;
+        }
+        OperationKind::Complete(output) => changes.end = Some(End::Completed(output.clone())),
+        OperationKind::Fail { code, message } => {
+            let (code, message) = (code.clone(), truncated(message));
+            changes.end = Some(End::Failed { code, message });
+        }
+    }
+    Ok(None)
 }
 
 /// The operation as the journal has it. Earlier releases do not know which payloads are expected.
@@ -151,20 +157,17 @@ fn open_timer<R: Rows>(
     None
 }
 
-/// Returns the outcome of a wait whose signal has arrived before.
+/// Returns the outcome of a wait whose signal or request has arrived before.
 fn open_wait<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
     operation: &Operation,
 ) -> Result<Option<Outcome>, Fault> {
-    let OperationKind::Wait { signal, token, .. } = &operation.kind else {
-        return Ok(None);
-    };
-    if let Some(token) = token {
-        register_token(context, run, operation.number, *token);
+    if let Some(token) = operation.token() {
+        register_token(context, run, operation.number, token);
     }
-    if let Some(payload) = signal::take_buffered(context, run, signal)? {
-        return Ok(Some(Outcome::Done(payload)));
+    if let Some(outcome) = take_waiting(context, run, operation)? {
+        return Ok(Some(outcome));
     }
     let recorded = recorded(operation.clone(), context.level);
     if let Some(wait) = OpenKind::wait(&recorded.kind, context.now) {

@@ -1,4 +1,4 @@
-//! `Withdraw`: closes operations that have lost a race, and keeps the signals that they had received.
+//! `Withdraw`: closes operations that have lost a race, and keeps the signals and requests that they had received.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,6 +11,7 @@ use crate::{
         children::withdraw_child,
         completed_children::reopen,
         ending::withdraw_step,
+        open_requests,
         signal::{put_back, serve_waits},
         undos::undo_child,
     },
@@ -41,7 +42,8 @@ pub(super) fn withdraw<R: Rows>(
                 run.open.remove(operation);
             }
             // Undos that have begun are finished.
-            Some(OpenKind::Wait { .. } | OpenKind::UndoTo(_)) | None => {}
+            Some(OpenKind::Wait { .. } | OpenKind::Receive { .. } | OpenKind::UndoTo(_)) | None => {
+            }
         }
         if let Some(undo) = run.undo_mut(*operation) {
             undo.withdrawn = true;
@@ -66,32 +68,47 @@ pub(super) fn withdraw<R: Rows>(
     for wait in open {
         run.open.remove(&wait);
     }
-    if !answered.is_empty() {
-        return_signals(context, run, answered, changes)?;
-    }
-    Ok(())
+    return_received(context, run, answered, changes)
 }
 
-/// Closes all waits before the workflow function begins again. It has not read the signals that waits have
-/// received in the same Advance, so they stay for its next waits.
+/// Closes all waits before the workflow function begins again. It has not read the signals and requests that
+/// waits have received in the same Advance, so they stay for its next waits.
 pub(super) fn close_waits<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
     changes: &mut Changes,
 ) -> Result<(), Fault> {
-    run.open
-        .retain(|_, open| !matches!(open.kind, OpenKind::Wait { .. }));
+    run.open.retain(|_, open| !open.kind.is_wait());
     let undelivered = changes.undelivered_outcomes.iter();
     let unread: BTreeSet<OperationNo> = undelivered.map(|(operation, _)| *operation).collect();
-    if !unread.is_empty() {
-        return_signals(context, run, unread, changes)?;
-    }
-    Ok(())
+    return_received(context, run, unread, changes)?;
+    open_requests::settle_at_fold(context, run)
 }
 
 fn is_open_wait(run: &Run, operation: OperationNo) -> bool {
     let open = run.open.get(&operation);
-    open.is_some_and(|open| matches!(open.kind, OpenKind::Wait { .. }))
+    open.is_some_and(|open| open.kind.is_wait())
+}
+
+/// Gives back the requests and the signals that these waits have received. Other open waits receive them at once.
+fn return_received<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    waits: BTreeSet<OperationNo>,
+    changes: &mut Changes,
+) -> Result<(), Fault> {
+    let (with_request, others): (BTreeSet<OperationNo>, BTreeSet<OperationNo>) = waits
+        .into_iter()
+        .partition(|wait| run.open_requests.put_back(*wait));
+    if !with_request.is_empty() {
+        let outcomes = &mut changes.undelivered_outcomes;
+        outcomes.retain(|(operation, _)| !with_request.contains(operation));
+        outcomes.extend(open_requests::serve_receives(context, run)?);
+    }
+    if !others.is_empty() {
+        return_signals(context, run, others, changes)?;
+    }
+    Ok(())
 }
 
 /// Puts the signals that these waits have received back into the buffer, where other open waits receive

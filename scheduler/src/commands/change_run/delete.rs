@@ -97,7 +97,7 @@ fn next_runs<R: Rows>(
         && rows < ROWS_MAX
     {
         let Some(child) = next_child(context, &parent.id, &seen, context.level)? else {
-            rows += rows_of(parent);
+            rows += rows_of(context, parent)?;
             runs.extend(path.pop());
             continue;
         };

@@ -456,6 +456,9 @@ fn without_result(operation: &Operation) -> Option<(OperationNo, String)> {
         | OperationKind::Wait { .. }
         | OperationKind::Record(_)
         | OperationKind::Publish { .. }
+        | OperationKind::Receive { .. }
+        | OperationKind::Reply { .. }
+        | OperationKind::Emit { .. }
         | OperationKind::SetAttribute { .. }
         | OperationKind::Withdraw(_)
         | OperationKind::UndoTo(_)

@@ -40,6 +40,12 @@ pub enum OpenKind {
         since: Timestamp,
         last_heartbeat: Option<Timestamp>,
     },
+    /// Waits for a request with one of these names.
+    Receive {
+        names: Vec<Name>,
+        due: Option<Timestamp>,
+        since: Timestamp,
+    },
     /// The steps since this operation are being undone.
     UndoTo(OperationNo),
 }
@@ -47,6 +53,13 @@ pub enum OpenKind {
 impl OpenKind {
     /// The wait that an operation has opened at this time. `None` for other operations.
     pub fn wait(operation: &OperationKind, since: Timestamp) -> Option<Self> {
+        if let OperationKind::Receive { names, timeout } = operation {
+            return Some(Self::Receive {
+                names: names.clone(),
+                due: timeout.map(|timeout| since.after(timeout)),
+                since,
+            });
+        }
         let OperationKind::Wait {
             signal,
             timeout,
@@ -70,6 +83,11 @@ impl OpenKind {
             since,
             last_heartbeat: None,
         })
+    }
+
+    /// Whether it waits for a signal, an answer or a request.
+    pub fn is_wait(&self) -> bool {
+        matches!(self, Self::Wait { .. } | Self::Receive { .. })
     }
 
     /// When a wait fails unless it gets a heartbeat.
@@ -101,18 +119,26 @@ impl Run {
     pub fn step(&self, operation: OperationNo) -> Option<&Step> {
         match self.open.get(&operation).map(|open| &open.kind) {
             Some(OpenKind::Step(step)) => Some(step),
-            Some(OpenKind::Timer { .. } | OpenKind::Wait { .. } | OpenKind::UndoTo(_)) | None => {
-                None
-            }
+            Some(
+                OpenKind::Timer { .. }
+                | OpenKind::Wait { .. }
+                | OpenKind::Receive { .. }
+                | OpenKind::UndoTo(_),
+            )
+            | None => None,
         }
     }
 
     pub fn step_mut(&mut self, operation: OperationNo) -> Option<&mut Step> {
         match self.open.get_mut(&operation).map(|open| &mut open.kind) {
             Some(OpenKind::Step(step)) => Some(Arc::make_mut(step)),
-            Some(OpenKind::Timer { .. } | OpenKind::Wait { .. } | OpenKind::UndoTo(_)) | None => {
-                None
-            }
+            Some(
+                OpenKind::Timer { .. }
+                | OpenKind::Wait { .. }
+                | OpenKind::Receive { .. }
+                | OpenKind::UndoTo(_),
+            )
+            | None => None,
         }
     }
 
@@ -121,7 +147,10 @@ impl Run {
             .iter()
             .filter_map(|(operation, open)| match &open.kind {
                 OpenKind::Step(step) => Some((*operation, &**step)),
-                OpenKind::Timer { .. } | OpenKind::Wait { .. } | OpenKind::UndoTo(_) => None,
+                OpenKind::Timer { .. }
+                | OpenKind::Wait { .. }
+                | OpenKind::Receive { .. }
+                | OpenKind::UndoTo(_) => None,
             })
     }
 
@@ -136,10 +165,25 @@ impl Run {
                     ..
                 } => Some((*operation, *since)),
                 OpenKind::Wait { .. }
+                | OpenKind::Receive { .. }
                 | OpenKind::Step(_)
                 | OpenKind::Timer { .. }
                 | OpenKind::UndoTo(_) => None,
             })
+    }
+
+    /// The open operations that wait for requests, with the names that they accept.
+    pub fn receives(&self) -> impl Iterator<Item = (OperationNo, &[Name])> {
+        self.open.iter().filter_map(|(operation, open)| {
+            let OpenKind::Receive { names, .. } = &open.kind else {
+                return None;
+            };
+            Some((*operation, &names[..]))
+        })
+    }
+
+    pub fn awaits_request(&self, name: &Name) -> bool {
+        self.receives().any(|(_, names)| names.contains(name))
     }
 
     /// Whether the result of an open step is not needed any more, so that it is not retried.

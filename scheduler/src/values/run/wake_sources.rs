@@ -353,8 +353,7 @@ impl Run {
         if self.open_children > 0 {
             return Some(WakeSource::Child);
         }
-        let is_wait = |open: &OpenOperation| matches!(open.kind, OpenKind::Wait { .. });
-        let waits = self.is_live() && self.open.values().any(is_wait);
+        let waits = self.is_live() && self.open.values().any(|open| open.kind.is_wait());
         waits.then_some(WakeSource::Subscription)
     }
 }
@@ -363,7 +362,7 @@ impl OpenOperation {
     pub fn next_due(&self) -> Option<Timestamp> {
         match &self.kind {
             OpenKind::Timer { due } => Some(*due),
-            OpenKind::Wait { due, .. } => {
+            OpenKind::Wait { due, .. } | OpenKind::Receive { due, .. } => {
                 due.iter().copied().chain(self.kind.heartbeat_due()).min()
             }
             OpenKind::Step(step) => step.attempts.retry_at(),

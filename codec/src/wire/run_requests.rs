@@ -1,0 +1,110 @@
+//! Turns the requests that callers send to runs into commands, and describes their states.
+
+use twox_hash::XxHash3_64;
+
+use holdfast_proto::{json, v1};
+use holdfast_scheduler::{
+    entry::{SendRequest, Start, WithdrawRequest},
+    ids::{Digest, RequestId, RunId},
+    values::{request::RequestOutcome, run::Run},
+    views::{self, RequestView},
+};
+
+use super::{
+    name,
+    requests::{Checked, given_payload, invalid, payload, request_id},
+    run_id, start, status_to_wire,
+};
+
+pub fn send(request: &v1::SendRequest) -> Checked<SendRequest> {
+    let input = given_payload("input", payload("input", request.input.clone())?)?;
+    // Programs in two languages write the same value in different ways.
+    let digest = json::exact_digest(&input).unwrap_or_else(|| XxHash3_64::oneshot(&input));
+    let start = request.start.as_ref();
+    Ok(SendRequest {
+        run: run_id(&request.run_id)?,
+        name: name("name", &request.name)?,
+        id: request_id(&request.request_id)?,
+        input,
+        digest: Digest(digest),
+        start: start.map(|start| start_of(request, start)).transpose()?,
+    })
+}
+
+fn start_of(request: &v1::SendRequest, given: &v1::StartRequest) -> Checked<Box<Start>> {
+    if given.signal.is_some() {
+        let why = "a start has either a signal or a request";
+        return Err(invalid("start.signal", why));
+    }
+    payload("start.input", given.input.clone())?;
+    let given = v1::StartRequest {
+        run_id: request.run_id.clone(),
+        request_id: String::new(),
+        wait_ms: 0,
+        ..given.clone()
+    };
+    start(&given).map(Box::new)
+}
+
+pub fn withdraw(request: &v1::WithdrawRequest) -> Checked<WithdrawRequest> {
+    let (run, id) = identity(&request.run_id, &request.request_id)?;
+    Ok(WithdrawRequest { run, id })
+}
+
+/// The run and the ID of a request.
+pub fn identity(run: &str, id: &str) -> Checked<(RunId, RequestId)> {
+    Ok((run_id(run)?, request_id(id)?))
+}
+
+/// The caller adds the position and the explanation.
+pub fn status(run: &RunId, id: &RequestId, request: &RequestView) -> v1::RequestStatus {
+    use v1::RequestState as State;
+    let record = &request.record;
+    let mut status = v1::RequestStatus {
+        run_id: run.to_string(),
+        request_id: id.to_string(),
+        name: record
+            .name
+            .as_ref()
+            .map(ToString::to_string)
+            .unwrap_or_default(),
+        generation: record.generation.0,
+        stream_position: record.stream_position().to_string(),
+        ..v1::RequestStatus::default()
+    };
+    let state = match &record.outcome {
+        None if request.is_queued => State::Queued,
+        None => State::Received,
+        Some(RequestOutcome::Replied(reply)) => {
+            status.reply = reply.clone();
+            State::Replied
+        }
+        Some(RequestOutcome::Refused { code, message }) => {
+            let (code, message) = (code.clone(), message.clone());
+            status.refusal = Some(v1::Failure { code, message });
+            State::Refused
+        }
+        Some(RequestOutcome::Withdrawn) => State::Withdrawn,
+        Some(RequestOutcome::NotReceived(end)) => {
+            status.set_run_status(status_to_wire(*end));
+            State::NotReceived
+        }
+        Some(RequestOutcome::Unanswered(end)) => {
+            status.set_run_status(status_to_wire(*end));
+            State::Unanswered
+        }
+        Some(RequestOutcome::UnansweredAtFold) => State::Unanswered,
+    };
+    status.set_state(state);
+    status
+}
+
+pub(super) fn open_requests(run: &Run) -> Vec<v1::OpenRequests> {
+    let by_name = views::request_counts(run).into_iter();
+    let open = by_name.map(|(name, counts)| v1::OpenRequests {
+        name: name.to_string(),
+        queued: counts.queued,
+        received: counts.received,
+    });
+    open.collect()
+}

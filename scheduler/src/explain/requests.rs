@@ -1,0 +1,22 @@
+//! Describes the requests that a run waits for, and those that have no outcome yet.
+
+use crate::{ids::Name, values::run::Run, views};
+
+/// Such as `add, remove or checkout`.
+pub(super) fn any_of(names: &[Name]) -> String {
+    let names: Vec<&str> = names.iter().map(Name::as_str).collect();
+    match &names[..] {
+        [first @ .., last] if !first.is_empty() => format!("{} or {last}", first.join(", ")),
+        _ => names.concat(),
+    }
+}
+
+/// A line for each name. If a name is misspelt, the function never receives its requests.
+pub(super) fn open(run: &Run) -> impl Iterator<Item = String> {
+    views::request_counts(run)
+        .into_iter()
+        .map(|(name, counts)| {
+            let (queued, received) = (counts.queued, counts.received);
+            format!("request {name}: {queued} queued, {received} received without a reply")
+        })
+}

@@ -1,0 +1,159 @@
+//! Requests to a run: those that are open, and what is remembered of the others.
+
+use bytes::Bytes;
+
+use crate::{
+    bounds,
+    ids::{BatchPlace, Digest, Generation, Name, OperationNo, RequestId, StreamPosition},
+    reply::Status,
+    time::Timestamp,
+};
+
+/// A request as its caller finds it by its ID. It belongs to no generation, so a late repeat finds it, too.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RequestRecord {
+    /// `None` if it was withdrawn before it had arrived.
+    pub name: Option<Name>,
+    /// The digest of the input.
+    pub digest: Digest,
+    /// The generation to which it was sent last.
+    pub generation: Generation,
+    /// Everything that the run has emitted since then comes after this place.
+    pub place: BatchPlace,
+    /// Whether the request has started this generation.
+    pub has_started_run: bool,
+    /// That of `Key::OpenRequest` while the request is open, and then that of `Key::SettledRequest`.
+    pub number: u64,
+    /// `None` while the request is open.
+    pub outcome: Option<RequestOutcome>,
+}
+
+impl RequestRecord {
+    pub fn stream_position(&self) -> StreamPosition {
+        StreamPosition {
+            generation: self.generation,
+            place: self.place,
+        }
+    }
+
+    /// Whether a start may send the request to a later generation. A function that has not even received the request that
+    /// started it would otherwise be started again and again.
+    pub fn can_be_sent_again(&self) -> bool {
+        matches!(self.outcome, Some(RequestOutcome::NotReceived(_))) && !self.has_started_run
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum RequestOutcome {
+    Replied(Bytes),
+    Refused {
+        code: String,
+        message: String,
+    },
+    /// The caller has taken it back before the function received it.
+    Withdrawn,
+    /// The run has ended with this status before its function received the request.
+    NotReceived(Status),
+    /// The run has ended with this status after its function had received the request.
+    Unanswered(Status),
+    /// The function has folded its journal after it had received the request.
+    UnansweredAtFold,
+}
+
+/// The requests of a run that have no outcome yet.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct OpenRequests {
+    /// In the order of their arrival.
+    pub list: Vec<OpenRequest>,
+    /// The number of the next request.
+    pub next: u64,
+    /// The size of their inputs.
+    pub bytes: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OpenRequest {
+    pub number: u64,
+    pub name: Name,
+    /// The operation that has received it. `None` while it is queued.
+    pub received_by: Option<OperationNo>,
+}
+
+impl OpenRequests {
+    pub fn has_room_for(&self, input: &Bytes) -> bool {
+        self.list.len() < bounds::OPEN_REQUESTS_MAX
+            && self.bytes + input.len() as u64 <= bounds::OPEN_REQUEST_BYTES_MAX
+    }
+
+    /// Queues a request, and returns its number.
+    pub fn push(&mut self, name: Name, input: &Bytes) -> u64 {
+        let number = self.next;
+        self.next += 1;
+        self.bytes += input.len() as u64;
+        self.list.push(OpenRequest {
+            number,
+            name,
+            received_by: None,
+        });
+        number
+    }
+
+    pub fn remove(&mut self, number: u64, input: &Bytes) {
+        self.list.retain(|request| request.number != number);
+        self.bytes -= input.len() as u64;
+    }
+
+    /// Gives the oldest queued request with one of these names to an operation.
+    pub fn receive(&mut self, names: &[Name], operation: OperationNo) -> Option<&OpenRequest> {
+        let mut queued = self.list.iter_mut().filter(|request| request.is_queued());
+        let oldest = queued.find(|request| names.contains(&request.name))?;
+        oldest.received_by = Some(operation);
+        Some(oldest)
+    }
+
+    /// Queues the request that this operation has received, at its old place. Returns whether there is one.
+    pub fn put_back(&mut self, operation: OperationNo) -> bool {
+        let mut requests = self.list.iter_mut();
+        let received = requests.find(|request| request.received_by == Some(operation));
+        received.is_some_and(|request| request.received_by.take().is_some())
+    }
+
+    pub fn received_by(&self, operation: OperationNo) -> Option<&OpenRequest> {
+        let mut requests = self.list.iter();
+        requests.find(|request| request.received_by == Some(operation))
+    }
+
+    pub fn is_queued(&self, number: u64) -> bool {
+        let mut requests = self.list.iter();
+        requests.any(|request| request.number == number && request.is_queued())
+    }
+}
+
+impl OpenRequest {
+    pub fn is_queued(&self) -> bool {
+        self.received_by.is_none()
+    }
+}
+
+/// What the function gets of an open request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RequestInput {
+    pub id: RequestId,
+    pub input: Bytes,
+}
+
+/// The numbers of the settled requests of a run, in the order of their outcomes and across its generations.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct RequestNumbers {
+    pub oldest: u64,
+    /// The number of the next request that gets an outcome.
+    pub next: u64,
+}
+
+/// Leads from a number to the row under `Key::Request`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SettledRequest {
+    /// When the request got its outcome, on the steady clock.
+    pub at: Timestamp,
+    pub id: RequestId,
+}
