@@ -83,6 +83,9 @@ fn read_as_requests(bytes: &[u8]) {
         v1::Report => wire::report;
         v1::Progress => wire::progress;
         v1::Save => wire::save;
+        v1::SendRequest => |request| wire::run_requests::send(&request);
+        v1::WithdrawRequest => |request| wire::run_requests::withdraw(&request);
+        v1::Emit => wire::streams::emit;
         v1::SetRampRequest => wire::ramp;
         v1::RetireVersionRequest => wire::retire;
         v1::RestartRequest => wire::restart;
@@ -124,7 +127,10 @@ fn sendable(mut operation: Operation) -> Operation {
             *timeout = nonzero(*timeout);
             *ask = ask.take().filter(|ask| !ask.is_empty());
         }
+        OperationKind::Receive { timeout, .. } => *timeout = nonzero(*timeout),
         OperationKind::Timer(TimerSpec::After(_))
+        | OperationKind::Reply { .. }
+        | OperationKind::Emit { .. }
         | OperationKind::Record(_)
         | OperationKind::Publish { .. }
         | OperationKind::SetAttribute { .. }
@@ -174,7 +180,9 @@ proptest! {
             Key::Token(_) => QuestionRow, Key::Call(..) => CallRow,
             Key::SignalNumbers(_) => SignalNumbersRow, Key::NumberedSignal(..) => NumberedSignalRow,
             Key::StoppingAttempt(_) => StoppingAttemptRow, Key::RecentSignal(..) => ReceivedSignalRow,
-            Key::EndedRuns(..) => EndedRunsRow,
+            Key::EndedRuns(..) => EndedRunsRow, Key::Request(..) => RequestRow, Key::OpenRequest(..) => OpenRequestRow,
+            Key::RequestNumbers(_) => RequestNumbersRow, Key::SettledRequest(..) => SettledRequestRow,
+            Key::Streams(_) => StreamsRow, Key::Batch(..) => BatchRow,
             Key::ReceivedSignal(..) => ReceivedSignalRow, Key::ApiKeys => ApiKeysRow,
             Key::Audit(..) | Key::AuditOfRun(..) => AuditRow, Key::Schedule(_) => ScheduleRow,
             Key::ClusterCall(..) => ClusterCallRow, Key::ClusterCallCount(..) => ClusterCallCountRow,

@@ -63,6 +63,9 @@ pub fn check_message(kind: u8, bytes: &[u8]) {
         v1::Progress => wire::progress, ClientCommand::Progress;
         v1::Return => |returned| wire::return_leases(returned, SessionId(1)), ClientCommand::ReturnLeases;
         v1::Save => wire::save, ClientCommand::SaveValue;
+        v1::SendRequest => |request| wire::run_requests::send(&request), ClientCommand::SendRequest;
+        v1::WithdrawRequest => |request| wire::run_requests::withdraw(&request), ClientCommand::WithdrawRequest;
+        v1::Emit => wire::streams::emit, ClientCommand::Emit;
         v1::SetRampRequest => wire::ramp, ClientCommand::RampVersion;
         v1::RetireVersionRequest => wire::retire, ClientCommand::RetireVersion;
         v1::RestartRequest => wire::restart, ClientCommand::RestartRun;

@@ -58,13 +58,13 @@ codes! {
     /// The idempotency key was used for another request.
     KEY_REUSED = HF2007 KeyReused 409 AlreadyExists 8;
     /// The workflow function has refused the request.
-    REQUEST_REFUSED = HF2008 RequestRefused 422 FailedPrecondition 8;
+    REQUEST_REFUSED = HF2008 RequestRefused 422 FailedPrecondition 4;
     /// The request was withdrawn before the workflow function received it.
     REQUEST_WITHDRAWN = HF2009 RequestWithdrawn 409 Aborted 8;
     /// The run has ended before its function received the request.
     REQUEST_NOT_RECEIVED = HF2010 RequestNotReceived 409 FailedPrecondition 8;
     /// The workflow function has received the request, and has ended or folded without a reply.
-    REQUEST_UNANSWERED = HF2011 RequestUnanswered 409 FailedPrecondition 8;
+    REQUEST_UNANSWERED = HF2011 RequestUnanswered 409 FailedPrecondition 5;
     /// Batches after this position of a stream are deleted.
     POSITION_GONE = HF2012 PositionGone 410 OutOfRange 3;
     /// A schedule with this name exists and has another definition.

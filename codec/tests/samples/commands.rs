@@ -404,6 +404,7 @@ fn later_commands() -> Vec<Command> {
         .chain([super::access::starter_command()])
         .chain(super::schedules::third_level_commands())
         .chain([super::stops_and_signals::command()])
+        .chain(super::requests_and_streams::commands())
         .collect()
 }
 

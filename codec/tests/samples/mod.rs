@@ -15,6 +15,7 @@ mod partitions;
 mod payloads;
 mod races;
 mod random;
+mod requests_and_streams;
 mod row_names;
 mod rows;
 mod run_order;

@@ -13,7 +13,7 @@ use holdfast_scheduler::{
 use super::{
     access, cluster_calls, limit_families,
     log_names::{CERTAINTIES, GIVE_UPS, OPERATIONS, certainty, give_up, operation_names},
-    named, schedules,
+    named, requests_and_streams, schedules,
 };
 
 named!(KINDS, kind(Key),
@@ -60,6 +60,12 @@ named!(KINDS, kind(Key),
     Key::NumberedSignal(..) => "numbered-signal",
     Key::StoppingAttempt(_) => "stopping-attempt",
     Key::EndedRuns(..) => "ended-runs",
+    Key::Request(..) => "request",
+    Key::OpenRequest(..) => "open-request",
+    Key::RequestNumbers(_) => "request-numbers",
+    Key::SettledRequest(..) => "settled-request",
+    Key::Streams(_) => "streams",
+    Key::Batch(..) => "batch",
 );
 named!(MODES, mode(Mode),
     Mode::Scheduled { .. } => "mode scheduled",
@@ -83,6 +89,7 @@ named!(ENDS, end(End),
 named!(OUTCOMES, outcome(Outcome),
     Outcome::Done(_) => "outcome done",
     Outcome::Failed { .. } => "outcome failed",
+    Outcome::Request { .. } => "outcome request",
     Outcome::Fired => "outcome fired",
     Outcome::TimedOut => "outcome timed out",
     Outcome::Cancelled(_) => "outcome cancelled",
@@ -99,6 +106,7 @@ named!(OPENS, open_kind(OpenKind),
     OpenKind::Step(_) => "open step",
     OpenKind::Timer { .. } => "open timer",
     OpenKind::Wait { .. } => "open wait",
+    OpenKind::Receive { .. } => "open receive",
     OpenKind::UndoTo(_) => "open undo to",
 );
 named!(ATTEMPT_STATES, attempt_state(AttemptState),
@@ -166,6 +174,7 @@ pub const ROW_NAMES: &[&[&str]] = &[
     limit_families::SCOPES,
     cluster_calls::PARTS,
     cluster_calls::FIRST_REPLIES,
+    requests_and_streams::REQUEST_OUTCOMES,
 ];
 
 /// Returns the names of all variants in one row.
@@ -215,7 +224,15 @@ pub fn row_names(key: &Key, row: &Row) -> Vec<&'static str> {
         }
         Row::Limit(limit) => names.push(limit_families::scope(&limit.scope)),
         Row::ClusterCall(call) => names.push(cluster_calls::first_reply(&call.reply)),
+        Row::Request(record) => {
+            names.extend(record.outcome.iter().map(requests_and_streams::outcome))
+        }
         Row::Partition(_)
+        | Row::OpenRequest(_)
+        | Row::RequestNumbers(_)
+        | Row::SettledRequest(_)
+        | Row::Streams(_)
+        | Row::Batch(_)
         | Row::Bytes(_)
         | Row::Signal(_)
         | Row::UndoableChild(_)

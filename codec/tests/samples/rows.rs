@@ -212,6 +212,7 @@ pub fn rows() -> Vec<(Key, Row)> {
     rows.extend(super::history::rows());
     rows.extend(super::stops_and_signals::rows());
     rows.extend(super::partitions::rows());
+    rows.extend(super::requests_and_streams::rows());
     rows
 }
 

@@ -9,6 +9,7 @@ use holdfast_scheduler::{
     time::{Millis, Timestamp},
     values::{
         attribute::Attributes,
+        request::OpenRequests,
         run::{
             CachedWorkflow, DriverLease, FinishedRun, FoldedJournal, LastAdvance, Mode, OpenKind,
             OpenOperation, OpenOperations, ResumeState, Run,
@@ -218,6 +219,7 @@ pub(super) fn bare_run(mode: Mode) -> Run {
         refused_by: Vec::new(),
         diverged_at: None,
         lasting_signals: 0,
+        open_requests: OpenRequests::default(),
         failed_steps: Vec::new(),
         panics: 0,
         requests: Vec::new(),

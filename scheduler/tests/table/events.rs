@@ -30,6 +30,9 @@ named!(COMMANDS, command_name(Command),
     Command::Client(ClientCommand::RecordChange(_)) => "record change",
     Command::Client(ClientCommand::ChangeSchedule(_)) => "change schedule",
     Command::Client(ClientCommand::RememberCall(_)) => "remember call",
+    Command::Client(ClientCommand::SendRequest(_)) => "request",
+    Command::Client(ClientCommand::WithdrawRequest(_)) => "withdraw request",
+    Command::Client(ClientCommand::Emit(_)) => "emit",
     Command::Audited(_) => "audited",
     Command::Leader(LeaderCommand::GrantLease(_)) => "grant",
     Command::Leader(LeaderCommand::AdmitWaiters(_)) => "admit",
@@ -109,6 +112,22 @@ pub fn events() -> Vec<Event> {
             }))
         }
     };
+    let sends = |if_ended: Option<IfEnded>| {
+        move |_: &Scene| {
+            let start = if_ended.map(|if_ended| Start {
+                if_ended,
+                ..start("r", "1")
+            });
+            client(ClientCommand::SendRequest(SendRequest {
+                run: id(),
+                name: name("add"),
+                id: request("r1"),
+                input: bytes("1"),
+                digest: Digest(1),
+                start: start.map(Box::new),
+            }))
+        }
+    };
     let settle = |outcome: StatedOutcome| {
         move |_: &Scene| {
             client(ClientCommand::CompleteStep(CompleteStep {
@@ -162,6 +181,14 @@ pub fn events() -> Vec<Event> {
         event("start, or retry", starts(IfEnded::RetryFailed, "1")),
         event("signal go", signal("go")),
         event("signal stop", signal("stop")),
+        event("request", sends(None)),
+        event("request with a start", sends(Some(IfEnded::NewGeneration))),
+        event("withdraw request", |_| {
+            client(ClientCommand::WithdrawRequest(WithdrawRequest {
+                run: id(),
+                id: request("r1"),
+            }))
+        }),
         event("resolve", |_| {
             client(ClientCommand::AnswerWait(AnswerWait {
                 run: id(),
@@ -233,6 +260,16 @@ pub fn events() -> Vec<Event> {
                 fence: s.lease_fence(),
                 number: 1,
                 value: bytes("job-1"),
+            }))
+        }),
+        event("emit", |s| {
+            client(ClientCommand::Emit(Emit {
+                run: id(),
+                operation: OperationNo(0),
+                fence: s.lease_fence(),
+                number: 1,
+                stream: name("tokens"),
+                pieces: bytes("[1]"),
             }))
         }),
         event("store part", |_| {

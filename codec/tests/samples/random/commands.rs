@@ -131,6 +131,12 @@ impl Choices {
                 fence: self.fence(),
                 progress: self.bytes(),
             }),
+            ClientCommand::SendRequest(_) => ClientCommand::SendRequest(self.send_request()),
+            ClientCommand::WithdrawRequest(_) => ClientCommand::WithdrawRequest(WithdrawRequest {
+                run: self.run_id(),
+                id: self.request(),
+            }),
+            ClientCommand::Emit(_) => ClientCommand::Emit(self.emit()),
             ClientCommand::SaveValue(_) => ClientCommand::SaveValue(SaveValue {
                 run: self.run_id(),
                 operation: self.operation_no(),
@@ -397,7 +403,8 @@ impl Choices {
             number: self.operation_no(),
             key: self.step_key(),
             digest: Digest(self.n64()),
-            kind: match self.below(14) {
+            kind: match self.below(16) {
+                14 | 15 => self.request_or_stream_operation(),
                 13 => OperationKind::Fold(self.bytes()),
                 12 => OperationKind::Map(self.map_spec()),
                 11 => OperationKind::Child(self.child_spec()),

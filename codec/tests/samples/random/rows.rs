@@ -18,6 +18,7 @@ use holdfast_scheduler::{
         failed_attempt::{AttemptKind, FailedAttempt},
         limit::{Limit, Scope},
         map::Map,
+        request::{RequestInput, RequestNumbers, SettledRequest},
         run::{
             Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, DriverLease,
             EarlierGeneration, FailedStep, FinishedRun, FoldedJournal, KeptOperations, KeySource,
@@ -116,6 +117,17 @@ impl Choices {
             Key::NumberedSignal(..) => Key::NumberedSignal(self.run_id(), self.n64()),
             Key::StoppingAttempt(_) => Key::StoppingAttempt(self.fence()),
             Key::EndedRuns(..) => Key::EndedRuns(self.n32(), self.name()),
+            Key::Request(..) => Key::Request(self.run_id(), self.request()),
+            Key::OpenRequest(..) => Key::OpenRequest(self.run_id(), self.n64()),
+            Key::RequestNumbers(_) => Key::RequestNumbers(self.run_id()),
+            Key::SettledRequest(..) => Key::SettledRequest(self.run_id(), self.n64()),
+            Key::Streams(_) => Key::Streams(self.run_id()),
+            Key::Batch(..) => Key::Batch(
+                self.run_id(),
+                Generation(self.n32()),
+                self.name(),
+                BatchPlace(self.n64()),
+            ),
         }
     }
 
@@ -299,6 +311,21 @@ impl Choices {
                 oldest: self.n64(),
                 next: self.n64(),
             }),
+            Key::Request(..) => Row::Request(Arc::new(self.request_record())),
+            Key::OpenRequest(..) => Row::OpenRequest(RequestInput {
+                id: self.request(),
+                input: self.bytes(),
+            }),
+            Key::RequestNumbers(_) => Row::RequestNumbers(RequestNumbers {
+                oldest: self.n64(),
+                next: self.n64(),
+            }),
+            Key::SettledRequest(..) => Row::SettledRequest(SettledRequest {
+                at: self.time(),
+                id: self.request(),
+            }),
+            Key::Streams(_) => Row::Streams(Arc::new(self.streams())),
+            Key::Batch(..) => Row::Batch(self.batch()),
             Key::NumberedSignal(..) => Row::NumberedSignal(NumberedSignal {
                 at: self.time(),
                 generation: Generation(self.n32()),
@@ -379,6 +406,7 @@ impl Choices {
             refused_by: self.list(Self::session),
             diverged_at: self.maybe(|choices| Seq(choices.n32())),
             lasting_signals: self.n32(),
+            open_requests: self.open_requests(),
             failed_steps: self.list(Self::failed_step),
             panics: self.n32(),
             requests: self.list(Self::request),
@@ -545,7 +573,12 @@ impl Choices {
     }
 
     fn open(&mut self) -> OpenOperation {
-        let kind = match self.below(4) {
+        let kind = match self.below(5) {
+            4 => OpenKind::Receive {
+                names: self.list(Self::name),
+                due: self.maybe(Self::time),
+                since: self.time(),
+            },
             2 => OpenKind::UndoTo(self.operation_no()),
             0 => OpenKind::Timer { due: self.time() },
             1 => OpenKind::Wait {
@@ -710,7 +743,12 @@ impl Choices {
     }
 
     fn outcome(&mut self) -> Outcome {
-        match self.below(5) {
+        match self.below(6) {
+            5 => Outcome::Request {
+                name: self.name(),
+                id: self.request(),
+                input: self.bytes(),
+            },
             0 => Outcome::Done(self.bytes()),
             1 => Outcome::Failed {
                 code: self.text(),
