@@ -24,9 +24,13 @@ HOST = "holdfast-host"
 NOTICES = "THIRD-PARTY-NOTICES"
 
 
-class ServerExtra(MetadataHookInterface):
+class Extras(MetadataHookInterface):
     def update(self, metadata: dict[str, Any]) -> None:
-        metadata["optional-dependencies"] = {"server": [f"holdfast-server=={metadata['version']}"]}
+        metadata["optional-dependencies"] = {
+            "server": [f"holdfast-server=={metadata['version']}"],
+            # The adapter overrides private methods, which any minor release may change.
+            "pydantic-ai": ["pydantic-ai-slim>=2.82,<2.83"],
+        }
 
 
 class AddProgram(BuildHookInterface[Any]):
