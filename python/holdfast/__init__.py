@@ -5,6 +5,7 @@ signals. Holdfast records the result of each step. If a worker dies, another one
 """
 
 from ._async_client import AsyncBatch, AsyncClient, AsyncRun, AsyncSchedule
+from ._async_requests import AsyncSentRequest
 from ._attempt import Attempt
 from ._client import Batch, Client, Run, Schedule
 from ._connection import Codec
@@ -18,16 +19,25 @@ from ._errors import (
     Fail,
     HostError,
     NotYet,
+    PositionGone,
+    RequestFailed,
+    RequestIdReused,
+    RequestNotReceived,
+    RequestPending,
+    RequestRefused,
+    RequestUnanswered,
+    RequestWithdrawn,
     RunFailed,
     StepFailed,
     Stopped,
     Throttled,
+    TooManyRequests,
     TryAgain,
     WaitFailed,
     WaitTimedOut,
 )
 from ._inputs import Found, Inputs, Probe, Undo
-from ._names import Signal, View
+from ._names import Request, Signal, Stream, View
 from ._options import (
     BranchOptions,
     ChildOptions,
@@ -41,7 +51,9 @@ from ._options import (
     StepOptions,
     WaitOptions,
 )
+from ._receive import Received
 from ._registry import WorkerOptions
+from ._requests import SentRequest
 from ._results import (
     AuditRecord,
     BackfillPreview,
@@ -54,12 +66,15 @@ from ._results import (
     ItemCounts,
     ItemOutcomes,
     JournalRow,
+    OpenRequests,
     OpenStep,
     Outcome,
     OwedUndo,
     PastTime,
     Question,
+    Refusal,
     RepeatedEffect,
+    RequestStatus,
     RestartPreview,
     RunDescription,
     RunError,
@@ -67,6 +82,9 @@ from ._results import (
     RunWarning,
     ScheduleDescription,
     Status,
+    StreamBatch,
+    StreamInfo,
+    StreamToken,
 )
 from ._steps import Step, step
 from ._time import Duration
@@ -79,6 +97,7 @@ __all__ = [
     "AsyncClient",
     "AsyncRun",
     "AsyncSchedule",
+    "AsyncSentRequest",
     "Attempt",
     "AuditRecord",
     "BackfillPreview",
@@ -113,14 +132,27 @@ __all__ = [
     "Mark",
     "NotYet",
     "Op",
+    "OpenRequests",
     "OpenStep",
     "OpenWait",
     "Outcome",
     "OwedUndo",
     "PastTime",
+    "PositionGone",
     "Probe",
     "Question",
+    "Received",
+    "Refusal",
     "RepeatedEffect",
+    "Request",
+    "RequestFailed",
+    "RequestIdReused",
+    "RequestNotReceived",
+    "RequestPending",
+    "RequestRefused",
+    "RequestStatus",
+    "RequestUnanswered",
+    "RequestWithdrawn",
     "RestartPreview",
     "Retry",
     "Run",
@@ -133,6 +165,7 @@ __all__ = [
     "Schedule",
     "ScheduleChanges",
     "ScheduleDescription",
+    "SentRequest",
     "Signal",
     "StartOptions",
     "Status",
@@ -140,7 +173,12 @@ __all__ = [
     "StepFailed",
     "StepOptions",
     "Stopped",
+    "Stream",
+    "StreamBatch",
+    "StreamInfo",
+    "StreamToken",
     "Throttled",
+    "TooManyRequests",
     "TryAgain",
     "Undo",
     "View",

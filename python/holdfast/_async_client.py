@@ -9,6 +9,8 @@ from collections.abc import Generator
 from datetime import datetime
 from typing import Any, Generic, Literal, Self, Unpack, overload
 
+from ._async_requests import AsyncRequestMethods
+from ._async_streams import AsyncStreamMethods
 from ._connection import Codec, Connection, Path
 from ._inputs import In, Out, T
 from ._names import Readable, Signal
@@ -50,7 +52,7 @@ class AsyncClient:
             `HOLDFAST_CERTIFICATE`.
         codec: Encodes all payloads, for example to encrypt them.
         timeout: How long a call tries to reach a node. The default is up to 20 seconds. It does not apply to
-            waiting for a result, or to a batch.
+            waiting for a result, a reply, a stream or a view, or to a batch.
 
     Example:
         ```python
@@ -114,10 +116,7 @@ class AsyncClient:
             BadValue: The input does not match its type, or cannot be stored as JSON without a change.
         """
         start = {
-            **options_for_host(options),
-            "workflow": workflow.name,
-            "id": id,
-            "input": self._connection.send(f"the input of workflow {workflow.name}", input, workflow._input),
+            **self._start_fields(workflow, id, input, options),
             "at_ms": ms(at),
             "if_ended": if_ended,
             "signal": signal and _signal_fields(self._connection, *signal),
@@ -132,7 +131,7 @@ class AsyncClient:
     @overload
     def run(self, id: str, *, request: str | None = None) -> AsyncRun[Any]: ...
     def run(self, id: str, workflow: Workflow[Any, Any] | None = None, *, request: str | None = None) -> AsyncRun[Any]:
-        """Returns a handle for a run that exists. This sends no request.
+        """Returns a handle for a run that exists. This calls no node.
 
         Args:
             id: The ID of the run.
@@ -145,6 +144,41 @@ class AsyncClient:
             ```
         """
         return AsyncRun(self._connection, id, workflow, request)
+
+    def entity(
+        self,
+        workflow: Workflow[In, Out],
+        id: str,
+        input: In = None,  # type: ignore[assignment]
+        *,
+        if_ended: IfEnded = "new_generation",
+        traceparent: str | None = None,
+        **options: Unpack[StartOptions],
+    ) -> AsyncRun[Out]:
+        """Returns a handle for a run that each request starts unless it is open, in one commit. This calls no node.
+
+        Only `Run.request` and `Run.send_request` start the run. Its other methods need a run that exists.
+
+        Args:
+            workflow: The workflow.
+            id: The ID of the run, such as "cart-7".
+            input: The input of the workflow, of up to 256 KiB. It is ignored while the run is open.
+            if_ended: What happens if the run has ended, as for `Client.start`. By default it starts again. If it does
+                not, the request raises `RequestNotReceived`, or `ClientError` with "reject".
+            traceparent: The header `traceparent` of the call that causes the start. A new run joins its trace.
+            **options: See `StartOptions`.
+
+        Raises:
+            BadValue: The input does not match its type, or cannot be stored as JSON without a change.
+
+        Example:
+            ```python
+            entity = client.entity(cart, "cart-9", attributes={"user": "ada"})
+            print(await entity.request(ADD, "tea"), await entity.status())
+            ```
+        """
+        start = {**self._start_fields(workflow, id, input, options), "if_ended": if_ended, "traceparent": traceparent}
+        return AsyncRun(self._connection, id, workflow, start=start)
 
     async def runs(self, limit: int = 1000, **filters: Unpack[RunFilter]) -> list[RunSummary]:
         """Lists the newest runs that match all filters.
@@ -162,7 +196,7 @@ class AsyncClient:
         return list(map(RunSummary, await self._connection.ask_async({"runs": filter_for_host(limit, filters)})))
 
     def batch(self, id: str, limit: int = 10_000, **filters: Unpack[RunFilter]) -> AsyncBatch:
-        """Returns a handle for one change of all runs that match the filters. This sends no request.
+        """Returns a handle for one change of all runs that match the filters. This calls no node.
 
         Args:
             id: A name for this change. If it is repeated with the same one, it changes no run twice.
@@ -298,7 +332,7 @@ class AsyncClient:
     def schedule(
         self, name: str, workflow: Workflow[Any, Any] | None = None, *, request: str | None = None
     ) -> AsyncSchedule:
-        """Returns a handle for a schedule that exists. This sends no request.
+        """Returns a handle for a schedule that exists. This calls no node.
 
         Args:
             name: The name of the schedule.
@@ -320,6 +354,12 @@ class AsyncClient:
 
     async def __aexit__(self, *_: object) -> None:
         await self.aclose()
+
+    def _start_fields(
+        self, workflow: Workflow[Any, Any], id: str, input: object, options: StartOptions
+    ) -> dict[str, Any]:
+        text = self._connection.send(f"the input of workflow {workflow.name}", input, workflow._input)
+        return {**options_for_host(options), "workflow": workflow.name, "id": id, "input": text}
 
     async def _answer(self, token: str, answer: object, by: str | None) -> None:
         await self._connection.ask_async({"answer": {"token": token, "answer": answer, "by": by}})
@@ -446,8 +486,8 @@ class AsyncBatch(_AsyncChanges[dict[str, str | None]]):
         return await self._connection.ask_async({"batch": batch}, may_take_long=True)
 
 
-class AsyncRun(_AsyncChanges[Status], Generic[Out]):
-    """One run, which `AsyncClient.start` or `AsyncClient.run` returns.
+class AsyncRun(_AsyncChanges[Status], AsyncStreamMethods, AsyncRequestMethods, Generic[Out]):
+    """One run, which `AsyncClient.start`, `AsyncClient.run` or `AsyncClient.entity` returns.
 
     A method that changes the run returns its new `Status`, or raises `ClientError` if the status does not allow the
     change. Awaiting the run itself gives its output.
@@ -457,9 +497,15 @@ class AsyncRun(_AsyncChanges[Status], Generic[Out]):
     """
 
     def __init__(
-        self, connection: Connection, id: str, workflow: Workflow[Any, Out] | None, request: str | None = None
+        self,
+        connection: Connection,
+        id: str,
+        workflow: Workflow[Any, Out] | None,
+        request: str | None = None,
+        start: dict[str, Any] | None = None,
     ) -> None:
         self.id = id
+        self._start = start
         self._connection = connection
         self._workflow = workflow
         self._request = request

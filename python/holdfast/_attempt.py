@@ -3,12 +3,16 @@
 import asyncio
 import threading
 from collections.abc import Callable
+from concurrent.futures import Future
 from contextlib import suppress
+from functools import partial
 from time import CLOCK_MONOTONIC, clock_gettime
 from typing import Any
 
+from ._emitter import PIECE_BYTES_MAX, Emitter
 from ._errors import Fail, Stopped
 from ._inputs import T
+from ._names import Stream
 from ._pipe import Pipe
 from ._threads import Helpers, pause
 from ._time import Duration, seconds
@@ -42,7 +46,9 @@ class Attempt:
         self._call = call
         self._lease_end_ms: int = fields["lease_end_ms"]
         self._is_stopped = False
-        self._on_stop: list[Callable[[], object]] = []
+        self._call_host = partial(_call_host, pipe, call)
+        self._emitter = Emitter(self._call_host)
+        self._on_stop: list[Callable[[], object]] = [self._emitter.stop]
         self._helpers = Helpers()
         # A value is written for the type as which the step has read it last.
         self._converters: dict[str, Converter] = {"progress": OWN_CLASS, "saved": OWN_CLASS}
@@ -133,7 +139,7 @@ class Attempt:
         Args:
             value: A value of up to 16 KiB, such as the ID of a job that the step has started.
         """
-        await asyncio.wrap_future(self._pipe.call({"attempt": {"attempt": self._call, "call": self._saving(value)}}))
+        await asyncio.wrap_future(self._call_host(self._saving(value)))
 
     def saved(self, kind: type[T]) -> T | None:
         """Returns the last value that this attempt or an earlier one has saved, or None.
@@ -168,12 +174,53 @@ class Attempt:
         """
         return self._read("output_of_step", kind)
 
+    def emit(self, stream: Stream[T], piece: T) -> None:
+        """Adds a piece to a stream, which `Run.read` reads. It returns at once, unless 1 MiB is unsent.
+
+        Pieces are stored in batches, in their order, and before the result of the attempt. The first batch of a later
+        attempt is marked with `StreamBatch.is_retry`.
+
+        Args:
+            stream: The name and the type of the pieces.
+            piece: The piece, of up to 256 KiB.
+
+        Raises:
+            Fail: This piece or an earlier one cannot be stored. The code is `NOT_EMITTED`.
+            Stopped: The attempt has to stop.
+        """
+        if room := self._emit(stream, piece):
+            room.result()
+
+    async def emit_async(self, stream: Stream[T], piece: T) -> None:
+        """Adds a piece to a stream like `Attempt.emit`, without ever blocking the event loop of an async step.
+
+        Args:
+            stream: The name and the type of the pieces.
+            piece: The piece, of up to 256 KiB.
+
+        Example:
+            ```python
+            LINES = hf.Stream[str]("lines")
+
+            @hf.step
+            async def compile_all(files: list[str], attempt: hf.Attempt) -> None:
+                for file in files:
+                    await attempt.emit_async(LINES, f"compiling {file}")
+
+            @hf.workflow
+            async def build(cx: hf.Cx) -> None:
+                await cx.step(compile_all, ["main.c", "shop.c"])
+            ```
+        """
+        if room := self._emit(stream, piece):
+            await asyncio.wrap_future(room)
+
     def traceparent(self) -> str:
         """Returns the value of the header `traceparent`, with which requests and spans join the trace of the run."""
         return str(self._ask({"traceparent": {}}))
 
     def _ask(self, call: object) -> Any:
-        return self._pipe.ask({"attempt": {"attempt": self._call, "call": call}})
+        return self._call_host(call).result()
 
     def _read(self, name: str, kind: type[T]) -> T | None:
         self._converters[name] = converter_for(kind)
@@ -193,6 +240,17 @@ class Attempt:
         except BadValue as cause:  # a retry would begin the same work again
             raise Fail("NOT_SAVED", f"the saved value cannot be recorded: {cause}") from None
 
+    def _emit(self, stream: Stream[Any], piece: object) -> Future[None] | None:
+        what = f"a piece of stream {stream.name}"
+        try:
+            text = send(what, piece, stream._sender, has_codec=self._pipe.has_codec)
+        except BadValue as cause:  # a retry would emit the same piece again
+            raise Fail("NOT_EMITTED", f"{what} cannot be recorded: {cause}") from None
+        size = len(text.encode(errors="replace"))
+        if size > PIECE_BYTES_MAX:
+            raise Fail("NOT_EMITTED", f"{what} has {size} bytes, and at most {PIECE_BYTES_MAX} are allowed; split it")
+        return self._emitter.add(stream.name, text, size)
+
     def _lease_left(self) -> float:
         return self._lease_end_ms / 1000 - clock_gettime(CLOCK_MONOTONIC)
 
@@ -201,3 +259,7 @@ class Attempt:
             self._is_stopped = True
             for stop in list(self._on_stop):
                 stop()
+
+
+def _call_host(pipe: Pipe, attempt: int, call: object) -> Future[Any]:
+    return pipe.call({"attempt": {"attempt": attempt, "call": call}})

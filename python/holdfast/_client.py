@@ -14,6 +14,7 @@ from ._connection import Codec, Connection, Path
 from ._inputs import In, Out, T
 from ._names import Readable, Signal
 from ._options import RunFilter, ScheduleChanges, StartOptions, filter_for_host, options_for_host
+from ._requests import RequestMethods
 from ._results import (
     BackfillPreview,
     Explanation,
@@ -27,6 +28,7 @@ from ._results import (
     Status,
 )
 from ._steps import Step
+from ._streams import StreamMethods
 from ._time import Duration, ms, seconds
 from ._values import OWN_CLASS, decode
 from ._workflows import Workflow
@@ -51,7 +53,7 @@ class Client:
             `HOLDFAST_CERTIFICATE`.
         codec: Encodes all payloads, for example to encrypt them.
         timeout: How long a call tries to reach a node. The default is up to 20 seconds. It does not apply to
-            waiting for a result, or to a batch.
+            waiting for a result, a reply, a stream or a view, or to a batch.
 
     Example:
         ```python
@@ -115,10 +117,7 @@ class Client:
             BadValue: The input does not match its type, or cannot be stored as JSON without a change.
         """
         start = {
-            **options_for_host(options),
-            "workflow": workflow.name,
-            "id": id,
-            "input": self._connection.send(f"the input of workflow {workflow.name}", input, workflow._input),
+            **self._start_fields(workflow, id, input, options),
             "at_ms": ms(at),
             "if_ended": if_ended,
             "signal": signal and _signal_fields(self._connection, *signal),
@@ -133,7 +132,7 @@ class Client:
     @overload
     def run(self, id: str, *, request: str | None = None) -> Run[Any]: ...
     def run(self, id: str, workflow: Workflow[Any, Any] | None = None, *, request: str | None = None) -> Run[Any]:
-        """Returns a handle for a run that exists. This sends no request.
+        """Returns a handle for a run that exists. This calls no node.
 
         Args:
             id: The ID of the run.
@@ -146,6 +145,41 @@ class Client:
             ```
         """
         return Run(self._connection, id, workflow, request)
+
+    def entity(
+        self,
+        workflow: Workflow[In, Out],
+        id: str,
+        input: In = None,  # type: ignore[assignment]
+        *,
+        if_ended: IfEnded = "new_generation",
+        traceparent: str | None = None,
+        **options: Unpack[StartOptions],
+    ) -> Run[Out]:
+        """Returns a handle for a run that each request starts unless it is open, in one commit. This calls no node.
+
+        Only `Run.request` and `Run.send_request` start the run. Its other methods need a run that exists.
+
+        Args:
+            workflow: The workflow.
+            id: The ID of the run, such as "cart-7".
+            input: The input of the workflow, of up to 256 KiB. It is ignored while the run is open.
+            if_ended: What happens if the run has ended, as for `Client.start`. By default it starts again. If it does
+                not, the request raises `RequestNotReceived`, or `ClientError` with "reject".
+            traceparent: The header `traceparent` of the call that causes the start. A new run joins its trace.
+            **options: See `StartOptions`.
+
+        Raises:
+            BadValue: The input does not match its type, or cannot be stored as JSON without a change.
+
+        Example:
+            ```python
+            entity = client.entity(cart, "cart-9", attributes={"user": "ada"})
+            print(entity.request(ADD, "tea"), entity.status())
+            ```
+        """
+        start = {**self._start_fields(workflow, id, input, options), "if_ended": if_ended, "traceparent": traceparent}
+        return Run(self._connection, id, workflow, start=start)
 
     def runs(self, limit: int = 1000, **filters: Unpack[RunFilter]) -> list[RunSummary]:
         """Lists the newest runs that match all filters.
@@ -163,7 +197,7 @@ class Client:
         return list(map(RunSummary, self._connection.ask({"runs": filter_for_host(limit, filters)})))
 
     def batch(self, id: str, limit: int = 10_000, **filters: Unpack[RunFilter]) -> Batch:
-        """Returns a handle for one change of all runs that match the filters. This sends no request.
+        """Returns a handle for one change of all runs that match the filters. This calls no node.
 
         Args:
             id: A name for this change. If it is repeated with the same one, it changes no run twice.
@@ -297,7 +331,7 @@ class Client:
     def schedule(
         self, name: str, workflow: Workflow[Any, Any] | None = None, *, request: str | None = None
     ) -> Schedule:
-        """Returns a handle for a schedule that exists. This sends no request.
+        """Returns a handle for a schedule that exists. This calls no node.
 
         Args:
             name: The name of the schedule.
@@ -319,6 +353,12 @@ class Client:
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+    def _start_fields(
+        self, workflow: Workflow[Any, Any], id: str, input: object, options: StartOptions
+    ) -> dict[str, Any]:
+        text = self._connection.send(f"the input of workflow {workflow.name}", input, workflow._input)
+        return {**options_for_host(options), "workflow": workflow.name, "id": id, "input": text}
 
     def _answer(self, token: str, answer: object, by: str | None) -> None:
         self._connection.ask({"answer": {"token": token, "answer": answer, "by": by}})
@@ -445,8 +485,8 @@ class Batch(_Changes[dict[str, str | None]]):
         return self._connection.ask({"batch": batch}, may_take_long=True)
 
 
-class Run(_Changes[Status], Generic[Out]):
-    """One run, which `Client.start` or `Client.run` returns.
+class Run(_Changes[Status], StreamMethods, RequestMethods, Generic[Out]):
+    """One run, which `Client.start`, `Client.run` or `Client.entity` returns.
 
     A method that changes the run returns its new `Status`, or raises `ClientError` if the status does not allow the
     change. Awaiting the run itself gives its output.
@@ -456,9 +496,15 @@ class Run(_Changes[Status], Generic[Out]):
     """
 
     def __init__(
-        self, connection: Connection, id: str, workflow: Workflow[Any, Out] | None, request: str | None = None
+        self,
+        connection: Connection,
+        id: str,
+        workflow: Workflow[Any, Out] | None,
+        request: str | None = None,
+        start: dict[str, Any] | None = None,
     ) -> None:
         self.id = id
+        self._start = start
         self._connection = connection
         self._workflow = workflow
         self._request = request

@@ -72,13 +72,13 @@ class Connection:
             "has_codec": self.has_codec,
         }
         self._codec = codec
-        self._timeout_s = None if timeout is None else seconds(timeout)
+        self.timeout_s = None if timeout is None else seconds(timeout)
         self._connecting = threading.Lock()
         self._pipe: Pipe | None = None
 
     def ask(self, call: object, *, may_take_long: bool = False) -> Any:
         """The timeout of the client does not apply to a call that `may_take_long`."""
-        return self.ask_within(call, None if may_take_long else self._timeout_s, self._no_answer)
+        return self.ask_within(call, None if may_take_long else self.timeout_s, self._no_answer)
 
     def ask_within(
         self, call: object, timeout_s: float | None, too_late: Callable[[], Exception] = TimeoutError
@@ -94,7 +94,7 @@ class Connection:
         return answer.result()
 
     async def ask_async(self, call: object, *, may_take_long: bool = False) -> Any:
-        return await self.ask_within_async(call, None if may_take_long else self._timeout_s, self._no_answer)
+        return await self.ask_within_async(call, None if may_take_long else self.timeout_s, self._no_answer)
 
     async def ask_within_async(
         self, call: object, timeout_s: float | None, too_late: Callable[[], Exception] = TimeoutError
@@ -168,10 +168,11 @@ class Connection:
 
     def _call(self, pipe: Pipe, call: object) -> Answer:
         attempt = current_attempt.get()
-        return pipe.call({"client": {"call": call, "fence": str(attempt.fence) if attempt else None}})
+        sender = {"fence": str(attempt.fence), "run": attempt.run_id} if attempt else {}
+        return pipe.call({"client": {"call": call, **sender}})
 
     def _no_answer(self) -> ClientError:
-        why = f"no node has answered within {self._timeout_s:g} s; the call may or may not have taken effect"
+        why = f"no node has answered within {self.timeout_s:g} s; the call may or may not have taken effect"
         return ClientError(ErrorKind.UNAVAILABLE, "", why)
 
 

@@ -17,7 +17,7 @@ from ._branches import check_in_flight, outputs_of, run_branches
 from ._errors import Dropped, Fail, StepFailed
 from ._function import Function, Operation
 from ._inputs import Found, In, Inputs, Out, Probe, T, Ts, Undo
-from ._names import Readable, Signal, View
+from ._names import Readable, Request, Signal, Stream, View
 from ._options import (
     BranchOptions,
     ChildOptions,
@@ -28,6 +28,7 @@ from ._options import (
     options_for_host,
 )
 from ._places import place_of, place_of_code
+from ._receive import Receive, Received, by_name
 from ._steps import Step
 from ._time import EPOCH, Duration, ms
 from ._values import OWN_CLASS, BadValue, Converter, converter_for
@@ -364,6 +365,56 @@ class Cx:
         wait.token = token
         return wait
 
+    @overload
+    def receive(self, request: Request[In, T], /, *, timeout: Duration | None = None) -> Op[Received[In, T]]: ...
+    @overload
+    def receive(
+        self, request: Request[Any, Any], /, *others: Request[Any, Any], timeout: Duration | None = None
+    ) -> Op[Received[Any, Any]]: ...
+    def receive(
+        self, request: Request[Any, Any], /, *others: Request[Any, Any], timeout: Duration | None = None
+    ) -> Op[Any]:
+        """Waits for the oldest request of these kinds, and returns it as a `Received`, to which the function replies.
+
+        The run needs no worker while it waits. Requests that arrive early are queued, also over a fold. One whose input
+        has another type is refused with the code `INPUT_TYPE`. A receive that is cancelled takes no request.
+
+        Args:
+            request: The name and the types of a request.
+            *others: Up to 15 further ones. `Received.of` says which has arrived.
+            timeout: How long to wait. By default there is no limit.
+
+        Raises:
+            WaitTimedOut: The timeout has passed. It is also a `TimeoutError`.
+
+        Example:
+            ```python
+            TAKE = hf.Request[int, int]("take")
+            CLOSE = hf.Request[None, int]("close")
+
+            @hf.workflow
+            async def stock(cx: hf.Cx, left: int = 10) -> int:
+                while True:
+                    try:
+                        request = await cx.receive(TAKE, CLOSE, timeout=timedelta(days=1))
+                    except TimeoutError:
+                        return left
+                    if close := request.of(CLOSE):
+                        return close.reply(left)
+                    if (take := request.of(TAKE)) and take.input <= left:
+                        left = take.reply(left - take.input)
+                    else:
+                        request.refuse("SOLD_OUT", f"only {left} are left")
+            ```
+        """
+        kinds = by_name([request, *others])
+        at = place_of()
+
+        async def receive() -> Any:
+            return await Receive(self._function, kinds, timeout, at)
+
+        return receive()
+
     def signal(self, run: str, signal: Signal[T] | str, value: T) -> Op[None]:
         """Sends a signal to another run. It arrives exactly once, even if this worker crashes.
 
@@ -584,11 +635,38 @@ class Cx:
             ```
         """
         try:
-            text = self._function.send_view(f"the view {view.name}", value, view._sender)
+            text = self._function.send_value(f"the view {view.name}", value, view._sender)
         except BadValue as cause:
             self._leave_out(f"view.{view.name}", str(cause))
         else:
             self._function.request({"publish": {"view": view.name, "value": text}}, place_of())
+
+    def emit(self, stream: Stream[T], piece: T) -> None:
+        """Adds a piece to a stream, exactly once. A piece that cannot be recorded is left out with a warning.
+
+        Each piece is recorded in the journal, so use this for a few events. Emit many pieces with `Attempt.emit`.
+
+        Args:
+            stream: The name and the type of the pieces.
+            piece: The piece, of up to 256 KiB.
+
+        Example:
+            ```python
+            EVENTS = hf.Stream[str]("events")
+
+            @hf.workflow
+            async def ship(cx: hf.Cx) -> None:
+                cx.emit(EVENTS, "packed")
+                await cx.sleep(timedelta(days=2))
+                cx.emit(EVENTS, "delivered")
+            ```
+        """
+        try:
+            text = self._function.send_value(f"a piece of stream {stream.name}", piece, stream._sender)
+        except BadValue as cause:
+            self._leave_out(f"stream.{stream.name}", str(cause))
+        else:
+            self._function.request({"emit": {"stream": stream.name, "pieces": [text]}}, place_of())
 
     def set_attribute(self, name: str, value: str | int | bool) -> None:
         """Sets one of at most eight attributes, by which `Client.runs` finds the run.
@@ -659,8 +737,14 @@ class Cx:
         """
         return self._function.is_silent
 
-    def unchecked(self) -> AbstractContextManager[None]:
+    def unchecked(self, *, allow_io: bool = True) -> AbstractContextManager[None]:
         """Allows clocks and I/O in a block whose results change no decision of the function, such as metrics.
+
+        It also applies to the tasks that the block starts.
+
+        Args:
+            allow_io: With False, the block may only read clocks and random numbers. Use this around a library that
+                puts times and IDs into its objects. They differ in a replay, so they must not become inputs of steps.
 
         Example:
             ```python
@@ -670,7 +754,7 @@ class Cx:
                     counters["last seen"] = time.time_ns()
             ```
         """
-        return _guard.unchecked()
+        return _guard.unchecked() if allow_io else _guard.allowing_clocks()
 
     def _await(
         self, action: dict[str, Any], what: str, output: Converter | None = None, closure: Step[Any, Any] | None = None
@@ -698,6 +782,8 @@ async def execute(function: Function, workflow: Workflow[Any, Any], local_steps:
         return function.end({"unreadable_input": {"why": str(cause)}})
     arguments = signature.bind(signature.by_name(input))
     output = await code(Cx(function, local_steps), *arguments.args, **arguments.kwargs)
+    if output is function.last_reply and workflow._output.cls is type(None):
+        output = None  # `return request.reply(value)` only ends a function that has no output
     at = place_of_code(code)
     try:
         text = function.send_result(f"the output of the function at {at}", output, workflow._output)

@@ -3,6 +3,9 @@
 import asyncio
 from datetime import timedelta
 from enum import StrEnum
+from typing import Any
+
+from ._results import Status
 
 
 class Fail(Exception):
@@ -62,7 +65,7 @@ class WaitFailed(Fail):
 
 
 class WaitTimedOut(WaitFailed, TimeoutError):
-    """No signal has arrived within the timeout of a wait."""
+    """No signal or request has arrived within the timeout of `Cx.wait` or `Cx.receive`."""
 
 
 class RunFailed(Fail):
@@ -70,6 +73,76 @@ class RunFailed(Fail):
 
     The code is that of its failure, or `CANCELLED`, `TERMINATED` or `RUN_TIMED_OUT`.
     """
+
+
+class RequestFailed(Fail):
+    """A request has ended without a reply. A repeat with the same ID gets the same outcome.
+
+    It is a `Fail`, so a step that does not catch it is not retried.
+
+    Attributes:
+        id: The ID of the request.
+        run_id: The ID of its run.
+    """
+
+    id: str
+    run_id: str
+
+
+class RequestRefused(RequestFailed):
+    """The workflow has refused the request.
+
+    The code and the message are those that it has passed to `Received.refuse`. The code is `INPUT_TYPE` if it cannot
+    read the input, and `REPLY_TYPE` or `REPLY_TOO_LARGE` if its reply cannot be recorded.
+    """
+
+
+class RequestWithdrawn(RequestFailed):
+    """The request was withdrawn before the workflow received it, so it was not handled.
+
+    The code is `REQUEST_WITHDRAWN`.
+    """
+
+
+class RequestNotReceived(RequestFailed):
+    """The run has ended before its function received the request, so the request was not handled.
+
+    The code is `REQUEST_NOT_RECEIVED`.
+
+    Attributes:
+        run_status: How the run has ended.
+    """
+
+    run_status: Status
+
+
+class RequestUnanswered(RequestFailed):
+    """The workflow has received the request, and has ended or folded without a reply. It may have handled a part of it.
+
+    The code is `REQUEST_UNANSWERED`.
+
+    Attributes:
+        run_status: How the run has ended. It is None if the function has folded instead.
+    """
+
+    run_status: Status | None
+
+
+class RequestPending(TimeoutError):
+    """A request has no outcome within the timeout of its caller. It may still be handled.
+
+    To go on waiting, send it again with the same ID. That is also right if no node has answered, so that the request
+    may not be stored. To withdraw it, pass its ID to `Run.sent_request`.
+
+    Attributes:
+        id: The ID of the request.
+        run_id: The ID of its run.
+        explanation: What the run waits for, such as a worker, or that no node has answered.
+    """
+
+    id: str
+    run_id: str
+    explanation: str
 
 
 class Cancelled(asyncio.CancelledError):
@@ -135,6 +208,12 @@ class ErrorKind(StrEnum):
     """
     HELD = "held"
     """The run is paused or quarantined, so it needs a person."""
+    KEY_REUSED = "key_reused"
+    """The ID of a request belongs to another one. The error is a `RequestIdReused`."""
+    OVERFLOW = "overflow"
+    """The run has no room for another request. The error is a `TooManyRequests`."""
+    POSITION_GONE = "position_gone"
+    """The next batches of a stream are deleted. The error is a `PositionGone`."""
     CRASHED = "crashed"
     """The codec or the test cluster has raised an exception."""
 
@@ -168,12 +247,53 @@ class ClientError(Exception):
         return self.message if has_code else f"[{self.code}] {self.message}"
 
 
+class RequestIdReused(ClientError):
+    """The run has got a request with this ID before, which had another name or input. The new one was not stored."""
+
+
+class TooManyRequests(ClientError):
+    """The run has 1,000 requests without an outcome, or their inputs have 4 MiB. The new one was not stored."""
+
+
+class PositionGone(ClientError):
+    """Batches after this position of a stream are deleted. A reader without a position gets those that are kept."""
+
+
 class HostError(RuntimeError):
     """The program `holdfast-host` is missing, belongs to another release, or has ended."""
 
 
 class Dropped(BaseException):
     """Unwinds a workflow function that cannot continue, or that this worker does not need any more."""
+
+
+_WITH_CODE = {"fail": Fail, "run_failed": RunFailed, "request_refused": RequestRefused}
+_WITHOUT_CODE: dict[str, type[BaseException]] = {
+    "stopped": Stopped,
+    "retry": TryAgain,
+    "timed_out": TimeoutError,
+    "misfit": AssertionError,
+}
+_OF_CLIENTS = {"key_reused": RequestIdReused, "overflow": TooManyRequests, "position_gone": PositionGone}
+_WITHOUT_REPLY = {"withdrawn": RequestWithdrawn, "not_received": RequestNotReceived, "unanswered": RequestUnanswered}
+
+
+def exception_of(kind: str, code: str, message: str, **details: Any) -> BaseException:
+    """Returns the exception for an error of the host."""
+    if kind in _WITH_CODE:
+        return _WITH_CODE[kind](code, message)
+    if kind in _WITHOUT_CODE:
+        return _WITHOUT_CODE[kind](message)
+    if kind in _WITHOUT_REPLY:
+        failed = _WITHOUT_REPLY[kind](f"REQUEST_{kind.upper()}", message)
+        if isinstance(failed, RequestNotReceived | RequestUnanswered):
+            vars(failed)["run_status"] = Status(details["status"]) if details.get("status") else None
+        return failed
+    if kind == "pending":
+        pending = RequestPending(message)
+        pending.explanation = details.get("explanation", "")
+        return pending
+    return _OF_CLIENTS.get(kind, ClientError)(kind, code, message)
 
 
 def leaves_of(error: BaseException) -> list[BaseException]:

@@ -191,7 +191,8 @@ class Execution:
             answer = error_frame("unrecorded" if error is None else "retry", why)
         kind = answer["error"]["kind"] if "error" in answer else "done"
         log.debug("%s", _OUTCOMES.get(kind, kind))
-        self.attempt._helpers.after_last(partial(self._answer, answer))
+        after_last_piece = partial(self.attempt._emitter.close, partial(self._answer, answer))
+        self.attempt._helpers.after_last(after_last_piece)
 
     def _answer(self, answer: Frame) -> None:
         self._on_end()

@@ -27,6 +27,8 @@ Findings = Literal["refuse", "warn"] | None
 CANCELS_MAX = 20
 # The host has the same limit.
 REQUESTS_MAX = 100_000
+# The operations that get a value from outside, and continue if they cannot read it.
+_WAITS = ("wait", "receive")
 
 
 class Operation(Future[T], Generic[T]):
@@ -60,7 +62,7 @@ class Operation(Future[T], Generic[T]):
 
     def _read_failure(self, failed: dict[str, Any]) -> Fail:
         code, message = failed["code"], failed["message"]
-        if self._kind == "wait":
+        if self._kind in _WAITS:
             return (WaitTimedOut if code == "TIMED_OUT" else WaitFailed)(code, f"wait for {self._what}: {message}")
         if self._kind == "child":
             of_child = ChildFailed(code, f"child run {failed['run']}: {message}")
@@ -95,6 +97,7 @@ class Function(Loop):
         """The recorded values and tokens that the function has not requested yet, by name."""
         self.recorded = 0
         """The number of entries in the journal that the function has not requested yet."""
+        self.last_reply: object = None
         self.now_ms = 0
         self.is_silent = False
         self.is_over = False
@@ -158,7 +161,7 @@ class Function(Loop):
         try:
             outcome = operation._read(event)
         except BadValue as cause:
-            if operation._kind == "wait":
+            if operation._kind in _WAITS:
                 return self._requests.append({"op": op, "at": operation._at, "do": {"unreadable": {"why": str(cause)}}})
             why = f"the output of {operation._what} at {operation._at} is of another type: {cause}"
             return self.break_with(f"{why}; register code that can read it, then resume the run")
@@ -257,8 +260,8 @@ class Function(Loop):
         self.break_with(f"{why} ({place_of()})")
         raise Dropped
 
-    def send_view(self, what: str, value: object, converter: Converter) -> str:
-        """Raises `BadValue`."""
+    def send_value(self, what: str, value: object, converter: Converter) -> str:
+        """Encodes a view, a reply or a piece, which a replay does not compare. Raises `BadValue`."""
         with _guard.unwatched():
             encoded = encode(value, converter, has_codec=self._has_codec)
             warn_of_losses(what, encoded)

@@ -74,6 +74,7 @@ _HARMLESS |= {"logging", "loguru", "structlog", "opentelemetry", "sentry_sdk"}
 
 _warn_once = cache(log.warning)
 _is_unchecked = ContextVar("holdfast_unchecked", default=False)
+_allows_clocks = ContextVar("holdfast_allows_clocks", default=False)
 
 
 @contextmanager
@@ -103,6 +104,16 @@ def unchecked() -> Iterator[None]:
         yield
     finally:
         _is_unchecked.reset(token)
+
+
+@contextmanager
+def allowing_clocks() -> Iterator[None]:
+    """Allows clocks and random numbers. I/O is still refused."""
+    token = _allows_clocks.set(True)
+    try:
+        yield
+    finally:
+        _allows_clocks.reset(token)
 
 
 @contextmanager
@@ -158,7 +169,9 @@ def _on_audit(event: str, arguments: tuple[object, ...]) -> None:
 
 def _on_call(frame: FrameType, event: str, called: Any) -> None:
     finding = _finding_of(frame, event, called)
-    if finding is None or (function := _checked_function()) is None:
+    if finding is None or (finding in (_CLOCK, _CHANCE, _LOCAL_TIME) and _allows_clocks.get()):
+        return
+    if (function := _checked_function()) is None:
         return
     if finding in (_SLEEP, _THREAD) or (function.findings == "refuse" and finding is not _PRINT):
         function.refuse(*finding)

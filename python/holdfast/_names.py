@@ -1,10 +1,10 @@
-"""Signals and views: names with types."""
+"""Signals, views, requests and streams: names with types."""
 
 import re
 from functools import cached_property
 from typing import Any, Generic, get_args
 
-from ._inputs import Out, T
+from ._inputs import In, Out, T
 from ._values import Converter, converter_for, sender_for
 
 
@@ -33,7 +33,7 @@ class Named:
 
 
 class Readable(Named, Generic[Out]):
-    """Lets type checkers accept a signal or a view wherever a wider type is read."""
+    """Lets type checkers accept a signal, a view or a stream wherever a wider type is read."""
 
     @cached_property
     def _reader(self) -> Converter:
@@ -78,5 +78,73 @@ class View(Readable[T]):
         async def convert(cx: hf.Cx) -> None:
             cx.publish(PERCENT_DONE, 50)
             await cx.sleep(60)
+        ```
+    """
+
+
+class Request(Named, Generic[In, T]):
+    """The name of a request, and the types of its input and of its reply.
+
+    A client sends it with `Run.request`, and the workflow gets it from `Cx.receive`. A request without an input has the
+    input type None.
+
+    Attributes:
+        name: The name, with letters, digits and `. _ - : @ /`.
+
+    Example:
+        ```python
+        ADD = hf.Request[int, int]("add")
+
+        @hf.workflow
+        async def counter(cx: hf.Cx) -> int:
+            total = 0
+            try:
+                while total < 100:
+                    request = await cx.receive(ADD, timeout=timedelta(days=1))
+                    total = request.reply(total + request.input)
+            except TimeoutError:
+                pass
+            return total
+        ```
+    """
+
+    @cached_property
+    def _input_reader(self) -> Converter:
+        return converter_for(self._type_argument(0))
+
+    @cached_property
+    def _input_sender(self) -> Converter:
+        return sender_for(f"the input of {self!r}", self._type_argument(0))
+
+    @cached_property
+    def _reply_reader(self) -> Converter:
+        return converter_for(self._type_argument(1))
+
+    @cached_property
+    def _reply_sender(self) -> Converter:
+        return sender_for(f"the reply to {self!r}", self._type_argument(1))
+
+
+class Stream(Readable[T]):
+    """The name of a stream, and the type of its pieces.
+
+    Steps add pieces with `Attempt.emit`, and the workflow function with `Cx.emit`. `Run.read` reads them.
+
+    Attributes:
+        name: The name, with letters, digits and `. _ - : @ /`.
+
+    Example:
+        ```python
+        TOKENS = hf.Stream[str]("tokens")
+
+        @hf.step
+        def recite(text: str, attempt: hf.Attempt) -> str:
+            for word in text.split():
+                attempt.emit(TOKENS, word)
+            return text
+
+        @hf.workflow
+        async def poem(cx: hf.Cx) -> str:
+            return await cx.step(recite, "so it goes")
         ```
     """

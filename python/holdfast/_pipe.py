@@ -17,7 +17,7 @@ from queue import SimpleQueue
 from typing import Any, Literal
 
 from ._context import log
-from ._errors import ClientError, Fail, HostError, RunFailed, Stopped, TryAgain
+from ._errors import HostError, exception_of
 from ._guard import refuse_in_workflow
 from ._values import dumps
 
@@ -186,7 +186,7 @@ class Pipe:
             [(name, fields)] = frame["call"].items()
             self.handlers[name](frame.get("id"), fields)
         elif "error" in frame:
-            self._calls.pop(frame["id"]).set_exception(_exception(**frame["error"]))
+            self._calls.pop(frame["id"]).set_exception(exception_of(**frame["error"]))
         else:
             self._calls.pop(frame["id"]).set_result(frame.get("answer"))
 
@@ -201,15 +201,6 @@ class Pipe:
 
 def error_frame(kind: GuestErrorKind, message: str, **details: object) -> Frame:
     return {"error": {"kind": kind, "message": message, **details}}
-
-
-def _exception(kind: str, code: str, message: str) -> BaseException:
-    if kind == "fail":
-        return Fail(code, message)
-    if kind == "run_failed":
-        return RunFailed(code, message)
-    without_code = {"stopped": Stopped, "retry": TryAgain, "timed_out": TimeoutError, "misfit": AssertionError}
-    return without_code[kind](message) if kind in without_code else ClientError(kind, code, message)
 
 
 def _close_in_fork() -> None:

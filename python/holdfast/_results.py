@@ -1,11 +1,14 @@
-"""What a client reads: runs, attempts, waits, schedules and previews."""
+"""What a client reads: runs, attempts, waits, requests, streams, schedules and previews."""
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
 from functools import cache
-from typing import TYPE_CHECKING, Any, ClassVar, Literal, Self, get_args, get_origin, get_type_hints
+from typing import TYPE_CHECKING, Any, ClassVar, Generic, Literal, Self, get_args, get_origin, get_type_hints
+
+from ._inputs import T
 
 
 class Status(StrEnum):
@@ -186,7 +189,8 @@ class OpenStep(Resource):
     Attributes:
         entry: Its number in the journal.
         name: The name of the step or the signal, or "sleep" for a timer.
-        state: Such as "scheduled", "leased", "backoff" or "held" for a step, or "timer", "wait" or "map".
+        state: Such as "scheduled", "leased", "backoff" or "held" for a step, or "timer", "wait", "receive" or
+            "map".
         attempt: The number of attempts so far.
         due: When the next attempt starts, the timer fires or the wait times out.
         item_counts: The progress of a map. Its key in the dictionary is "items".
@@ -272,6 +276,19 @@ class AuditRecord(Resource):
     detail: str | None
 
 
+class OpenRequests(Resource):
+    """The requests with one name that have no outcome yet.
+
+    Attributes:
+        queued: The number of those that wait for the workflow.
+        received: The number of those that it has received.
+    """
+
+    name: str
+    queued: int
+    received: int
+
+
 class RunDescription(_RunFields):
     """All that the cluster knows about a run, except for its journal. `Run.describe` returns it.
 
@@ -289,6 +306,7 @@ class RunDescription(_RunFields):
         changes: The first 20 changes that were made with API keys or client certificates.
         signals_buffered: The number of signals that the run has not read yet.
         unread_signals: Up to eight names of these signals.
+        open_requests: The requests that have no outcome yet, for at most 16 names.
         earlier_generation: The generation before the last restart, if it can still be read.
         crashes: The number of workers that have crashed while they executed the run, since its last progress.
         worker: The name of the worker that executes the workflow function.
@@ -310,6 +328,7 @@ class RunDescription(_RunFields):
     changes: list[AuditRecord]
     signals_buffered: int
     unread_signals: list[str]
+    open_requests: list[OpenRequests]
     has_failed_attempts: bool
     earlier_generation: int | None
     journal_rows: int
@@ -358,7 +377,7 @@ class Outcome(Resource):
     """How the operation with the number `entry` has ended. It has a `value`, or a `code` and a `message`."""
 
     entry: int
-    kind: Literal["done", "failed", "fired", "timed_out", "cancelled"]
+    kind: Literal["done", "failed", "fired", "timed_out", "cancelled", "request"]
     value: Any
     code: str | None
     message: str | None
@@ -427,6 +446,91 @@ class Question(Resource):
     yes_or_no: bool
     fallible: bool
     schema: Any
+
+
+class Refusal(Resource):
+    """Why a workflow has refused a request."""
+
+    code: str
+    message: str
+
+
+class RequestStatus(Resource):
+    """What has become of a request. `SentRequest.describe` returns it.
+
+    Attributes:
+        name: It is None if the request was withdrawn before it had arrived.
+        state: Only "queued" and "received" can still change.
+        reply: The reply, as plain JSON.
+        run_status: How the run has ended, if that has left the request without a reply.
+        explanation: What the run waits for, while the request has no outcome.
+        generation: The generation of the run that has got the request.
+        stream_position: All that the run has emitted since the request arrived comes after this position.
+    """
+
+    run_id: str
+    id: str
+    name: str | None
+    state: Literal["queued", "received", "replied", "refused", "withdrawn", "not_received", "unanswered"]
+    reply: Any
+    refusal: Refusal | None
+    run_status: Status | None
+    explanation: str | None
+    generation: int
+    stream_position: str
+
+
+class StreamInfo(Resource):
+    """A stream to which a run has emitted. `Run.streams` returns them.
+
+    Attributes:
+        batches: The number of the batches that are kept.
+        bytes: The size of these batches.
+        last: The position of the newest batch.
+        truncated: Whether the first batches are deleted.
+    """
+
+    name: str
+    batches: int
+    bytes: int
+    last: str
+    truncated: bool
+
+
+@dataclass(frozen=True, kw_only=True)
+class StreamBatch(Generic[T]):
+    """Pieces that were emitted together. `Run.read` yields them.
+
+    Attributes:
+        pieces: The pieces, in their order.
+        position: Pass it as `after` to continue after this batch. The positions of a run sort as strings.
+        at: When the cluster has stored the batch.
+        step: The name of the step or undo that has emitted it. It is None if the workflow function has.
+        entry: The number of that step in the journal, which differs between two calls of one step.
+        is_retry: Another attempt at the step begins with this batch, so the earlier batches of this `entry` are void.
+        is_truncated: The batches before this one are deleted. Only the first batch of a read without `after` has this.
+    """
+
+    pieces: list[T]
+    position: str
+    at: datetime
+    step: str | None
+    entry: int | None
+    is_retry: bool
+    is_truncated: bool
+
+
+@dataclass(frozen=True)
+class StreamToken:
+    """Lets a web page read one stream. `Run.stream_token` returns it.
+
+    Attributes:
+        token: The value of the parameter `token` in the URL of the stream.
+        expires: When the token stops working.
+    """
+
+    token: str
+    expires: datetime
 
 
 class PastTime(Resource):

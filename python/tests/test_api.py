@@ -14,6 +14,7 @@ ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs/internals/sdk-parity.md").read_text()
 ROWS = [[cell.strip() for cell in row.split("|")[1:3]] for row in PAGE.splitlines() if re.match(r"\| `\w+::", row)]
 TYPES = ["Cx", "StepCx", "Call", "MapCall", "Child", "Wait", "FallibleWait", "Branches", "Retry", "Worker", "Client"]
+OF_REQUESTS_AND_STREAMS = ["Receive", "Received", "AnyReceived", "OutgoingRequest", "SentRequest", "Reader", "Watch"]
 
 
 def methods_in_rust(name: str) -> set[str]:
@@ -23,7 +24,7 @@ def methods_in_rust(name: str) -> set[str]:
     return set(re.findall(r"^    pub (?:async )?fn (\w+)", "".join(blocks), re.M))
 
 
-@pytest.mark.parametrize("name", [*TYPES, "Run", "Start", "Schedule", "TestCluster"])
+@pytest.mark.parametrize("name", [*TYPES, "Run", "Start", "Schedule", "TestCluster", *OF_REQUESTS_AND_STREAMS])
 def test_each_method_of_rust_has_a_row_in_the_parity_tables(name: str) -> None:
     listed = {method for rust, _ in ROWS if rust.startswith(f"`{name}::") for method in re.findall(r"(\w+)`", rust)}
     assert methods_in_rust(name)
@@ -32,7 +33,12 @@ def test_each_method_of_rust_has_a_row_in_the_parity_tables(name: str) -> None:
 
 def test_each_method_that_the_parity_tables_name_exists_in_python() -> None:
     owners = {"cx": hf.Cx, "attempt": hf.Attempt, "client": hf.Client, "run": hf.Run, "schedule": hf.Schedule}
-    owners |= {"holdfast": holdfast.testing.Cluster, "worker": hf.Worker}
+    owners |= {
+        "holdfast": holdfast.testing.Cluster,
+        "worker": hf.Worker,
+        "request": hf.Received,
+        "sent": hf.SentRequest,
+    }
     named = [call for _, python in ROWS for call in re.findall(r"`(?:await )?(\w+)\.(\w+)\(", python)]
     assert len(named) > 60
     assert [(owner, method) for owner, method in named if not hasattr(owners.get(owner, hf), method)] == []
@@ -67,6 +73,23 @@ async def workflow(cx: hf.Cx, order: Order) -> None:
     assert_type(await cx.step(Bank().move, order, 2), bool)
     await cx.step(Bank.charge, "1")  # wrong
     await cx.signal("other", APPROVAL, "yes")  # wrong
+
+ADD, STOP, WORDS = hf.Request[Order, int]("add"), hf.Request[None, str]("stop"), hf.Stream[str]("words")
+
+async def entity(cx: hf.Cx, attempt: hf.Attempt) -> None:
+    add = await cx.receive(ADD, timeout=5)
+    assert_type((add.input, add.reply(1)), tuple[Order, int])
+    assert_type((await cx.receive(ADD, STOP)).of(STOP), hf.Received[None, str] | None)
+    add.reply("one")  # wrong
+    cx.emit(WORDS, 1)  # wrong
+    attempt.emit(WORDS, 1)  # wrong
+
+async def caller(run: hf.Run[None], async_run: hf.AsyncRun[None], order: Order) -> None:
+    assert_type((run.request(ADD, order), run.request(STOP), run.send_request(STOP).result()), tuple[int, str, str])
+    assert_type(await async_run.sent_request("id", ADD).result(), int)
+    assert_type([batch.pieces async for batch in async_run.read(WORDS)], list[list[str]])
+    assert_type(list(run.watch(STAGE)), list[str])
+    run.request(ADD, 1)  # wrong
 
 @hf.step
 async def greet(greeting: str, times: int, attempt: hf.Attempt) -> str: ...  # type: ignore[empty-body]

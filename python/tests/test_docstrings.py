@@ -68,10 +68,23 @@ async def checkout(cx: hf.Cx, id: str) -> shop.Receipt:
     return await cx.step(shop.charge, await cx.step(shop.fetch_order, id))
 
 
+ADD = hf.Request[str, int]("add")
+ADDED = hf.Stream[str]("added")
+
+
+@hf.workflow
+async def cart(cx: hf.Cx) -> None:
+    for count in range(1, 100):
+        request = await cx.receive(ADD)
+        cx.emit(ADDED, request.input)
+        request.reply(count)
+
+
 def execute(example: str, client: hf.Client | hf.AsyncClient) -> list[Any]:
     """Returns the steps and workflows that the example defines."""
     modules = {"hf": hf, "time": time, "timedelta": timedelta, "Path": Path, **vars(testing)}
     known = {**vars(shop), **modules, "checkout": checkout, "counters": Counter(), "client": client}
+    known |= {"cart": cart, "ADD": ADD, "ADDED": ADDED}
     names = dict(known)
     result = eval(compile(example, "<example>", "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT), names)
     if inspect.iscoroutine(result):
@@ -96,7 +109,7 @@ def test_the_workflow_of_an_example_completes(example: str, holdfast: testing.Cl
 @pytest.fixture(scope="module")
 def shop_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
     folder = tmp_path_factory.mktemp("shop")
-    with running_node(folder) as node, hf.Worker(shop, checkout, queue="checkout", client=node.client):
+    with running_node(folder) as node, hf.Worker(shop, checkout, cart, queue="checkout", client=node.client):
         yield node
 
 
@@ -105,7 +118,7 @@ def test_the_example_of_a_client_works(example: str, shop_node: Node, monkeypatc
     monkeypatch.setenv("HOLDFAST_ENDPOINTS", shop_node.address)
     run = shop_node.client.start(shop.purchase, "order-7", "7", if_ended="new_generation")
     until(lambda: shop_node.client.waits("order-7"))
-    execute(example, hf.AsyncClient() if "await " in example else shop_node.client)
+    execute(example, hf.AsyncClient() if re.search("await |async ", example) else shop_node.client)
     if not until(lambda: run.status() if run.status() in ("waiting", "completed", "cancelled") else None).has_ended:
         run.signal(shop.APPROVAL, True)
         run.result(PATIENCE_S)

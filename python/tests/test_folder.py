@@ -121,6 +121,23 @@ def test_a_program_starts_a_node_that_outlives_it_and_prints_the_address_of_its_
     assert shop.nodes() == [node]
 
 
+def test_a_reply_and_a_stream_are_still_there_after_the_node_was_killed(shop: Shop) -> None:
+    add, added = hf.Request[str, str]("add"), hf.Stream[str]("added")
+
+    @hf.workflow
+    async def cart(cx: hf.Cx) -> None:
+        while request := await cx.receive(add):
+            cx.emit(added, request.reply(request.input))
+
+    with hf.Worker(cart, queue="shop", client=shop.client):
+        run = shop.client.entity(cart, "cart")
+        reader = run.read(added)
+        assert (run.request(add, "tea", id="first"), next(reader).pieces) == ("tea", ["tea"])
+        shop.kill_nodes()
+        assert [run.request(add, "tea", id="first"), run.request(add, "milk")] == ["tea", "milk"]
+        assert next(reader).pieces == ["milk"]
+
+
 def test_everything_is_synced_whatever_the_environment_says(shop: Shop) -> None:
     bundle = shop.folder / "bundle.tar.gz"
     assert shop.command("debug", "bundle", "--to", str(bundle), HOLDFAST_TESTING__UNSYNCED="true").returncode == 0

@@ -7,11 +7,13 @@ import sys
 from pathlib import Path
 
 PACKAGE = Path(__file__).parents[1] / "holdfast"
+MODULES = ["client", "requests", "streams"]
 REPLACEMENTS = {
-    r"`_client.py` is made from this file.": "This file is made from `_async_client.py`, so change that one.",
+    r"`_(\w+).py` is made from this file.": r"This file is made from `_async_\1.py`, so change that one.",
+    r"from \._async_": "from ._",
     r" After a change, run ": "\nThen run ",
     r"for async programs. All tasks and threads": "whose calls block. All threads",
-    r"\basync (def|with) ": r"\1 ",
+    r"\basync (def|with|for) ": r"\1 ",
     r"\bawait ": "",
     r"Async(?=[A-Z])": "",
     r"_async\(": "(",
@@ -23,12 +25,15 @@ REPLACEMENTS = {
 def without_await(source: str) -> str:
     for pattern, replacement in REPLACEMENTS.items():
         source = re.sub(pattern, replacement, source)
-    command = [sys.executable, "-m", "ruff", "format", "--no-cache", f"--stdin-filename={PACKAGE / '_client.py'}"]
-    return subprocess.run(command, input=source, stdout=subprocess.PIPE, text=True, check=True).stdout
+    for command in (["check", "--quiet", "--select=I", "--fix-only"], ["format"]):
+        ruff = [sys.executable, "-m", "ruff", *command, "--no-cache", f"--stdin-filename={PACKAGE / '_client.py'}"]
+        source = subprocess.run(ruff, input=source, stdout=subprocess.PIPE, text=True, check=True).stdout
+    return source
 
 
 def test_the_client_is_made_from_the_async_client() -> None:
-    made = without_await((PACKAGE / "_async_client.py").read_text())
-    if os.environ.get("UPDATE"):
-        (PACKAGE / "_client.py").write_text(made)
-    assert (PACKAGE / "_client.py").read_text() == made
+    for module in MODULES:
+        made = without_await((PACKAGE / f"_async_{module}.py").read_text())
+        if os.environ.get("UPDATE"):
+            (PACKAGE / f"_{module}.py").write_text(made)
+        assert (PACKAGE / f"_{module}.py").read_text() == made, module

@@ -87,6 +87,21 @@ def test_logs_imports_zones_and_seeded_numbers_are_allowed(holdfast: Cluster, tm
     assert (tmp_path / "log").read_text().count("once\n") == 1
 
 
+@pytest.mark.quick
+@pytest.mark.parametrize(("call", "named"), [(os.listdir, "a file"), (lambda: sleep(0), "time.sleep")])
+def test_a_block_without_io_allows_only_clocks_and_random_numbers(holdfast: Cluster, call: Any, named: str) -> None:
+    async def stamp() -> object:
+        return datetime.now(UTC), uuid.uuid4(), random.random()
+
+    @hf.workflow
+    async def stamping(cx: hf.Cx) -> None:
+        with cx.unchecked(allow_io=False):
+            await asyncio.create_task(stamp())
+            call()
+
+    assert f"it uses {named}" in reason_of(holdfast, stamping)
+
+
 class Unprintable(Exception):
     def __str__(self) -> NoReturn:
         raise RuntimeError

@@ -25,9 +25,9 @@ This page lists every public name of the packages `holdfast` and `holdfast.testi
 `help(holdfast.Cx.step)` show the same descriptions. For an introduction, read the [tutorial](../start/tutorial.md).
 
 The examples assume `import holdfast as hf`. They use the steps and types of `python/examples/shop.py`, a workflow
-`checkout` that fetches and charges an order, and a `client`. In signatures, `In`, `Out` and `T` stand for your own
-[types](../workflows/values.md). A [`Duration`](#duration) is a `timedelta` or a number of seconds, and a `datetime`
-needs a time zone."""
+`checkout` that fetches and charges an order, an entity `cart` with the request `ADD` and the stream `ADDED`, and a
+`client`. In signatures, `In`, `Out` and `T` stand for your own [types](../workflows/values.md). A
+[`Duration`](#duration) is a `timedelta` or a number of seconds, and a `datetime` needs a time zone."""
 
 
 @dataclass(frozen=True)
@@ -41,12 +41,12 @@ TOPICS = [
     Topic(
         "Define workflows and steps",
         "The guide is [Workflows and steps](../workflows/code.md).",
-        "workflow step Workflow Step Signal View Inputs",
+        "workflow step Workflow Step Signal View Request Stream Inputs",
     ),
     Topic(
         "In a workflow",
         "A workflow function gets a `Cx` as its first argument. Await each method that returns an `Op`.",
-        "Cx Op OpenWait Mark is_replaying",
+        "Cx Op OpenWait Received Mark is_replaying",
     ),
     Topic(
         "In a step",
@@ -62,7 +62,7 @@ TOPICS = [
         "Clients",
         "The guide is [Start runs and get results](../workflows/start-runs.md). To manage nodes, API keys, limits and "
         "current versions, use the [command line](cli.md) or the [HTTP API](http.md).",
-        "Client Run Batch Schedule Codec AsyncClient AsyncRun AsyncBatch AsyncSchedule",
+        "Client Run SentRequest Batch Schedule Codec AsyncClient AsyncRun AsyncSentRequest AsyncBatch AsyncSchedule",
     ),
     Topic(
         "Options",
@@ -75,14 +75,15 @@ TOPICS = [
         "Exceptions",
         "Your code raises `Fail`, `TryAgain`, `Throttled` and `NotYet`. Holdfast raises the others.",
         "Fail TryAgain Throttled NotYet StepFailed ChildFailed WaitFailed WaitTimedOut Cancelled Stopped RunFailed "
-        "ClientError ErrorKind BadValue HostError",
+        "RequestFailed RequestRefused RequestWithdrawn RequestNotReceived RequestUnanswered RequestPending "
+        "ClientError ErrorKind RequestIdReused TooManyRequests PositionGone BadValue HostError",
     ),
     Topic(
         "Results of clients",
-        "Except for `Status` and `Explanation`, each result is a dictionary with the JSON of the [HTTP API](http.md). "
-        'It also has the fields as typed attributes: `summary.started` is a `datetime`, and `summary["started"]` is a '
-        "string.",
-        "Status Explanation RunSummary RunError RunDescription Failure OpenStep ItemCounts OwedUndo RunWarning "
+        "Except for the first four, each result is a dictionary with the JSON of the [HTTP API](http.md). It also has "
+        'the fields as typed attributes: `summary.started` is a `datetime`, and `summary["started"]` is a string.',
+        "Status Explanation StreamBatch StreamToken StreamInfo RequestStatus Refusal OpenRequests "
+        "RunSummary RunError RunDescription Failure OpenStep ItemCounts OwedUndo RunWarning "
         "GivenAnswer AuditRecord FailedAttempt JournalRow Intent Outcome ItemOutcomes Question RestartPreview "
         "RepeatedEffect ScheduleDescription PastTime BackfillPreview ExistingRun",
     ),
@@ -226,13 +227,13 @@ def expression(node: ast.expr) -> str:
 
     code = ast.unparse(node).replace("'", '"').replace(",]", "]").replace("_NO_INPUT", "...")
     code = re.sub(r"\b[A-Z]\w+", expand, code)
-    return re.sub(r"\b(Step|Workflow|Signal|Readable)\[Any(, Any)?\]", r"\1", code)
+    return re.sub(r"\b(Step|Workflow|Signal|Request|Readable)\[Any(, Any)?\]", r"\1", code)
 
 
 def parameter(argument: ast.arg, default: ast.expr | None = None, stars: str = "") -> str:
     code = stars + argument.arg
     if argument.annotation:
-        # `Readable` is the private base of `Signal` and `View`, and the name of the parameter says which it takes.
+        # `Readable` is the private base of `Signal`, `View` and `Stream`. The name of the parameter says which.
         code += ": " + expression(argument.annotation).replace("Readable", argument.arg.capitalize())
     return f"{code} = {expression(default)}" if default else code
 
@@ -411,8 +412,13 @@ def async_class_entry(cls: ast.ClassDef) -> Iterator[str]:
     methods = methods_of(cls)
     immediate = [f"`{name}`" for name, method in methods.items() if isinstance(method, ast.FunctionDef)]
     text = f"The async version of `{blocking}`. It has the same methods, and you await them."
-    if immediate:
+    iterated = [f"`{name}`" for name, method in methods.items() if "AsyncIterator" in function_signature(method)]
+    if len(immediate) == 1:
+        text += f" The exception is {immediate[0]}, which only returns a handle."
+    elif immediate:
         text += f" The exceptions are {', '.join(immediate[:-1])} and {immediate[-1]}, which only return a handle."
+    if iterated:
+        text += f" Use {' and '.join(iterated)} with `async for`."
     if "aclose" in methods:
         text += " It takes the same arguments. Close it with `async with` or with `await client.aclose()`."
     yield prose(text)
