@@ -17,7 +17,7 @@ use crate::{
     reply::{Rejected, Reply},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
     values::{
-        run::Run,
+        run::{FinishedRun, Run},
         streams::{Batch, Stream, Streams, Writer},
         warning::Warning,
     },
@@ -177,6 +177,18 @@ pub fn batches_after(run: &RunId, stream: &Stream, place: BatchPlace) -> KeyRang
 pub fn rows_of<R: ReadRows>(rows: &R, run: &RunId) -> Result<u64, Fault> {
     let streams = rows.streams(run)?;
     Ok(streams.map_or(0, |streams| streams.batches().into()))
+}
+
+/// Lets readers of a generation whose data is deleted learn this after the next generation has begun.
+pub fn remember_as_deleted<R: Rows>(context: &mut ApplyContext<'_, R>, run: &FinishedRun) {
+    if run.forgotten && context.level >= levels::RELEASE_0_3_0 {
+        let streams = Streams {
+            forgotten: run.generation,
+            ..Streams::default()
+        };
+        let key = Key::Streams(run.id.clone());
+        context.put(key, Row::Streams(Arc::new(streams)));
+    }
 }
 
 /// Deletes the streams of a run whose data is deleted. They have at most as many rows as one command may delete.

@@ -11,7 +11,7 @@ use crate::{
         answer_wait::delete_folded_tokens,
         change_run::delete::status_of_deleted,
         completed_children::refuse_if_undoable,
-        earlier_failures, earlier_generation,
+        earlier_failures, earlier_generation, emit,
         idempotency::{self, CallIdentity, CallLookup},
         received_signals, signal, store_part,
     },
@@ -349,6 +349,7 @@ pub fn delete_earlier_generation<R: Rows>(
 ) -> Result<(), Fault> {
     index_rows::remove_finished_run(context, run);
     delete_folded_tokens(context, &run.answers);
+    emit::remember_as_deleted(context, run);
     context.delete(Key::Finished(run.id.clone()));
     for first in [
         Key::ReceivedSignal(run.id.clone(), RequestId::from_stored("")),

@@ -42,7 +42,8 @@ pub fn read_stream<R: ReadRows + ?Sized>(
     let stream = streams.get(generation, name);
     let deleted_up_to = stream.map_or(BatchPlace(0), |stream| stream.deleted_up_to);
     let place = after.map_or(deleted_up_to, |after| after.place);
-    let is_forgotten = stream.is_none() && generation <= streams.forgotten;
+    let has_no_data = matches!(run, AnyRun::Final(run) if run.forgotten);
+    let is_forgotten = has_no_data || (stream.is_none() && generation <= streams.forgotten);
     // A restore can take a generation back.
     if place < deleted_up_to || is_forgotten || generation > run.generation() {
         return Ok(Err(Gone));

@@ -261,6 +261,18 @@ fn streams_are_deleted_with_the_data_of_their_run_and_count_towards_the_rows_of_
 }
 
 #[test]
+fn a_position_in_a_generation_whose_data_has_expired_is_gone_also_after_the_next_start() {
+    let mut cart = Cart::new();
+    let start = Some(cart.read("events", None).unwrap().next);
+    cart.advance(vec![from_function("events", "a"), complete()]);
+    collect(cart.story.wait(1), [0, 0, 9], 9);
+    assert_eq!(cart.read("events", start), Err(Gone));
+    cart.send(with_start(add("a")));
+    assert_eq!(cart.read("events", start), Err(Gone));
+    assert!(!cart.read("events", None).unwrap().has_ended);
+}
+
+#[test]
 fn a_position_is_read_as_it_was_written_and_nothing_else_is_one() {
     let position = StreamPosition {
         generation: Generation(2),
