@@ -55,7 +55,7 @@ ci: lint ## runs everything that CI runs
 	nice -n 19 $(MAKE) ahead >/dev/null 2>&1 </dev/null &
 	trap "kill -- -$$! 2>/dev/null || true" EXIT
 	set +m
-	$(MAKE) --no-print-directory test test-newest-python test-namespaces test-openapi test-manifests test-wheels demo check-no-failpoints test-console-short test-releases chaos
+	$(MAKE) --no-print-directory test test-newest-python test-agent-page test-namespaces test-openapi test-manifests test-wheels demo check-no-failpoints test-console-short test-releases chaos
 # Tests leave the processor idle while they wait. CI uses this time for the builds that `test-releases` and `chaos` need. These
 # targets wait for a build that is not done, and repeat one that has failed, so its errors are shown there.
 ahead:
@@ -121,6 +121,10 @@ test-console-short: ## does the same as `make test-console`, but only with the b
 	@$(ready)
 	$(program) --example checkout --bin holdfast-host
 	scripts/console $(bin) --grep @short
+test-agent-page: ## tests the page of the example agent in Chromium, while its worker is killed
+	@scripts/setup python3/ensurepip:python3-venv chromium
+	$(ready)
+	scripts/pytest -m browser python/examples/agent
 test-releases: ## tests programs, workers, nodes and data of earlier releases together with this one
 	@scripts/setup python3/ensurepip:python3-venv faketime
 	$(ready)

@@ -142,6 +142,7 @@ fn every_guide_shows_its_examples_in_each_language() {
     for part in ["docs/start", "docs/workflows", "docs/operate"] {
         find_files(&root().join(part), "md", &mut pages);
     }
+    pages.retain(|page| !page.ends_with("agents.md")); // it is about a library for Python
     let mut found = Vec::new();
     for page in pages {
         let missing = missing_languages(&std::fs::read_to_string(&page).unwrap());
