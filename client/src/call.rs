@@ -9,6 +9,7 @@ mod failure;
 #[cfg(feature = "testing")]
 mod in_process;
 mod nodes_to_try;
+mod own_run;
 mod topology;
 
 use std::{
@@ -37,6 +38,7 @@ pub(crate) use authorization::{Authorization, parse_key};
 pub(crate) use encryption::Encryption;
 #[cfg(feature = "testing")]
 pub(crate) use in_process::{InProcess, as_attempt, attempt_of};
+pub(crate) use own_run::{in_step_of, is_own_run};
 
 /// The time for a call, including all repetitions. An election takes a fraction of it.
 const CALL_WITHIN: Duration = Duration::from_secs(15);
@@ -77,6 +79,8 @@ pub(crate) struct Caller {
     fails_unformed: bool,
     /// Whether each attempt gets a connection of its own.
     is_for_uploads: bool,
+    /// Whether every node can answer from its own data, so that calls need not go to the leader.
+    is_for_any_node: bool,
 }
 
 struct Shared {
@@ -86,6 +90,8 @@ struct Shared {
     payloads: Payloads,
     topology: Mutex<Option<(Instant, Arc<v1::TopologyReply>)>>,
     nodes: Mutex<KnownNodes>,
+    /// When a node has last failed to answer a call that could have gone to the leader instead.
+    reader_failed_at: Mutex<Option<Instant>>,
     /// The last request for the topology, with the time at which it started. Callers that wait for the next one share
     /// its answer.
     topology_request: tokio::sync::Mutex<Option<(Instant, Topology)>>,
@@ -148,10 +154,12 @@ impl Caller {
                 payloads,
                 topology: Mutex::default(),
                 nodes: Mutex::default(),
+                reader_failed_at: Mutex::default(),
                 topology_request: tokio::sync::Mutex::default(),
             }),
             fails_unformed: false,
             is_for_uploads: false,
+            is_for_any_node: false,
         }
     }
 
@@ -169,6 +177,19 @@ impl Caller {
             is_for_uploads: bytes > VALUE_BYTES_MAX,
             ..self.clone()
         }
+    }
+
+    /// A caller that spreads runs over all nodes.
+    pub(crate) fn at_any_node(&self) -> Self {
+        Self {
+            is_for_any_node: true,
+            ..self.clone()
+        }
+    }
+
+    /// Whether it calls a test cluster.
+    pub(crate) fn is_in_process(&self) -> bool {
+        self.shared.connections.is_in_process
     }
 
     /// A caller for the same cluster that does not share its connections.

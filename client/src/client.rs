@@ -3,8 +3,13 @@
 //! Each type that it returns has a file of its own in `client/`.
 
 mod builder;
+mod exchange;
 mod history;
+mod long_poll;
 mod payload;
+mod reader;
+mod request;
+mod request_error;
 mod result;
 mod run;
 mod runs;
@@ -12,16 +17,23 @@ mod runs_service;
 mod settle;
 mod signal;
 mod start;
+mod watch;
 
 pub use builder::ClientBuilder;
 pub use history::RunHistory;
+pub use reader::{Reader, StreamBatch};
+pub use request::{OutgoingRequest, SentRequest};
+pub use request_error::RequestError;
 pub use run::{RestartFrom, Run};
 pub use runs::{ListedError, RunSummary, Runs};
 pub use settle::Settle;
 pub use signal::Outgoing;
 pub use start::{Ended, Start};
+pub use watch::Watch;
 
 pub(crate) use payload::{check_large_text, check_text_below, encode_below, encode_large};
+#[cfg(feature = "host")]
+pub(crate) use reader::read_batch;
 pub(crate) use runs_service::time_to_send;
 
 #[cfg(feature = "testing")]

@@ -534,6 +534,9 @@ pub enum ClientError {
         /// What happened, and what to do.
         message: String,
     },
+    /// The batches after a position of a stream are deleted. A reader without a position gets those that are kept.
+    #[error("[HF2012] {0}")]
+    PositionGone(String),
     /// The caller is not allowed to do this.
     #[error("not allowed: {0}")]
     NotAllowed(String),

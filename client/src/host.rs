@@ -11,6 +11,7 @@ mod codec;
 pub(crate) mod error;
 pub(crate) mod first_protocol;
 pub(crate) mod pipe;
+mod requests;
 mod schedules;
 pub(crate) mod steps;
 mod testing;
@@ -36,7 +37,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    call::as_attempt,
+    call::{as_attempt, in_step_of},
     client::{Client, ClientBuilder},
     error::panic_text,
     notice,
@@ -84,10 +85,11 @@ enum Call {
         attempt: u64,
         call: steps::Call,
     },
-    /// A call that a step makes has the fence of its attempt.
+    /// A call that a step makes has the fence of its attempt, and the ID of its run.
     Client {
         call: Box<client::Call>,
         fence: Option<String>,
+        run: Option<String>,
     },
     Test {
         call: testing::Call,
@@ -210,13 +212,17 @@ impl Host {
                 answer(open_calls.get(&id).map(CancellationToken::cancel))
             }
             Call::Attempt { attempt, call } => self.attempts.perform(attempt, call).await,
-            Call::Client { call, fence: None } => call.perform(self.client()?).await,
+            Call::Client {
+                call, fence: None, ..
+            } => call.perform(self.client()?).await,
             Call::Client {
                 call,
                 fence: Some(fence),
+                run,
             } => {
                 let fence = fence.parse().map_err(CallError::malformed)?;
-                as_attempt(fence, call.perform(self.client()?)).await
+                let performed = as_attempt(fence, call.perform(self.client()?));
+                in_step_of(run.unwrap_or_default(), performed).await
             }
             Call::Test { call } => call.perform(self).await,
         }

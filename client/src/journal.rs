@@ -22,7 +22,14 @@ pub(crate) const CLOSED_BY_FOLD: &str = "cx.fold";
 /// race. The driver adds them, like those of a fold.
 pub(crate) const CLOSED_BY_DROP: &str = "cx.drop";
 
-/// Begins the text that is recorded in place of a view or an attribute.
+/// The name of the entries that wait for requests.
+pub(crate) const RECEIVE: &str = "cx.receive";
+
+/// The codes of the refusals that stand in place of replies which cannot be recorded.
+pub(crate) const REPLY_TYPE: &str = "REPLY_TYPE";
+pub(crate) const REPLY_TOO_LARGE: &str = "REPLY_TOO_LARGE";
+
+/// Begins the text that is recorded in place of a view, an attribute or a batch.
 const LEFT_OUT: &str = "left out: ";
 
 /// The digest of a map whose items are not known.
@@ -133,8 +140,8 @@ pub(crate) struct Divergence {
 }
 
 impl RecordedIntent {
-    /// Compares the recorded intent with the operation that the code requests under the same key. Durations, views and
-    /// attributes may differ: the recorded ones stay in force.
+    /// Compares the recorded intent with the operation that the code requests under the same key. Durations, views,
+    /// attributes, batches and the names of a receive may differ: the recorded ones stay in force.
     pub(crate) fn find_divergence(
         &self,
         key: &OperationKey,
@@ -145,16 +152,17 @@ impl RecordedIntent {
         let (expected, got) = if self.kind == requested {
             let may_change = matches!(
                 requested,
-                "sleep" | "wait" | "record" | "publish" | "set attribute"
+                "sleep" | "wait" | "receive" | "record" | "publish" | "emit" | "set attribute"
             ) || (requested == "map" && self.digest == ANY_ITEMS);
             if may_change || digests.0.contains(&self.digest) {
                 return None;
             }
             let operation = describe(requested);
-            (
-                operation.clone(),
-                format!("{operation} with a different input"),
-            )
+            let difference = match requested {
+                "reply" => "for another caller",
+                _ => "with a different input",
+            };
+            (operation.clone(), format!("{operation} {difference}"))
         } else {
             if is_placeholder_of_label(self.kind, requested)
                 || is_placeholder_of_label(requested, self.kind)
@@ -174,29 +182,36 @@ impl RecordedIntent {
     }
 }
 
-/// The intent that is recorded in place of a view or an attribute whose value cannot be recorded. It holds the reason,
+/// The intent that is recorded in place of a view, an attribute or a batch that cannot be recorded. It holds the reason,
 /// for people.
 pub(crate) fn placeholder_of_label(reason: &str) -> v1::intent::Kind {
     let reason = serde_json::to_vec(&format!("{LEFT_OUT}{reason}")).unwrap_or_default();
     v1::intent::Kind::Record(reason.into())
 }
 
-/// The warning that belongs to such a placeholder.
+/// The warning that belongs to such a placeholder, or to a refusal that stands in place of a reply.
 pub(crate) fn warning_of(intent: &v1::Intent) -> Option<v1::Warning> {
-    let Some(v1::intent::Kind::Record(placeholder)) = &intent.kind else {
-        return None;
+    use v1::{intent::Kind, reply_intent::Kind::Refusal};
+    let (label, name) = intent.key.as_ref()?.name.split_once('.')?;
+    let (left_out, reason) = match (label, intent.kind.as_ref()?) {
+        ("view" | "attribute" | "stream", Kind::Record(placeholder)) => {
+            let text: String = serde_json::from_slice(placeholder).ok()?;
+            let reason = text.strip_prefix(LEFT_OUT)?.to_owned();
+            (format!("{label} {name}"), reason)
+        }
+        (_, Kind::Reply(reply)) => match reply.kind.as_ref()? {
+            Refusal(refusal) if matches!(refusal.code.as_str(), REPLY_TYPE | REPLY_TOO_LARGE) => {
+                (format!("reply to request {name}"), refusal.message.clone())
+            }
+            _ => return None,
+        },
+        _ => return None,
     };
-    let left_out = match intent.key.as_ref()?.name.split_once('.')? {
-        (kind @ ("view" | "attribute"), name) => format!("{kind} {name}"),
-        _ => return None, // a value that the function has created, such as the time
-    };
-    let text: String = serde_json::from_slice(placeholder).ok()?;
-    let reason = text.strip_prefix(LEFT_OUT)?.to_owned();
     Some(v1::Warning { left_out, reason })
 }
 
 fn is_placeholder_of_label(placeholder: &str, label: &str) -> bool {
-    placeholder == "record" && matches!(label, "publish" | "set attribute")
+    placeholder == "record" && matches!(label, "publish" | "emit" | "set attribute")
 }
 
 #[derive(Debug, Default)]
@@ -392,6 +407,9 @@ pub(crate) fn describe_operation(kind: &str, name: &str, occurrence: u32) -> Str
         "map" => format!("a map over step {name}"),
         "race" if name == "cx.withdraw" => "undo".to_owned(), // of child runs
         "wait" => format!("a wait for signal {name}"),
+        "receive" => "a receive of a request".to_owned(),
+        "reply" => format!("a reply to request {}", without("reply.")),
+        "emit" => format!("a batch of stream {}", without("stream.")),
         "publish" => format!("a value of view {}", without("view.")),
         "set attribute" => format!("attribute {}", without("attribute.")),
         "record" => name.to_owned(),
@@ -447,6 +465,9 @@ pub(crate) fn kind_name(kind: &v1::intent::Kind) -> &'static str {
         Kind::Map(_) => "map",
         Kind::Timer(_) => "sleep",
         Kind::Wait(_) => "wait",
+        Kind::Receive(_) => "receive",
+        Kind::Reply(_) => "reply",
+        Kind::Emit(_) => "emit",
         Kind::Record(_) => "record",
         Kind::Publish(_) => "publish",
         Kind::SetAttribute(_) => "set attribute",

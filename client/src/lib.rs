@@ -46,9 +46,12 @@
 //! | To | use |
 //! |---|---|
 //! | name workflows, steps, signals and views | [`Workflow`], [`Step`], [`Signal`], [`View`] |
+//! | name requests and streams | [`Request`], [`Stream`] |
 //! | write a workflow function | [`Cx`] |
 //! | start other runs and use their results | [`Cx::child`] |
 //! | wait for a signal or an approval | [`Cx::wait`] |
+//! | ask a run, and get its reply | [`Run::request`], [`Cx::receive`] |
+//! | show what a step produces while it runs | [`StepCx::emit`], [`Run::read`] |
 //! | run several operations at the same time | [`Cx::join`], [`Cx::join_all`] |
 //! | run a few operations at a time, or until enough have succeeded | [`Cx::branches`] |
 //! | execute a step for many items | [`Cx::map`] |
@@ -119,19 +122,20 @@ pub use holdfast_proto::v1 as wire;
 pub use attribute::Attribute;
 pub use batch::{Batch, Each};
 pub use client::{
-    Client, ClientBuilder, Ended, ListedError, Outgoing, RestartFrom, Run, RunHistory, RunSummary,
-    Runs, Settle, Start,
+    Client, ClientBuilder, Ended, ListedError, Outgoing, OutgoingRequest, Reader, RequestError,
+    RestartFrom, Run, RunHistory, RunSummary, Runs, SentRequest, Settle, Start, StreamBatch, Watch,
 };
 pub use codec::Codec;
 pub use cx::{
-    Branches, Call, Child, Cx, DetachedChild, Either, FallibleWait, GiveUp, MapCall, Mark, Op,
-    Retry, SettledBranches, SettledMapCall, Wait,
+    AnyReceived, Branches, Call, Child, Cx, DetachedChild, Either, FallibleWait, GiveUp, MapCall,
+    Mark, Op, Receive, Received, Replier, Requests, Retry, SettledBranches, SettledMapCall,
+    TimedReceive, Wait,
 };
 pub use error::{
     Cancelled, ChildFailed, ClientError, EndsRun, Fail, HasCauses, ResultExt, RunError, StepError,
     StepFailed, StepResult, WaitFailed,
 };
-pub use names::{Data, Found, Probe, Signal, Step, Undo, View, Workflow};
+pub use names::{Data, Found, Probe, Request, Signal, Step, Stream, Undo, View, Workflow};
 pub use profile::{Profile, Setting};
 pub use schedules::{NewSchedule, Overlap, Schedule, ScheduledTime};
 pub use status::Status;

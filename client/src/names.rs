@@ -1,4 +1,4 @@
-//! Typed names of workflows, steps, signals and views, as constants that clients, workers and tests share.
+//! Typed names of workflows, steps, signals, requests, streams and views, as constants that programs share.
 
 use std::marker::PhantomData;
 
@@ -45,6 +45,31 @@ pub struct Step<I, O> {
 /// pub const APPROVED: Signal<bool> = Signal::new("approved");
 /// ```
 pub struct Signal<T> {
+    name: &'static str,
+    types: PhantomData<fn() -> T>,
+}
+
+/// The name of a request, with the types of its input and its reply. Callers send it with
+/// [`Run::request`](crate::Run::request), and the workflow function gets it from [`Cx::receive`](crate::Cx::receive).
+///
+/// ```
+/// use holdfast::Request;
+/// /// Takes a product, and returns the number of items in the cart.
+/// pub const ADD: Request<String, usize> = Request::new("add");
+/// ```
+pub struct Request<I, O> {
+    name: &'static str,
+    types: PhantomData<fn(I) -> O>,
+}
+
+/// The name of a stream, with the type of its pieces. Steps add pieces with [`StepCx::emit`](crate::StepCx::emit), and
+/// clients follow them with [`Run::read`](crate::Run::read).
+///
+/// ```
+/// use holdfast::Stream;
+/// pub const TOKENS: Stream<String> = Stream::new("tokens");
+/// ```
+pub struct Stream<T> {
     name: &'static str,
     types: PhantomData<fn() -> T>,
 }
@@ -146,7 +171,7 @@ macro_rules! copy {
         }
     )* };
 }
-named!(Step<I, O>, Signal<T>);
+named!(Step<I, O>, Signal<T>, Request<I, O>, Stream<T>);
 
 impl<T> View<T> {
     /// Creates the constant. If nodes do not accept the name, runs leave out the view, and have a warning.
@@ -163,10 +188,12 @@ impl<T> View<T> {
     }
 }
 
-copy!(Workflow<I, O>, Step<I, O>, Signal<T>, View<T>);
+copy!(Workflow<I, O>, Step<I, O>, Signal<T>, Request<I, O>, Stream<T>, View<T>);
 show_fields!(Workflow<I, O>, |workflow| name: workflow.name, version: workflow.version);
 show_fields!(Step<I, O>, |step| name: step.name);
 show_fields!(Signal<T>, |signal| name: signal.name);
+show_fields!(Request<I, O>, |request| name: request.name);
+show_fields!(Stream<T>, |stream| name: stream.name);
 show_fields!(View<T>, |view| name: view.name);
 
 /// The input of an undo step, which reverses another step. See [`Call::undo`](crate::Call::undo).

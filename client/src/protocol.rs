@@ -34,11 +34,13 @@ pub(crate) const WITHDRAWS_DROPPED: u32 = 4;
 /// From this version on, names that come from data can be any printable text.
 pub(crate) const ACCEPTS_WIDE_NAMES: u32 = 4;
 
-/// From this version on, workers confirm that an attempt has stopped if a node asks for it.
-const CONFIRMS_STOPS: u32 = 5;
+// From version 5 on, workers confirm that an attempt has stopped if a node asks for it.
+
+/// From this version on, functions receive requests, and steps and functions emit to streams.
+pub(crate) const REQUESTS_AND_STREAMS: u32 = 6;
 
 /// The versions that this SDK supports. The node chooses one of them for each work stream.
-pub(crate) const SUPPORTED: RangeInclusive<u32> = FIRST..=CONFIRMS_STOPS;
+pub(crate) const SUPPORTED: RangeInclusive<u32> = FIRST..=REQUESTS_AND_STREAMS;
 
 /// The version that each partition uses.
 #[derive(Debug, Default)]

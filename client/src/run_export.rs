@@ -83,6 +83,12 @@ struct Outcome {
     message: String,
     #[serde(default)]
     attempts: u32,
+    /// The name, the ID and the input of a request.
+    #[serde(default)]
+    request: String,
+    #[serde(default)]
+    request_id: String,
+    input: Payload,
 }
 
 #[derive(Deserialize)]
@@ -95,8 +101,10 @@ struct Intent {
     kind: String,
     /// The input of a step or a child run, or of the first item of a map.
     input: Payload,
-    /// The value of a view, or a recorded time or random value.
+    /// The value of a view or a reply, or a recorded time or random value.
     value: Payload,
+    /// The pieces of a batch.
+    pieces: Payload,
     /// The state with which a folded run begins again.
     state: Payload,
     /// The id of a child run.
@@ -187,6 +195,11 @@ impl Outcome {
                 message,
                 attempts: self.attempts,
             }),
+            "request" => Kind::Request(v1::ReceivedRequest {
+                name: self.request,
+                request_id: self.request_id,
+                input: bytes_of(self.input),
+            }),
             "fired" => Kind::Fired(v1::Empty {}),
             "timed_out" => Kind::TimedOut(v1::Empty {}),
             "cancelled" => Kind::Cancelled(v1::Failure { code, message }),
@@ -209,7 +222,7 @@ impl Intent {
             ..v1::StepIntent::default()
         };
         let kind = match self.kind.as_str() {
-            "step" | "child" | "map" if self.digest.is_none() => {
+            "step" | "child" | "map" | "reply" if self.digest.is_none() => {
                 return Err(ExportError::NoDigests);
             }
             "step" => Kind::Step(step(self.input)),
@@ -227,6 +240,15 @@ impl Intent {
             "wait" => Kind::Wait(v1::WaitIntent {
                 token: HIDDEN_TOKEN.to_owned(),
                 ..v1::WaitIntent::default()
+            }),
+            "receive" => Kind::Receive(v1::ReceiveIntent::default()),
+            "reply" => Kind::Reply(v1::ReplyIntent {
+                kind: Some(v1::reply_intent::Kind::Value(bytes_of(self.value))),
+                ..v1::ReplyIntent::default()
+            }),
+            "emit" => Kind::Emit(v1::EmitIntent {
+                pieces: bytes_of(self.pieces),
+                ..v1::EmitIntent::default()
             }),
             "record" => Kind::Record(bytes_of(self.value)),
             "publish" => Kind::Publish(v1::PublishIntent {

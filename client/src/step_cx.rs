@@ -19,9 +19,10 @@ use crate::{
     debug::show_fields,
     digest::{self, Text},
     error::{ResultExt, StepError, StepResult},
-    names::Data,
+    names::{Data, Stream},
     notice,
     worker::{
+        emitter::{Emitter, NOT_EMITTED, PIECE_BYTES_MAX},
         lease::LeaseWatch,
         saver::{NOT_SAVED, Saver},
     },
@@ -69,6 +70,8 @@ pub(crate) struct Attempt {
     /// Whether a progress was left out. Only the first one is announced.
     pub(crate) has_left_out_progress: AtomicBool,
     pub(crate) saver: Arc<Saver>,
+    /// Created for the first piece, since most steps emit nothing.
+    pub(crate) emitter: OnceLock<Arc<Emitter>>,
     /// For an undo: what its step had saved.
     pub(crate) saved_by_step: Option<Bytes>,
     /// For an undo: the recorded output of its step.
@@ -209,6 +212,75 @@ impl StepCx {
     pub fn progress<T: Data>(&self) -> Option<T> {
         let json = self.0.progress.as_ref().filter(|json| !json.is_empty())?;
         serde_json::from_slice(json).ok()
+    }
+
+    /// Adds a piece to a stream of the run, which clients follow with [`Run::read`](crate::Run::read).
+    ///
+    /// This returns at once, unless 1 MiB is unsent. The first piece is sent immediately, and later ones in batches, ten
+    /// times a second. The result of the attempt is recorded only after its last piece. Pieces keep their order also over
+    /// several streams, so each change of the stream begins a new batch.
+    ///
+    /// A stream is for display, and the workflow function cannot read it: return what counts as the output. If the step
+    /// is retried, readers learn from [`is_retry`](crate::StreamBatch::is_retry) that it begins again.
+    ///
+    /// ```
+    /// # use holdfast::{StepCx, StepResult, Stream};
+    /// # async fn next_token(_prompt: &str) -> std::io::Result<Option<String>> { Ok(None) }
+    /// const TOKENS: Stream<String> = Stream::new("tokens");
+    ///
+    /// async fn answer(cx: StepCx, prompt: String) -> StepResult<String> {
+    ///     let mut text = String::new();
+    ///     while let Some(token) = next_token(&prompt).await? {
+    ///         text += &token;
+    ///         cx.emit(TOKENS, token).await?;
+    ///     }
+    ///     Ok(text)
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    /// Returns `Stopped` if the lease is lost or the run is cancelled: return at once. Returns `Retryable` if some nodes
+    /// run an older release, and `Terminal` with the code `NOT_EMITTED` if the piece is larger than 256 KiB or cannot be
+    /// written as JSON.
+    ///
+    /// If the cluster refuses a batch, for example because the run has 64 other streams, later calls return `NOT_EMITTED`
+    /// as well. The step then fails with this code even if it returns an output.
+    pub async fn emit<T: Data>(&self, stream: Stream<T>, piece: T) -> StepResult<()> {
+        let stream = stream.name();
+        let json = match digest::text(&piece) {
+            Ok(Text { json, loss: None }) => Ok(json),
+            Ok(Text {
+                loss: Some(loss), ..
+            }) => Err(loss),
+            Err(cause) => Err(cause.to_string()),
+        };
+        let json = json.map_err(|cause| {
+            let what = format!("a piece of stream {stream} cannot be recorded");
+            let cause = self.hide_cause(&what, cause);
+            StepError::terminal(NOT_EMITTED, format!("{what}: {cause}"))
+        })?;
+        self.emit_json(stream, &json).await?;
+        // In a loop that does nothing but compute, no batch would be sent otherwise.
+        tokio::task::yield_now().await;
+        Ok(())
+    }
+
+    pub(crate) async fn emit_json(&self, stream: &str, piece: &[u8]) -> StepResult<()> {
+        digest::check_size_below(
+            format_args!("a piece of stream {stream}"),
+            piece,
+            PIECE_BYTES_MAX,
+        )
+        .terminal(NOT_EMITTED)?;
+        self.0.saver.verify_streams()?;
+        let emitted = self.emitter().emit(stream, piece);
+        let emitted = self.0.stop.run_until_cancelled(emitted).await;
+        emitted.unwrap_or(Err(StepError::Stopped))
+    }
+
+    pub(crate) fn emitter(&self) -> &Arc<Emitter> {
+        let create = || Emitter::new(Arc::clone(&self.0.saver), self.0.payloads.clone());
+        self.0.emitter.get_or_init(create)
     }
 
     /// Saves a value for the next attempts of this step, which get it from [`saved`](Self::saved).

@@ -67,6 +67,7 @@ pub(super) struct Connections {
     pub(super) encryption: Option<Encryption>,
     /// The endpoint, if it is a folder. It decides where addresses lead.
     pub(super) folder: Option<Arc<Folder>>,
+    pub(super) is_in_process: bool,
     /// All addresses lead to this test cluster.
     #[cfg(feature = "testing")]
     cluster: Option<InProcess>,
@@ -86,6 +87,7 @@ impl Connections {
             encryption,
             authorization,
             folder: None,
+            is_in_process: false,
             #[cfg(feature = "testing")]
             cluster: None,
         }
@@ -94,6 +96,7 @@ impl Connections {
     #[cfg(feature = "testing")]
     pub(super) fn in_process(cluster: InProcess) -> Self {
         Self {
+            is_in_process: true,
             cluster: Some(cluster),
             ..Self::new(None, Authorization::default())
         }

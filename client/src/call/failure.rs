@@ -145,6 +145,7 @@ fn client_error(status: &Status) -> ClientError {
             let run = run_named_by(status).unwrap_or_else(|| in_message.to_owned());
             ClientError::IdConflict { run }
         }
+        ("HF2012", _) => ClientError::PositionGone(message),
         ("HF3003" | "HF2005", _) => ClientError::NotFound(message),
         ("HF1001" | "HF1002" | "HF1005", _) => {
             ClientError::Unavailable(format!("[{code}] {message}"))

@@ -1,6 +1,6 @@
 //! `Run`: a handle for a run, with which it is changed and inspected.
 //!
-//! Waiting for the end of the run is in `result`.
+//! Waiting for the end of the run is in `result`. Requests, streams and watches have files of their own, too.
 
 use std::marker::PhantomData;
 
@@ -131,7 +131,7 @@ impl<O> Run<O> {
         Run::new(self.caller.clone(), self.id.clone(), self.started)
     }
 
-    fn request_id(&self) -> String {
+    pub(super) fn request_id(&self) -> String {
         self.request_id.clone().unwrap_or_else(new_request_id)
     }
 
@@ -387,14 +387,8 @@ impl<O> Run<O> {
     /// Returns `NotFound` if there is no such run, `Refused` if the value is of another type, and `Unavailable` if no
     /// node answers.
     pub async fn view<T: Data>(&self, view: View<T>) -> Result<Option<T>, ClientError> {
-        let Some(json) = self.view_bytes(view.name()).await? else {
-            return Ok(None);
-        };
-        serde_json::from_slice(&json).map(Some).map_err(|cause| {
-            let cause = explain(&json, &cause);
-            let message = format!("view {} is of another type: {cause}", view.name());
-            refused("HF3002", message)
-        })
+        let json = self.view_bytes(view.name()).await?;
+        json.map(|json| read_view(view.name(), &json)).transpose()
     }
 
     /// Reads a published value by its name, as JSON. Use this in tools that do not know the type.
@@ -405,6 +399,7 @@ impl<O> Run<O> {
         let request = v1::GetViewRequest {
             run_id: self.id.clone(),
             name: name.to_owned(),
+            ..Default::default()
         };
         let mut reply = runs_service::get_view(&self.caller, request).await?;
         self.caller.payloads().decode(&mut reply.value);
@@ -503,4 +498,11 @@ impl<O> Run<O> {
     ) -> Result<Vec<v1::JournalRow>, ClientError> {
         self.history(None).journal_from(from_seq, payloads).await
     }
+}
+
+pub(super) fn read_view<T: Data>(name: &str, json: &[u8]) -> Result<T, ClientError> {
+    serde_json::from_slice(json).map_err(|cause| {
+        let message = format!("view {name} is of another type: {}", explain(json, &cause));
+        refused("HF3002", message)
+    })
 }

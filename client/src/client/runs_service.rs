@@ -37,7 +37,6 @@ calls! {
     restart(RestartRequest) -> StartReply;
     preview_restart(RestartRequest) -> RestartPreview;
     get(GetRequest) -> GetReply;
-    get_view(GetViewRequest) -> GetViewReply;
     explain(ExplainRequest) -> ExplainReply;
     journal(JournalRequest) -> JournalReply;
     list_attempts(ListAttemptsRequest) -> ListAttemptsReply;
@@ -93,6 +92,21 @@ pub(super) fn start(caller: &Caller, request: v1::StartRequest) -> Reply<'_, v1:
         let send = |channel, request| async move { runs(channel).start(request).await };
         caller
             .sending(bytes)
+            .call_within(Some(&run), request, try_within, send)
+            .await
+    })
+}
+
+/// The node may wait for another value before it answers.
+pub(super) fn get_view(
+    caller: &Caller,
+    request: v1::GetViewRequest,
+) -> Reply<'_, v1::GetViewReply> {
+    Box::pin(async move {
+        let run = request.run_id.clone();
+        let try_within = TRY_WITHIN + Duration::from_millis(request.wait_ms);
+        let send = |channel, request| async move { runs(channel).get_view(request).await };
+        caller
             .call_within(Some(&run), request, try_within, send)
             .await
     })

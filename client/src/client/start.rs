@@ -11,9 +11,11 @@ use std::{
 
 use bytes::Bytes;
 use holdfast_proto::v1;
+use serde_json::value::RawValue;
 
 use super::{
     payload::encode_large,
+    request::{OutgoingRequest, check_input, encode_input},
     result::{RESULT_WAIT, output},
     run::Run,
     runs_service,
@@ -24,7 +26,7 @@ use crate::{
     debug::show_fields,
     digest::Encoded,
     error::{ClientError, RunError},
-    names::{Data, Signal},
+    names::{Data, Request, Signal},
     notice,
     time::millis,
 };
@@ -296,6 +298,45 @@ impl<O> Start<O> {
     pub fn signal_id(mut self, id: impl Into<String>) -> Self {
         self.signal_id = Some(id.into());
         self
+    }
+
+    /// Sends the run a [request](Run::request), and starts it first unless it is open. This addresses an entity, such as a
+    /// cart, that may not exist yet.
+    ///
+    /// The input of the start has at most 256 KiB, and an open run ignores it. With [`Ended::NewGeneration`], a request
+    /// that the run has not received at its end starts the next generation, so exactly one of them handles it. The ID of
+    /// the request is by default the key of the start ([`under`](Start::under)).
+    ///
+    /// ```no_run
+    /// # use holdfast::{Client, Ended, Request, RequestError, Workflow};
+    /// # const CART: Workflow<(), ()> = Workflow::new("cart");
+    /// # const ADD: Request<String, usize> = Request::new("add");
+    /// # async fn demo(client: Client, click_id: &str) -> Result<(), RequestError> {
+    /// let cart = client.start(CART, "cart-7", ()).if_ended(Ended::NewGeneration);
+    /// let count = cart.request(ADD, "tea".to_owned()).id(click_id).await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    /// Each outcome other than a reply is a variant of [`RequestError`](crate::RequestError). A start that also has a
+    /// signal is refused.
+    pub fn request<I: Data, R: Data>(self, request: Request<I, R>, input: I) -> OutgoingRequest<R> {
+        self.with_request(request.name(), encode_input(&input))
+    }
+
+    /// Sends a [request](Start::request) by its name, with JSON text as input and as reply. Use this in tools that do not
+    /// know the types.
+    pub fn request_text(self, request: &str, input: &str) -> OutgoingRequest<Box<RawValue>> {
+        self.with_request(request, check_input(input))
+    }
+
+    fn with_request<R>(self, name: &str, input: Result<Bytes, ClientError>) -> OutgoingRequest<R> {
+        let mut run = Run::<O>::new(self.caller, self.request.run_id.clone(), None);
+        if !self.request.request_id.is_empty() {
+            run = run.under(&self.request.request_id);
+        }
+        let start = self.error.map_or(Ok(self.request), Err);
+        run.outgoing_request(name, input).with_start(start)
     }
 
     /// Starts the run, and returns the reply of the cluster as well: whether the run is new (`created`), and the status

@@ -4,9 +4,13 @@
 //! follows from the place of the operation in its run.
 
 use bytes::Bytes;
-use holdfast_proto::v1::{self, attempt_outcome, intent, outcome};
+use holdfast_proto::v1::{self, attempt_outcome, intent, outcome, reply_intent};
 
-use super::{Encoder, MARK, Payloads, is_encoded};
+use super::{Encoder, MARK, Payloads, check_encoded_size, is_encoded};
+use crate::{
+    digest::VALUE_BYTES_MAX,
+    journal::{self, REPLY_TOO_LARGE},
+};
 
 impl Payloads {
     pub(crate) fn encode_advance(&self, advance: &mut v1::Advance) {
@@ -17,7 +21,12 @@ impl Payloads {
             encoder.encode_outcome(result.outcome.as_mut());
         }
         for intent in &mut advance.intents {
+            let digest = intent.digest;
             encoder.encode_intent(&advance.run, intent);
+            if intent.kind.as_mut().is_some_and(replace_if_too_large) {
+                intent.digest = digest; // the replacement is not encoded
+                advance.warnings.extend(journal::warning_of(intent));
+            }
         }
     }
 
@@ -38,8 +47,10 @@ impl Payloads {
         for row in rows {
             let items = row.items.iter_mut().flat_map(|items| &mut items.outcomes);
             for outcome in row.outcomes.iter_mut().chain(items) {
-                if let Some(outcome::Kind::Done(output)) = &mut outcome.kind {
-                    self.decode(output);
+                match &mut outcome.kind {
+                    Some(outcome::Kind::Done(output)) => self.decode(output),
+                    Some(outcome::Kind::Request(request)) => self.decode(&mut request.input),
+                    _ => {}
                 }
             }
             for intent in &mut row.intents {
@@ -80,6 +91,31 @@ impl Encoder {
     }
 }
 
+/// Replaces a reply or a batch that the codec has made too large, as if it had been too large before. Returns whether it
+/// has done so.
+fn replace_if_too_large(kind: &mut intent::Kind) -> bool {
+    match kind {
+        intent::Kind::Reply(reply) => {
+            let Some(reply_intent::Kind::Value(value)) = &reply.kind else {
+                return false;
+            };
+            let Err(message) = check_encoded_size("the reply", value, VALUE_BYTES_MAX) else {
+                return false;
+            };
+            let code = REPLY_TOO_LARGE.to_owned();
+            reply.kind = Some(reply_intent::Kind::Refusal(v1::Failure { code, message }));
+        }
+        intent::Kind::Emit(emit) => {
+            let Err(reason) = check_encoded_size("it", &emit.pieces, VALUE_BYTES_MAX) else {
+                return false;
+            };
+            *kind = journal::placeholder_of_label(&reason);
+        }
+        _ => return false,
+    }
+    true
+}
+
 /// Fails if an operation is still encoded. Its digest is hidden then, so the code would seem to have changed.
 fn check_operations(rows: &mut [v1::JournalRow]) -> Result<(), String> {
     let intents = rows.iter_mut().flat_map(|row| &mut row.intents);
@@ -97,10 +133,16 @@ fn payload_of(kind: &mut intent::Kind) -> Option<&mut Bytes> {
         intent::Kind::Map(map) => map.step.as_mut().map(|step| &mut step.input),
         intent::Kind::Record(value) => Some(value),
         intent::Kind::Publish(publish) => Some(&mut publish.value),
+        intent::Kind::Reply(reply) => match reply.kind.as_mut()? {
+            reply_intent::Kind::Value(value) => Some(value),
+            reply_intent::Kind::Refusal(_) => None,
+        },
+        intent::Kind::Emit(emit) => Some(&mut emit.pieces),
         intent::Kind::Fold(state) => Some(state),
         intent::Kind::Complete(output) => Some(output),
         intent::Kind::Timer(_)
         | intent::Kind::Wait(_)
+        | intent::Kind::Receive(_)
         | intent::Kind::Fail(_)
         | intent::Kind::SetAttribute(_)
         | intent::Kind::Withdraw(_)

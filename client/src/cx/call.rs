@@ -290,7 +290,10 @@ pub(super) fn failure_of(step: &str, kind: outcome::Kind) -> StepFailed {
             StepFailed::new(step, failed.code, failed.message, failed.attempts)
         }
         outcome::Kind::Cancelled(reason) => StepFailed::new(step, reason.code, reason.message, 0),
-        outcome::Kind::Done(_) | outcome::Kind::Fired(_) | outcome::Kind::TimedOut(_) => {
+        outcome::Kind::Done(_)
+        | outcome::Kind::Request(_)
+        | outcome::Kind::Fired(_)
+        | outcome::Kind::TimedOut(_) => {
             let message = "the journal has no outcome of a step here".to_owned();
             StepFailed::new(step, "INTERNAL".to_owned(), message, 0)
         }

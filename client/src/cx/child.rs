@@ -341,7 +341,10 @@ fn failure(run: &str, kind: outcome::Kind) -> ChildFailed {
     match kind {
         outcome::Kind::Failed(failed) => ChildFailed::new(run, &failed.code, failed.message),
         outcome::Kind::Cancelled(reason) => ChildFailed::new(run, &reason.code, reason.message),
-        outcome::Kind::Done(_) | outcome::Kind::Fired(_) | outcome::Kind::TimedOut(_) => {
+        outcome::Kind::Done(_)
+        | outcome::Kind::Request(_)
+        | outcome::Kind::Fired(_)
+        | outcome::Kind::TimedOut(_) => {
             let message = "the journal has no outcome of a child run here";
             ChildFailed::new(run, "INTERNAL", message.to_owned())
         }

@@ -8,6 +8,7 @@
 
 mod messages;
 mod operations;
+mod receive;
 mod wait;
 
 use std::{
@@ -26,6 +27,7 @@ use serde_json::json;
 
 use super::{
     race::{self, Branch},
+    receive::OpenReceive,
     state::{GuestState, WorkflowState},
 };
 use crate::{
@@ -37,7 +39,7 @@ use crate::{
     time::millis,
     worker::{CallWorkflow, encode_run_output, unreadable_input},
 };
-use messages::{Action, Event, Outcome, Request, ToGuest};
+use messages::{Action, Event, Outcome, Refusal, Request, ToGuest};
 use wait::GuestWait;
 
 /// A function in the memory of the guest. Its inline steps need it even after it has folded.
@@ -54,7 +56,22 @@ impl Drop for Remote {
 }
 
 /// An operation in progress. A wait returns itself as well, because it continues if the guest cannot read its payload.
-type Open = Branch<'static, (Outcome, Option<GuestWait>)>;
+type Open = Branch<'static, (Outcome, Option<Unread>)>;
+
+/// A wait or a receive whose payload the guest has got, and may be unable to read.
+enum Unread {
+    Signal(GuestWait),
+    Request(OpenReceive),
+}
+
+impl Unread {
+    fn continue_without_payload(self, why: String) -> Open {
+        match self {
+            Self::Signal(wait) => wait.continue_without_payload(why),
+            Self::Request(receive) => receive::continue_without_request(receive, why),
+        }
+    }
+}
 
 struct Function {
     state: Rc<WorkflowState>,
@@ -66,7 +83,7 @@ struct Function {
     /// The outcomes of operations that have ended as soon as they were requested.
     immediate: VecDeque<Event>,
     /// The wait whose payload the guest has got last.
-    last_wait: Option<GuestWait>,
+    last_wait: Option<Unread>,
     knows_cancel: bool,
     /// The number of operations in the journal when the guest got their values.
     known_operations: usize,
@@ -222,6 +239,17 @@ impl Function {
             }
             Action::Record { name, value } => drop(state.record(&name, || value.0)),
             Action::Publish { view, value } => state.publish(&view, &value.0),
+            Action::Reply { name, id, value } => state.reply(&name, &id, &value.0),
+            Action::Refuse(Refusal {
+                name,
+                id,
+                code,
+                message,
+            }) => state.refuse(&name, &id, code, message),
+            Action::Emit { stream, pieces } => {
+                let pieces: Vec<Raw> = pieces.into_iter().map(|piece| piece.0).collect();
+                state.emit(&stream, &pieces);
+            }
             Action::Attribute { name, value } => state.set_attribute(&name, value),
             Action::LeaveOut { label, why } => state.leave_out(&state.next_key(&label), &why),
             Action::Withdraw { ops } => {
@@ -234,6 +262,7 @@ impl Function {
                 self.begin(op, wait.continue_without_payload(why));
             }
             Action::Wait(wait) => self.begin(op, wait.open(&state)),
+            Action::Receive(receive) => self.begin(op, receive.open(&state)),
             Action::Step(step) => self.begin(op, step.open(&state, &self.remote, op)),
             Action::Map(map) => self.begin(op, map.open(&state)),
             Action::Child(child) => self.begin(op, child.open(&state)),

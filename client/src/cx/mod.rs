@@ -18,6 +18,8 @@ mod operation;
 mod patched;
 mod payloads;
 mod race;
+mod receive;
+mod received;
 mod refused_names;
 mod retry;
 mod state;
@@ -43,6 +45,8 @@ pub use child::{Child, DetachedChild};
 pub use map::{MapCall, SettledMapCall};
 pub use operation::Op;
 pub use race::Either;
+pub use receive::{Receive, Requests, TimedReceive};
+pub use received::{AnyReceived, Received, Replier};
 pub use retry::{GiveUp, Retry};
 pub(crate) use state::{Clock, Stopwatch, WorkflowState};
 pub(crate) use step_body::StepBody;
@@ -53,12 +57,12 @@ use crate::{
     attribute::Attribute,
     debug::show_fields,
     error::{Cancelled, Fail, StepFailed, StepResult},
-    names::{Data, Signal, Step, Undo, View, Workflow},
+    names::{Data, Signal, Step, Stream, Undo, View, Workflow},
     step_cx::StepCx,
     time::millis,
 };
 
-/// The operations that a workflow function can use: steps, child runs, timers, signals and recorded values.
+/// The operations that a workflow function can use: steps, child runs, timers, signals, requests and recorded values.
 ///
 /// Everything that the function awaits comes from its `Cx`. Other I/O belongs in a step, because the function is
 /// replayed whenever another worker continues the run. For the same reason a `Cx` cannot be sent to another thread.
@@ -209,6 +213,33 @@ impl Cx {
     /// ```
     pub fn wait<T: Data>(&self, signal: Signal<T>) -> Wait<T> {
         Wait::new(self.0.clone(), signal.name())
+    }
+
+    /// Waits for a request, to which the function then replies. A request that arrives earlier is queued, also over a
+    /// [fold](Cx::fold).
+    ///
+    /// With a tuple of up to 16 kinds, the function gets the oldest request of any of them, as an [`AnyReceived`]. A
+    /// request whose input is of another type is refused with the code `INPUT_TYPE`, and the receive continues. If a
+    /// receive loses a race or is dropped, a request that has reached it in the meantime goes back to the queue.
+    ///
+    /// ```
+    /// # use holdfast::{Cx, Fail, Request};
+    /// const ADD: Request<u64, u64> = Request::new("add");
+    ///
+    /// async fn counter(cx: Cx, (): ()) -> Result<(), Fail> {
+    ///     let mut sum: u64 = cx.folded().unwrap_or(0);
+    ///     for _ in 0..100 {
+    ///         let add = cx.receive(ADD).await?;
+    ///         sum += add.input;
+    ///         add.reply(sum);
+    ///     }
+    ///     cx.fold(sum).await
+    /// }
+    /// ```
+    ///
+    /// Code that adds a kind can continue open runs. A receive that is open at that moment keeps its old kinds.
+    pub fn receive<R: Requests>(&self, requests: R) -> Receive<R> {
+        Receive::new(self.0.clone(), requests)
     }
 
     /// Sends a signal to another run. It arrives once, also if this worker dies in between.
@@ -482,8 +513,8 @@ impl Cx {
     /// run for years.
     ///
     /// Return the result at once: the call itself never returns. When the function begins again,
-    /// [`folded`](Self::folded) has the state. The id, the deadline, attributes, views and unread signals of the run
-    /// stay, and so do the undos of its steps and its open child runs.
+    /// [`folded`](Self::folded) has the state. The id, the deadline, attributes, views, streams, unread signals and
+    /// queued requests of the run stay, and so do the undos of its steps and its open child runs.
     ///
     /// Await an operation in each round. A function that folds 1,000 times in a row and awaits nothing in between would
     /// never end, so the node quarantines its run.
@@ -538,6 +569,26 @@ impl Cx {
     /// ```
     pub fn publish<T: Data>(&self, view: View<T>, value: T) {
         self.0.publish(view.name(), &value);
+    }
+
+    /// Adds a piece to a stream, which clients follow with [`Run::read`](crate::Run::read). A replay does not add it again.
+    ///
+    /// Each piece is an entry of the journal, so use this for a few events, and [`StepCx::emit`] for many. A piece that
+    /// cannot be recorded, for example because it is larger than 256 KiB, is left out. The run continues, and has a
+    /// warning.
+    ///
+    /// ```
+    /// # use holdfast::{Cx, Fail, Step, Stream};
+    /// # const CHARGE: Step<u64, String> = Step::new("charge");
+    /// # const EVENTS: Stream<String> = Stream::new("events");
+    /// async fn order(cx: Cx, cents: u64) -> Result<(), Fail> {
+    ///     let receipt = cx.step(CHARGE, cents).await?;
+    ///     cx.emit(EVENTS, format!("paid with {receipt}"));
+    ///     Ok(())
+    /// }
+    /// ```
+    pub fn emit<T: Data>(&self, stream: Stream<T>, piece: T) {
+        self.0.emit(stream.name(), &[piece]);
     }
 
     /// Sets an attribute, by which [`Runs::attribute`](crate::Runs::attribute) finds the run, even after its end. A new

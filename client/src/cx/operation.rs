@@ -16,7 +16,7 @@ use crate::{
     codec,
     debug::show_fields,
     error::Cancelled,
-    journal::{Digests, OperationKey},
+    journal::{Digests, OperationKey, RECEIVE},
     protocol,
 };
 
@@ -41,6 +41,7 @@ pub(super) struct Operation {
     pub(super) entry: Option<u32>,
     /// The body of a step that can run on this worker.
     pub(super) step_body: Option<StepBody>,
+    /// Whether it waits for a signal or a request.
     is_wait: bool,
     /// Whether the code has no timeout for this wait.
     waits_forever: bool,
@@ -81,8 +82,13 @@ impl Operation {
             return entry;
         }
         let kind = self.kind.take().expect("an operation starts only once");
-        self.is_wait = matches!(kind, intent::Kind::Wait(_));
-        self.waits_forever = matches!(&kind, intent::Kind::Wait(wait) if wait.timeout_ms == 0);
+        let timeout_ms = match &kind {
+            intent::Kind::Wait(wait) => Some(wait.timeout_ms),
+            intent::Kind::Receive(receive) => Some(receive.timeout_ms),
+            _ => None,
+        };
+        self.is_wait = timeout_ms.is_some();
+        self.waits_forever = timeout_ms == Some(0);
         let entry = self.state.entry_of(&self.key, self.digests, kind);
         self.entry = Some(entry);
         let mut state = self.state.inner.borrow_mut();
@@ -108,16 +114,19 @@ impl Operation {
     ) -> Poll<T> {
         let kind = ready!(self.poll(waker));
         let has_lost_timeout = self.waits_forever && matches!(kind, outcome::Kind::TimedOut(_));
-        if has_lost_timeout && self.state.stops_at_timeout(&self.key) {
+        if has_lost_timeout && self.state.stops_at_timeout(&self.key, &self.subject()) {
             return Poll::Pending;
         }
         let signal = &self.key.name;
-        let is_encoded =
-            matches!(&kind, outcome::Kind::Done(payload) if codec::is_encoded(payload));
+        let is_encoded = match &kind {
+            outcome::Kind::Done(payload) => codec::is_encoded(payload),
+            outcome::Kind::Request(request) => codec::is_encoded(&request.input),
+            _ => false,
+        };
         match self.state.convert(|| read(signal, kind)) {
             Ok(value) => Poll::Ready(value),
             // A worker with the right codec can read it, so it must not be ignored.
-            Err(why) if is_encoded => panic!("signal {signal} cannot be read: {why}"),
+            Err(why) if is_encoded => panic!("{} cannot be read: {why}", self.subject()),
             Err(why) => {
                 self.ignore_payload(why);
                 Poll::Pending
@@ -130,13 +139,21 @@ impl Operation {
     /// # Panics
     /// The cluster cannot open a wait again. It then quarantines the run with this text, and nothing is lost.
     pub(super) fn ignore_payload(&mut self, why: String) {
-        let (entry, signal) = (self.entry(), &self.key.name);
+        let (entry, subject) = (self.entry(), self.subject());
         if self.state.protocol() < protocol::TOLERATES_BAD_VALUES {
-            let what = format_args!("signal {signal} has a payload of another type");
+            let what = format_args!("{subject} has a payload of another type");
             panic!("{what}: {}", self.state.hide_cause(what, why));
         }
         self.is_over = false;
-        self.state.add_unreadable(entry, signal, why);
+        self.state.add_unreadable(entry, &subject, why);
+    }
+
+    /// Names what a wait or a receive waits for.
+    fn subject(&self) -> String {
+        match self.key.name.as_str() {
+            RECEIVE => "a request".to_owned(),
+            signal => format!("signal {signal}"),
+        }
     }
 }
 

@@ -28,12 +28,18 @@ pub(super) fn payload_bytes(kind: &v1::intent::Kind) -> usize {
         Kind::Map(map) => map.step.as_ref().map_or(0, |step| step.input.len()),
         Kind::Record(value) | Kind::Complete(value) | Kind::Fold(value) => value.len(),
         Kind::Publish(view) => view.value.len(),
+        Kind::Emit(emit) => emit.pieces.len(),
+        Kind::Reply(reply) => match &reply.kind {
+            Some(v1::reply_intent::Kind::Value(value)) => value.len(),
+            Some(v1::reply_intent::Kind::Refusal(_)) | None => 0,
+        },
         Kind::Withdraw(lost) => {
             let ids = lost.child_runs.iter().map(String::len);
             5 * (lost.operations.len() + lost.waits.len()) + ids.sum::<usize>()
         }
         Kind::Timer(_)
         | Kind::Wait(_)
+        | Kind::Receive(_)
         | Kind::SetAttribute(_)
         | Kind::UndoTo(_)
         | Kind::Fail(_) => 0,

@@ -5,6 +5,7 @@
 mod hidden_causes;
 mod outcomes;
 mod recorded_values;
+mod replies;
 mod steps;
 
 use std::{
@@ -124,8 +125,10 @@ pub(crate) struct Inner {
     pub(super) maps: BTreeMap<u32, MapItems>,
     /// Steps and maps without an outcome. A withdrawn map stays here until all of its items have stopped.
     pub(super) open_steps: BTreeSet<u32>,
-    /// Waits whose signals the function has not read.
+    /// Waits and receives whose signals or requests the function has not read.
     pub(super) unread_waits: BTreeSet<u32>,
+    /// All receives that the function has started.
+    pub(super) receives: BTreeSet<u32>,
     /// The ids of the attached child runs whose outcomes the function has not read, by entry.
     pub(super) children: BTreeMap<u32, String>,
     /// Operations that the function does not need any more. Their outcomes are ignored.
@@ -356,7 +359,7 @@ impl WorkflowState {
             digests
         };
         let name = journal::kind_name(kind);
-        let has_other_input = recorded.kind == name;
+        let has_other_input = recorded.kind == name && name != "reply";
         let divergence = recorded.find_divergence(key, name, digests);
         let input = std::mem::take(&mut recorded.input);
         inner.add_open(entry, kind);
@@ -412,7 +415,7 @@ impl WorkflowState {
     /// stops because of that. Otherwise the function would fail, and the steps of the run would be undone.
     ///
     /// Earlier releases have let functions go on with an error. A replay has to do the same.
-    pub(crate) fn stops_at_timeout(&self, key: &OperationKey) -> bool {
+    pub(crate) fn stops_at_timeout(&self, key: &OperationKey, subject: &str) -> bool {
         let mut inner = self.inner.borrow_mut();
         if inner.journal.has_passed() {
             return false;
@@ -420,7 +423,7 @@ impl WorkflowState {
         if inner.divergence.is_none() {
             inner.divergence = Some(Divergence {
                 key: key.clone(),
-                expected: format!("a wait for signal {} that has timed out", key.name),
+                expected: format!("a wait for {subject} that has timed out"),
                 got: "one without a timeout".to_owned(),
                 cause: None,
             });
@@ -442,6 +445,10 @@ impl Inner {
             }
             Kind::Wait(_) => {
                 self.unread_waits.insert(entry);
+            }
+            Kind::Receive(_) => {
+                self.unread_waits.insert(entry);
+                self.receives.insert(entry);
             }
             _ => {}
         }

@@ -295,7 +295,10 @@ fn read_signal_or_timeout<T: Data>(
             Ok(Some(payload))
         }
         outcome::Kind::Cancelled(reason) => Err(Cancelled(reason.message)),
-        outcome::Kind::TimedOut(_) | outcome::Kind::Failed(_) | outcome::Kind::Fired(_) => Ok(None),
+        outcome::Kind::TimedOut(_)
+        | outcome::Kind::Request(_)
+        | outcome::Kind::Failed(_)
+        | outcome::Kind::Fired(_) => Ok(None),
     })
 }
 

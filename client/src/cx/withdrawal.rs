@@ -43,6 +43,19 @@ impl WorkflowState {
         inner.close_waits(CLOSED_BY_FOLD, &waits);
     }
 
+    /// Closes the receives of a function that has returned. The caller of a request that one of them has got would
+    /// otherwise learn that it may have been handled.
+    pub(crate) fn close_receives(&self) {
+        let inner = &mut *self.inner.borrow_mut();
+        if inner.cancel.is_some() || inner.journal.has_passed() {
+            return; // the cluster accepts nothing more, or the original execution has not returned here
+        }
+        let unread = inner.unread_waits.intersection(&inner.receives);
+        let open = unread.filter(|receive| !inner.journal.closed.contains(receive));
+        let receives: Vec<u32> = open.copied().collect();
+        inner.close_waits(CLOSED_BY_DROP, &receives);
+    }
+
     /// Closes the waits that the function has dropped without a race, for example because `join_all` has failed.
     /// Otherwise they would take the next signals, and nothing would read those. Call it when the function waits and
     /// has seen all events.
@@ -81,7 +94,10 @@ impl WorkflowState {
         for wait in dropped {
             let is_closed = inner.journal.closed.contains(&wait);
             let outcome = inner.outcomes.get(&wait).map(|outcome| &outcome.value);
-            let may_have_signal = matches!(outcome, None | Some(outcome::Kind::Done(_)));
+            let may_have_signal = matches!(
+                outcome,
+                None | Some(outcome::Kind::Done(_) | outcome::Kind::Request(_))
+            );
             if !is_closed && may_have_signal {
                 waits.push(wait);
             }

@@ -2,15 +2,19 @@
 //!
 //! Answers have the JSON form of the HTTP API.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use futures::StreamExt;
-use holdfast_proto::resources::{journal::JournalRow, restarts::RestartPreview, runs as resource};
+use holdfast_proto::resources::{
+    journal::JournalRow, requests::RequestStatus, restarts::RestartPreview, runs as resource,
+    streams::StreamInfo,
+};
 use serde::Deserialize;
 use serde_json::{Value, json, value::RawValue};
 
 use super::{
     error::{Answer, CallError, answer, answer_list},
+    requests::{self, NewRequest},
     schedules,
     values::{Ms, Payload, With},
 };
@@ -23,6 +27,7 @@ use crate::{
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum Call {
     Start(NewRun),
+    Request(NewRequest),
     Run {
         id: String,
         /// The id of the request, under which it may be repeated.
@@ -106,6 +111,30 @@ pub(super) enum RunCall {
     View {
         name: String,
     },
+    Watch {
+        name: String,
+        after: Option<String>,
+    },
+    Reply {
+        id: String,
+        timeout_ms: Option<Ms>,
+    },
+    RequestStatus {
+        id: String,
+    },
+    Withdraw {
+        id: String,
+    },
+    Read {
+        stream: String,
+        after: Option<String>,
+        wait: Option<bool>,
+    },
+    Streams {},
+    StreamToken {
+        stream: String,
+        valid_for_ms: Option<Ms>,
+    },
     Describe {
         generation: Option<u32>,
     },
@@ -187,6 +216,7 @@ impl Call {
     pub(super) async fn perform(self, client: &Client) -> Answer {
         match self {
             Self::Start(run) => answer(run.start(client).await?.id()),
+            Self::Request(request) => Box::pin(request.send(client)).await,
             Self::Run { id, request, call } => {
                 let run = client.run_json(&id).with(request, Run::under);
                 Box::pin(call.perform(&run)).await
@@ -260,7 +290,7 @@ async fn preview_restarts(batch: &Batch, runs: Vec<String>) -> Answer {
 }
 
 impl NewRun {
-    fn start(self, client: &Client) -> Start<Value> {
+    pub(super) fn start(self, client: &Client) -> Start<Value> {
         let start = client.start_text(&self.workflow, self.id, self.input.text());
         start
             .if_ended(self.if_ended)
@@ -282,34 +312,59 @@ impl NewRun {
 
 impl RunCall {
     async fn perform(self, run: &Run<Value>) -> Answer {
-        let settle = |settle: Settle, by: String, reason: String| settle.by(by).reason(reason);
-        let status = match self {
+        match self {
             Self::Result { timeout_ms } => {
-                return answer(run.result_text(timeout_ms.map(Into::into)).await?);
+                answer(run.result_text(timeout_ms.map(Into::into)).await?)
             }
             Self::ResultUnlessHeld {} => {
                 let run = run.with_output::<Box<RawValue>>();
-                return answer(Payload(run.result_unless_held().await?));
+                answer(Payload(run.result_unless_held().await?))
             }
-            Self::View { name } => return read_view(run.view_bytes(&name).await?.as_deref()),
-            Self::Describe { generation } => return describe(run, generation).await,
+            Self::View { name } => read_view(run.view_bytes(&name).await?.as_deref()),
+            Self::Watch { name, after } => requests::watch(run, &name, after).await,
+            Self::Reply { id, timeout_ms } => requests::reply(run, &id, timeout_ms).await,
+            Self::RequestStatus { id } => {
+                let sent = run.sent_request_text(&id);
+                let status = sent.status_within(Duration::ZERO).await?;
+                answer(RequestStatus::from(status))
+            }
+            Self::Withdraw { id } => answer(run.sent_request_text(&id).withdraw().await?),
+            Self::Read {
+                stream,
+                after,
+                wait,
+            } => requests::read(run, &stream, after, wait).await,
+            Self::Streams {} => answer_list::<_, StreamInfo>(run.streams().await?),
+            Self::StreamToken {
+                stream,
+                valid_for_ms,
+            } => requests::token(run, &stream, valid_for_ms).await,
+            Self::Describe { generation } => describe(run, generation).await,
             Self::Journal { generation } => {
                 let rows = run.history(generation).journal_from(0, true).await?;
-                return answer_list::<_, JournalRow>(rows);
+                answer_list::<_, JournalRow>(rows)
             }
             Self::FailedAttempts { generation } => {
                 let attempts = run.history(generation).failed_attempts().await?;
-                return answer_list::<_, resource::FailedAttempt>(attempts);
+                answer_list::<_, resource::FailedAttempt>(attempts)
             }
-            Self::Explain {} => return answer(run.explain().await?),
+            Self::Explain {} => answer(run.explain().await?),
             Self::ExplainWithEvidence {} => {
                 let (sentence, evidence) = run.explain_with_evidence().await?;
-                return answer(json!({ "sentence": sentence, "evidence": evidence }));
+                answer(json!({ "sentence": sentence, "evidence": evidence }))
             }
             Self::PreviewRestart(restart) => {
                 let preview = run.preview_restart(restart.point()).await?;
-                return answer(RestartPreview::from(preview));
+                answer(RestartPreview::from(preview))
             }
+            change => answer(resource::Status::from(change.change(run).await?.to_wire())),
+        }
+    }
+
+    /// Changes a run, and returns its status afterwards.
+    async fn change(self, run: &Run<Value>) -> Result<Status, CallError> {
+        let settle = |settle: Settle, by: String, reason: String| settle.by(by).reason(reason);
+        Ok(match self {
             Self::Signal(Signal { name, value }) => {
                 run.signal_text(&name, value.text()).send().await?
             }
@@ -339,8 +394,8 @@ impl RunCall {
                 )
                 .await?
             }
-        };
-        answer(resource::Status::from(status.to_wire()))
+            _ => return Err(CallError::malformed("this call changes no run")),
+        })
     }
 
     fn into_batch(self, client: &Client, id: String) -> Result<Batch, CallError> {

@@ -2,11 +2,14 @@
 
 use std::{fmt::Display, time::Duration};
 
-use holdfast_proto::codes;
+use holdfast_proto::{codes, resources::runs::Status};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use crate::error::{ClientError, RunError, StepError, Unrecorded};
+use crate::{
+    RequestError,
+    error::{ClientError, RunError, StepError, Unrecorded},
+};
 
 pub(crate) type Answer = Result<Box<RawValue>, CallError>;
 
@@ -41,6 +44,14 @@ pub(super) enum Kind {
     TimedOut,
     RunFailed,
     Held,
+    RequestRefused,
+    Pending,
+    Withdrawn,
+    NotReceived,
+    Unanswered,
+    KeyReused,
+    Overflow,
+    PositionGone,
     Misfit,
     Abandoned,
     /// The guest has sent a kind that is none of the above.
@@ -58,9 +69,19 @@ pub(crate) struct CallError {
     #[serde(skip_serializing)]
     after_ms: Option<u64>,
     #[serde(skip_serializing)]
-    limit: String,
+    limit: Box<str>,
     #[serde(skip_serializing)]
     pub(super) traceback: String,
+    #[serde(flatten, skip_deserializing)]
+    request: Option<Box<RequestFields>>,
+}
+
+/// What only the errors of requests have.
+#[derive(Debug, Serialize)]
+#[serde(untagged)]
+enum RequestFields {
+    Pending { id: String, explanation: String },
+    Ended { status: Option<Status> },
 }
 
 impl CallError {
@@ -83,7 +104,7 @@ impl CallError {
 
     /// What the error of a step means. The other kinds are retried.
     pub(super) fn into_step_error(self) -> StepError {
-        let (code, message, limit) = (self.code, self.message, self.limit);
+        let (code, message, limit) = (self.code, self.message, self.limit.into());
         let after = self.after_ms.map(Duration::from_millis);
         match self.kind {
             Kind::Fail => StepError::Terminal { code, message },
@@ -121,6 +142,9 @@ impl From<ClientError> for CallError {
             ClientError::Refused { code, message } => {
                 return Self::new(Kind::Refused, message).with_code(code);
             }
+            ClientError::PositionGone(message) => {
+                return Self::new(Kind::PositionGone, message).with_code(codes::POSITION_GONE.id);
+            }
             ClientError::NotFound(_) => (Kind::NotFound, codes::NOT_FOUND.id),
             ClientError::IdConflict { .. } => (Kind::IdConflict, codes::ID_CONFLICT.id),
             ClientError::NotAllowed(why) => {
@@ -131,6 +155,36 @@ impl From<ClientError> for CallError {
             ClientError::TimedOut => (Kind::TimedOut, ""),
         };
         Self::new(kind, error).with_code(code)
+    }
+}
+
+impl From<RequestError> for CallError {
+    fn from(error: RequestError) -> Self {
+        let ended = |status: Option<crate::Status>| {
+            let status = status.map(|status| status.to_wire().into());
+            Some(RequestFields::Ended { status })
+        };
+        let (kind, fields) = match error.clone() {
+            RequestError::Client(error) => return error.into(),
+            RequestError::BadReply(_) => return Self::malformed(error),
+            RequestError::Refused { code, message } => {
+                return Self::new(Kind::RequestRefused, message).with_code(&code);
+            }
+            RequestError::Pending { id, explanation } => (
+                Kind::Pending,
+                Some(RequestFields::Pending { id, explanation }),
+            ),
+            RequestError::Withdrawn => (Kind::Withdrawn, None),
+            RequestError::NotReceived { status } => (Kind::NotReceived, ended(Some(status))),
+            RequestError::Unanswered { status } => (Kind::Unanswered, ended(status)),
+            RequestError::KeyReused(_) => (Kind::KeyReused, None),
+            RequestError::Overflow(_) => (Kind::Overflow, None),
+            RequestError::NotFound(_) => (Kind::NotFound, None),
+        };
+        Self {
+            request: fields.map(Box::new),
+            ..Self::new(kind, &error).with_code(error.code().unwrap_or_default())
+        }
     }
 }
 

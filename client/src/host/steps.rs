@@ -67,8 +67,16 @@ enum ToGuest<'a> {
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum Call {
-    Heartbeat { progress: Payload },
-    Save { value: Payload },
+    Heartbeat {
+        progress: Payload,
+    },
+    Save {
+        value: Payload,
+    },
+    Emit {
+        stream: String,
+        pieces: Vec<Payload>,
+    },
     Progress {},
     Saved {},
     SavedByStep {},
@@ -189,6 +197,15 @@ fn lease_end_ms(cx: &StepCx) -> u64 {
     millis(clock + cx.0.lease.remaining(now).min(by_timeout).min(LEASE_MAX))
 }
 
+/// The step of a guest has not waited for this call, and may end without learning of its failure. So the attempt fails.
+async fn emit(cx: &StepCx, stream: &str, pieces: &[Payload]) -> StepResult<()> {
+    for piece in pieces {
+        let emitted = cx.emit_json(stream, piece.text().as_bytes()).await;
+        emitted.inspect_err(|error| cx.emitter().fail(error.clone()))?;
+    }
+    Ok(())
+}
+
 impl Attempts {
     pub(super) async fn perform(&self, attempt: u64, call: Call) -> Answer {
         let cx = self.0.lock().get(&attempt).cloned();
@@ -196,6 +213,7 @@ impl Attempts {
         match call {
             Call::Heartbeat { progress } => answer(cx.heartbeat(progress.0).await?),
             Call::Save { value } => answer(cx.save(&value.0).await?),
+            Call::Emit { stream, pieces } => answer(emit(&cx, &stream, &pieces).await?),
             Call::Progress {} => answer(cx.progress().map(Payload)),
             Call::Saved {} => answer(cx.saved()?.map(Payload)),
             Call::SavedByStep {} => answer(cx.saved_by_step()?.map(Payload)),

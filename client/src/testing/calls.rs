@@ -55,6 +55,10 @@ impl Node {
                         .await?,
                 )
             }
+            "Runs/GetView" => encode(&self.get_view(decode(request)?, attempt).await?),
+            "Requests/Send" => encode(&self.send_request(decode(request)?, attempt).await?),
+            "Requests/GetReply" => encode(&self.get_reply(decode(request)?, attempt).await?),
+            "Streams/Read" => encode(&self.read_stream(decode(request)?, attempt).await?),
             _ => self.with(|state| state.answer(call, request))?,
         })
     }
@@ -89,7 +93,9 @@ impl Node {
         attempt: Option<Fence>,
     ) -> Result<v1::GetReply, Status> {
         if let Some(fence) = attempt {
-            self.wait_in_step(fence, id, wait).await;
+            let run = id.clone();
+            let has_ended = Arc::new(move |state: &State| !state.is_open(&run));
+            self.wait_in_step(fence, wait, has_ended).await;
             return self.with(|state| state.describe(id, &v1::GetRequest::default()));
         }
         // Clients repeat this call until the run has ended.
@@ -133,7 +139,6 @@ impl State {
             "Runs/Journal" => encode(&self.journal(&decode(request)?)?),
             "Runs/ListAttempts" => encode(&self.attempts(&decode(request)?)?),
             "Runs/Explain" => encode(&self.explain(&decode(request)?)?),
-            "Runs/GetView" => encode(&self.view(&decode(request)?)?),
             "Runs/ListViews" => encode(&self.views(&decode(request)?)?),
             "Runs/Signal" => encode(&self.signal(decode(request)?)?),
             "Runs/Retry" => {
@@ -152,6 +157,9 @@ impl State {
                 spellings::use_first_output(&self.rows, &mut completion).expect(READABLE);
                 encode(&self.change(ClientCommand::CompleteStep(completion))?)
             }
+            "Requests/Withdraw" => encode(&self.withdraw_request(&decode(request)?)?),
+            "Streams/List" => encode(&self.list_streams(&decode(request)?)?),
+            "Streams/CreateToken" => encode(&self.create_token(&decode(request)?)?),
             "Waits/List" => encode(&self.questions(&decode(request)?)?),
             "Waits/Resolve" => encode(&self.resolve(&decode(request)?)?),
             _ => {
@@ -162,7 +170,10 @@ impl State {
     }
 
     /// Applies a command of a client, and returns what it has changed.
-    fn apply_change(&mut self, command: ClientCommand) -> Result<(Reply, v1::Position), Status> {
+    pub(super) fn apply_change(
+        &mut self,
+        command: ClientCommand,
+    ) -> Result<(Reply, v1::Position), Status> {
         let (reply, effects) = self.append(Command::Client(command));
         let position = self.position();
         self.lead(Input::Effects(effects));
@@ -288,7 +299,7 @@ impl State {
         run.ok_or_else(|| refused_by_core(&Rejected::NoSuchRun(id.clone())))
     }
 
-    pub(super) fn is_open(&self, id: &RunId) -> bool {
+    fn is_open(&self, id: &RunId) -> bool {
         self.run(id).is_ok_and(|run| !run.status().is_final())
     }
 
@@ -363,18 +374,6 @@ impl State {
         explain::run(&self.rows, &self.indexes, run, self.now)
     }
 
-    fn view(&self, request: &v1::GetViewRequest) -> Result<v1::GetViewReply, Status> {
-        let id = run_id_of(&request.run_id)?;
-        self.run(&id)?;
-        let name = wire::name("name", &request.name).map_err(bad_request)?;
-        let value = views::view(&self.rows, &id, &name).expect(READABLE);
-        Ok(v1::GetViewReply {
-            position: Some(self.position()),
-            found: value.is_some(),
-            value: value.unwrap_or_default(),
-        })
-    }
-
     fn views(&self, request: &v1::ListViewsRequest) -> Result<v1::ListViewsReply, Status> {
         let id = run_id_of(&request.run_id)?;
         self.run(&id)?;
@@ -428,12 +427,12 @@ fn decode<M: Message + Default>(request: Bytes) -> Result<M, Status> {
     M::decode(request).map_err(|cause| Status::invalid_argument(cause.to_string()))
 }
 
-fn run_id_of(text: &str) -> Result<RunId, Status> {
+pub(super) fn run_id_of(text: &str) -> Result<RunId, Status> {
     wire::run_id(text).map_err(bad_request)
 }
 
 /// An error with a code, as nodes return it.
-fn refused(code: Code, why: impl Into<String>) -> Status {
+pub(super) fn refused(code: Code, why: impl Into<String>) -> Status {
     let details = ErrorDetails::with_error_info(code.id, "holdfast", []);
     Status::with_error_details(code.grpc, why, details)
 }
@@ -442,7 +441,7 @@ fn refused_by_core(rejected: &Rejected) -> Status {
     refused(wire::error_code(rejected), rejected.to_string())
 }
 
-fn bad_request(error: BadRequest) -> Status {
+pub(super) fn bad_request(error: BadRequest) -> Status {
     refused(error.code(), error.to_string())
 }
 

@@ -53,6 +53,10 @@ pub(super) fn describe_commit(rows: &MemRows, command: &ClientCommand) -> String
             let step = name_of(rows, &save.run, save.operation);
             return format!("run {}: {step} saves a value", save.run);
         }
+        ClientCommand::Emit(emit) => {
+            let step = name_of(rows, &emit.run, emit.operation);
+            return format!("run {}: {step} emits to stream {}", emit.run, emit.stream);
+        }
         _ => return "another command".to_owned(),
     };
     let ends = results
@@ -65,6 +69,8 @@ pub(super) fn describe_commit(rows: &MemRows, command: &ClientCommand) -> String
             let count = lost.all().count();
             format!("{count} operations are withdrawn")
         }
+        OperationKind::Reply { id, .. } => format!("request {id} is answered"),
+        OperationKind::Emit { stream, .. } => format!("stream {stream} gets a batch"),
         OperationKind::UndoTo(_) => "steps are undone".to_owned(),
         _ if operation.is_ending() => "the run ends".to_owned(),
         _ => format!("{} begins", operation.key.name),

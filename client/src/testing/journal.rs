@@ -1,14 +1,14 @@
 //! Writes the journal of a run as a text that is the same in every execution of a test.
 //!
 //! Each operation has one line, in the order of the code. So the text does not depend on which of several steps ends
-//! first. It has no times, tokens and random values.
+//! first. It has no times, tokens, IDs of requests and random values.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_codec::wire;
 use holdfast_scheduler::{
-    entry::{Operation, OperationKind, TimerSpec},
-    ids::{OperationNo, PayloadId, RunId},
+    entry::{Operation, OperationKind, RequestReply, TimerSpec},
+    ids::{Name, OperationNo, PayloadId, RunId},
     reply::{JournalRow, Outcome},
     time::{Timestamp, format_span},
     views::{self, AnyRun},
@@ -121,6 +121,26 @@ fn describe_operation(operation: &Operation, started: Timestamp) -> String {
             Some(timeout) => format!("wait {signal} for at most {}", format_span(*timeout)),
             None => format!("wait {signal}"),
         },
+        OperationKind::Receive { names, timeout } => {
+            let names: Vec<&str> = names.iter().map(Name::as_str).collect();
+            let timeout = timeout.map(|timeout| format!(" for at most {}", format_span(timeout)));
+            format!(
+                "receive {}{}",
+                names.join(", "),
+                timeout.unwrap_or_default()
+            )
+        }
+        OperationKind::Reply { reply, .. } => {
+            let name = &*operation.key.name;
+            let name = name.strip_prefix("reply.").unwrap_or(name);
+            match reply {
+                RequestReply::Value(value) => format!("reply {name} {}", json(value)),
+                RequestReply::Refusal { code, message } => {
+                    format!("refuse {name} [{code}] {message}")
+                }
+            }
+        }
+        OperationKind::Emit { stream, pieces } => format!("emit {stream} {}", json(pieces)),
         OperationKind::Record(_) => format!("record {}", operation.key.name),
         OperationKind::Publish { view, value } => format!("publish {view} {}", json(value)),
         OperationKind::SetAttribute { name, value } => format!("attribute {name} {value}"),
@@ -145,6 +165,7 @@ fn describe_outcome(outcome: &Outcome) -> String {
     match outcome {
         Outcome::Done(output) if output.is_empty() => "started".to_owned(), // a detached child
         Outcome::Done(output) => json(output),
+        Outcome::Request { name, input, .. } => format!("{name} {}", json(input)),
         Outcome::Failed {
             code,
             message,

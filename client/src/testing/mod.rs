@@ -36,12 +36,16 @@
 //!
 //! So send signals before you wait for the result, or first call `advance` up to the moment at which they have to
 //! arrive. Steps are your own code. They run in real time, and so do their timeouts. Missing heartbeats are not
-//! noticed. The clock stands still while a step runs, unless the step waits for the result of another run.
+//! noticed. The clock stands still while a step runs, unless the step waits for another run.
+//!
+//! Other waits move the clock only a little, so that they do not fire the timeout of an idle entity. A caller that waits
+//! for the reply to a request moves it at most by its own timeout. A reader of a stream or a view moves it only to timers
+//! within the next 20 seconds, such as a retry.
 //!
 //! # Waits that would never end
 //!
 //! If nothing happens for some seconds of real time, calls that wait fail with an explanation, such as the signal that
-//! a run lacks.
+//! a run lacks. A request is [`Pending`](crate::RequestError::Pending) then.
 //!
 //! # Functions that decide differently
 //!
@@ -57,8 +61,10 @@ mod link;
 mod node;
 mod payloads;
 mod replay;
+mod requests;
 mod server;
 mod state;
+mod streams;
 mod time;
 mod tokens;
 mod work;

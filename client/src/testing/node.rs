@@ -8,7 +8,7 @@ use std::{
 
 use bytes::Bytes;
 use futures::FutureExt;
-use holdfast_scheduler::ids::{Fence, RunId};
+use holdfast_scheduler::{ids::Fence, time::Timestamp};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -34,6 +34,9 @@ const BUSY_MAX: Duration = Duration::from_secs(15);
 const WAIT_MAX: Duration = Duration::from_secs(60);
 /// The steps of a process that is killed end at their next await.
 const STEPS_END_WITHIN: Duration = Duration::from_secs(1);
+
+/// Whether a call that waits can be answered.
+pub(super) type Ready = Arc<dyn Fn(&State) -> bool + Send + Sync>;
 
 pub(super) struct Node {
     state: Mutex<State>,
@@ -113,22 +116,52 @@ impl Node {
         }
     }
 
-    /// Lets an attempt wait for the end of a run. Time may move meanwhile, but only the test moves it.
-    pub(super) async fn wait_in_step(self: &Arc<Self>, fence: Fence, run: &RunId, wait: Duration) {
+    /// Holds a call until there is something new or until `end`. A call of the test moves the clock when nothing else can
+    /// move, but not beyond `latest`.
+    pub(super) async fn long_poll(
+        self: &Arc<Self>,
+        attempt: Option<Fence>,
+        end: Instant,
+        latest: impl Fn(&State) -> Timestamp,
+        is_ready: Ready,
+    ) -> Result<(), String> {
+        if let Some(fence) = attempt {
+            let wait = end.saturating_duration_since(Instant::now());
+            self.wait_in_step(fence, wait, is_ready).await;
+            return Ok(());
+        }
+        let ready = self.wait_for(|state| {
+            if is_ready(state) || Instant::now() >= end {
+                return Some(());
+            }
+            state.skip_to_event_until(latest(state));
+            None
+        });
+        ready.await
+    }
+
+    /// Lets an attempt wait for another run. Time may move meanwhile, but only the test moves it.
+    pub(super) async fn wait_in_step(
+        self: &Arc<Self>,
+        fence: Fence,
+        wait: Duration,
+        is_ready: Ready,
+    ) {
         /// Ends the wait, also if the step gives up its call.
-        struct Waiting<'a>(&'a Arc<Node>, (Fence, RunId));
+        struct Waiting<'a>(&'a Arc<Node>, &'a Ready);
         impl Drop for Waiting<'_> {
             fn drop(&mut self) {
-                self.0.with(|state| state.waiting_steps.remove(&self.1));
+                let is_other = |(_, other): &(Fence, Ready)| !Arc::ptr_eq(other, self.1);
+                self.0.with(|state| state.waiting_steps.retain(is_other));
             }
         }
-        let waiting = Waiting(self, (fence, run.clone()));
-        self.with(|state| state.waiting_steps.insert(waiting.1.clone()));
+        let _waiting = Waiting(self, &is_ready);
+        self.with(|state| state.waiting_steps.push((fence, Arc::clone(&is_ready))));
         let mut changes = self.changes.subscribe();
-        let ended = async {
-            while self.with(|state| state.is_open(run)) && changes.changed().await.is_ok() {}
+        let ready = async {
+            while !self.with(|state| is_ready(state)) && changes.changed().await.is_ok() {}
         };
-        _ = tokio::time::timeout(wait, ended).await;
+        _ = tokio::time::timeout(wait, ready).await;
     }
 
     /// Starts a worker as the process with this id.

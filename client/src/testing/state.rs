@@ -4,7 +4,7 @@
 //! is decided by the same functions as on real nodes.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeMap, VecDeque},
     time::Instant,
 };
 
@@ -26,7 +26,7 @@ use holdfast_scheduler::{
     values::run::LimitWaiter,
 };
 
-use super::{commits::Commits, link::Link};
+use super::{commits::Commits, link::Link, node::Ready};
 
 /// The number of the only partition.
 pub(super) const GROUP: u32 = 1;
@@ -59,8 +59,8 @@ pub(super) struct State {
     pub(super) last_change: Instant,
     /// The runs whose results the test has requested, with the time of the first request.
     pub(super) awaited: BTreeMap<RunId, Instant>,
-    /// The attempts that wait for the results of runs.
-    pub(super) waiting_steps: BTreeSet<(Fence, RunId)>,
+    /// The attempts that wait for other runs, such as for a result or a reply.
+    pub(super) waiting_steps: Vec<(Fence, Ready)>,
     /// The workers that have a connection.
     pub(super) links: BTreeMap<SessionId, Link>,
     /// When the leases of workers without a connection end.
@@ -94,7 +94,7 @@ impl State {
             version: 0,
             last_change: Instant::now(),
             awaited: BTreeMap::new(),
-            waiting_steps: BTreeSet::new(),
+            waiting_steps: Vec::new(),
             links: BTreeMap::new(),
             silent: BTreeMap::new(),
             processes: BTreeMap::new(),

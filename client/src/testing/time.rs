@@ -38,14 +38,14 @@ impl State {
         leases.map(|(fence, (work, _))| (*fence, work))
     }
 
-    /// Whether a worker holds a lease only because a step waits for the result of another run.
+    /// Whether a worker holds a lease only because a step waits for another run.
     fn waits(&self, fence: Fence, work: &Work) -> bool {
         if self.waiting_steps.is_empty() {
             return false;
         }
         let Work::Run(id) = work else {
             let mut waiting = self.waiting_steps.iter();
-            return waiting.any(|(attempt, run)| *attempt == fence && self.is_open(run));
+            return waiting.any(|(attempt, is_ready)| *attempt == fence && !is_ready(self));
         };
         let run = self.rows.run(id).expect(READABLE);
         let Some((run, drive)) = run.as_ref().and_then(|run| Some((run, run.drive?))) else {
@@ -96,8 +96,13 @@ impl State {
 
     /// Moves time to the next event if nothing else can move.
     pub(super) fn skip_to_next_event(&mut self) {
+        self.skip_to_event_until(Timestamp(u64::MAX));
+    }
+
+    /// Moves time to the next event if nothing else can move, unless the event comes after `latest`.
+    pub(super) fn skip_to_event_until(&mut self, latest: Timestamp) {
         if self.is_at_rest()
-            && let Some(at) = self.next_event()
+            && let Some(at) = self.next_event().filter(|at| *at <= latest)
         {
             self.jump_to(at);
         }

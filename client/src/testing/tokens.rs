@@ -19,8 +19,13 @@ pub(super) fn replace_tokens(drive: &mut v1::Drive) {
     for row in &mut drive.rows {
         let items = row.items.iter().flat_map(|items| &items.outcomes);
         for outcome in row.outcomes.iter().chain(items) {
-            if let Some(outcome::Kind::Done(output)) = &outcome.kind {
-                tokens.exclude(output);
+            match &outcome.kind {
+                Some(outcome::Kind::Done(output)) => tokens.exclude(output),
+                Some(outcome::Kind::Request(request)) => {
+                    tokens.exclude(&request.input);
+                    tokens.exclude(request.request_id.as_bytes());
+                }
+                _ => {}
             }
         }
         for operation in &mut row.intents {

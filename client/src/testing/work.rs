@@ -185,6 +185,7 @@ impl State {
             FromWorker::Advance(advance) => self.advance(session, advance),
             FromWorker::Report(report) => self.report(session, report)?,
             FromWorker::Save(save) => self.save(session, save),
+            FromWorker::Emit(emit) => self.emit(session, emit),
             FromWorker::Beat(v1::Beat { number, .. }) => self.lead(Input::Heartbeat {
                 session,
                 number,
@@ -333,8 +334,32 @@ impl State {
             number: message.number,
             ..v1::Saved::default()
         };
-        let save = match wire::save(message) {
-            Ok(save) => ClientCommand::SaveValue(save),
+        let save = wire::save(message).map(ClientCommand::SaveValue);
+        self.store(session, save, named, ToWorker::Saved);
+    }
+
+    fn emit(&mut self, session: SessionId, message: v1::Emit) {
+        let named = v1::Saved {
+            run: message.run.clone(),
+            entry: message.entry,
+            fence: message.fence,
+            number: message.number,
+            ..v1::Saved::default()
+        };
+        let emit = wire::streams::emit(message).map(ClientCommand::Emit);
+        self.store(session, emit, named, ToWorker::Emitted);
+    }
+
+    /// Stores a value or a batch of an attempt. `named` has the fields by which the worker recognizes the answer.
+    fn store(
+        &mut self,
+        session: SessionId,
+        command: Result<ClientCommand, BadRequest>,
+        named: v1::Saved,
+        message_of: fn(v1::Saved) -> ToWorker,
+    ) {
+        let command = match command {
+            Ok(command) => command,
             Err(error) => {
                 let refusal = v1::Saved {
                     outcome: v1::SaveOutcome::Refused.into(),
@@ -342,10 +367,10 @@ impl State {
                     code: error.code().id.to_owned(),
                     ..named
                 };
-                return self.send(session, ToWorker::Saved(refusal));
+                return self.send(session, message_of(refusal));
             }
         };
-        if let Some((reply, effects)) = self.commit(session, save) {
+        if let Some((reply, effects)) = self.commit(session, command) {
             let answer = v1::Saved {
                 run: named.run,
                 entry: named.entry,
@@ -354,7 +379,7 @@ impl State {
                 position: Some(self.position()),
                 ..wire::answer_to_save(&reply)
             };
-            self.send(session, ToWorker::Saved(answer));
+            self.send(session, message_of(answer));
             self.lead(Input::Effects(effects));
         }
     }

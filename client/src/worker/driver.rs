@@ -463,6 +463,7 @@ impl Driver {
                     self.state.announce_hidden_cause();
                 }
                 self.function = None;
+                self.state.close_receives();
                 self.ending = Some(ending_of(result));
             }
             Polled::IgnoresCancel => {

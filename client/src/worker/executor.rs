@@ -29,6 +29,7 @@ use tracing::{Instrument, field};
 
 use super::{
     assignment::{AssignedBy, Assignment, ReadOutput},
+    emitter::Emitter,
     failures::Failures,
     lease::{LeaseTimes, STOP_GRACE},
     messages::{DriverSender, NodeSender, ToDriver, ToNode},
@@ -36,6 +37,7 @@ use super::{
     saver::Saver,
 };
 use crate::{
+    call::in_step_of,
     codec::Payloads,
     digest,
     error::{self, StepError, StepResult, Unrecorded},
@@ -57,6 +59,8 @@ struct ActiveAttempt {
     assigned_by: AssignedBy,
     /// The body has ended, but the node has not answered the report.
     has_ended: bool,
+    /// The body has ended, so the attempt does no work that could outlast its lease. Its outcome waits for its batches.
+    is_emitting_rest: bool,
     /// The node has asked to confirm its end.
     is_end_awaited: bool,
     /// When the node ends the lease, even if heartbeats continue. None: the attempt has no timeout.
@@ -186,6 +190,7 @@ impl Executor {
             step: Arc::clone(&assignment.body.step),
             assigned_by: assignment.assigned_by,
             has_ended: false,
+            is_emitting_rest: false,
             is_end_awaited: false,
             lease_ends_at: lease_end_of(&assignment.grant),
             stop: stop.clone(),
@@ -211,8 +216,9 @@ impl Executor {
         self.0.metrics.started();
         let stop = cx.0.stop.clone();
         let saver = Arc::clone(&cx.0.saver);
+        let attempt_cx = cx.clone();
         let running = async {
-            let outcome = run_body(assignment, cx, stop, protocol).await;
+            let outcome = in_step_of(run.clone(), run_body(assignment, cx, stop, protocol)).await;
             self.encode_output(outcome, assignment, protocol)
         };
         #[cfg(feature = "testing")]
@@ -231,6 +237,11 @@ impl Executor {
         let running = AssertUnwindSafe(running.instrument(span.clone()));
         let outcome = running.catch_unwind().await;
         let mut outcome = outcome.unwrap_or_else(|panic| panicked(&*panic));
+        if let Some(emitter) = attempt_cx.0.emitter.get()
+            && let Some(error) = self.emit_rest(assignment, emitter, &outcome).await
+        {
+            outcome = outcome_of(Err(error), &attempt_cx, assignment.read_output, protocol);
+        }
         span.record("outcome", outcome_name(&outcome));
         cut_texts(&mut outcome);
         if !matches!(outcome, Kind::Done(_)) {
@@ -250,6 +261,28 @@ impl Executor {
             });
         }
         outcome
+    }
+
+    /// Waits until the batches of an attempt are stored, so that they come before those of later steps. Returns the error
+    /// that replaces the success of the attempt if the cluster has refused one.
+    async fn emit_rest(
+        &self,
+        assignment: &Assignment,
+        emitter: &Emitter,
+        outcome: &Kind,
+    ) -> Option<StepError> {
+        if matches!(outcome, Kind::Stopped(_)) {
+            emitter.abandon();
+            return None;
+        }
+        let lease = (assignment.run.partition, assignment.grant.fence);
+        if let Some(attempt) = self.0.attempts.lock().get_mut(&lease) {
+            attempt.is_emitting_rest = true;
+        }
+        let failure = emitter.finish().await?;
+        // After a lost lease, the node ignores the outcome anyway.
+        let is_refusal = !matches!(failure, StepError::Stopped);
+        (is_refusal && matches!(outcome, Kind::Done(_))).then_some(failure)
     }
 
     /// Encodes the output of an attempt that a node has assigned. A driver gets it as it is, and encodes it later.
@@ -308,6 +341,7 @@ impl Executor {
                 grant,
                 self.decode(&grant.saved),
             )),
+            emitter: OnceLock::new(),
             saved_by_step: self.decode(&assignment.saved_by_step),
             output_of_step,
             lease: self.0.lease_times.watch(assignment.run.partition),
@@ -478,7 +512,8 @@ impl Executor {
     ) -> Vec<String> {
         let attempts = self.0.attempts.lock();
         let included = attempts.iter().filter(|((in_partition, _), attempt)| {
-            *in_partition == partition && !attempt.has_ended && is_included(attempt)
+            let is_working = !attempt.has_ended && !attempt.is_emitting_rest;
+            *in_partition == partition && is_working && is_included(attempt)
         });
         let mut descriptions: Vec<String> = included
             .map(|((_, fence), attempt)| {

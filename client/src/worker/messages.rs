@@ -41,6 +41,8 @@ pub(crate) enum ToNode {
     Progress(v1::Progress),
     /// A value that a step saves. The stream keeps it until the node has answered, and passes the answer on.
     Save(v1::Save, oneshot::Sender<v1::Saved>),
+    /// A batch that a step emits. The stream treats it like a saved value.
+    Emit(v1::Emit, oneshot::Sender<v1::Saved>),
     /// The driver thread needs the whole journal of a run.
     NeedJournal(v1::NeedJournal),
     /// This worker does not drive a run any more, and has room for another one. The number is the fence of the lease.

@@ -6,6 +6,7 @@
 mod assignment;
 pub(crate) mod driver;
 mod driver_thread;
+pub(crate) mod emitter;
 mod executor;
 mod failures;
 mod function_watchdog;

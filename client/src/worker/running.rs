@@ -111,6 +111,7 @@ impl Parts {
             held_runs: HeldRuns::default(),
             reports: HashMap::new(),
             saves: PendingSaves::default(),
+            batches: PendingSaves::default(),
             progress: HashMap::new(),
             replays: IncompleteReplays::default(),
             forgotten: 0,

@@ -1,4 +1,4 @@
-//! `Saver`: saves the progress and the values of one attempt in the cluster, and has the newest value.
+//! `Saver`: saves the progress, the values and the batches of one attempt in the cluster, and has the newest value.
 
 use std::{sync::Arc, time::Duration};
 
@@ -119,6 +119,38 @@ impl Saver {
             "the cluster cannot save values of steps before all of its nodes run a release that supports this; upgrade them \
              (`holdfast cluster status` shows their releases)",
         ))
+    }
+
+    /// Fails if the cluster has no streams yet.
+    pub(crate) fn verify_streams(&self) -> StepResult<()> {
+        if self.protocols.of(self.run.partition) >= protocol::REQUESTS_AND_STREAMS {
+            return Ok(());
+        }
+        Err(StepError::retryable(
+            "steps cannot emit to streams before all nodes of the cluster run release 0.3.0 or a newer one; upgrade them \
+             (`holdfast cluster status` shows their releases)",
+        ))
+    }
+
+    /// Returns the answer of the node to a batch. Call it for one batch after the other.
+    pub(super) async fn send_batch(
+        &self,
+        number: u32,
+        stream: &str,
+        pieces: Bytes,
+    ) -> StepResult<v1::Saved> {
+        let emit = v1::Emit {
+            run: self.run.run.clone(),
+            entry: self.entry,
+            fence: self.fence,
+            number,
+            stream: stream.to_owned(),
+            pieces,
+        };
+        let (answer, answered) = oneshot::channel();
+        self.nodes
+            .send(self.run.partition, ToNode::Emit(emit, answer));
+        answered.await.map_err(|_| StepError::Stopped) // the session has ended
     }
 
     /// Returns once the cluster has committed the value. `encoded` is what the codec has made of it, if there is one.

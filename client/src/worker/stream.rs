@@ -76,6 +76,7 @@ pub(super) struct PartitionStream {
     /// Reports that the node has not answered, by fence.
     pub(super) reports: HashMap<u64, v1::Report>,
     pub(super) saves: PendingSaves,
+    pub(super) batches: PendingSaves,
     /// The newest progress of attempts, by fence. Nodes do not answer it, so it is kept as long as its attempt.
     pub(super) progress: HashMap<u64, v1::Progress>,
     pub(super) replays: IncompleteReplays,
@@ -213,15 +214,15 @@ impl PartitionStream {
         }
     }
 
-    /// Sends again what the last node has not answered. The report of an attempt ends its lease, so the progress and
-    /// the values of attempts come first.
+    /// Sends again what the last node has not answered. The report of an attempt ends its lease, so the progress, the
+    /// values and the batches of attempts come first.
     async fn send_unanswered(&mut self, stream: &mut OpenStream) -> Result<(), Disconnected> {
         self.forget_old_progress();
         for progress in self.progress.values() {
             stream.send(FromWorker::Progress(progress.clone())).await?;
         }
-        for save in self.saves.messages() {
-            stream.send(save).await?;
+        for message in [self.saves.messages(), self.batches.messages()].concat() {
+            stream.send(message).await?;
         }
         for report in self.reports.values() {
             stream.send(FromWorker::Report(report.clone())).await?;
@@ -288,8 +289,16 @@ impl PartitionStream {
                 stream.send(FromWorker::Progress(progress)).await
             }
             ToNode::Save(save, answer) => {
-                let message = self.saves.add(save, answer);
-                stream.send(message).await
+                let (fence, number, save) = (save.fence, save.number, FromWorker::Save(save));
+                stream
+                    .send(self.saves.add(fence, number, save, answer))
+                    .await
+            }
+            ToNode::Emit(emit, answer) => {
+                let (fence, number, emit) = (emit.fence, emit.number, FromWorker::Emit(emit));
+                stream
+                    .send(self.batches.add(fence, number, emit, answer))
+                    .await
             }
             ToNode::NeedJournal(request) => {
                 self.held_runs.remove(request.fence);
@@ -362,10 +371,12 @@ impl PartitionStream {
                 }
             }
             ToWorker::Saved(answer) => {
-                if answer.outcome() == v1::SaveOutcome::Stale {
-                    self.executor.stop(partition, answer.fence);
-                }
+                self.stop_if_stale(&answer);
                 self.saves.complete(answer);
+            }
+            ToWorker::Emitted(answer) => {
+                self.stop_if_stale(&answer);
+                self.batches.complete(answer);
             }
             ToWorker::Beat(echo) => {
                 stream.take_echo(echo.number);
@@ -396,6 +407,12 @@ impl PartitionStream {
             ToWorker::Welcome(_) => {}
         }
         ControlFlow::Continue(())
+    }
+
+    fn stop_if_stale(&self, answer: &v1::Saved) {
+        if answer.outcome() == v1::SaveOutcome::Stale {
+            self.executor.stop(self.partition, answer.fence);
+        }
     }
 
     /// Handles a large message once all of its parts have arrived.
@@ -448,6 +465,11 @@ impl PartitionStream {
             ToWorker::Saved(answer) => {
                 if let Some(save) = self.saves.message_of(&answer) {
                     self.queue(save);
+                }
+            }
+            ToWorker::Emitted(answer) => {
+                if let Some(batch) = self.batches.message_of(&answer) {
+                    self.queue(batch);
                 }
             }
             _ => {}
@@ -506,6 +528,7 @@ impl PartitionStream {
         self.held_runs = HeldRuns::default();
         self.reports.clear();
         self.saves.clear();
+        self.batches.clear();
         self.progress.clear();
         self.executor.end_session(self.partition);
         self.drivers.send(ToDriver::SessionEnded(self.partition));
@@ -558,7 +581,9 @@ fn has_unknown_outcome(answer: &ToWorker) -> bool {
     match answer {
         ToWorker::Advanced(answer) => answer.outcome() == v1::AdvanceOutcome::Unknown,
         ToWorker::Reported(answer) => answer.outcome() == v1::ReportOutcome::Unknown,
-        ToWorker::Saved(answer) => answer.outcome() == v1::SaveOutcome::Unknown,
+        ToWorker::Saved(answer) | ToWorker::Emitted(answer) => {
+            answer.outcome() == v1::SaveOutcome::Unknown
+        }
         _ => false,
     }
 }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     operations::{ChildRequest, MapRequest, StepRequest},
+    receive::ReceiveRequest,
     wait::WaitRequest,
 };
 use crate::{
@@ -61,6 +62,11 @@ pub(super) enum Event {
 pub(super) enum Outcome {
     Done(Payload),
     Items(Vec<Outcome>),
+    Request {
+        name: String,
+        id: String,
+        input: Payload,
+    },
     Failed(Failure),
 }
 
@@ -88,12 +94,32 @@ pub(super) struct Request {
 }
 
 #[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Refusal {
+    pub(super) name: String,
+    pub(super) id: String,
+    pub(super) code: String,
+    pub(super) message: String,
+}
+
+#[derive(Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum Action {
     Step(Box<StepRequest>),
     Map(Box<MapRequest>),
     Child(Box<ChildRequest>),
     Wait(Box<WaitRequest>),
+    Receive(ReceiveRequest),
+    Reply {
+        name: String,
+        id: String,
+        value: Payload,
+    },
+    Refuse(Refusal),
+    Emit {
+        stream: String,
+        pieces: Vec<Payload>,
+    },
     Signal {
         run: String,
         name: String,

@@ -9,7 +9,7 @@ use holdfast_proto::{
 use serde::Deserialize;
 
 use super::{
-    Open,
+    Open, Unread,
     messages::{Failure, Outcome},
     operations::raw,
 };
@@ -95,7 +95,7 @@ impl GuestWait {
                 Ok(payload) => payload.into(),
                 Err(failed) => Outcome::Failed(Failure::new(failed.code, failed.message)),
             };
-            (outcome, Some(self))
+            (outcome, Some(Unread::Signal(self)))
         })
     }
 }

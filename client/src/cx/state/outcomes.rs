@@ -129,13 +129,13 @@ impl WorkflowState {
 
     /// Notes that the function cannot read the payload that a wait has just received. The wait continues, and the node
     /// is informed.
-    pub(crate) fn add_unreadable(&self, entry: u32, signal: &str, mut why: String) {
+    pub(crate) fn add_unreadable(&self, entry: u32, subject: &str, mut why: String) {
         error::cut(&mut why); // it may quote the whole payload
         // A replay finds again what the original execution has announced.
         if !self.inner.borrow().journal.is_replaying() {
             let run = &self.run;
             notice::warning(&format!(
-                "run {run} ignores signal {signal}, because its function cannot read it: {why}"
+                "run {run} ignores {subject}, because its function cannot read it: {why}"
             ));
         }
         let why = self.payloads.hide_cause(why, drop); // the log has it already

@@ -1,4 +1,4 @@
-//! Values that a workflow function records: times, random numbers, views, attributes, and the state of a fold.
+//! Values that a workflow function records: times, random numbers, views, batches, attributes, and the state of a fold.
 
 use bytes::Bytes;
 use holdfast_proto::v1;
@@ -57,12 +57,7 @@ impl WorkflowState {
 
     pub(crate) fn publish<T: Serialize>(&self, view: &str, value: &T) {
         let key = self.next_key(&format!("view.{view}"));
-        let recordable = if names::is_valid_name(view) {
-            self.encode_view(&key, value)
-        } else {
-            Err(names::NAME_RULE.to_owned())
-        };
-        match recordable {
+        match self.encode_label(&key, view, value) {
             Ok(encoded) => {
                 let digests = Digests::from(&encoded);
                 let publish = v1::PublishIntent {
@@ -75,8 +70,31 @@ impl WorkflowState {
         }
     }
 
-    /// Encodes the value of a view, or explains why it cannot be recorded.
-    fn encode_view<T: Serialize>(&self, key: &OperationKey, value: &T) -> Result<Encoded, String> {
+    /// Adds a batch to a stream. `pieces` is a list.
+    pub(crate) fn emit<T: Serialize>(&self, stream: &str, pieces: &T) {
+        let key = self.next_key(&format!("stream.{stream}"));
+        match self.encode_label(&key, stream, pieces) {
+            Ok(encoded) => {
+                let emit = v1::EmitIntent {
+                    stream: stream.to_owned(),
+                    pieces: encoded.json,
+                };
+                self.entry_of(&key, Digests::default(), v1::intent::Kind::Emit(emit));
+            }
+            Err(reason) => self.leave_out(&key, &reason),
+        }
+    }
+
+    /// Encodes the value of a view or the pieces of a batch, or explains why this cannot be recorded.
+    fn encode_label<T: Serialize>(
+        &self,
+        key: &OperationKey,
+        name: &str,
+        value: &T,
+    ) -> Result<Encoded, String> {
+        if !names::is_valid_name(name) {
+            return Err(names::NAME_RULE.to_owned());
+        }
         let hide = |cause: String| {
             let announce = |cause: String| self.announce_left_out(key, &cause);
             self.payloads.hide_cause(cause, announce)
@@ -125,8 +143,8 @@ impl WorkflowState {
         Ok(())
     }
 
-    /// Records the reason in place of a view or an attribute. These values are only displayed and searched, so a bad
-    /// one must not stop the run. Every replay leaves it out as well. The run gets a warning: see
+    /// Records the reason in place of a view, a batch or an attribute. These values are only displayed and searched,
+    /// so a bad one must not stop the run. Every replay leaves it out as well. The run gets a warning: see
     /// `journal::warning_of`.
     pub(in crate::cx) fn leave_out(&self, key: &OperationKey, reason: &str) {
         let (run, label) = (&self.run, &key.name);

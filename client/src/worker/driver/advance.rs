@@ -304,7 +304,15 @@ fn needed_protocol(intents: &[v1::Intent], unreadable: &[v1::Unreadable]) -> u32
         )
     };
     let is_newest = |intent| journal::withdraws_dropped(intent) || has_newest_options(intent);
-    if intents.iter().any(is_newest) {
+    let talks = |intent: &v1::Intent| {
+        matches!(
+            intent.kind,
+            Some(Kind::Receive(_) | Kind::Reply(_) | Kind::Emit(_))
+        )
+    };
+    if intents.iter().any(talks) {
+        protocol::REQUESTS_AND_STREAMS
+    } else if intents.iter().any(is_newest) {
         protocol::WITHDRAWS_DROPPED
     } else if intents.iter().any(composes) {
         protocol::COMPOSES_OPERATIONS

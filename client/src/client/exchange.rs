@@ -1,0 +1,184 @@
+//! `Exchange`: the calls with which one request is sent, awaited and withdrawn.
+//!
+//! Invariant: all of them have the ID of the request, so each can be repeated. If no node answers, the error has this ID.
+
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use holdfast_proto::v1::{self, RequestState, requests_client::RequestsClient};
+use tokio::time::Instant;
+
+use super::{
+    long_poll::{POLL_WAIT, pause_after},
+    request_error::RequestError,
+};
+use crate::{
+    call::{Caller, TRY_WITHIN},
+    error::ClientError,
+    time::millis,
+};
+
+/// How long after the end of its time a caller waits for the node to say that there is no reply yet.
+const ANSWER_WITHIN: Duration = Duration::from_secs(1);
+/// Stands for longer timeouts, whose ends no clock can show.
+const FOREVER: Duration = Duration::from_hours(100 * 365 * 24);
+
+type Outcome<'a> = BoxFuture<'a, Result<v1::RequestStatus, RequestError>>;
+
+/// What a caller waits for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Until {
+    Stored,
+    Settled,
+}
+
+#[derive(Clone)]
+pub(super) struct Exchange {
+    pub(super) caller: Caller,
+    pub(super) run: String,
+    pub(super) id: String,
+    /// A request with a start is sent again if its run ends without it, and then reaches the next generation.
+    pub(super) with_start: Option<Box<v1::SendRequest>>,
+}
+
+impl Exchange {
+    /// Sends a request if there is one, and waits up to `timeout`. Returns its state then.
+    pub(super) fn wait(
+        &self,
+        unsent: Option<v1::SendRequest>,
+        until: Until,
+        timeout: Duration,
+    ) -> Outcome<'_> {
+        Box::pin(async move {
+            let end = Instant::now() + timeout.min(FOREVER);
+            let polling = self.poll(unsent, until, end);
+            // A call that does not wait has as much time as any other. A test cluster always answers.
+            let mut status = if timeout.is_zero() || self.caller.is_in_process() {
+                polling.await?
+            } else {
+                let polled = tokio::time::timeout_at(end + ANSWER_WITHIN, polling).await;
+                polled.map_err(|_| self.pending("no node has answered in time".to_owned()))??
+            };
+            self.caller.payloads().decode(&mut status.reply);
+            Ok(status)
+        })
+    }
+
+    async fn poll(
+        &self,
+        mut unsent: Option<v1::SendRequest>,
+        until: Until,
+        end: Instant,
+    ) -> Result<v1::RequestStatus, RequestError> {
+        let wait_end = match until {
+            Until::Stored => Instant::now(),
+            Until::Settled => end,
+        };
+        loop {
+            let began = Instant::now();
+            let answer = match &unsent {
+                Some(request) => self.send(request.clone(), wait_end).await,
+                None => self.get_reply(wait_end).await,
+            };
+            match answer {
+                Ok(status) => {
+                    let has_sent = unsent.take().is_some();
+                    if status.state() == RequestState::NotReceived && !has_sent {
+                        unsent = self.with_start.as_deref().cloned();
+                    }
+                    // A test cluster holds one call for the whole time, which passes on its own clock.
+                    let is_over = Instant::now() >= wait_end || self.caller.is_in_process();
+                    if unsent.is_none() && (is_over || !is_open(&status)) {
+                        return Ok(status);
+                    }
+                }
+                Err(error) if is_silence(&error) && Instant::now() < end => {}
+                Err(error) => return Err(self.explain(error)),
+            }
+            pause_after(began).await;
+        }
+    }
+
+    /// How long the next call may wait.
+    fn time_left(&self, end: Instant) -> Duration {
+        let left = end.saturating_duration_since(Instant::now());
+        if self.caller.is_in_process() {
+            return left;
+        }
+        left.min(POLL_WAIT)
+    }
+
+    /// Rounds up, so that the time is over when the node answers.
+    fn wait_ms(&self, end: Instant) -> u64 {
+        millis(self.time_left(end) + Duration::from_micros(999))
+    }
+
+    async fn send(
+        &self,
+        request: v1::SendRequest,
+        end: Instant,
+    ) -> Result<v1::RequestStatus, ClientError> {
+        let send = |channel, mut request: tonic::Request<v1::SendRequest>| {
+            request.get_mut().wait_ms = self.wait_ms(end); // a failover has taken a part of the time
+            async move { RequestsClient::new(channel).send(request).await }
+        };
+        let within = TRY_WITHIN + self.time_left(end);
+        let run = Some(self.run.as_str());
+        self.caller.call_within(run, request, within, send).await
+    }
+
+    async fn get_reply(&self, end: Instant) -> Result<v1::RequestStatus, ClientError> {
+        let request = v1::GetReplyRequest {
+            run_id: self.run.clone(),
+            request_id: self.id.clone(),
+            wait_ms: 0,
+        };
+        let send = |channel, mut request: tonic::Request<v1::GetReplyRequest>| {
+            request.get_mut().wait_ms = self.wait_ms(end);
+            async move { RequestsClient::new(channel).get_reply(request).await }
+        };
+        let within = TRY_WITHIN + self.time_left(end);
+        let run = Some(self.run.as_str());
+        self.caller.call_within(run, request, within, send).await
+    }
+
+    pub(super) fn withdraw(&self) -> Outcome<'_> {
+        Box::pin(async move {
+            let request = v1::WithdrawRequest {
+                run_id: self.run.clone(),
+                request_id: self.id.clone(),
+            };
+            let send = |channel, request| async move {
+                RequestsClient::new(channel).withdraw(request).await
+            };
+            let answer = self.caller.call(Some(&self.run), request, send).await;
+            let mut status: v1::RequestStatus = answer.map_err(|error| self.explain(error))?;
+            self.caller.payloads().decode(&mut status.reply);
+            Ok(status)
+        })
+    }
+
+    fn explain(&self, error: ClientError) -> RequestError {
+        if is_silence(&error) {
+            return self.pending(format!("no node has answered in time: {error}"));
+        }
+        error.into()
+    }
+
+    fn pending(&self, explanation: String) -> RequestError {
+        let id = self.id.clone();
+        RequestError::Pending { id, explanation }
+    }
+}
+
+fn is_open(status: &v1::RequestStatus) -> bool {
+    matches!(
+        status.state(),
+        RequestState::Queued | RequestState::Received
+    )
+}
+
+/// Whether the call may or may not have taken effect.
+fn is_silence(error: &ClientError) -> bool {
+    matches!(error, ClientError::Unavailable(_) | ClientError::TimedOut)
+}
