@@ -19,19 +19,21 @@ use holdfast_raft::{Clock, GroupId, Groups, MakeMachine, Replica, StampSource};
 use holdfast_scheduler::memory_indexes::MemoryIndexes;
 
 use crate::{
+    contact::Contact,
     drains::Drains,
     events::Events,
     group_clock::GroupClock,
     input_shapes::InputShapes,
     leader::{INBOX_MAX, LeaderTask, NodeContext, ToLeader},
     machine::Engine,
-    partitions::{Partition, Partitions, UPLOADS_MAX, Watchers},
+    partitions::{Partition, Partitions, UPLOADS_MAX},
     replays::PendingReplays,
     run_metrics::RunMetrics,
     stop::stopped,
     streams::Streams,
     tap::Tap,
     unclaimed_leases::UnclaimedLeases,
+    watchers::Watchers,
 };
 
 /// What the engine of a group shares with its leader task and with the API.
@@ -156,6 +158,10 @@ fn open_partition(
         run_metrics: RunMetrics::default(),
         watchers: Watchers::default(),
         end_watchers: Watchers::default(),
+        request_watchers: Watchers::default(),
+        stream_watchers: Watchers::default(),
+        view_watchers: Watchers::default(),
+        contact: Contact::default(),
         without_wake_source: AtomicUsize::new(0),
         lease_term_ms: AtomicU64::new(term_ms),
         uploads: Semaphore::new(UPLOADS_MAX),

@@ -16,6 +16,7 @@ pub mod chaos;
 pub mod clock;
 #[cfg(not(holdfast_sim))]
 pub mod console;
+pub mod contact;
 #[cfg(not(holdfast_sim))]
 pub mod counters;
 #[cfg(not(holdfast_sim))]
@@ -53,3 +54,4 @@ pub mod tap;
 #[cfg(not(holdfast_sim))]
 pub mod telemetry;
 pub mod unclaimed_leases;
+pub mod watchers;

@@ -75,6 +75,8 @@ pub enum Dirty {
     Session(SessionId),
     /// The queues of limits, and the times at which something is due.
     Indexes,
+    /// Something that only callers wait for: the outcome of a request, a batch or a view.
+    Callers,
 }
 
 /// The engine of one group.
@@ -290,6 +292,9 @@ impl Machine for Engine {
             | Effect::LimitWaits { .. }
             | Effect::ScheduleDue { .. }
             | Effect::ConfirmStop { .. } => Dirty::Indexes,
+            Effect::RequestSettled { .. } | Effect::Emitted(_) | Effect::Published(_) => {
+                Dirty::Callers
+            }
         }
     }
 }

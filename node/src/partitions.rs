@@ -3,7 +3,6 @@
 //! A node has no partitions before its cluster is formed.
 
 use std::{
-    collections::HashMap,
     sync::{
         Arc,
         atomic::{AtomicU64, AtomicUsize},
@@ -13,7 +12,7 @@ use std::{
 
 use parking_lot::{Mutex, RwLock};
 use tokio::{
-    sync::{Notify, Semaphore, mpsc},
+    sync::{Semaphore, mpsc},
     time::{sleep, timeout},
 };
 
@@ -23,7 +22,7 @@ use holdfast_raft::{NodeId, ProposeError, Replica, Verdict};
 use holdfast_scheduler::{
     entry::{ClientCommand, StorePart},
     explain::Queues,
-    ids::{LimitName, PartitionId, RunId, SerialKey, Ticket},
+    ids::{LimitName, PartitionId, RequestId, RunId, SerialKey, Ticket},
     memory_indexes::MemoryIndexes,
     rows::{Fault, ReadRows},
     time::Timestamp,
@@ -31,6 +30,7 @@ use holdfast_scheduler::{
 };
 
 use crate::{
+    contact::Contact,
     drains::Drains,
     group_clock::GroupClock,
     input_shapes::InputShapes,
@@ -40,6 +40,7 @@ use crate::{
     run_metrics::RunMetrics,
     streams::Streams,
     unclaimed_leases::UnclaimedLeases,
+    watchers::Watchers,
 };
 
 /// The partition that stores what a cluster has only once, such as its API keys and the records of its changes.
@@ -74,6 +75,13 @@ pub struct Partition {
     pub watchers: Watchers,
     /// Callers that wait for the end of a run.
     pub end_watchers: Watchers,
+    /// Callers that wait for the outcome of a request.
+    pub request_watchers: Watchers<(RunId, RequestId)>,
+    /// Readers that wait for a batch of a run, or for its end.
+    pub stream_watchers: Watchers,
+    /// Callers that wait for the next value of a view of a run, or for its end.
+    pub view_watchers: Watchers,
+    pub contact: Contact,
     /// The number of open runs that nothing would move, as the last check of this node found them.
     pub without_wake_source: AtomicUsize,
     /// The lease term that workers are given when they attach. It only grows, and a leader waits for a silent worker at
@@ -127,6 +135,22 @@ impl Partition {
                 "its data cannot be read: {cause}; replace this node, or restore a backup if the cluster has no other"
             )
         })
+    }
+
+    /// Wakes all callers that wait for something in this partition, for when it is not known what has changed.
+    pub fn wake_all_callers(&self) {
+        self.watchers.notify_all();
+        self.end_watchers.notify_all();
+        self.request_watchers.notify_all();
+        self.stream_watchers.notify_all();
+        self.view_watchers.notify_all();
+    }
+
+    /// Wakes the callers for which the end of a run ends the wait. Each of its requests has an effect of its own.
+    pub fn wake_at_end(&self, run: &RunId) {
+        self.end_watchers.notify(run);
+        self.stream_watchers.notify(run);
+        self.view_watchers.notify(run);
     }
 
     /// The group clock, as far as this node knows it.
@@ -274,79 +298,5 @@ impl Partitions {
             .iter()
             .find(|partition| partition.number == owner.0)
             .cloned()
-    }
-}
-
-/// Callers that wait for a change of a run. A caller that wakes up has to read the run again.
-#[derive(Default)]
-pub struct Watchers(Mutex<HashMap<RunId, Arc<Notify>>>);
-
-impl Watchers {
-    /// Starts to watch a run. Call this before reading the run, so that no change is missed.
-    pub fn watch(&self, run: &RunId) -> Watch<'_> {
-        let notify = Arc::clone(self.0.lock().entry(run.clone()).or_default());
-        Watch {
-            watchers: self,
-            run: run.clone(),
-            notify,
-        }
-    }
-
-    pub fn notify(&self, run: &RunId) {
-        let notify = self.0.lock().get(run).cloned();
-        if let Some(notify) = notify {
-            notify.notify_waiters();
-        }
-    }
-
-    /// Wakes every caller, for when it is not known which runs have changed.
-    pub fn notify_all(&self) {
-        for notify in self.0.lock().values() {
-            notify.notify_waiters();
-        }
-    }
-}
-
-pub struct Watch<'a> {
-    watchers: &'a Watchers,
-    run: RunId,
-    notify: Arc<Notify>,
-}
-
-impl Watch<'_> {
-    /// Waits for the next change. Create the future before reading the run, so that no change is missed.
-    pub fn next(&self) -> tokio::sync::futures::Notified<'_> {
-        self.notify.notified()
-    }
-}
-
-impl Drop for Watch<'_> {
-    fn drop(&mut self) {
-        let mut waiting = self.watchers.0.lock();
-        // The map and this watch hold one reference each. Without a third one, no other caller waits.
-        if Arc::strong_count(&self.notify) <= 2 {
-            waiting.remove(&self.run);
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn a_watcher_is_woken_by_its_run_alone_and_leaves_nothing_behind() {
-        let watchers = Watchers::default();
-        let (watched, other) = (RunId::new("watched").unwrap(), RunId::new("other").unwrap());
-        {
-            let watch = watchers.watch(&watched);
-            let mut next = std::pin::pin!(watch.next());
-            next.as_mut().enable();
-            watchers.notify(&other);
-            assert!(futures::poll!(next.as_mut()).is_pending());
-            watchers.notify(&watched);
-            next.await;
-        }
-        assert!(watchers.0.lock().is_empty());
     }
 }

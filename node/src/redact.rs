@@ -7,8 +7,10 @@ pub const REDACTED: &str = "[redacted]";
 
 /// A setting is secret if its name contains one of these.
 const SECRET_NAMES: [&str; 5] = ["secret", "password", "token", "credential", "key"];
-/// Keys and sessions of this product, and keys of others, begin like this.
-const KEY_PREFIXES: [&str; 8] = ["hf_", "hs_", "sk_", "sk-", "ghp_", "AKIA", "ASIA", "xox"];
+/// Keys, sessions and tokens of this product, and keys of others, begin like this.
+const KEY_PREFIXES: [&str; 9] = [
+    "hf_", "hs_", "ht_", "sk_", "sk-", "ghp_", "AKIA", "ASIA", "xox",
+];
 /// A shorter word is not a key.
 const KEY_LENGTH_MIN: usize = 16;
 
@@ -98,6 +100,10 @@ mod tests {
     fn keys_logins_queries_and_bearer_tokens_are_replaced_and_all_else_stays() {
         let cases = [
             ("key hf_0123456789abcdef, bad", "key [redacted], bad"),
+            (
+                "/streams/a?token=ht_17.0123456789abcdef.01",
+                "/streams/a?token=[redacted]",
+            ),
             ("key=hf_0123456789abcdef", "key=[redacted]"),
             (
                 "Authorization: Bearer abc.d/e+f= x",

@@ -1,4 +1,6 @@
-//! Counts the runs of a partition that start and end, by workflow.
+//! Counts the runs of a partition that start and end, their requests, and the batches that their steps emit.
+
+use std::sync::OnceLock;
 
 use metrics::{Counter, Histogram};
 
@@ -10,6 +12,13 @@ use crate::labels::{MetricHandles, name_label};
 pub struct RunMetrics {
     started: MetricHandles<Name, Counter>,
     ended: MetricHandles<(Name, Status), EndedRuns>,
+    requests: MetricHandles<&'static str, Counter>,
+    batches: OnceLock<Batches>,
+}
+
+struct Batches {
+    count: Counter,
+    bytes: Counter,
 }
 
 /// The runs of a workflow that have ended with the same status.
@@ -40,6 +49,21 @@ impl RunMetrics {
             metrics::counter!("holdfast_runs_started_total", "workflow" => workflow)
         });
         started.increment(1);
+    }
+
+    /// Counts a call that has sent a request.
+    pub fn count_request(&self, outcome: &'static str) {
+        let counter = || metrics::counter!("holdfast_run_requests_total", "outcome" => outcome);
+        self.requests.get(&outcome, counter).increment(1);
+    }
+
+    pub fn count_batch(&self, bytes: usize) {
+        let batches = self.batches.get_or_init(|| Batches {
+            count: metrics::counter!("holdfast_stream_batches_total"),
+            bytes: metrics::counter!("holdfast_stream_bytes_total"),
+        });
+        batches.count.increment(1);
+        batches.bytes.increment(bytes as u64);
     }
 
     #[expect(clippy::cast_precision_loss, reason = "a histogram")]

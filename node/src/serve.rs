@@ -59,6 +59,7 @@ use crate::{
         forward::Forwarder,
         http::Http,
         memory::WorkerMemory,
+        places::WaitingPlaces,
     },
     backup::{jobs::Backups, schedule},
     clock::{SystemClock, SystemEntropy},
@@ -227,6 +228,9 @@ pub struct Node {
 fn install_metrics() {
     drop(telemetry::metrics());
     metrics::counter!("holdfast_stale_fence_total").increment(0);
+    metrics::counter!("holdfast_run_requests_total", "outcome" => "replied").increment(0);
+    metrics::counter!("holdfast_stream_batches_total").increment(0);
+    metrics::counter!("holdfast_stream_bytes_total").increment(0);
 }
 
 /// A few threads are faster than many. An entry passes through a dozen tasks, and each of them may have to wake an idle
@@ -509,6 +513,7 @@ fn new_api(
         clock: Arc::clone(clock),
         lease: settings.lease,
         worker_memory: WorkerMemory::default(),
+        places: WaitingPlaces::new(system::connections_allowed()),
         stop_margin: settings.profile.lease() + STOP_MARGIN_ABOVE_LEASE,
         api_address: settings.api_address(addresses.api),
         events,

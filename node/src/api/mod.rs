@@ -24,11 +24,15 @@ pub mod limits;
 pub mod memory;
 mod outbound;
 mod pages;
+pub mod places;
 mod propose;
+pub mod requests;
 pub mod runs;
 pub mod schedules;
 pub mod status;
 pub mod steps;
+pub mod streams;
+mod waiting;
 pub mod waits;
 mod wide_names;
 pub mod work;
@@ -65,6 +69,7 @@ use access::{Access, Caller};
 use cluster::{diagnose::Diagnostics, membership_check::MembershipCheck};
 use forward::{Forwarder, Hop};
 use memory::WorkerMemory;
+use places::WaitingPlaces;
 
 pub use forward::Call;
 
@@ -78,6 +83,7 @@ pub struct Api {
     pub clock: Arc<dyn Clock>,
     pub lease: LeaseSettings,
     pub worker_memory: WorkerMemory,
+    pub places: WaitingPlaces,
     /// How long before the end of its lease a worker stops its steps.
     pub stop_margin: std::time::Duration,
     /// The address at which clients reach this node.
@@ -143,7 +149,7 @@ impl Api {
         needed: FeatureLevel,
         what: &str,
     ) -> Result<(), Status> {
-        if self.level(partition).await? >= needed {
+        if has_level(partition, needed) || self.level(partition).await? >= needed {
             return Ok(());
         }
         Err(if self.groups.level_holders().is_empty() {
@@ -236,6 +242,16 @@ impl Api {
     }
 }
 
+/// Whether a partition has reached a feature level. This needs no other thread, and says no if the rows cannot be read.
+fn has_level(partition: &Partition, level: FeatureLevel) -> bool {
+    // The clock knows the level only while this node acts as leader, which begins shortly after its election.
+    FeatureLevel(partition.clock.stamp().level) >= level
+        || partition.replica.look(|rows| {
+            let group = SnapshotRows(rows).partition();
+            group.is_ok_and(|group| group.unwrap_or_default().level >= level)
+        })
+}
+
 fn run_id(text: &str) -> Result<RunId, Status> {
     wire::run_id(text).map_err(status::bad_request)
 }
@@ -246,6 +262,15 @@ pub fn position(at: Position) -> v1::Position {
         group: at.group.0,
         index: at.index,
         slot: at.slot,
+    }
+}
+
+/// The position that the rows of a partition reflect once this entry is applied.
+fn after_entry(partition: &Partition, index: u64) -> v1::Position {
+    v1::Position {
+        group: partition.number,
+        index,
+        slot: 0,
     }
 }
 

@@ -10,10 +10,10 @@ use tonic::{Response, Status};
 
 use holdfast_codec::wire::large;
 use holdfast_proto::v1;
-use holdfast_raft::{ProposeError, StampSource};
+use holdfast_raft::ProposeError;
 use holdfast_scheduler::{
     entry::{Audited, ClientCommand, Command, StorePart},
-    ids::{FeatureLevel, RunId},
+    ids::RunId,
     large_payload,
     leader::Input,
     levels,
@@ -21,7 +21,7 @@ use holdfast_scheduler::{
     rows::TypedRows,
 };
 
-use super::{Api, access::Caller, forward::Call, position, status};
+use super::{Api, access::Caller, forward::Call, has_level, position, status};
 use crate::{
     leader::{ProposalResult, ToLeader},
     machine::{Proposal, SnapshotRows},
@@ -64,6 +64,21 @@ impl Api {
         let is_large = !parts.is_empty();
         let forwarded = self.forward(partition, &leader, call.clone(), is_large);
         Box::pin(forwarded).await
+    }
+
+    /// Proposes a command without large payloads, and fails if this node does not lead the partition.
+    pub(super) async fn propose_here(
+        &self,
+        partition: &Partition,
+        command: ClientCommand,
+    ) -> Result<Reply, Status> {
+        self.verify_proposal(partition, &command).await?;
+        match propose_command(partition, command).await {
+            Ok((Reply::Rejected(rejected), _)) => Err(status::rejected(&rejected)),
+            Ok((Reply::Quarantined, _)) => Err(status::quarantined()),
+            Ok((reply, _)) => Ok(reply),
+            Err(error) => Err(status::propose(&error, partition.other_leader_address())),
+        }
     }
 
     /// Proposes a command that concerns the whole cluster to each of these partitions, one after the other, and returns
@@ -221,21 +236,15 @@ pub(super) fn audited(partition: &Partition, command: ClientCommand) -> Command 
             ClientCommand::RecordChange(_) | ClientCommand::ChangeSchedule(_)
         );
     let is_recorded = command.info().detail.is_some();
-    if is_recorded && (command.run().is_some() || is_made_once) && knows_audit_records(partition) {
+    // Clients may have certificates before all replicas know audit records, but no API keys.
+    if is_recorded
+        && (command.run().is_some() || is_made_once)
+        && has_level(partition, levels::RELEASE_0_1_1)
+    {
         Command::Audited(Audited { requester, command })
     } else {
         Command::Client(command)
     }
-}
-
-/// Whether all replicas know audit records. Clients may have certificates before that, but no API keys.
-fn knows_audit_records(partition: &Partition) -> bool {
-    // The clock knows the level only while this node acts as leader, which begins shortly after its election.
-    FeatureLevel(partition.clock.stamp().level) >= levels::RELEASE_0_1_1
-        || partition.replica.look(|rows| {
-            let group = SnapshotRows(rows).partition();
-            group.is_ok_and(|group| group.unwrap_or_default().level >= levels::RELEASE_0_1_1)
-        })
 }
 
 /// Completes when this node sees a newer term than at the time of the call.

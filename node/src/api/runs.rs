@@ -11,6 +11,7 @@ mod run_order;
 mod shapes;
 mod spellings;
 mod start;
+mod views;
 mod watch;
 
 use std::{sync::Arc, time::Instant};
@@ -25,27 +26,21 @@ use holdfast_scheduler::{
     entry::{ClientCommand, RunAction},
     explain, levels,
     reply::Reply,
-    steps, views,
+    steps,
 };
 
-use self::{
-    end::{deadline, subscribe},
-    filters::step_filter,
-    read::latest_time,
-    watch::RunWatch,
-};
+use self::{filters::step_filter, watch::RunWatch};
 use super::{
     Api, Call, Hop,
     access::Caller,
     describe, freshness,
     pages::{self, MergedPage},
     requested_freshness, run_id, status,
+    waiting::deadline,
 };
 
+pub(super) use self::read::latest_time;
 pub use self::start::ExactStartTime;
-
-/// Views in one reply. Workflows usually publish only a few.
-const VIEWS_MAX: usize = 100;
 
 pub struct RunsApi(pub Arc<Api>);
 
@@ -171,7 +166,7 @@ impl RunsApi {
         let partition = self.0.partition_of(&id)?;
         let freshness = freshness(partition.number, false, request.at_least);
         let watch = partition.end_watchers.watch(&id);
-        let next_change = subscribe(&watch);
+        let next_change = watch.subscribe();
         let run = self.describe(&partition, &id, freshness).await?;
         let Some(deadline) = deadline(request.wait_ms) else {
             return Ok(Response::new(run));
@@ -197,54 +192,6 @@ impl RunsApi {
         self.0
             .propose(&partition, command, &call, change_reply)
             .await
-    }
-
-    async fn get_view(
-        &self,
-        request: Request<v1::GetViewRequest>,
-    ) -> Result<Response<v1::GetViewReply>, Status> {
-        let freshness = requested_freshness(&request);
-        let request = request.into_inner();
-        let id = run_id(&request.run_id)?;
-        let name = wire::name("name", &request.name).map_err(status::bad_request)?;
-        let partition = self.0.partition_of(&id)?;
-        let run_id = id.clone();
-        let read = self.read_run(&partition, &id, freshness, move |rows, _| {
-            views::view(rows, &run_id, &name)
-        });
-        let (found, position) = read.await?;
-        let is_found = found.is_some();
-        let mut value = found.unwrap_or_default();
-        Caller::current().hide(&mut value);
-        Ok(Response::new(v1::GetViewReply {
-            position: Some(position),
-            found: is_found,
-            value,
-        }))
-    }
-
-    async fn list_views(
-        &self,
-        request: Request<v1::ListViewsRequest>,
-    ) -> Result<Response<v1::ListViewsReply>, Status> {
-        let freshness = requested_freshness(&request);
-        let id = run_id(&request.into_inner().run_id)?;
-        let partition = self.0.partition_of(&id)?;
-        let run_id = id.clone();
-        let read = self.read_run(&partition, &id, freshness, move |rows, _| {
-            views::published(rows, &run_id, VIEWS_MAX)
-        });
-        let (found, position) = read.await?;
-        let caller = Caller::current();
-        let views = found.into_iter().map(|(name, mut value)| {
-            caller.hide(&mut value);
-            let name = name.to_string();
-            v1::View { name, value }
-        });
-        Ok(Response::new(v1::ListViewsReply {
-            position: Some(position),
-            views: views.collect(),
-        }))
     }
 
     async fn cancel(

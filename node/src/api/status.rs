@@ -32,7 +32,7 @@ pub const OUTCOME: &str = "outcome";
 /// An election takes at most about half a second after a node has died.
 /// Clients retry a little earlier.
 pub const ELECTION_RETRY: Duration = Duration::from_millis(100);
-/// The time in which a workflow usually reads some of its buffered signals.
+/// The time in which a workflow usually reads some of its buffered signals or requests.
 const OVERFLOW_RETRY: Duration = Duration::from_secs(1);
 /// The time in which a node usually handles a large payload.
 const MEMORY_RETRY: Duration = Duration::from_millis(500);
@@ -87,7 +87,7 @@ pub fn rejected(rejected: &Rejected) -> Status {
     let run = run_of(rejected);
     let metadata = run.map_or_else(Metadata::new, |run| metadata(RUN_ID, run.as_str()));
     let retry_after = match rejected {
-        Rejected::SignalOverflow { .. } => Some(OVERFLOW_RETRY),
+        Rejected::SignalOverflow { .. } | Rejected::RequestOverflow { .. } => Some(OVERFLOW_RETRY),
         // The data of an earlier run with this id was deleted, and the new payload with it.
         Rejected::PayloadMissing(_) => Some(ELECTION_RETRY),
         Rejected::TooManyCalls { retry_after, .. } => Some(Duration::from_millis(retry_after.0)),
@@ -109,6 +109,7 @@ fn run_of(rejected: &Rejected) -> Option<&RunId> {
         | Rejected::RunEnded { run, .. }
         | Rejected::NotNow { run, .. }
         | Rejected::SignalOverflow { run, .. }
+        | Rejected::RequestOverflow { run, .. }
         | Rejected::TokenSpent { run, .. }
         | Rejected::KeyReused {
             target: CallTarget::Run(run),
@@ -154,6 +155,12 @@ pub fn no_memory() -> Status {
     let message =
         "this node is busy with the large payloads of other calls; retry, or use another node";
     with_retry(codes::OVERLOADED, message, MEMORY_RETRY)
+}
+
+/// This node has as many calls of a kind as it allows. `what` names them, as in `readers of streams`.
+pub fn no_place(max: usize, what: &str) -> Status {
+    let message = format!("this node already has {max} {what}; retry, or use another node");
+    with_retry(codes::OVERLOADED, message, OVERFLOW_RETRY)
 }
 
 /// A field with an invalid value.

@@ -425,6 +425,7 @@ impl StreamReader {
             FromWorker::Report(report) => self.report(report).await?,
             FromWorker::Progress(progress) => self.progress(progress).await,
             FromWorker::Save(save) => self.save(save).await,
+            FromWorker::Emit(emit) => self.emit(emit).await,
             FromWorker::Replayed(replayed) => self.partition.replays.complete(replayed),
             FromWorker::Return(leases) => {
                 let returned = wire::return_leases(leases, session)?;

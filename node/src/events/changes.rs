@@ -210,7 +210,7 @@ impl ChangeRecorder {
     pub fn is_relevant(row: &JournalRow) -> bool {
         let items = row.items.iter().flat_map(|items| &items.outcomes);
         let mut outcomes = row.outcomes.iter().chain(items);
-        outcomes.any(|(_, outcome)| !matches!(outcome, Outcome::Done(_)))
+        outcomes.any(|(_, outcome)| !matches!(outcome, Outcome::Done(_) | Outcome::Request { .. }))
             || row.operations.iter().any(withdraws)
     }
 
@@ -232,7 +232,7 @@ impl ChangeRecorder {
                 Outcome::Cancelled(_) => {
                     self.correct_ending(&run.id, *operation, Ending::Withdrawn);
                 }
-                Outcome::Done(_) | Outcome::TimedOut => {}
+                Outcome::Done(_) | Outcome::Request { .. } | Outcome::TimedOut => {}
             }
         }
         for operation in &row.operations {
@@ -379,7 +379,10 @@ impl ChangeRecorder {
             OpenKind::Step(step) => {
                 let before = before.and_then(|before| match &before.kind {
                     OpenKind::Step(step) => Some(&step.attempts),
-                    OpenKind::Timer { .. } | OpenKind::Wait { .. } | OpenKind::UndoTo(_) => None,
+                    OpenKind::Timer { .. }
+                    | OpenKind::Wait { .. }
+                    | OpenKind::Receive { .. }
+                    | OpenKind::UndoTo(_) => None,
                 });
                 let target = Target::step(operation, step, queue);
                 self.record_attempts(&target, before, &step.attempts, run_ref);
@@ -393,6 +396,8 @@ impl ChangeRecorder {
                     is_open: true,
                 });
             }
+            // An entity opens a receive for each request, and its events would push all others out of the buffer.
+            OpenKind::Receive { .. } => {}
             OpenKind::Wait { .. } | OpenKind::Timer { .. } | OpenKind::UndoTo(_) => {}
         }
     }
@@ -423,7 +428,7 @@ impl ChangeRecorder {
                 is_open: false,
             }),
             OpenKind::Timer { due } => self.removed_timers.push((operation, *due)),
-            OpenKind::UndoTo(_) => {}
+            OpenKind::Receive { .. } | OpenKind::UndoTo(_) => {}
         }
     }
 

@@ -52,18 +52,27 @@ impl LeaderTask {
     /// Handles the effects that concern this task, and adds all to `pending`, which is for `core`.
     async fn take_effects(&mut self, mut effects: Vec<Effect>, pending: &mut Vec<Effect>) {
         for effect in &effects {
-            if let Effect::EpochStarted { epoch, boot } = effect {
-                // It is the only effect of its entry.
-                self.handle_input(Input::Effects(std::mem::take(pending)))
-                    .await;
-                self.start_epoch(*epoch, boot).await;
-            } else if let Effect::RunChanged { run, status, ended } = effect {
-                self.run_changed(run, *status, ended.as_ref());
-                if *status == Status::Quarantined && self.core.epoch().is_some() {
-                    self.announce_quarantine(run.clone()).await;
+            match effect {
+                Effect::EpochStarted { epoch, boot } => {
+                    // It is the only effect of its entry.
+                    self.handle_input(Input::Effects(std::mem::take(pending)))
+                        .await;
+                    self.start_epoch(*epoch, boot).await;
                 }
-            } else if let Effect::MissedCancel(run) = effect {
-                self.note_missed_cancel(run);
+                Effect::RunChanged { run, status, ended } => {
+                    self.run_changed(run, *status, ended.as_ref());
+                    if *status == Status::Quarantined && self.core.epoch().is_some() {
+                        self.announce_quarantine(run.clone()).await;
+                    }
+                }
+                Effect::MissedCancel(run) => self.note_missed_cancel(run),
+                Effect::RequestSettled { run, id } => {
+                    let request = (run.clone(), id.clone());
+                    self.partition.request_watchers.notify(&request);
+                }
+                Effect::Emitted(run) => self.partition.stream_watchers.notify(run),
+                Effect::Published(run) => self.partition.view_watchers.notify(run),
+                _ => {}
             }
         }
         if pending.is_empty() {
@@ -76,7 +85,7 @@ impl LeaderTask {
     fn run_changed(&self, run: &RunId, status: Status, ended: Option<&EndedRun>) {
         self.partition.watchers.notify(run);
         if status.is_final() {
-            self.partition.end_watchers.notify(run);
+            self.partition.wake_at_end(run);
         }
         // Only the leader counts a run that has ended, so that a sum over the nodes is right.
         if let Some(ended) = ended.filter(|_| self.core.epoch().is_some()) {
@@ -125,6 +134,7 @@ impl LeaderTask {
             match dirty {
                 Dirty::Run(run) => ids.push(run),
                 Dirty::Ended(run, status, ended) => self.run_changed(&run, status, Some(&ended)),
+                Dirty::Callers => self.partition.wake_all_callers(),
                 Dirty::Epoch | Dirty::Session(_) | Dirty::Indexes => is_about_more = true,
             }
         }
@@ -133,7 +143,7 @@ impl LeaderTask {
         }
         for run in &ids {
             self.partition.watchers.notify(run);
-            self.partition.end_watchers.notify(run);
+            self.partition.wake_at_end(run);
         }
         let runs = self.read_rows(move |rows| {
             let runs = ids.into_iter();
@@ -221,8 +231,7 @@ impl LeaderTask {
         };
         self.must_reload = false;
         *self.partition.read_fault.lock() = None;
-        self.partition.watchers.notify_all();
-        self.partition.end_watchers.notify_all();
+        self.partition.wake_all_callers();
         let view = Box::new(view);
         self.handle_input(Input::Rebuild { view, sessions }).await;
         Some(group)

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::{
     Extension,
     extract::{Request, State},
-    http::{HeaderMap, Method, Uri},
+    http::{HeaderMap, Method, StatusCode, Uri},
     middleware::{self, Next},
     response::{IntoResponse, Response},
 };
@@ -21,9 +21,10 @@ use holdfast_proto::{
     v1::{
         audit_server::AuditServer, backups_server::BackupsServer, cluster_server::ClusterServer,
         keys_server::KeysServer, limits_server::LimitsServer, queues_server::QueuesServer,
-        runs_server::RunsServer, schedules_server::SchedulesServer, steps_server::StepsServer,
-        waits_server::WaitsServer, work_server::WorkServer, workers_server::WorkersServer,
-        workflows_server::WorkflowsServer,
+        requests_server::RequestsServer, runs_server::RunsServer,
+        schedules_server::SchedulesServer, steps_server::StepsServer,
+        streams_server::StreamsServer, waits_server::WaitsServer, work_server::WorkServer,
+        workers_server::WorkersServer, workflows_server::WorkflowsServer,
     },
 };
 
@@ -31,7 +32,7 @@ use super::connections::{self, Limits, OpenConnections, TlsPort};
 use crate::{
     api::{
         Api,
-        access::Access,
+        access::{Access, stream_token::SentToken},
         audit::AuditApi,
         backups::BackupsApi,
         call_counters::{self, CallCounters},
@@ -40,9 +41,11 @@ use crate::{
         keys::KeysApi,
         limits::LimitsApi,
         memory,
+        requests::RequestsApi,
         runs::RunsApi,
         schedules::SchedulesApi,
         steps::StepsApi,
+        streams::{self, StreamsApi},
         waits::WaitsApi,
         work::WorkApi,
         workers::{QueuesApi, WorkersApi},
@@ -82,12 +85,22 @@ async fn check(State(checks): State<Arc<Checks>>, mut request: Request, next: Ne
     if let Some(refusal) = tls.and_then(|tls| http::refuse_connection(tls, &request)) {
         return refusal;
     }
-    let sender = match checks.guard.admitted_sender(&request) {
+    let token = SentToken::of(&mut request);
+    let has_token = || {
+        token
+            .as_ref()
+            .is_some_and(|token| checks.access.is_valid(token))
+    };
+    let sender = match checks.guard.admitted_sender(&request, has_token) {
         Ok(sender) => sender,
         Err(problem) => return problem.into_response(),
     };
     let is_grpc = http::is_grpc(request.uri());
-    let permission = checks.access.permit(&mut request, is_grpc).await;
+    let is_event_source = streams::is_from_event_source(&request);
+    let permission = checks
+        .access
+        .permit(&mut request, token.as_ref(), is_grpc)
+        .await;
     let mut response = match permission {
         Ok(permission) => {
             let next = |request| answer(&checks.calls, request, is_grpc, next);
@@ -97,6 +110,9 @@ async fn check(State(checks): State<Arc<Checks>>, mut request: Request, next: Ne
         }
         Err(refusal) => refusal,
     };
+    if is_event_source && response.status() == StatusCode::SERVICE_UNAVAILABLE {
+        response = streams::reconnect();
+    }
     if !is_grpc {
         sender.add_headers(response.headers_mut());
     }
@@ -224,6 +240,8 @@ async fn grpc_services(api: &Arc<Api>) -> Option<Routes> {
         .add_service(waits)
         .add_service(work)
         .add_service(steps)
+        .add_service(limited!(RequestsServer, RequestsApi(Arc::clone(api))))
+        .add_service(limited!(StreamsServer, StreamsApi(Arc::clone(api))))
         .add_service(limited!(WorkflowsServer, WorkflowsApi(Arc::clone(api))))
         .add_service(limited!(LimitsServer, LimitsApi(Arc::clone(api))))
         .add_service(limited!(WorkersServer, WorkersApi(Arc::clone(api))))

@@ -92,6 +92,12 @@ pub fn raise_open_files() -> usize {
     connections_max(files)
 }
 
+/// How many connections to the API fit into the current limit of open files.
+pub fn connections_allowed() -> usize {
+    let files = getrlimit(Resource::Nofile).current;
+    connections_max(files.unwrap_or(OPEN_FILES_MAX).min(OPEN_FILES_MAX))
+}
+
 fn connections_max(files: u64) -> usize {
     let reserved = (files / 2).min(RESERVED_FILES_MAX);
     usize::try_from(files - reserved).unwrap_or(usize::MAX)

@@ -12,8 +12,8 @@ use holdfast_scheduler::{
     effect::Effect,
     entry::{
         AttemptOutcome, Audited, BecomeLeader, ClientCommand, Command, Deploy, ExpireLeases,
-        LeaderCommand, LimitSpec, MoveRun, Progress, RampVersion, RetireVersion, SaveValue,
-        StepResult, Work,
+        LeaderCommand, LimitSpec, MoveRun, Operation, OperationKind, Progress, RampVersion,
+        RequestReply, RetireVersion, SaveValue, StepResult, Work,
     },
     ids::{Fence, Generation, LimitName, OperationNo, RunId},
     reply::{Reply, Reported},
@@ -38,6 +38,8 @@ pub(super) struct AppliedCommand {
     admitted: Vec<(String, u32)>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     limits: Vec<TapLimit>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    operations: Vec<TapOperation>,
 }
 
 impl AppliedCommand {
@@ -88,6 +90,40 @@ impl TapLimit {
             concurrency: spec.concurrency,
             partitions: spec.share.map(|share| share.partitions),
         }
+    }
+}
+
+/// An operation about requests or streams, in an Advance that the cluster has not refused.
+#[derive(Debug, Serialize)]
+#[serde(tag = "operation", rename_all = "kebab-case")]
+pub(super) enum TapOperation {
+    Receive { entry: u32, names: Vec<String> },
+    Reply { entry: u32, request: String },
+    Refuse { entry: u32, request: String },
+    Emit { entry: u32, stream: String },
+}
+
+impl TapOperation {
+    fn of(operation: &Operation) -> Option<Self> {
+        let entry = operation.number.0;
+        Some(match &operation.kind {
+            OperationKind::Receive { names, .. } => {
+                let names = names.iter().map(ToString::to_string).collect();
+                Self::Receive { entry, names }
+            }
+            OperationKind::Reply { id, reply } => {
+                let request = id.to_string();
+                match reply {
+                    RequestReply::Value(_) => Self::Reply { entry, request },
+                    RequestReply::Refusal { .. } => Self::Refuse { entry, request },
+                }
+            }
+            OperationKind::Emit { stream, .. } => {
+                let stream = stream.to_string();
+                Self::Emit { entry, stream }
+            }
+            _ => return None,
+        })
     }
 }
 
@@ -198,6 +234,21 @@ fn describe_client_command(
             request: text(&signal.id),
             ..described
         },
+        ClientCommand::SendRequest(send) => AppliedCommand {
+            name: text(&send.name),
+            request: text(&send.id),
+            ..described
+        },
+        ClientCommand::WithdrawRequest(withdrawal) => AppliedCommand {
+            request: text(&withdrawal.id),
+            ..described
+        },
+        ClientCommand::Emit(emit) => AppliedCommand {
+            name: text(&emit.stream),
+            fence: Some(emit.fence.number()),
+            number: Some(u64::from(emit.number)),
+            ..described
+        },
         ClientCommand::RetryNow(retry) => AppliedCommand {
             name: retry.step.as_ref().and_then(|step| text(step)),
             ..described
@@ -222,7 +273,9 @@ fn describe_client_command(
         ClientCommand::Advance(advance) => {
             let is_accepted = matches!(reply, Reply::Advanced(_));
             let results = advance.results.iter().filter(|_| is_accepted);
+            let operations = advance.operations.iter().filter(|_| is_accepted);
             AppliedCommand {
+                operations: operations.filter_map(TapOperation::of).collect(),
                 fence: Some(advance.fence.number()),
                 number: Some(u64::from(advance.number.0)),
                 results: results

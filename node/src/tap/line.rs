@@ -11,9 +11,10 @@ use holdfast_scheduler::{
     apply::Applied,
     effect::{Effect, Needs},
     entry::{Body, ClientCommand, Entry, Work},
-    ids::{Fence, LogIndex, OperationNo, RunId},
-    reply::Reply,
-    rows::{self, ReadRows},
+    ids::{Fence, LogIndex, OperationNo, RequestId, RunId},
+    reply::{Reply, Status},
+    rows::{self, ReadRows, TypedRows},
+    values::request::RequestOutcome,
 };
 
 use super::command::{self, AppliedCommand};
@@ -94,6 +95,14 @@ pub(super) enum TapEvent {
     SessionEnded {
         session: u64,
     },
+    RequestSettled {
+        run: String,
+        request: String,
+        outcome: &'static str,
+    },
+    Emitted {
+        run: String,
+    },
 }
 
 /// Describes an entry. The caller sets the time, the place and the digest of the line.
@@ -116,12 +125,12 @@ pub(super) fn describe(
     Ok(Line {
         epoch,
         commands,
-        events: events(entry, applied),
+        events: events(rows, entry, applied),
         ..Line::default()
     })
 }
 
-fn events(entry: &Entry, applied: &Applied) -> Vec<TapEvent> {
+fn events(rows: &dyn ReadRows, entry: &Entry, applied: &Applied) -> Vec<TapEvent> {
     let attempts = attempts(applied);
     let processes = processes(entry, applied);
     let event = |effect: &Effect| match effect {
@@ -161,20 +170,43 @@ fn events(entry: &Entry, applied: &Applied) -> Vec<TapEvent> {
             session: session.0,
             fence: fence.number(),
         }),
-        Effect::RunChanged { run, status, .. } => {
-            let name = wire::status_to_wire(*status).as_str_name();
-            let status = name.strip_prefix("RUN_STATUS_").unwrap_or(name).to_owned();
-            let run = run.to_string();
-            Some(TapEvent::Run { run, status })
-        }
+        Effect::RunChanged { run, status, .. } => Some(changed(run, *status)),
         Effect::SessionAttached { session, .. } => Some(TapEvent::SessionAttached {
             session: session.0,
             process: processes.get(&session.0).cloned().unwrap_or_default(),
         }),
         Effect::SessionEnded(session) => Some(TapEvent::SessionEnded { session: session.0 }),
+        Effect::RequestSettled { run, id } => Some(settled(rows, run, id)),
+        Effect::Emitted(run) => Some(TapEvent::Emitted {
+            run: run.to_string(),
+        }),
         _ => None,
     };
     applied.effects.iter().filter_map(event).collect()
+}
+
+fn changed(run: &RunId, status: Status) -> TapEvent {
+    let name = wire::status_to_wire(status).as_str_name();
+    let status = name.strip_prefix("RUN_STATUS_").unwrap_or(name).to_owned();
+    let run = run.to_string();
+    TapEvent::Run { run, status }
+}
+
+/// The rows are those after the whole entry, in which a later command may have sent the request again.
+fn settled(rows: &dyn ReadRows, run: &RunId, id: &RequestId) -> TapEvent {
+    let record = rows.request(run, id).ok().flatten();
+    let outcome = match record.as_ref().and_then(|record| record.outcome.as_ref()) {
+        Some(RequestOutcome::Replied(_)) => "replied",
+        Some(RequestOutcome::Refused { .. }) => "refused",
+        Some(RequestOutcome::Withdrawn) => "withdrawn",
+        Some(RequestOutcome::NotReceived(_)) | None => "not-received",
+        Some(RequestOutcome::Unanswered(_) | RequestOutcome::UnansweredAtFold) => "unanswered",
+    };
+    TapEvent::RequestSettled {
+        run: run.to_string(),
+        request: id.to_string(),
+        outcome,
+    }
 }
 
 /// Work with the same text waits for the same workers. `None` for a step of a driver, which needs no free slot.

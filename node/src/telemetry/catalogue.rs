@@ -262,6 +262,18 @@ pub static SECTIONS: [(&str, &[Metric]); 6] = [
                 "holdfast_journal_entries",
                 "rows in the journal of a run at its end",
             ),
+            counter(
+                "holdfast_run_requests_total",
+                "by `outcome` (replied, refused, withdrawn, not_received, unanswered, pending): requests to runs that were sent through this node, including repeats. `pending`: the call has returned before the request had an outcome",
+            ),
+            counter(
+                "holdfast_stream_batches_total",
+                "batches that steps have emitted while this node was leader",
+            ),
+            counter(
+                "holdfast_stream_bytes_total",
+                "size of the pieces in these batches",
+            ),
         ],
     ),
     (
@@ -370,6 +382,10 @@ pub static SECTIONS: [(&str, &[Metric]); 6] = [
                 "by `code`: requests that were refused because of their API key, or because they had none",
             ),
             gauge("holdfast_sse_clients", "open event streams of this node"),
+            gauge(
+                "holdfast_stream_readers",
+                "calls and connections that read the stream of a run at this node",
+            ),
             gauge(
                 "holdfast_api_connections",
                 "open connections to the API; idle ones are closed before the limit of open files is reached",

@@ -133,6 +133,11 @@ impl Caller {
         }
     }
 
+    /// Whether another node sends the call.
+    pub fn is_forwarded(&self) -> bool {
+        matches!(self.key, Key::Forwarded(_))
+    }
+
     pub fn key_name(&self) -> Option<&Name> {
         match &self.key {
             Key::Checked(key) => Some(&key.name),

@@ -15,9 +15,13 @@ pub mod refused_clients;
 pub(super) mod routes;
 pub mod session;
 pub(super) mod signature;
+pub mod stream_token;
 pub(super) mod teams;
 
-use std::{sync::Arc, time::Instant};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use axum::{
     body::Body,
@@ -43,6 +47,7 @@ use self::{
     last_uses::LastUses,
     permissions::{Needs, Rule, rule},
     refused_clients::RefusedClients,
+    stream_token::SentToken,
 };
 use super::{
     http::{self, Encrypted},
@@ -99,6 +104,8 @@ pub(crate) struct Permission {
     pub(crate) caller: Caller,
     /// Whether the response may stay open so long that the same request would be refused meanwhile.
     can_end: bool,
+    /// When the token expires with which the request was sent.
+    expires: Option<Timestamp>,
 }
 
 impl Access {
@@ -116,9 +123,10 @@ impl Access {
     pub(crate) async fn permit(
         &self,
         request: &mut Request,
+        token: Option<&SentToken>,
         is_grpc: bool,
     ) -> Result<Permission, Response> {
-        let permission = self.permission(request, is_grpc).await;
+        let permission = self.permission(request, token, is_grpc).await;
         permission.map_err(|refusal| {
             self.note_refused(request, is_grpc, &refusal);
             refuse(refusal, is_grpc)
@@ -143,13 +151,19 @@ impl Access {
         }
     }
 
-    async fn permission(&self, request: &mut Request, is_grpc: bool) -> Result<Permission, Status> {
+    async fn permission(
+        &self,
+        request: &mut Request,
+        token: Option<&SentToken>,
+        is_grpc: bool,
+    ) -> Result<Permission, Status> {
         let sender = request.extensions().get::<Caller>().cloned();
         let sender = sender.unwrap_or_default();
         let Some(rule) = rule_for(request, is_grpc) else {
             return Ok(Permission {
                 caller: sender,
                 can_end: false,
+                expires: None,
             });
         };
         let trusted = trusted_keys(rule, &sender);
@@ -162,10 +176,24 @@ impl Access {
                 caller: self.forwarded_client(request, sender, keys.is_some()),
                 // Without a signature any client can claim to be a node, which must not outlive the first key.
                 can_end: rule.can_stream && keys.is_none(),
+                expires: None,
             });
         }
         let headers = request.headers_mut();
         forwarded_client::remove(headers);
+        if let (Some(token), Some(keys)) = (token, keys) {
+            let grant = token.verify(&keys.node_secret, now)?;
+            let key = Box::pin(self.verify_key(grant.key, rule, trusted, now)).await;
+            let key = key.map_err(|refusal| match refusal.code() {
+                Code::Unauthenticated => refusals::token_without_key(),
+                _ => refusal,
+            })?;
+            return Ok(Permission {
+                caller: sender.with_key(key),
+                can_end: true,
+                expires: Some(grant.expires),
+            });
+        }
         let hash = match keys {
             None => None, // a key that is sent too early does not matter
             Some(keys) => key_in_headers(headers, keys, self.keyring.recovery, now)?,
@@ -178,6 +206,7 @@ impl Access {
         Ok(Permission {
             caller,
             can_end: rule.can_stream,
+            expires: None,
         })
     }
 
@@ -197,14 +226,25 @@ impl Access {
         response: Response,
         is_grpc: bool,
     ) -> Response {
-        let Permission { caller, can_end } = permission;
+        let Permission {
+            caller,
+            can_end,
+            expires,
+        } = permission;
         if !can_end {
             return response;
         }
         let (keyring, key) = (Arc::clone(&self.keyring), caller.key().cloned());
         let await_refusal = move || -> Refusal {
             let (keyring, key) = (Arc::clone(&keyring), key.clone());
-            Box::pin(async move { keyring.refusal(key.as_deref()).await })
+            Box::pin(async move {
+                let Some(expires) = expires else {
+                    return keyring.refusal(key.as_deref()).await;
+                };
+                let left = Duration::from_millis(expires.since(keyring.now()).0);
+                let refusal = tokio::time::timeout(left, keyring.refusal(key.as_deref()));
+                refusal.await.unwrap_or_else(|_| refusals::expired_token())
+            })
         };
         response.map(|body| Body::new(GuardedBody::new(body, caller, await_refusal, is_grpc)))
     }

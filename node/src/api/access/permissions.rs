@@ -14,6 +14,7 @@ pub enum Needs {
     Nothing,
     AnyKey,
     Read,
+    /// Starts runs, and sends requests to them.
     Start,
     /// Sends signals. Workers do that for `cx.signal`.
     Signal,
@@ -75,6 +76,15 @@ const TABLE: &[(Needs, &[&str])] = &[
             // A client that may start a run may also read its result.
             "GET /api/v1/runs/{id}/result",
             "holdfast.v1.Runs/Result",
+            // The same holds for its replies and streams. Viewers get them without payloads.
+            "GET /api/v1/runs/{id}/replies/{key}",
+            "GET /api/v1/runs/{id}/streams",
+            "GET /api/v1/runs/{id}/streams/{name}",
+            "POST /api/v1/runs/{id}/streams/{name}/token",
+            "holdfast.v1.Requests/GetReply",
+            "holdfast.v1.Streams/CreateToken",
+            "holdfast.v1.Streams/List",
+            "holdfast.v1.Streams/Read",
             // An answer also needs the token of its wait.
             "POST /api/v1/waits/{token}",
             "POST /api/v1/waits/{token}/reject",
@@ -136,7 +146,17 @@ const TABLE: &[(Needs, &[&str])] = &[
             "holdfast.v1.Workflows/List",
         ],
     ),
-    (Start, &["POST /api/v1/runs", "holdfast.v1.Runs/Start"]),
+    (
+        Start,
+        &[
+            "DELETE /api/v1/runs/{id}/replies/{key}",
+            "POST /api/v1/runs",
+            "POST /api/v1/runs/{id}/requests/{name}",
+            "holdfast.v1.Requests/Send",
+            "holdfast.v1.Requests/Withdraw",
+            "holdfast.v1.Runs/Start",
+        ],
+    ),
     (
         Signal,
         &[
@@ -340,7 +360,9 @@ mod tests {
         let mut routes = BTreeSet::new();
         for (path, methods) in document["paths"].as_object().unwrap() {
             for method in methods.as_object().unwrap().keys() {
-                routes.insert(format!("{} {path}", method.to_uppercase()));
+                // HEAD needs the same as GET.
+                let method = method.to_uppercase().replace("HEAD", "GET");
+                routes.insert(format!("{method} {path}"));
             }
         }
         routes

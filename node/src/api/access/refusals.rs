@@ -20,6 +20,26 @@ pub fn ended_session() -> Status {
     with_code(codes::KEY_MISSING, message)
 }
 
+pub fn wrong_token() -> Status {
+    let message = "this token is damaged, or is for another stream or cluster; get a new one";
+    with_code(codes::KEY_UNKNOWN, message)
+}
+
+pub fn expired_token() -> Status {
+    with_code(codes::KEY_EXPIRED, "this token has expired; get a new one")
+}
+
+/// Tokens are given to the users of an application, who must not learn the names of its keys.
+pub fn token_without_key() -> Status {
+    let message = "the API key that asked for this token does not count any more; get a new token";
+    with_code(codes::KEY_REVOKED, message)
+}
+
+pub fn no_tokens_without_keys() -> Status {
+    let message = "a token stands for an API key, and this cluster has none; create one with `holdfast key create`, or let a route of your application pass the stream on";
+    with_code(codes::FORBIDDEN, message)
+}
+
 pub fn malformed_key(problem: impl std::fmt::Display) -> Status {
     let message = format!("the API key is incomplete or damaged: {problem}");
     with_code(codes::KEY_UNKNOWN, message)

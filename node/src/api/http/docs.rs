@@ -109,6 +109,7 @@ fn require_all_fields(schema: &mut Schema) {
 fn operations(path: &mut PathItem) -> impl Iterator<Item = &mut Operation> {
     let operations = [
         &mut path.get,
+        &mut path.head,
         &mut path.put,
         &mut path.post,
         &mut path.delete,
@@ -120,15 +121,18 @@ fn operations(path: &mut PathItem) -> impl Iterator<Item = &mut Operation> {
 /// patterns of path parameters.
 fn complete_operation(operation: &mut Operation, schemas: &BTreeMap<String, RefOr<Schema>>) {
     let responses = &mut operation.responses.responses;
-    for response in responses.values_mut() {
+    let failed = ResponseBuilder::new().description("The request failed");
+    responses.insert("default".to_owned(), RefOr::T(failed.build()));
+    for (status, response) in responses {
         add_description(response, schemas);
+        if let RefOr::T(response) = response
+            && !status.starts_with(['2', '3'])
+        {
+            let problem = ContentBuilder::new().schema(Some(Ref::from_schema_name("Problem")));
+            let media_type = "application/problem+json".to_owned();
+            response.content.insert(media_type, problem.build().into());
+        }
     }
-    let problem = ContentBuilder::new().schema(Some(Ref::from_schema_name("Problem")));
-    let failed = ResponseBuilder::new()
-        .description("The request failed")
-        .content("application/problem+json", problem.build())
-        .build();
-    responses.insert("default".to_owned(), RefOr::T(failed));
     for parameter in operation.parameters.iter_mut().flatten() {
         if let RefOr::T(parameter) = parameter {
             add_pattern(parameter);

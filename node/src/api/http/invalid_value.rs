@@ -5,8 +5,7 @@ use holdfast_scheduler::edit_distance::edit_distance;
 use super::response::Problem;
 
 /// What to send instead of a field or a parameter `wait`, which users look for.
-pub const WAIT_HINT: &str =
-    "to start a run and wait for its result, send the header `Prefer: wait=30`";
+pub const WAIT_HINT: &str = "to wait for the result of a start or the reply to a request, send the header `Prefer: wait=30`";
 
 /// Converts an error of serde. `path` leads to the value. An unknown field gets a suggestion.
 pub fn invalid_value(path: &str, error: &str) -> Problem {

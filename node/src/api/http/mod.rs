@@ -27,7 +27,7 @@ use axum::{
 };
 use tokio::{
     net::TcpListener,
-    sync::{Semaphore, watch},
+    sync::{Semaphore, SemaphorePermit, watch},
     time::Instant,
 };
 use utoipa_axum::router::OpenApiRouter;
@@ -35,8 +35,9 @@ use utoipa_axum::router::OpenApiRouter;
 use holdfast_proto::{
     codes,
     v1::{
-        audit_server, cluster_server, keys_server, limits_server, queues_server, runs_server,
-        schedules_server, steps_server, waits_server, workers_server, workflows_server,
+        audit_server, cluster_server, keys_server, limits_server, queues_server, requests_server,
+        runs_server, schedules_server, steps_server, streams_server, waits_server, workers_server,
+        workflows_server,
     },
 };
 use holdfast_scheduler::bounds::LARGE_PAYLOAD_BYTES_MAX;
@@ -48,10 +49,13 @@ use super::{
     cluster::{ClusterApi, NoopStream},
     keys::KeysApi,
     limits::LimitsApi,
+    places::Place,
+    requests::RequestsApi,
     runs::{RunsApi, WatchStream},
     schedules::SchedulesApi,
     status,
     steps::StepsApi,
+    streams::{StreamsApi, routes::READ_ROUTE},
     waits::WaitsApi,
     workers::{QueuesApi, WorkersApi},
     workflows::WorkflowsApi,
@@ -84,13 +88,17 @@ const CALL_MAX: Duration = Duration::from_secs(30);
 const WAITING_CALL_MAX: Duration = Duration::from_secs(60);
 /// How long a read is repeated while there is no leader. Elections take less time, so clients
 /// usually do not notice them.
-const LEADER_WAIT_MAX: Duration = Duration::from_secs(2);
+pub(super) const LEADER_WAIT_MAX: Duration = Duration::from_secs(2);
+/// How long a call waits for a reply, a batch or a view, unless it names a time. Many proxies give up after 30 seconds.
+pub(super) const DEFAULT_WAIT: Duration = Duration::from_secs(20);
 
 /// What all handlers share. They have only the interfaces of the services, so that each of their calls is checked and
 /// forwarded like one over gRPC.
 pub struct Http {
     pub(super) api: Arc<Api>,
     pub(super) runs: Box<dyn runs_server::Runs<WatchStream = WatchStream>>,
+    pub(super) requests: Box<dyn requests_server::Requests>,
+    pub(super) streams: Box<dyn streams_server::Streams>,
     pub(super) workflows: Box<dyn workflows_server::Workflows>,
     pub(super) limits: Box<dyn limits_server::Limits>,
     pub(super) waits: Box<dyn waits_server::Waits>,
@@ -115,6 +123,8 @@ impl Http {
     pub fn new(api: Arc<Api>, is_insecure: bool, stop: watch::Receiver<bool>) -> Self {
         Self {
             runs: Box::new(RunsApi(Arc::clone(&api))),
+            requests: Box::new(RequestsApi(Arc::clone(&api))),
+            streams: Box::new(StreamsApi(Arc::clone(&api))),
             workflows: Box::new(WorkflowsApi(Arc::clone(&api))),
             limits: Box::new(LimitsApi(Arc::clone(&api))),
             waits: Box::new(WaitsApi(Arc::clone(&api))),
@@ -169,6 +179,8 @@ pub(super) fn with_large_payloads(
 fn documented_routes() -> OpenApiRouter<Arc<Http>> {
     OpenApiRouter::new()
         .merge(super::runs::routes::routes())
+        .merge(super::requests::routes::routes())
+        .merge(super::streams::routes::routes())
         .merge(super::waits::routes::routes())
         .merge(super::workflows::routes::routes())
         .merge(super::limits::routes::routes())
@@ -302,13 +314,70 @@ async fn verify_query(request: Request) -> Result<Request, Problem> {
     ))
 }
 
-fn waits_for_steps(request: &Request) -> bool {
-    request.uri().path() == "/api/v1/steps/lease"
+/// The kinds of calls that have limits of their own, so that those which wait leave room for the others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum CallKind {
+    Ordinary,
+    /// A worker waits for steps.
+    Lease,
+    /// A client waits for a reply, or for the next value of a view.
+    Waiting,
+    /// A client reads a stream.
+    Reading,
+}
+
+impl CallKind {
+    fn of(request: &Request) -> Self {
+        let route = request.extensions().get::<MatchedPath>();
+        let query = request.uri().query().unwrap_or_default();
+        match route.map_or("", MatchedPath::as_str) {
+            "/api/v1/steps/lease" => Self::Lease,
+            "/api/v1/runs/{id}/requests/{name}" => Self::Waiting,
+            "/api/v1/runs/{id}/replies/{key}" if query.contains("wait=") => Self::Waiting,
+            "/api/v1/runs/{id}/views/{name}" if query.contains("after=") => Self::Waiting,
+            READ_ROUTE => Self::Reading,
+            _ => Self::Ordinary,
+        }
+    }
+}
+
+/// What a call holds until its response begins.
+#[derive(Default)]
+struct Admission<'a> {
+    _permit: Option<SemaphorePermit<'a>>,
+    _place: Option<Place>,
+}
+
+impl Http {
+    /// Refuses a call if this node has too many of its kind.
+    fn admit(&self, kind: CallKind) -> Result<Admission<'_>, Problem> {
+        let (calls, max) = match kind {
+            CallKind::Ordinary => (&self.calls, CALLS_MAX),
+            CallKind::Lease => (&self.lease_calls, LEASE_CALLS_MAX),
+            CallKind::Waiting => {
+                return Ok(Admission {
+                    _permit: None,
+                    _place: Some(self.api.places.calls.take()?),
+                });
+            }
+            // A reader takes its place itself, because it keeps it while the response is sent.
+            CallKind::Reading => return Ok(Admission::default()),
+        };
+        let permit = calls.try_acquire().map_err(|_| {
+            let message =
+                format!("this node already handles {max} calls; retry, or use another node");
+            Problem::new(codes::OVERLOADED, message).with_retry(status::ELECTION_RETRY)
+        })?;
+        Ok(Admission {
+            _permit: Some(permit),
+            _place: None,
+        })
+    }
 }
 
 fn time_limit(request: &Request) -> Duration {
     let query = request.uri().query().unwrap_or_default();
-    let may_wait = waits_for_steps(request)
+    let may_wait = CallKind::of(request) != CallKind::Ordinary
         || request.headers().contains_key("prefer")
         || query.contains("wait=");
     let is_large = request.body().size_hint().lower() > BODY_BYTES_MAX as u64;
@@ -320,15 +389,9 @@ fn time_limit(request: &Request) -> Duration {
 }
 
 async fn call_with_limits(http: &Http, request: Request, next: Next) -> Response {
-    let (calls, max) = if waits_for_steps(&request) {
-        (&http.lease_calls, LEASE_CALLS_MAX)
-    } else {
-        (&http.calls, CALLS_MAX)
-    };
-    let Ok(_permit) = calls.try_acquire() else {
-        let message = format!("this node already handles {max} calls; retry, or use another node");
-        let problem = Problem::new(codes::OVERLOADED, message);
-        return problem.with_retry(status::ELECTION_RETRY).into_response();
+    let _admission = match http.admit(CallKind::of(&request)) {
+        Ok(admission) => admission,
+        Err(problem) => return problem.into_response(),
     };
     let timeout = time_limit(&request);
     let response = async {

@@ -2,7 +2,7 @@
 //!
 //! Web pages of other origins can neither change anything nor read responses. The console is an
 //! exception: its pages may call every node of the cluster, so that an open page keeps working when
-//! its own node fails.
+//! its own node fails. And any page may read a stream for which it has a token.
 
 use std::net::IpAddr;
 
@@ -30,7 +30,12 @@ pub struct Guard {
 
 impl Guard {
     /// Determines the sender of a request, and refuses the request if that sender may not send it.
-    pub(crate) fn admitted_sender(&self, request: &Request) -> Result<Sender, Problem> {
+    /// `has_token` returns whether the request has a valid token of a stream.
+    pub(crate) fn admitted_sender(
+        &self,
+        request: &Request,
+        has_token: impl FnOnce() -> bool,
+    ) -> Result<Sender, Problem> {
         let (headers, uri) = (request.headers(), request.uri());
         let host = text(headers, header::HOST).or_else(|| uri.authority().map(Authority::as_str));
         // Against DNS rebinding: the name of any web page may resolve to this address. Browsers use
@@ -55,7 +60,10 @@ impl Guard {
         }
         let sender = match headers.get(header::ORIGIN) {
             None => Sender::Own,
-            Some(origin) => self.sender_of_page(origin, host),
+            Some(origin) => match self.sender_of_page(origin, host) {
+                Sender::Foreign if has_token() => Sender::WithToken,
+                sender => sender,
+            },
         };
         if sender.may_send(request.method()) {
             Ok(sender)
@@ -138,6 +146,8 @@ pub(crate) enum Sender {
     Own,
     /// A page of another node of the cluster, with its origin.
     OtherNode(HeaderValue),
+    /// Another web page, which reads a stream with a valid token.
+    WithToken,
     /// Any other web page.
     Foreign,
 }
@@ -150,14 +160,26 @@ const CORS_HEADERS: [(HeaderName, &str); 4] = [
     ),
     (
         header::ACCESS_CONTROL_ALLOW_HEADERS,
-        "authorization, content-type, idempotency-key",
+        "authorization, content-type, idempotency-key, last-event-id, prefer",
     ),
-    (
-        header::ACCESS_CONTROL_EXPOSE_HEADERS,
-        "x-holdfast-node, x-holdfast-position",
-    ),
+    (header::ACCESS_CONTROL_EXPOSE_HEADERS, EXPOSED_HEADERS),
     (header::ACCESS_CONTROL_MAX_AGE, "600"),
 ];
+
+/// The response headers that let any page read a stream. The token decides, and no cookie counts.
+const TOKEN_CORS_HEADERS: [(HeaderName, &str); 5] = [
+    (header::ACCESS_CONTROL_ALLOW_ORIGIN, "*"),
+    (header::ACCESS_CONTROL_ALLOW_METHODS, "GET, HEAD"),
+    (
+        header::ACCESS_CONTROL_ALLOW_HEADERS,
+        "cache-control, last-event-id",
+    ),
+    (header::ACCESS_CONTROL_EXPOSE_HEADERS, EXPOSED_HEADERS),
+    (header::ACCESS_CONTROL_MAX_AGE, "600"),
+];
+
+const EXPOSED_HEADERS: &str = "x-holdfast-node, x-holdfast-position, x-holdfast-truncated, retry-after, \
+    stream-closed, stream-cursor, stream-next-offset, stream-up-to-date";
 
 impl Sender {
     /// Reads are always allowed: without the CORS headers, the browser does not show the response
@@ -169,10 +191,14 @@ impl Sender {
     /// Tells the browser whether it may show the response to the page.
     pub(crate) fn add_headers(self, headers: &mut HeaderMap) {
         headers.append(header::VARY, HeaderValue::from_static("origin"));
-        if let Self::OtherNode(origin) = self {
-            headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
-            headers
-                .extend(CORS_HEADERS.map(|(name, value)| (name, HeaderValue::from_static(value))));
+        let to_header = |(name, value)| (name, HeaderValue::from_static(value));
+        match self {
+            Self::OtherNode(origin) => {
+                headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin);
+                headers.extend(CORS_HEADERS.map(to_header));
+            }
+            Self::WithToken => headers.extend(TOKEN_CORS_HEADERS.map(to_header)),
+            Self::Own | Self::Foreign => {}
         }
     }
 }
@@ -211,7 +237,7 @@ mod tests {
             &[(header::HOST, host), (header::ORIGIN, origin)],
         );
         guard
-            .admitted_sender(&request)
+            .admitted_sender(&request, || false)
             .map_err(|problem| problem.status)
     }
 
@@ -246,7 +272,8 @@ mod tests {
         let guard = guard(true, &[]);
         let call = |content_type: &str, more: &[(HeaderName, &str)]| {
             let headers = [&[(header::CONTENT_TYPE, content_type)][..], more].concat();
-            let sender = guard.admitted_sender(&post("/holdfast.v1.Runs/Terminate", &headers));
+            let sender =
+                guard.admitted_sender(&post("/holdfast.v1.Runs/Terminate", &headers), || false);
             sender.map_err(|problem| problem.status)
         };
         assert_eq!(call("application/grpc+proto", &[]), Ok(Sender::Own));
@@ -258,7 +285,8 @@ mod tests {
     #[test]
     fn an_unknown_name_is_refused_with_the_setting_that_adds_it() {
         let send = |guard: &Guard, host: &str| {
-            let sender = guard.admitted_sender(&post("/api/v1/runs", &[(header::HOST, host)]));
+            let sender =
+                guard.admitted_sender(&post("/api/v1/runs", &[(header::HOST, host)]), || false);
             sender.map_err(|problem| problem.detail.clone())
         };
         let on_loopback = guard(true, &[]);

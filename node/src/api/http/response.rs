@@ -8,12 +8,14 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use serde::Serialize;
+use serde_json::value::{RawValue, to_raw_value};
 use tonic_types::StatusExt;
 use utoipa::ToSchema;
 
 use holdfast_proto::{
     codes::{self, Code},
     forms::format_duration,
+    resources::requests::RequestStatus,
     v1,
 };
 
@@ -106,6 +108,9 @@ pub struct ProblemBody {
     pub outcome: Option<String>,
     /// The run that the error is about.
     pub run_id: Option<String>,
+    /// The request to that run, if the error is about its outcome.
+    #[schema(value_type = Option<RequestStatus>)]
+    request: Option<Box<RawValue>>,
     /// Invalid fields.
     pub errors: Vec<FieldFault>,
     #[serde(skip)]
@@ -143,6 +148,7 @@ impl Problem {
             retry_after: None,
             outcome: None,
             run_id: None,
+            request: None,
             errors: Vec::new(),
             retry: None,
         }))
@@ -170,6 +176,22 @@ impl Problem {
     pub fn with_unknown_outcome(mut self) -> Self {
         self.0.outcome = Some("unknown".to_owned());
         self
+    }
+
+    /// Adds the request to a run whose outcome this is about.
+    #[must_use]
+    pub fn with_request(mut self, request: &RequestStatus) -> Self {
+        self.0.run_id = Some(request.run_id.clone());
+        self.0.request = to_raw_value(request).ok();
+        self
+    }
+
+    /// Whether the cause ends as soon as this node knows the new leader.
+    pub fn is_about_election(&self) -> bool {
+        let is_soon = self
+            .retry
+            .is_some_and(|after| after <= status::ELECTION_RETRY);
+        is_soon && [codes::NO_LEADER.id, codes::NOT_LEADER.id].contains(&self.code.as_str())
     }
 
     /// Names a field as the request of this API does. The service uses the names of gRPC messages.

@@ -1,11 +1,6 @@
 //! Waits until a run has ended.
 
-use std::{pin::Pin, time::Duration};
-
-use tokio::{
-    sync::futures::Notified,
-    time::{Instant, timeout_at},
-};
+use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 
 use holdfast_proto::v1;
@@ -18,27 +13,9 @@ use holdfast_scheduler::{
 use super::{RunsApi, filters::parse_status};
 use crate::{
     api::{access::Caller, status},
-    partitions::{Partition, Watch},
+    partitions::Partition,
+    watchers::{NextChange, Watch},
 };
-
-/// The longest time that a call waits for the end of a run.
-/// Clients that want to wait longer repeat the call.
-const WAIT_MAX: Duration = Duration::from_secs(30);
-
-/// The next change of a watched run.
-type NextChange<'a> = Pin<Box<Notified<'a>>>;
-
-/// Subscribes to the next change. Subscribe before reading the run, so that no change is missed.
-pub(super) fn subscribe<'a>(watch: &'a Watch<'_>) -> NextChange<'a> {
-    let mut next = Box::pin(watch.next());
-    next.as_mut().enable();
-    next
-}
-
-/// The time at which a call that waits has to return. `None` if it does not wait.
-pub(super) fn deadline(wait_ms: u64) -> Option<Instant> {
-    (wait_ms > 0).then(|| Instant::now() + Duration::from_millis(wait_ms).min(WAIT_MAX))
-}
 
 impl RunsApi {
     /// Waits until the run has ended, the deadline has passed, or the API key of the client does not count any more.
@@ -66,7 +43,7 @@ impl RunsApi {
             if changed.is_err() {
                 break;
             }
-            next_change = subscribe(watch);
+            next_change = watch.subscribe();
             // A local read is enough: this replica has just applied the end of the run, and a final
             // status never changes.
             last_read = Some(self.describe_local(partition, id)?);

@@ -16,7 +16,9 @@ use holdfast_scheduler::{
 
 use super::RunsApi;
 use crate::{
-    api::{access::Caller, audit, describe, freshness, memory::Memory, run_id, status},
+    api::{
+        access::Caller, after_entry, audit, describe, freshness, memory::Memory, run_id, status,
+    },
     machine::SnapshotRows,
     partitions::Partition,
 };
@@ -26,7 +28,7 @@ const CHANGES_MAX: usize = 20;
 
 impl RunsApi {
     /// Reads something about a run. Fails if the run does not exist, or if only its status is left.
-    pub(super) async fn read_run<T: Send + 'static>(
+    pub(in crate::api) async fn read_run<T: Send + 'static>(
         &self,
         partition: &Partition,
         id: &RunId,
@@ -102,19 +104,26 @@ impl RunsApi {
         partition: &Partition,
         id: &RunId,
     ) -> Result<v1::GetReply, Status> {
+        let (run, position) =
+            self.look_at_run(partition, id, |rows, run| describe::run(rows, run))?;
+        Ok(get_reply(run, position))
+    }
+
+    /// Works like `read_run`, on the calling thread. This is for rows that this replica has just written.
+    pub(in crate::api) fn look_at_run<T>(
+        &self,
+        partition: &Partition,
+        id: &RunId,
+        read: impl FnOnce(&SnapshotRows<'_, '_>, &AnyRun) -> Result<T, Fault>,
+    ) -> Result<(T, v1::Position), Status> {
         let caller = Caller::current();
         let (found, index) = partition.replica.look(|rows| {
-            let found = with_run(&SnapshotRows(rows), (id, 0), &caller, describe::run);
+            let found = with_run(&SnapshotRows(rows), (id, 0), &caller, read);
             (found, rows.applied())
         });
         let found = found.map_err(|fault| status::fault(&fault))?;
-        let run = found.map_err(|missing| missing.into_status(id))?;
-        let position = v1::Position {
-            group: partition.number,
-            index,
-            slot: 0,
-        };
-        Ok(get_reply(run, position))
+        let found = found.map_err(|missing| missing.into_status(id))?;
+        Ok((found, after_entry(partition, index)))
     }
 
     /// The status of this generation of a run, even if nothing else of it is left. It is unspecified if a later one has
@@ -145,7 +154,10 @@ fn is_current(rows: &SnapshotRows<'_, '_>, id: &RunId, run: &AnyRun) -> Result<b
 
 /// The time that durations are computed with:
 /// the node's, or the time of the newest entry if that is later.
-pub(super) fn latest_time(rows: &SnapshotRows<'_, '_>, now: Timestamp) -> Result<Timestamp, Fault> {
+pub(in crate::api) fn latest_time(
+    rows: &SnapshotRows<'_, '_>,
+    now: Timestamp,
+) -> Result<Timestamp, Fault> {
     Ok(now.max(rows.partition()?.unwrap_or_default().clock))
 }
 

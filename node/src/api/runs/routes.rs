@@ -32,7 +32,7 @@ use holdfast_raft::Freshness;
 
 use self::{
     filters::{Activity, FilterParams, with_filters},
-    start_request::{StartRequest, Started},
+    start_request::Started,
 };
 use super::{ExactStartTime, traceparent};
 use crate::{
@@ -45,6 +45,8 @@ use crate::{
     },
     clock::millis,
 };
+
+pub(in crate::api) use self::start_request::StartRequest;
 
 pub fn routes() -> OpenApiRouter<Arc<Http>> {
     let starts = OpenApiRouter::new().routes(routes!(start, list));
@@ -113,8 +115,13 @@ async fn start(
 }
 
 /// The path of a run.
-fn location(id: &str) -> String {
-    let mut path = "/api/v1/runs/".to_owned();
+pub(in crate::api) fn location(id: &str) -> String {
+    format!("/api/v1/runs/{}", segment(id))
+}
+
+/// An ID as a part of a path.
+pub(in crate::api) fn segment(id: &str) -> String {
+    let mut path = String::new();
     for byte in id.bytes() {
         // Other characters that an ID may contain have a
         // meaning in URLs, or are changed by some proxies.

@@ -19,13 +19,11 @@ use holdfast_scheduler::{
     values::{cluster_call::CallTarget, run::Mode},
 };
 
-use super::{
-    RunsApi,
-    end::{deadline, is_final, subscribe},
-    traceparent,
-};
+use super::{RunsApi, end::is_final, traceparent};
 use crate::{
-    api::{Call, Hop, access::Caller, blocking, freshness, memory::Memory, status},
+    api::{
+        Call, Hop, access::Caller, blocking, freshness, memory::Memory, status, waiting::deadline,
+    },
     partitions::Partition,
 };
 
@@ -132,7 +130,7 @@ impl RunsApi {
     ) -> Result<Response<v1::StartReply>, Status> {
         let id = start.run.clone();
         let watch = partition.end_watchers.watch(&id);
-        let next_change = subscribe(&watch);
+        let next_change = watch.subscribe();
         let mut response = self.propose_start(partition, start, &call).await?;
         drop(call); // its input is stored, and the run may take long
         Memory::current().release();

@@ -51,8 +51,7 @@ impl RunWatch {
         let partition = Arc::clone(&self.partition);
         let watch = partition.watchers.watch(&self.id);
         loop {
-            let mut next_change = std::pin::pin!(watch.next());
-            next_change.as_mut().enable();
+            let next_change = watch.subscribe();
             let freshness = match self.last_sent {
                 None => Freshness::Linear,
                 Some(_) => Freshness::Stale,

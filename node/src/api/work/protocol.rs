@@ -16,13 +16,13 @@ pub(super) const SAVES_VALUES: Protocol = Protocol(3);
 /// Since this protocol, workers replay journals without a lease.
 pub const REPLAYS: Protocol = SAVES_VALUES;
 /// The protocols that this node speaks.
-pub const PROTOCOLS: RangeInclusive<Protocol> = Protocol::FIRST..=Protocol::CONFIRMS_STOPS;
+pub const PROTOCOLS: RangeInclusive<Protocol> = Protocol::FIRST..=Protocol::REQUESTS_AND_STREAMS;
 
 /// The newest protocol that both sides speak, if any. A newer protocol is used only once all nodes
 /// support it, because older nodes cannot store everything that such a worker sends.
 pub(super) fn agree_on_protocol(hello: &v1::Hello, level: FeatureLevel) -> Option<Protocol> {
     let newest = if level >= levels::RELEASE_0_3_0 {
-        Protocol::CONFIRMS_STOPS
+        Protocol::REQUESTS_AND_STREAMS
     } else if level >= levels::RELEASE_0_2_0 {
         Protocol::WITHDRAWS_DROPPED
     } else if level >= levels::RELEASE_0_1_1 {
@@ -72,17 +72,17 @@ mod tests {
 
     #[test]
     fn a_newer_protocol_is_used_once_all_nodes_support_it() {
-        let agreed = |level| agreed_protocol(1, 5, level);
+        let agreed = |level| agreed_protocol(1, 6, level);
         assert_eq!(agreed(levels::RELEASE_0_1_0), Some(1));
         assert_eq!(agreed(levels::RELEASE_0_1_1), Some(3));
         assert_eq!(agreed(levels::RELEASE_0_2_0), Some(4));
-        assert_eq!(agreed(levels::RELEASE_0_3_0), Some(5));
+        assert_eq!(agreed(levels::RELEASE_0_3_0), Some(6));
         let of_released_worker = agreed_protocol(1, 2, levels::NEWEST);
         assert_eq!(of_released_worker, Some(2));
     }
 
     #[test]
     fn a_worker_without_a_common_protocol_gets_none() {
-        assert_eq!(agreed_protocol(6, 7, levels::NEWEST), None);
+        assert_eq!(agreed_protocol(7, 8, levels::NEWEST), None);
     }
 }

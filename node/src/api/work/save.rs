@@ -1,4 +1,4 @@
-//! Saves values in the middle of steps, and answers when they are committed.
+//! Stores what steps save and emit before they end, and answers when it is committed.
 
 use std::sync::Arc;
 
@@ -6,7 +6,8 @@ use holdfast_codec::wire::{self, BadRequest};
 use holdfast_proto::v1::{self, to_worker::Message as ToWorker};
 use holdfast_raft::{Position, ProposeError};
 use holdfast_scheduler::{
-    entry::{ClientCommand, SaveValue},
+    entry::ClientCommand,
+    ids::Protocol,
     reply::{Rejected, Reply},
 };
 
@@ -14,7 +15,6 @@ use super::{StreamReader, protocol::SAVES_VALUES};
 use crate::{api::position, streams::Outgoing};
 
 impl StreamReader {
-    /// A refusal is an answer too, because the step waits for it. The stream continues.
     pub(super) async fn save(&self, message: v1::Save) {
         let unanswered = v1::Saved {
             run: message.run.clone(),
@@ -23,8 +23,42 @@ impl StreamReader {
             number: message.number,
             ..v1::Saved::default()
         };
-        let save = match self.decode_save(message) {
-            Ok(save) => save,
+        let save = self.verify_protocol("save", SAVES_VALUES);
+        let save = save.and_then(|()| wire::save(message));
+        let command = save.map(ClientCommand::SaveValue);
+        self.store(command, unanswered, ToWorker::Saved).await;
+    }
+
+    pub(super) async fn emit(&self, message: v1::Emit) {
+        let unanswered = v1::Saved {
+            run: message.run.clone(),
+            entry: message.entry,
+            fence: message.fence,
+            number: message.number,
+            ..v1::Saved::default()
+        };
+        let (partition, bytes) = (Arc::clone(&self.partition), message.pieces.len());
+        let emit = self.verify_protocol("emit", Protocol::REQUESTS_AND_STREAMS);
+        let emit = emit.and_then(|()| wire::streams::emit(message));
+        let to_message = move |answer: v1::Saved| {
+            if answer.outcome() == v1::SaveOutcome::Saved {
+                partition.run_metrics.count_batch(bytes);
+            }
+            ToWorker::Emitted(answer)
+        };
+        let command = emit.map(ClientCommand::Emit);
+        self.store(command, unanswered, to_message).await;
+    }
+
+    /// A refusal is an answer too, because the step waits for it. The stream continues.
+    async fn store(
+        &self,
+        command: Result<ClientCommand, BadRequest>,
+        unanswered: v1::Saved,
+        to_message: impl FnOnce(v1::Saved) -> ToWorker + Send + 'static,
+    ) {
+        let command = match command {
+            Ok(command) => command,
             Err(error) => {
                 let refusal = v1::Saved {
                     outcome: v1::SaveOutcome::Refused.into(),
@@ -32,36 +66,32 @@ impl StreamReader {
                     code: error.code().id.to_owned(),
                     ..unanswered
                 };
-                return self
-                    .stream
-                    .send(Outgoing::Message(ToWorker::Saved(refusal)));
+                return self.stream.send(Outgoing::Message(to_message(refusal)));
             }
         };
         let stream = self.stream.clone();
         let partition = Arc::clone(&self.partition);
-        self.propose(ClientCommand::SaveValue(save), move |result| match result {
-            // The worker sends the value to the new leader.
+        self.propose(command, move |result| match result {
+            // The worker sends its message to the new leader.
             Err(ProposeError::NotLeader { .. } | ProposeError::Stopped) => {
                 stream.end(partition.moved_message());
             }
             result => {
                 let answer = answer_with(result, unanswered);
-                stream.send(Outgoing::Message(ToWorker::Saved(answer)));
+                stream.send(Outgoing::Message(to_message(answer)));
             }
         })
         .await;
     }
 
-    fn decode_save(&self, message: v1::Save) -> Result<SaveValue, BadRequest> {
-        if self.protocol < Some(SAVES_VALUES) {
-            return Err(BadRequest::Invalid {
-                field: "save",
-                why: format!(
-                    "needs worker protocol {SAVES_VALUES}, which the cluster uses once all nodes run a release that supports it"
-                ),
-            });
+    fn verify_protocol(&self, field: &'static str, needed: Protocol) -> Result<(), BadRequest> {
+        if self.protocol >= Some(needed) {
+            return Ok(());
         }
-        wire::save(message)
+        let why = format!(
+            "needs worker protocol {needed}, which the cluster uses once all nodes run a release that supports it"
+        );
+        Err(BadRequest::Invalid { field, why })
     }
 }
 

@@ -69,6 +69,22 @@ impl StartRequest {
         at.is_some_and(|at| !forms::is_relative_time(at))
     }
 
+    /// The start that is part of a request to a run. The service refuses one with a signal.
+    pub(in crate::api) fn into_start_of(
+        mut self,
+        run_id: &str,
+    ) -> Result<v1::StartRequest, Problem> {
+        if self.id.get_or_insert_with(|| run_id.to_owned()) != run_id {
+            let problem = "differs from the ID in the path; leave it out";
+            return Err(Problem::field("start.id", problem));
+        }
+        let no_key = IdempotencyKey {
+            value: String::new(),
+            is_from_client: false,
+        };
+        self.into_wire(no_key, 0)
+    }
+
     pub(super) fn into_wire(
         self,
         key: IdempotencyKey,

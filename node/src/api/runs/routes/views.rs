@@ -3,17 +3,21 @@
 use std::sync::Arc;
 
 use axum::extract::State;
-use serde::Serialize;
-use utoipa::ToSchema;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 use holdfast_proto::{codes, v1};
 
-use crate::api::http::{
-    Http,
-    extract::{Id, IdAndName, Params, ReadParams},
-    payload::Payload,
-    response::{ApiResult, JsonResponse, Problem},
+use crate::{
+    api::http::{
+        DEFAULT_WAIT, Http,
+        extract::{Id, IdAndName, Params, ReadParams, parse_wait},
+        format,
+        payload::Payload,
+        response::{ApiResult, JsonResponse, Problem},
+    },
+    clock::millis,
 };
 
 pub fn routes() -> OpenApiRouter<Arc<Http>> {
@@ -55,26 +59,67 @@ async fn views(
     Ok(JsonResponse::new(reply.position, Views { views }))
 }
 
-/// Show a view of a run.
+/// Whether to wait for the next value.
+#[derive(Debug, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct ViewParams {
+    /// Wait until the view has another `tag` than this, or the run has ended. `none` waits for the first value.
+    after: Option<String>,
+    /// How long to wait, such as `10s`: 20 seconds by default, at most 30. A plain number is in seconds.
+    wait: Option<String>,
+    /// Return the data of this node, even if it may be out of date.
+    #[serde(default)]
+    stale: bool,
+    /// Return data at least as recent as this position, which is the `x-holdfast-position` header of an earlier response.
+    at_least: Option<String>,
+}
+
+/// The latest value that a run published under a name, with what a client needs to wait for the next one.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct TaggedView {
+    name: String,
+    #[schema(value_type = Value)]
+    value: Payload,
+    /// Stands for the value in the parameter `after`. `null` if the API key may not see payloads.
+    tag: Option<String>,
+    /// Whether the run has ended, so that the view keeps this value.
+    ended: bool,
+}
+
+/// Show a view of a run, or wait for its next value.
 #[utoipa::path(
     get, path = "/runs/{id}/views/{name}", tag = "runs",
-    params(("id" = String, Path), ("name" = String, Path), ReadParams), responses((status = 200, body = View))
+    params(("id" = String, Path), ("name" = String, Path), ViewParams), responses((status = 200, body = TaggedView))
 )]
 async fn view(
     State(http): State<Arc<Http>>,
     IdAndName(run_id, name): IdAndName,
-    Params(params): Params<ReadParams>,
-) -> ApiResult<View> {
+    Params(params): Params<ViewParams>,
+) -> ApiResult<TaggedView> {
     let missing = format!("run {run_id} has published no view {name}");
+    let wait = params.wait.as_deref().map(parse_wait).transpose()?;
+    let after = params.after.unwrap_or_default();
+    if wait.is_some() && after.is_empty() {
+        let problem = "needs `after`: the tag of the value that you have, or `none`";
+        return Err(Problem::field("wait", problem));
+    }
     let message = v1::GetViewRequest {
         run_id,
         name: name.clone(),
+        after,
+        wait_ms: millis(wait.unwrap_or(DEFAULT_WAIT)),
     };
     let request = http.read_request(message, params.stale, params.at_least.as_deref());
     let reply = http.runs.get_view(request.await?).await?.into_inner();
     if !reply.found {
         return Err(Problem::new(codes::NOT_FOUND, missing));
     }
-    let value = Payload::from_stored(&reply.value);
-    Ok(JsonResponse::new(reply.position, View { name, value }))
+    let view = TaggedView {
+        name,
+        value: Payload::from_stored(&reply.value),
+        tag: format::optional_text(reply.tag),
+        ended: reply.ended,
+    };
+    Ok(JsonResponse::new(reply.position, view))
 }
