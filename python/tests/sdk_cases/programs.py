@@ -13,6 +13,7 @@ Script = list[dict[str, Any]]
 _OPTIONS: dict[str, dict[str, Any]] = {
     "step": {"fails": [], "with": [], "retry": None, "sends": None, "polls": None},
     "open": {"ask": None, "timeout": None, "fallible": False, "heartbeat": None},
+    "receive": {"timeout": None},
     "child": {"id": None, "timeout": None, "retry": None},
     "branches": {"rules": {}},
     "map": {"rules": {}},
@@ -71,6 +72,8 @@ class Steps:
         spec, value = input
         self.world.executions.append(self.prefix + spec["step"])
         log.info("working")
+        if "emits" in spec:
+            attempt.emit(hf.Stream[str](spec["emits"]), f"{spec['step']} {attempt.number}")
         match spec["fails"][attempt.number - 1 :]:
             case ["retryable", *_]:
                 raise hf.TryAgain("try again")
@@ -115,6 +118,7 @@ class Interpreter:
     async def run(self, script: Script, value: Any) -> Any:
         cx = self.cx
         waits: dict[str, tuple[hf.OpenWait[Any], bool]] = {}
+        requests: dict[str, hf.Received[Any, Any]] = {}
         for operation in script:
             match operation:
                 case {"value": value}:
@@ -141,6 +145,15 @@ class Interpreter:
                     waits[name], value = (wait, operation["fallible"]), wait.token
                 case {"await": name}:
                     value = await answer(*waits.pop(name))
+                case {"receive": names, "timeout": timeout}:
+                    request = await self.receive(names, timeout)
+                    requests[request.name], value = request, request.input
+                case {"reply": name}:
+                    requests.pop(name).reply(value)
+                case {"refuse": name}:
+                    requests.pop(name).refuse("REFUSED", "as demanded")
+                case {"emit": name}:
+                    cx.emit(hf.Stream[Any](name), value)
                 case {"child": inner, "id": id, "timeout": timeout, "retry": retry}:
                     child, input = hf.Workflow[Script, Any]("script"), [{"value": value}, *inner]
                     id = id and f"{cx.run_id}~{id}"
@@ -165,6 +178,12 @@ class Interpreter:
         if "closure" in spec["with"]:
             return await self.cx.run(spec["step"], self.steps.execute, (spec, value), **options)
         return await self.cx.step(hf.Step[Any, Any](spec["step"]), (spec, value), **options)
+
+    async def receive(self, names: list[str], timeout: int | None) -> hf.Received[Any, Any]:
+        try:
+            return await self.cx.receive(*map(hf.Request[Any, Any], names), timeout=timeout)
+        except TimeoutError:
+            raise hf.Fail("NO_REQUEST", "too late") from None
 
     async def branches(self, branches: list[Any], rules: dict[str, Any]) -> Any:
         limits = given(rules, "max_in_flight", "enough", "tolerate")

@@ -37,7 +37,7 @@ def test_the_case_passes_with_the_journal_of_rust(
 
     def crashing(cluster: Cluster) -> None:
         crashed = play(cluster, name, case)
-        for what in ("output", "fails", "children", "executed"):
+        for what in ("output", "fails", "children", "executed", "replies"):
             assert crashed.get(what) == observed.get(what)
 
     if case.get("crash_everywhere"):
@@ -54,9 +54,11 @@ def play(cluster: Cluster, id: str, case: dict[str, Any]) -> dict[str, Any]:
         cluster.crash_worker_after(hf.Step(case["kill_worker_after"]))
     begin = cluster.now()
     run = cluster.start(hf.Workflow[Any, Any](case["program"]), id, case["input"])
+    requests = []
     for second, action in case.get("outside", []):
         cluster.advance(begin + timedelta(seconds=second) - cluster.now())
-        act(cluster, run, world, action)
+        if sent := act(cluster, run, world, action):
+            requests.append(sent)
     try:
         end = {"output": run.result()}
     except hf.RunFailed as failed:
@@ -68,10 +70,14 @@ def play(cluster: Cluster, id: str, case: dict[str, Any]) -> dict[str, Any]:
         "seconds": (cluster.now() - begin) // timedelta(seconds=1),
         "children": [child["status"].replace("_", " ") for child in children],
         "recorded": recorded(run),
+        "replies": [outcome_of(sent) for sent in requests],
+        "streams": {stream.name: pieces_of(run, stream.name) for stream in run.streams()},
     }
 
 
-def act(cluster: Cluster, run: hf.Run[Any], world: World, action: object) -> None:
+def act(cluster: Cluster, run: hf.Run[Any], world: World, action: object) -> hf.SentRequest[Any] | None:
+    """Returns the request, if the action sends one."""
+
     def token_of(wait: str) -> Any:
         return world.tokens.get(wait) or next(one["token"] for one in cluster.waits() if one["signal"] == wait)
 
@@ -82,8 +88,27 @@ def act(cluster: Cluster, run: hf.Run[Any], world: World, action: object) -> Non
             cluster.reject(token_of(wait), "no", code=code)
         case {"heartbeat": wait}:
             cluster.heartbeat(token_of(wait))
+        case {"request": [name, input]}:
+            return run.send_request(hf.Request[Any, Any](name), input)
         case _:
             run.cancel("not needed")
+    return None
+
+
+def outcome_of(sent: hf.SentRequest[Any]) -> Any:
+    try:
+        return sent.result()
+    except hf.RequestRefused as refusal:
+        return {"refused": refusal.code}
+    except hf.RequestNotReceived:
+        return "not received"
+    except hf.RequestUnanswered:
+        return "unanswered"
+
+
+def pieces_of(run: hf.Run[Any], stream: str) -> list[Any]:
+    batches = run.read(hf.Stream[Any](stream))
+    return [piece for batch in batches for piece in (["retry", *batch.pieces] if batch.is_retry else batch.pieces)]
 
 
 def recorded(run: hf.Run[Any]) -> list[Any]:
