@@ -14,7 +14,7 @@ ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs/internals/sdk-parity.md").read_text()
 ROWS = [[cell.strip() for cell in row.split("|")[1:3]] for row in PAGE.splitlines() if re.match(r"\| `\w+::", row)]
 TYPES = ["Cx", "StepCx", "Call", "MapCall", "Child", "Wait", "FallibleWait", "Branches", "Retry", "Worker", "Client"]
-OF_REQUESTS_AND_STREAMS = ["Receive", "Received", "AnyReceived", "OutgoingRequest", "SentRequest", "Reader", "Watch"]
+TYPES += ["Receive", "Received", "Replier", "AnyReceived", "OutgoingRequest", "SentRequest", "Reader", "Watch"]
 
 
 def methods_in_rust(name: str) -> set[str]:
@@ -24,7 +24,7 @@ def methods_in_rust(name: str) -> set[str]:
     return set(re.findall(r"^    pub (?:async )?fn (\w+)", "".join(blocks), re.M))
 
 
-@pytest.mark.parametrize("name", [*TYPES, "Run", "Start", "Schedule", "TestCluster", *OF_REQUESTS_AND_STREAMS])
+@pytest.mark.parametrize("name", [*TYPES, "Run", "Start", "Schedule", "TestCluster"])
 def test_each_method_of_rust_has_a_row_in_the_parity_tables(name: str) -> None:
     listed = {method for rust, _ in ROWS if rust.startswith(f"`{name}::") for method in re.findall(r"(\w+)`", rust)}
     assert methods_in_rust(name)
