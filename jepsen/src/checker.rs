@@ -28,12 +28,14 @@ pub mod recorded;
 mod repeated_steps;
 mod replays;
 mod replicas;
+mod requests;
 mod restores;
 mod saved_values;
 mod signals;
 pub mod spans;
 mod starts;
 pub mod status;
+mod streams;
 pub mod test_run;
 mod timers;
 mod turns;
@@ -206,6 +208,16 @@ const INVARIANTS: &[(&str, &str, Checker)] = &[
         "priorities",
         "work of a higher priority gets workers before other work that waits for the same ones",
         priorities::priorities,
+    ),
+    (
+        "requests",
+        "each request is handled once, and its caller always gets the same, true outcome",
+        requests::requests,
+    ),
+    (
+        "streams",
+        "readers get each piece once and in order, a mark before each new attempt, and the end last",
+        streams::streams,
     ),
     (
         "H1",

@@ -4,7 +4,9 @@
 //! makes the same calls, though clients may interleave differently.
 
 mod api_client;
+mod audience;
 mod clients;
+mod entities;
 mod generator;
 mod node_client;
 mod play;
@@ -21,6 +23,7 @@ pub use self::worker::{WorkerConfig, run_worker, run_worker_herd};
 pub use self::workload::{PROVE, WORKLOADS, Workload};
 
 pub(crate) use self::api_client::{CALL_TIMEOUT, serial_in_output, status_name};
+pub(crate) use self::audience::Audience;
 pub(crate) use self::generator::{first_serial, root_of};
 pub(crate) use self::node_client::with_timeout;
 pub(crate) use self::play::{ASIDE, MOVED, PATCHED, PLAY, TIMED, UNUSED};

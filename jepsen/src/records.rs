@@ -7,15 +7,23 @@
 //! on them.
 
 mod applied;
+mod entities;
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
 pub use self::applied::{AppliedCommand, AppliedEntry, TapEvent, TapLimit, TapResult};
+pub use self::entities::{
+    Piece, ReadBatch, ReadResult, RequestAction, RequestAnswer, RequestCall, StreamRead,
+};
 
 /// Operations of clients: an [`Op`] per line, written when the operation has returned or timed out.
 pub const HISTORY: &str = "history.jsonl";
+/// Calls about requests to counters: a [`RequestCall`] per line.
+pub const REQUESTS: &str = "requests.jsonl";
+/// Calls of the readers of streams: a [`StreamRead`] per line.
+pub const READS: &str = "reads.jsonl";
 /// Calls that the sink received: an [`Effect`] per line, synced to disk before the caller gets its
 /// answer.
 pub const EFFECTS: &str = "effects.jsonl";
@@ -354,7 +362,7 @@ pub struct JournalLine {
     /// What the workflow requested: number, kind (`step`, `timer`, `wait`, `complete`, `fail`, …)
     /// and name.
     pub intents: Vec<(u32, String, String)>,
-    /// Outcomes of earlier intents: number, and `done`, `failed`, `fired`, `timed-out` or
+    /// Outcomes of earlier intents: number, and `done`, `request`, `failed`, `fired`, `timed-out` or
     /// `cancelled`.
     pub outcomes: Vec<(u32, String)>,
     /// The number of the delivery that brought the row to a driver.

@@ -6,7 +6,7 @@ use crate::checker::log::{index_of_grant, run_of, run_of_event};
 use crate::checker::test_run::{MS, TestRun};
 use crate::records::{
     Answer, AppliedCommand, AttemptEvent, AttemptEventKind, Call, Effect, Fault, FaultStatus, Op,
-    Outcome, SinkResponse, TapEvent, Work,
+    Outcome, RequestCall, SinkResponse, StreamRead, TapEvent, Work,
 };
 
 const LINES_MAX: usize = 80;
@@ -30,6 +30,10 @@ fn lines_about_run(test: &TestRun<'_>, run: &str) -> Vec<(u64, String)> {
     let ops = recorded.history.iter();
     let ops = ops.filter(|op| op.call.run() == Some(run));
     lines.extend(ops.map(|op| (op.t_inv, describe_op(op))));
+    let calls = recorded.request_calls.iter().filter(|call| call.run == run);
+    lines.extend(calls.map(|call| (call.t_inv, describe_request_call(call))));
+    let reads = recorded.stream_reads.iter().filter(|read| read.run == run);
+    lines.extend(reads.map(|read| (read.t, describe_read(read))));
     let effects = recorded.effects.iter().filter(|effect| effect.run == run);
     lines.extend(effects.map(|effect| (effect.t, describe_effect(effect))));
     let attempts = recorded
@@ -69,10 +73,11 @@ fn concerns(command: &AppliedCommand, run: &str) -> bool {
         || admitted.any(|(admitted, _)| admitted == run)
 }
 
-/// Whether an event has changed the run, or is about its waits for workers.
+/// Whether an event has changed the run, or is about its waits for workers, its requests or its streams.
 fn is_about(event: &TapEvent, run: &str) -> bool {
     match event {
         TapEvent::Ready { work, .. } | TapEvent::NotReady { work } => run_of(work) == run,
+        TapEvent::RequestSettled { run: of, .. } | TapEvent::Emitted { run: of } => of == run,
         _ => run_of_event(event) == Some(run),
     }
 }
@@ -195,6 +200,24 @@ fn describe_answer(answer: &Answer) -> String {
     }
 }
 
+fn describe_request_call(call: &RequestCall) -> String {
+    let took = call.t_ret.saturating_sub(call.t_inv) / MS;
+    format!(
+        "request {} to {}: {:?}; {:?} after {took} ms",
+        call.request, call.node, call.action, call.answer
+    )
+}
+
+fn describe_read(read: &StreamRead) -> String {
+    let mut line = format!("reader {} at {}: {:?}", read.reader, read.node, read.result);
+    for batch in &read.batches {
+        let (position, pieces) = (&batch.position, batch.pieces.len());
+        let mark = if batch.retry { ", retry" } else { "" };
+        let _ = write!(line, "; {pieces} pieces at {position}{mark}");
+    }
+    line
+}
+
 fn describe_effect(effect: &Effect) -> String {
     let undo = if effect.undo { "undo of " } else { "" };
     let response = match effect.response {
@@ -292,6 +315,10 @@ fn describe_event(event: &TapEvent) -> String {
             format!("session {session} of process {process} attached")
         }
         TapEvent::SessionEnded { session } => format!("session {session} ended"),
+        TapEvent::RequestSettled {
+            request, outcome, ..
+        } => format!("request {request} became {outcome}"),
+        TapEvent::Emitted { run } => format!("a stream of {run} got a batch"),
     }
 }
 

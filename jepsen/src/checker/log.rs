@@ -217,7 +217,7 @@ pub fn run_of(work: &Work) -> &str {
     }
 }
 
-/// The run that an event has changed. Sessions belong to no run, and a wait for a worker changes none.
+/// The run whose leases or status an event has changed.
 pub fn run_of_event(event: &TapEvent) -> Option<&str> {
     match event {
         TapEvent::LeaseBegan { work, .. } | TapEvent::LeaseEnded { work, .. } => Some(run_of(work)),
@@ -225,7 +225,9 @@ pub fn run_of_event(event: &TapEvent) -> Option<&str> {
         TapEvent::Ready { .. }
         | TapEvent::NotReady { .. }
         | TapEvent::SessionAttached { .. }
-        | TapEvent::SessionEnded { .. } => None,
+        | TapEvent::SessionEnded { .. }
+        | TapEvent::RequestSettled { .. }
+        | TapEvent::Emitted { .. } => None,
     }
 }
 

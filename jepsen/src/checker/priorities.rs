@@ -108,7 +108,9 @@ impl<'a> WaitingWork<'a> {
             TapEvent::LeaseEnded { .. }
             | TapEvent::Run { .. }
             | TapEvent::SessionAttached { .. }
-            | TapEvent::SessionEnded { .. } => None,
+            | TapEvent::SessionEnded { .. }
+            | TapEvent::RequestSettled { .. }
+            | TapEvent::Emitted { .. } => None,
         }
     }
 

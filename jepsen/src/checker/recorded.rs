@@ -12,7 +12,8 @@ use serde::de::DeserializeOwned;
 use crate::checker::status::GroupStatus;
 use crate::records::{
     AppliedEntry, AttemptEvent, EFFECTS, Effect, Fault, FinalRun, HISTORY, JOURNAL_PREFIX, NEMESIS,
-    Op, PROOF, ProofPlan, RESTORED, RestoredBackup, SETUP, Setup, TAP_PREFIX, WORKERS_PREFIX,
+    Op, PROOF, ProofPlan, READS, REQUESTS, RESTORED, RequestCall, RestoredBackup, SETUP, Setup,
+    StreamRead, TAP_PREFIX, WORKERS_PREFIX,
 };
 
 /// The status of all groups on all nodes, once a second: CSV with a header.
@@ -23,6 +24,10 @@ pub struct Records {
     pub setup: Setup,
     /// Operations of clients, in the order sent.
     pub history: Vec<Op>,
+    /// Calls about requests to counters, in the order sent.
+    pub request_calls: Vec<RequestCall>,
+    /// Calls of the readers of streams, in the order in which they returned.
+    pub stream_reads: Vec<StreamRead>,
     /// Calls that the sink received, in the order in which it handled them.
     pub effects: Vec<Effect>,
     /// Attempts at steps on all workers, in time order.
@@ -90,6 +95,8 @@ impl Records {
             SETUP => self.setup = json(&path, name, problems).unwrap_or_default(),
             PROOF => self.proof = json(&path, name, problems),
             HISTORY => self.history = json_lines(&path, name, problems),
+            REQUESTS => self.request_calls = json_lines(&path, name, problems),
+            READS => self.stream_reads = json_lines(&path, name, problems),
             EFFECTS => self.effects = json_lines(&path, name, problems),
             NEMESIS => self.faults = json_lines(&path, name, problems),
             RESTORED => self.restored = json_lines(&path, name, problems),
@@ -111,6 +118,8 @@ impl Records {
     /// Sorts everything as the fields say. Tests call this after they have changed something.
     pub fn sort(&mut self) {
         self.history.sort_by_key(|op| (op.t_inv, op.id));
+        self.request_calls.sort_by_key(|call| call.t_inv);
+        self.stream_reads.sort_by_key(|read| read.t);
         self.effects.sort_by_key(|effect| effect.seq);
         self.attempt_events.sort_by_key(|event| event.t);
         self.faults.sort_by_key(|fault| fault.t);

@@ -14,8 +14,8 @@ use serde_json::Value;
 /// long election timeouts keep a busy machine from deposing a leader, and do not delay the takeover from a killed one.
 const CI: [&str; 6] = [
     "--workload mix --nemesis none --duration 5s",
-    "--workload mix --nemesis kill-leader,partition,schedule --nemesis-interval 4s --duration 45s --partitions 3 --require kill-leader>=2,partition>=2",
-    "--workload mix --nemesis kill-all,kill-worker,pause-worker --sink fenced --nodes 1 --nemesis-interval 5s --duration 25s",
+    "--workload mix --nemesis kill-leader,partition,schedule --nemesis-interval 4s --duration 45s --partitions 3 --require kill-leader>=2,partition>=2,requests>=30,streams>=6",
+    "--workload mix --nemesis kill-all,kill-worker,pause-worker --sink fenced --nodes 1 --nemesis-interval 5s --duration 25s --require requests,streams",
     "--workload mix --nemesis half-open,loss --net netns --nemesis-interval 5s --duration 25s --rate 25",
     "--workload mix --nemesis restored-copy,remove-while-down,changed-setting,interrupted-batch,mixed-workers,wrong-payload,deploy,schedule --nemesis-interval 4s --duration 45s --rate 25 --require restored-copy>=1,wrong-payload>=1",
     "--workload mix --nemesis kill-leader,kill --sparse --nemesis-interval 3s --duration 30s --rate 15 --workers 2 --require liveness --node-env HOLDFAST_RAFT__PROFILE=wan",
@@ -97,8 +97,13 @@ fn other_workloads() -> impl Iterator<Item = String> {
     let others = WORKLOADS.iter().filter(|workload| workload.name != "mix");
     others.map(|workload| {
         let name = workload.name;
+        let required = if workload.entities() > 0 {
+            " --require requests>=100,streams>=20"
+        } else {
+            ""
+        };
         format!(
-            "--workload {name} --nemesis kill-leader,kill-worker --nemesis-interval 7s --duration 45s"
+            "--workload {name} --nemesis kill-leader,kill-worker --nemesis-interval 7s --duration 45s{required}"
         )
     })
 }

@@ -63,7 +63,7 @@ pub struct ApiClient {
 }
 
 impl ApiClient {
-    fn node(&self, address: &str) -> Result<NodeClient, Status> {
+    pub(super) fn node(&self, address: &str) -> Result<NodeClient, Status> {
         let mut nodes = self.nodes.lock();
         if let Some(node) = nodes.get(address) {
             return Ok(node.clone());

@@ -96,6 +96,12 @@ impl Clients {
         self.next_client.fetch_add(1, Ordering::Relaxed)
     }
 
+    /// The name and the address of the node with this index, modulo the number of nodes.
+    pub(super) fn node(&self, index: usize) -> (String, String) {
+        let mut nodes = (self.nodes)();
+        nodes.swap_remove(index % nodes.len())
+    }
+
     /// Makes one call and records it. `seen` has the newest position that the client has seen of each group.
     pub async fn call(
         &self,
@@ -104,8 +110,7 @@ impl Clients {
         planned: PlannedCall,
         seen: &mut BTreeMap<u32, Position>,
     ) -> CallResult {
-        let nodes = (self.nodes)();
-        let (node, address) = nodes[planned.node % nodes.len()].clone();
+        let (node, address) = self.node(planned.node);
         let mut call = planned.call;
         if let Call::Get { at_least, .. } = &mut call
             && planned.needs_fresh_read

@@ -8,8 +8,10 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Response, Status};
 use v1::cluster_client::ClusterClient;
 use v1::limits_client::LimitsClient;
+use v1::requests_client::RequestsClient;
 use v1::runs_client::RunsClient;
 use v1::schedules_client::SchedulesClient;
+use v1::streams_client::StreamsClient;
 use v1::waits_client::WaitsClient;
 use v1::workers_client::WorkersClient;
 use v1::workflows_client::WorkflowsClient;
@@ -51,6 +53,14 @@ impl NodeClient {
 
     pub fn schedules(&self) -> SchedulesClient<Channel> {
         SchedulesClient::new(self.0.clone())
+    }
+
+    pub fn requests(&self) -> RequestsClient<Channel> {
+        RequestsClient::new(self.0.clone())
+    }
+
+    pub fn streams(&self) -> StreamsClient<Channel> {
+        StreamsClient::new(self.0.clone())
     }
 
     pub fn waits(&self) -> WaitsClient<Channel> {

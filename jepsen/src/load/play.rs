@@ -28,7 +28,7 @@ pub(crate) const UNUSED: Workflow<(), ()> = Workflow::new("unused");
 /// A child run that takes a large input and returns a large output.
 pub(super) const CARRY: Workflow<Parcel, Parcel> = Workflow::new("carry");
 /// Identifies the program of a run in its journal.
-const SERIAL: View<u64> = View::new("serial");
+pub(super) const SERIAL: View<u64> = View::new("serial");
 pub(super) const ACT: Step<StepAction, u64> = Step::new("act");
 pub(super) const FIND: Step<Probe<StepAction>, Found<u64>> = Step::new("find-act");
 pub(super) const TAKE_BACK: Step<Undo<StepAction, u64>, ()> = Step::new("take-back");
@@ -149,7 +149,7 @@ fn numbered_signal(number: usize) -> Signal<u64> {
     Signal::new(SIGNALS[number % SIGNALS.len()])
 }
 
-fn retry() -> Retry {
+pub(super) fn retry() -> Retry {
     Retry::exponential(Duration::from_millis(30))
         .cap(Duration::from_millis(500))
         .max_attempts(20)

@@ -17,6 +17,7 @@ use holdfast::{
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
+use super::entities::{COUNTER, Chapter, STORY, TELL, count, emit_words, narrate};
 use super::play::{
     ACT, ASIDE, CARRY, FIND, MOVED, PACK, PATCHED, PLAY, Parcel, QUEUE, TAKE_BACK, TIMED, UNPACK,
     UNUSED, carry, play, play_changed, play_unchanged,
@@ -141,11 +142,14 @@ fn worker(client: &Client, state: Arc<WorkerState>) -> Worker {
         .workflow(CARRY, carry)
         .workflow(MOVED.version(1), play)
         .workflow(MOVED.version(2), play_changed)
+        .workflow(COUNTER, count)
+        .workflow(STORY, narrate)
         .step(ACT, act)
         .step(FIND, find)
         .step(TAKE_BACK, take_back)
         .step(PACK, pack)
         .step(UNPACK, unpack)
+        .step(TELL, tell)
 }
 
 async fn act(cx: StepCx, step: StepAction) -> StepResult<u64> {
@@ -171,6 +175,13 @@ async fn unpack(cx: StepCx, parcel: Parcel) -> StepResult<u64> {
         let message = "the input differs from the output of the step before";
         Err(StepError::terminal(WRONG_RESULT, message))
     })
+}
+
+async fn tell(cx: StepCx, chapter: Chapter) -> StepResult<u64> {
+    let state = cx.app::<Arc<WorkerState>>();
+    let record = state.begin_attempt(&cx)?;
+    let fence = emit_words(&cx, chapter).await;
+    record.end(fence)
 }
 
 async fn take_back(cx: StepCx, undo: Undo<StepAction, u64>) -> StepResult<()> {

@@ -1,5 +1,8 @@
 //! The workloads: how often each kind of call is made, and what the programs of the runs consist of.
 
+const MIX: &str = "mix";
+/// The workload with the most counters and stories.
+const ENTITIES: &str = "entities";
 /// The workload whose runs have serial keys and priorities.
 pub(super) const TURNS: &str = "turns";
 /// The workload whose runs have priorities, and more steps than the workers can execute at once.
@@ -118,7 +121,7 @@ impl ProgramShape {
 
 pub const WORKLOADS: &[Workload] = &[
     Workload {
-        name: "mix",
+        name: MIX,
         description: "all kinds of calls and programs together",
         calls: CallWeights {
             signal: 14,
@@ -365,6 +368,15 @@ pub const WORKLOADS: &[Workload] = &[
             ..PROGRAMS
         },
     },
+    Workload {
+        name: ENTITIES,
+        description: "requests and streams: counters reply with each number once, and readers get each piece once",
+        calls: CallWeights { start: 10, ..CALLS },
+        programs: ProgramShape {
+            actions_max: 2,
+            ..PROGRAMS
+        },
+    },
 ];
 
 /// The workload of `jepsen prove`, which makes all calls itself.
@@ -378,6 +390,15 @@ pub const PROVE: &Workload = &Workload {
 impl Workload {
     pub fn by_name(name: &str) -> Option<&'static Self> {
         WORKLOADS.iter().find(|workload| workload.name == name)
+    }
+
+    /// How many counters get requests at the same time. As many stories are read.
+    pub fn entities(&self) -> u32 {
+        match self.name {
+            MIX => 1,
+            ENTITIES => 4,
+            _ => 0,
+        }
     }
 
     /// How many steps each worker executes at the same time.

@@ -137,4 +137,15 @@ pub enum TapEvent {
     SessionEnded {
         session: u64,
     },
+    /// A request has got its outcome.
+    RequestSettled {
+        run: String,
+        request: String,
+        /// `replied`, `refused`, `withdrawn`, `not-received` or `unanswered`.
+        outcome: String,
+    },
+    /// A stream of the run has another batch.
+    Emitted {
+        run: String,
+    },
 }

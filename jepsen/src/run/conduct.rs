@@ -11,13 +11,13 @@ use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
 use tokio::sync::watch;
-use tokio::task::JoinSet;
+use tokio::task::{JoinHandle, JoinSet};
 
 use super::testbed::{SetupError, Testbed, system_error};
 use super::{Options, heal, journals, samples, starvation};
 use crate::clock::monotonic_ns;
 use crate::dice::Dice;
-use crate::load::{CALL_TIMEOUT, Clients, Generator};
+use crate::load::{Audience, CALL_TIMEOUT, Clients, Generator};
 use crate::nemesis;
 use crate::records::{HISTORY, SETUP, Setup};
 use crate::store::RunStore;
@@ -88,11 +88,7 @@ async fn go_through_phases(
     sampling.spawn(samples::record_stalls(Arc::clone(&testbed)));
     sampling.spawn(starvation::record_starvation(Arc::clone(&testbed)));
     let (stop_load, load_stopped) = watch::channel(false);
-    let load = {
-        let (clients, rate) = (Arc::clone(&clients), options.rate);
-        let generators = generators(options);
-        tokio::spawn(async move { clients.run_load(generators, rate, load_stopped).await })
-    };
+    let load = start_load(&testbed, &clients, load_stopped);
     setup.phases[0] = monotonic_ns();
     sleep_unless(&mut interrupted, options.lead_in).await;
 
@@ -116,7 +112,7 @@ async fn go_through_phases(
 
     sleep_unless(&mut interrupted, LOAD_AFTER_HEAL).await;
     stop_load.send_replace(true);
-    if let Err(cause) = load.await {
+    if let Err(cause) = load.await.unwrap_or_else(|cause| Err(cause.into())) {
         errors.push(format!("the load ended early: {cause}"));
     }
     if options.faults.is_empty() {
@@ -136,6 +132,28 @@ async fn go_through_phases(
     sampling.shutdown().await;
     setup.phases[3] = monotonic_ns();
     finish(testbed, &clients, setup, open_runs, errors).await
+}
+
+/// The load ends when `stop` is true, and its last calls have returned.
+fn start_load(
+    testbed: &Testbed,
+    clients: &Arc<Clients>,
+    stop: watch::Receiver<bool>,
+) -> JoinHandle<io::Result<()>> {
+    let options = &testbed.options;
+    let (seed, rate, generators) = (options.seed, options.rate, generators(options));
+    // The workers of a user have no counters and no stories.
+    let entities = match options.worker_command {
+        Some(_) => 0,
+        None => options.workload.entities(),
+    };
+    let (clients, store) = (Arc::clone(clients), testbed.store.clone());
+    tokio::spawn(async move {
+        let audience = Audience::new(&clients, &store, stop.clone())?;
+        let load = clients.run_load(generators, rate, stop);
+        tokio::join!(load, audience.run(seed, entities));
+        Ok(())
+    })
 }
 
 pub(super) async fn finish(

@@ -249,6 +249,9 @@ fn intent_parts(intent: &v1::Intent) -> (u32, String, String) {
         Some(intent::Kind::Map(_)) => ("map", ""),
         Some(intent::Kind::Timer(_)) => ("timer", ""),
         Some(intent::Kind::Wait(wait)) => ("wait", wait.signal.as_str()),
+        Some(intent::Kind::Receive(_)) => ("receive", ""),
+        Some(intent::Kind::Reply(reply)) => ("reply", reply.request_id.as_str()),
+        Some(intent::Kind::Emit(emit)) => ("emit", emit.stream.as_str()),
         Some(intent::Kind::Record(_)) => ("record", ""),
         Some(intent::Kind::Publish(view)) => ("publish", view.view.as_str()),
         Some(intent::Kind::SetAttribute(attribute)) => ("attribute", attribute.name.as_str()),
@@ -265,6 +268,7 @@ fn intent_parts(intent: &v1::Intent) -> (u32, String, String) {
 fn outcome_name(outcome: &v1::Outcome) -> &'static str {
     match &outcome.kind {
         Some(outcome::Kind::Done(_)) => "done",
+        Some(outcome::Kind::Request(_)) => "request",
         Some(outcome::Kind::Failed(_)) => "failed",
         Some(outcome::Kind::Fired(_)) => "fired",
         Some(outcome::Kind::TimedOut(_)) => "timed-out",

@@ -186,6 +186,10 @@ fn generate_history(generator: &mut Generator) -> Result<(), Violation> {
     for _ in 0..generator.swarm.entries {
         generator.add_entry()?;
     }
+    if generator.swarm.has_requests_and_streams() {
+        generator.history.group.check_full_state()?;
+        generator.add_second_part()?;
+    }
     if generator.swarm.finishes_all_runs {
         generator.finish_all_runs()?;
     }
@@ -250,7 +254,11 @@ fn play_without_checks(seed: u64) -> (Option<Violation>, History) {
     let mut generator = Generator::new(dice, swarm, Group::new(checks));
     let result = catch_unwind(AssertUnwindSafe(|| {
         generator.begin()?;
-        (0..generator.swarm.entries).try_for_each(|_| generator.add_entry())
+        (0..generator.swarm.entries).try_for_each(|_| generator.add_entry())?;
+        if generator.swarm.has_requests_and_streams() {
+            generator.add_second_part()?;
+        }
+        Ok(())
     }));
     (violation_of(result), generator.history)
 }

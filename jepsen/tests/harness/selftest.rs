@@ -54,7 +54,7 @@ fn every_test_that_has_to_find_a_bug_exists() {
         // The tests of a target with several files are in the file of their module.
         let source = match name.rsplit_once("::") {
             Some((module, _)) if file.ends_with("/main.rs") => {
-                file.replace("main.rs", &format!("{module}.rs"))
+                file.replace("main.rs", &format!("{}.rs", module.replace("::", "/")))
             }
             _ => file.clone(),
         };

@@ -58,7 +58,8 @@ milestones! {
     ExpireDrive "command expire drive", Fire "command fire due", Repair "command repair",
     Collect "command collect", ChangeSchedule "command change schedule",
     RunSchedule "command run schedule", TidyLimits "command tidy limits",
-    JumpClock "command jump clock",
+    JumpClock "command jump clock", SendRequest "command send request",
+    WithdrawRequest "command withdraw request", Emit "command emit",
 
     UnknownWorkflow "refused: unknown workflow", UnknownVersion "refused: unknown version",
     VersionInUse "refused: version in use", IdConflict "refused: id conflict", KeyReused "refused: key reused",
@@ -68,7 +69,7 @@ milestones! {
     NoSuchKey "refused: no such key", NoSuchSchedule "refused: no such schedule",
     ScheduleExists "refused: schedule exists", SignalOverflow "refused: signal overflow",
     TooLarge "refused: too large", PayloadMissing "refused: payload missing",
-    Invalid "refused: invalid",
+    Invalid "refused: invalid", RequestOverflow "refused: request overflow",
 
     WrongEpoch "a leader's command from another epoch", NothingToDo "a leader's command with nothing to do",
     Admitted "a step admitted by a limit", RunsCollected "expired runs collected",
@@ -88,6 +89,17 @@ milestones! {
     ChildStarted "a child run started", ChildRefused "a child run refused",
     ChildrenEnd "a run that ends its children",
     ChildWaits "a child run whose workflow is unknown", VersionChosen "a version for a child run that has waited",
+
+    RequestReplied "a request with a reply", RequestRefused "a request refused by its function",
+    RequestUnreadable "a request that its function cannot read", RequestWithdrawn "a request withdrawn",
+    RequestNotReceived "a request that was not received", RequestUnanswered "a request unanswered at the end of its run",
+    RequestUnansweredAtFold "a request unanswered at a fold", RequestGivenBack "a request given back by a receive",
+    RequestStartedRun "a run started by a request", RequestSentAgain "a request sent to another generation",
+    OutcomeExpired "the outcome of a request forgotten after a day",
+
+    FunctionEmitted "a batch of a function", UndoEmitted "a batch of an undo", BatchRepeated "a repeated batch",
+    BatchRetried "the first batch of another attempt", StreamTrimmed "a stream without its oldest batches",
+    OldStreamDeleted "a position in a deleted stream of an earlier generation",
 
     Audited "a command with its requester", NewGeneration "a new generation",
     EarlierReplaced "an earlier generation replaced", FailureStored "a failed attempt stored",
@@ -422,6 +434,9 @@ fn kind_of_client_command(command: &ClientCommand) -> Milestone {
         ClientCommand::RecordChange(_) => Milestone::RecordChange,
         ClientCommand::ChangeSchedule(_) => Milestone::ChangeSchedule,
         ClientCommand::RememberCall(_) => Milestone::RememberCall,
+        ClientCommand::SendRequest(_) => Milestone::SendRequest,
+        ClientCommand::WithdrawRequest(_) => Milestone::WithdrawRequest,
+        ClientCommand::Emit(_) => Milestone::Emit,
     }
 }
 
@@ -453,6 +468,7 @@ fn kind_of_refusal(rejected: &Rejected) -> Milestone {
         Rejected::StaleFence(_) => Milestone::StaleFence,
         Rejected::SessionEnded(_) => Milestone::SessionEnded,
         Rejected::SignalOverflow { .. } => Milestone::SignalOverflow,
+        Rejected::RequestOverflow { .. } => Milestone::RequestOverflow,
         Rejected::NoSuchToken => Milestone::NoSuchToken,
         Rejected::NoSuchKey(_) => Milestone::NoSuchKey,
         Rejected::NoSuchSchedule(_) => Milestone::NoSuchSchedule,

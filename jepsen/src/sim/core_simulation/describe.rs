@@ -4,11 +4,11 @@ use std::fmt::Write as _;
 
 use holdfast_scheduler::{
     entry::{
-        Advance, Attach, Body, ClientCommand, Command, ExpireLeases, LeaderCommand, MoveRun,
+        Advance, Attach, Body, ClientCommand, Command, Emit, ExpireLeases, LeaderCommand, MoveRun,
         OperationKind, RampVersion, RestartPoint, RestartRun, RetireVersion, ReturnLeases,
-        SaveValue, ScheduleChange, StepResult, StepSpec, Work,
+        SaveValue, ScheduleChange, SendRequest, Start, StepResult, StepSpec, Work,
     },
-    ids::LimitName,
+    ids::{LimitName, Name},
     reply::Reply,
     rows::{Key, Row},
 };
@@ -179,22 +179,55 @@ fn describe_saved_value(save: &SaveValue) -> String {
     )
 }
 
+fn describe_start(start: &Start) -> String {
+    let signal = start
+        .signal
+        .as_ref()
+        .map(|(name, id, _)| format!(" with signal {name} {id}"));
+    format!(
+        "start {} ({}, input {}, {:?}){}",
+        start.run,
+        start.workflow,
+        start.digest,
+        start.if_ended,
+        signal.unwrap_or_default()
+    )
+}
+
+fn describe_request(send: &SendRequest) -> String {
+    let start = send.start.as_deref().map(describe_start);
+    let start = start.map(|start| format!(", with {start}"));
+    format!(
+        "request {} {} (input {}, {} bytes) to {}{}",
+        send.name,
+        send.id,
+        send.digest,
+        send.input.len(),
+        send.run,
+        start.unwrap_or_default()
+    )
+}
+
+fn describe_emit(emit: &Emit) -> String {
+    format!(
+        "emit batch {} ({} bytes) to {} of {} operation {} with fence {}",
+        emit.number,
+        emit.pieces.len(),
+        emit.stream,
+        emit.run,
+        emit.operation,
+        emit.fence
+    )
+}
+
 fn describe_client_command(command: &ClientCommand) -> String {
     match command {
-        ClientCommand::Start(start) => {
-            let signal = start
-                .signal
-                .as_ref()
-                .map(|(name, id, _)| format!(" with signal {name} {id}"));
-            format!(
-                "start {} ({}, input {}, {:?}){}",
-                start.run,
-                start.workflow,
-                start.digest,
-                start.if_ended,
-                signal.unwrap_or_default()
-            )
+        ClientCommand::Start(start) => describe_start(start),
+        ClientCommand::SendRequest(send) => describe_request(send),
+        ClientCommand::WithdrawRequest(withdrawal) => {
+            format!("withdraw request {} to {}", withdrawal.id, withdrawal.run)
         }
+        ClientCommand::Emit(emit) => describe_emit(emit),
         ClientCommand::Signal(signal) => {
             format!("signal {} {} to {}", signal.name, signal.id, signal.run)
         }
@@ -315,6 +348,9 @@ fn describe_advance(advance: &Advance) -> String {
         let kind = describe_operation(&operation.kind);
         let _ = write!(text, ", operation {}: {kind}", operation.number);
     }
+    for (operation, _) in &advance.unreadable {
+        let _ = write!(text, ", cannot read the outcome of {operation}");
+    }
     if let Some(trouble) = &advance.failure {
         let _ = write!(text, ", {trouble:?}");
     }
@@ -423,6 +459,12 @@ fn describe_operation(kind: &OperationKind) -> String {
             let token = token.unwrap_or_default();
             format!("wait for {signal}, timeout {timeout:?}{token}")
         }
+        OperationKind::Receive { names, timeout } => {
+            let names: Vec<&str> = names.iter().map(Name::as_str).collect();
+            format!("receive {}, timeout {timeout:?}", names.join(" or "))
+        }
+        OperationKind::Reply { id, .. } => format!("reply to {id}"),
+        OperationKind::Emit { stream, .. } => format!("emit to {stream}"),
         OperationKind::Record(_) => "record".to_owned(),
         OperationKind::Publish { .. } => "publish".to_owned(),
         OperationKind::SetAttribute { name, value } => format!("set {name} to {value}"),

@@ -10,7 +10,7 @@ use holdfast_scheduler::{
     },
     ids::{Fence, Name, OperationNo, Protocol, RequestId, SessionId, Version},
     large_payload,
-    reply::Reply,
+    reply::{Rejected, Reply},
     time::Millis,
     values::run::{Mode, Run},
 };
@@ -206,9 +206,9 @@ impl Generator {
                 self.apply_client_command(ClientCommand::Report(Report { run, result }))?;
             }
         }
-        // The workflow function may be waiting for a signal.
+        // The workflow function may be waiting for a signal or a request.
         let open = self.open_runs().into_iter().find(|open| open.id == run.id);
-        if open.is_some_and(|open| open.is_live()) {
+        if let Some(open) = open.filter(|open| open.is_live()) {
             for signal in ["go", "stop"] {
                 let id = self.unique_request();
                 let payload = payload(id.as_str());
@@ -219,6 +219,25 @@ impl Generator {
                     payload,
                 }))?;
             }
+            self.send_awaited_request(&open)?;
+        }
+        Ok(())
+    }
+
+    /// A run that is full of requests which it does not receive can only be cancelled.
+    fn send_awaited_request(&mut self, run: &Run) -> Result<(), Violation> {
+        let Some((_, names)) = run.receives().next() else {
+            return Ok(());
+        };
+        let request = self.request_to(&run.id, names[0].clone());
+        let reply = self.apply_client_command(ClientCommand::SendRequest(request))?;
+        if matches!(reply, Reply::Rejected(Rejected::RequestOverflow { .. })) {
+            let request = self.unique_request();
+            self.apply_client_command(RunAction::Cancel.command(ChangeRun {
+                run: run.id.clone(),
+                reason: "it is full".to_owned(),
+                request,
+            }))?;
         }
         Ok(())
     }

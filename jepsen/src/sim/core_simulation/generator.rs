@@ -8,7 +8,10 @@ mod invalid_commands;
 mod limits;
 mod maps;
 mod payloads;
+mod requests;
 mod schedules;
+mod second_part;
+mod streams;
 pub(super) mod worker_commands;
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -20,7 +23,8 @@ use holdfast_scheduler::{
     effect::{Effect, Needs},
     entry::{
         Advance, Attach, Audited, BecomeLeader, Body, ClientCommand, CollectExpiredRuns, Command,
-        Entry, ExpireLeases, GrantLease, LeaderCommand, Requester, RunAction, Work, WorkflowCutoff,
+        Emit, Entry, ExpireLeases, GrantLease, LeaderCommand, Requester, RunAction, SendRequest,
+        Work, WorkflowCutoff,
     },
     ids::{
         Epoch, Fence, LimitName, Name, NodeId, ProcessId, Protocol, RequestId, RunId, SessionId,
@@ -76,6 +80,12 @@ pub struct Generator {
     last_advance: Option<Advance>,
     recent_commands: Vec<ClientCommand>,
     old_leases: Vec<(Work, Fence)>,
+    is_in_second_part: bool,
+    sent_requests: Vec<SendRequest>,
+    sent_batches: Vec<Emit>,
+    /// The number of all batches, which gives each its own piece.
+    batches: u64,
+    batches_of_attempts: BTreeMap<Fence, u32>,
 }
 
 impl Generator {
@@ -95,6 +105,11 @@ impl Generator {
             last_advance: None,
             recent_commands: Vec::new(),
             old_leases: Vec::new(),
+            is_in_second_part: false,
+            sent_requests: Vec::new(),
+            sent_batches: Vec::new(),
+            batches: 0,
+            batches_of_attempts: BTreeMap::new(),
         }
     }
 
@@ -232,18 +247,15 @@ impl Generator {
             let delete = self.sometimes_audited(delete);
             return self.apply_commands(vec![delete]).map(drop);
         }
-        let count = self.next_command_count();
+        let (count, mut commands) = if self.is_in_second_part {
+            (0, self.commands_of_second_part())
+        } else {
+            (self.next_command_count(), Vec::new())
+        };
         let mut proposed = Vec::new();
-        let mut commands = Vec::new();
         self.add_proposals(&mut proposed, &mut commands)?;
         while (commands.len() as u64) < count {
-            let command = self.next_command();
-            if let Some(command) = command.of_client()
-                && self.dice.chance(30)
-            {
-                remember(&mut self.recent_commands, command.clone());
-            }
-            commands.push(command);
+            commands.push(self.next_remembered_command());
         }
         if self.announce(&commands)? {
             self.add_proposals(&mut proposed, &mut commands)?;
@@ -372,6 +384,17 @@ impl Generator {
 
     pub(super) fn has_leaders(&self) -> bool {
         self.nodes.is_some()
+    }
+
+    /// The next command, which may be repeated later.
+    fn next_remembered_command(&mut self) -> Command {
+        let command = self.next_command();
+        if let Some(command) = command.of_client()
+            && self.dice.chance(30)
+        {
+            remember(&mut self.recent_commands, command.clone());
+        }
+        command
     }
 
     fn next_command(&mut self) -> Command {

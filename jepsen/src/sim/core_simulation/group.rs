@@ -152,8 +152,12 @@ impl Group {
             entry,
             applied,
             writes: self.rows.writes(),
+            rows: self.rows.rows(),
             has_injected_panic: has_panicked && !is_fire_due(entry),
         })?;
+        for milestone in self.invariants.reached.drain(..) {
+            self.coverage.reach(milestone);
+        }
         self.check_changed_runs()?;
         let number = u32::try_from(self.log.len()).unwrap_or(u32::MAX);
         if number.is_multiple_of(self.checks.encode_every) {

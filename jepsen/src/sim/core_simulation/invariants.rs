@@ -12,8 +12,10 @@ mod maps;
 mod order;
 mod payloads;
 mod replies;
+mod requests;
 mod results;
 mod schedules;
+mod streams;
 mod turns;
 mod workers;
 
@@ -35,16 +37,18 @@ use holdfast_scheduler::{
         RunId, SerialKey, SessionId, StepKey, Token,
     },
     reply::{Advanced, JournalRow, Reply, Status},
-    rows::{Key, RetentionClass, Row},
+    rows::{Key, MemRows, RetentionClass, Row},
     time::Timestamp,
     values::run::FinishedRun,
     values::{
         run::{Run, Session},
         step::SavedValue,
     },
+    views::{self, AnyRun},
 };
 
 use super::{
+    coverage::Milestone,
     recording_rows::Write,
     violation::{Violation, require},
 };
@@ -57,6 +61,8 @@ pub struct Observation<'a> {
     pub applied: &'a Applied,
     /// The writes in the order in which they were made.
     pub writes: &'a [Write],
+    /// All rows after the entry.
+    pub rows: &'a MemRows,
     /// Whether the only command of the entry had to panic.
     pub has_injected_panic: bool,
 }
@@ -86,6 +92,30 @@ impl Observation<'_> {
         rows.filter(is_of_command).collect()
     }
 
+    /// The journal rows that the entry has added, except for those with which a restart begins a generation.
+    fn new_journal_rows(&self) -> impl Iterator<Item = (&RunId, Generation, &JournalRow)> {
+        self.writes.iter().filter_map(|write| {
+            let (Key::Journal(id, generation, _), Some(Row::Journal(row))) =
+                (&write.key, &write.after)
+            else {
+                return None;
+            };
+            let is_new = row.position.0 == self.index
+                && !matches!(self.command_of(row), Some(ClientCommand::RestartRun(_)));
+            is_new.then_some((id, *generation, &**row))
+        })
+    }
+
+    /// The command of a client or a worker that has written this row of the entry.
+    fn command_of(&self, row: &JournalRow) -> Option<&ClientCommand> {
+        self.commands().get(row.position.1 as usize)?.of_client()
+    }
+
+    /// The run that has this id after the entry.
+    fn run(&self, id: &RunId) -> Option<AnyRun> {
+        views::run(self.rows, id).ok().flatten()
+    }
+
     /// The generations that commands have begun, with their runs.
     fn new_generations(&self) -> impl Iterator<Item = (&RunId, Generation)> {
         let of_clients = self.client_commands().filter_map(|(command, reply)| {
@@ -99,6 +129,7 @@ impl Observation<'_> {
             };
             match command {
                 ClientCommand::Start(start) => Some((&start.run, *generation)),
+                ClientCommand::SendRequest(send) => Some((&send.run, *generation)),
                 ClientCommand::RestartRun(restart) => Some((&restart.run, *generation)),
                 _ => None,
             }
@@ -218,6 +249,10 @@ pub struct InvariantChecker {
     deleted: BTreeSet<RunId>,
     /// What completed runs have returned.
     outputs_of_runs: BTreeSet<(RunId, Bytes)>,
+    requests: requests::ObservedRequests,
+    streams: BTreeMap<RunId, streams::ObservedStreams>,
+    /// The situations that only the models of requests and streams recognize, until they are counted.
+    pub reached: Vec<Milestone>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -317,6 +352,8 @@ enum OperationRequest {
     Map(u32, Option<u32>),
     Timer(Timestamp),
     Wait(Name, Option<Timestamp>, Option<Token>),
+    /// A receive with the time at which it times out.
+    Receive(Option<Timestamp>),
     Child(RunId),
     /// The steps since this operation are to be undone.
     UndoTo(OperationNo),
@@ -326,6 +363,8 @@ enum OperationRequest {
 impl InvariantChecker {
     pub fn check(&mut self, entry: &Observation<'_>) -> Result<(), Violation> {
         self.check_clock(entry)?;
+        self.check_requests(entry)?;
+        self.check_streams(entry)?;
         self.check_deleted_ids(entry)?;
         self.check_schedules(entry)?;
         self.check_turns(entry)?;

@@ -74,7 +74,7 @@ const ACTIONS: [(Action, u64, bool); 27] = [
 
 #[derive(Debug, Clone)]
 pub struct Swarm {
-    /// The number of entries in the history, not counting those that let all runs end.
+    /// The number of entries in the history, not counting its second part and those that let all runs end.
     pub entries: u32,
     /// The maximum number of commands in an entry.
     pub commands_max: u32,
@@ -214,6 +214,11 @@ impl Swarm {
     /// this.
     pub fn has_deletions(&self) -> bool {
         self.entries % 11 == 2
+    }
+
+    /// Whether the history has a second part, with requests and streams. As with schedules, the dice do not decide this.
+    pub fn has_requests_and_streams(&self) -> bool {
+        self.entries % 5 == 1
     }
 
     pub fn next_action(&self, dice: &mut Dice) -> Action {

@@ -37,6 +37,8 @@ pub const INVARIANTS: &[&str] = &[
     "workers",
     "turns",
     "order",
+    "requests",
+    "streams",
     "savepoint",
     "codec",
     "whole",

@@ -13,8 +13,10 @@ mod mutations_of_cluster;
 mod mutations_of_runs;
 mod mutations_of_work;
 mod proof;
+mod requests;
 mod restores;
 mod steady_cluster;
+mod streams;
 
 use holdfast_jepsen::checker::{InvariantResult, Overall, check};
 

@@ -40,6 +40,17 @@ fn verdicts(
     verdicts
 }
 
+/// The verdicts on an invariant and on the whole test run, after a change that does not depend on the seed.
+pub fn verdict_after(invariant: &str, change: impl FnOnce(&mut Records)) -> (Verdict, Overall) {
+    let mut recorded = correct_test_run(1, "idempotent");
+    change(&mut recorded);
+    recorded.sort();
+    let report = check(&recorded);
+    let mut results = report.invariants.into_iter();
+    let result = results.find(|result| result.id == invariant).unwrap();
+    (result.verdict, report.overall)
+}
+
 /// Expects that this change violates the invariant. `change` returns `None` if there is nothing to
 /// change.
 pub fn violates(

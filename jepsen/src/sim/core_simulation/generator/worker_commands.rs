@@ -57,7 +57,12 @@ impl Generator {
             }
         }
         let count = self.dice.below(self.swarm.operations);
-        let mut operations = withdrawals_and_undos(run, runs);
+        let (mut operations, mut unreadable) = (Vec::new(), Vec::new());
+        if self.is_in_second_part {
+            operations = self.operations_on_requests(run);
+            unreadable = self.unreadable_requests(run);
+        }
+        operations.extend(withdrawals_and_undos(run, runs));
         operations.extend((0..count).map(|_| self.operation()));
         if self.dice.chance(self.swarm.ending_percent) {
             operations.push(self.end());
@@ -77,7 +82,7 @@ impl Generator {
             free_slots: self.dice.below_u32(4),
             failure: trouble,
             protocol,
-            unreadable: Vec::new(),
+            unreadable,
             warnings: warnings(run, number),
             more: number.0 % 16 == 5,
         })
@@ -95,6 +100,9 @@ impl Generator {
     }
 
     fn operation(&mut self) -> OperationKind {
+        if self.is_in_second_part && self.dice.chance(20) {
+            return self.emit_of_function();
+        }
         if self.swarm.has_children() && self.dice.chance(25) {
             return OperationKind::Child(self.child_spec());
         }
@@ -288,9 +296,8 @@ fn withdrawals_and_undos(run: &Run, runs: &[Arc<Run>]) -> Vec<OperationKind> {
         3 => {
             let recent = (next.saturating_sub(12)..next).filter(|number| number % 3 == seq % 2);
             let recent: Vec<OperationNo> = recent.map(OperationNo).collect();
-            let is_open_wait = |operation: &&OperationNo| {
-                matches!(kind_of(operation), Some(OpenKind::Wait { .. }))
-            };
+            let is_open_wait =
+                |operation: &&OperationNo| kind_of(operation).is_some_and(OpenKind::is_wait);
             let may_be_wait =
                 |operation: &&OperationNo| is_open_wait(operation) || kind_of(operation).is_none();
             // Some belong to an earlier generation, or are detached.

@@ -290,7 +290,7 @@ fn check_outcome(
     (number, outcome): (OperationNo, &Outcome),
     row: &JournalRow,
 ) -> Result<(), Violation> {
-    use OperationRequest::{Child, Map, Other, Step, Timer, UndoTo, Wait};
+    use OperationRequest::{Child, Map, Other, Receive, Step, Timer, UndoTo, Wait};
     let Some(operation) = run.operations.get_mut(&number) else {
         require!(
             false,
@@ -299,8 +299,9 @@ fn check_outcome(
         );
         return Ok(());
     };
+    // A receive continues after a request that its function cannot read. The model of requests follows that.
     require!(
-        operation.outcome.is_none(),
+        operation.outcome.is_none() || matches!(operation.request, Receive(_)),
         "S5a",
         "run {id} got a second outcome of operation {number}"
     );
@@ -316,7 +317,7 @@ fn check_outcome(
                 row.at
             );
         }
-        (Wait(_, Some(due), _), Outcome::TimedOut) => {
+        (Wait(_, Some(due), _) | Receive(Some(due)), Outcome::TimedOut) => {
             require!(
                 !is_early(*due),
                 "S13",
@@ -342,8 +343,10 @@ fn check_outcome(
             operation.received = Some((run.signals_taken, payload.clone()));
             run.signals_taken += 1;
         }
-        (Step(_) | Child(_) | Map(..) | Wait(..), _) | (UndoTo(_), Outcome::Done(_)) => {}
-        (Timer(_) | UndoTo(_) | Other, other) => {
+        (Step(_) | Child(_) | Map(..) | Wait(..), _)
+        | (Receive(_), Outcome::Request { .. })
+        | (UndoTo(_), Outcome::Done(_)) => {}
+        (Timer(_) | Receive(_) | UndoTo(_) | Other, other) => {
             require!(
                 false,
                 "S4",
@@ -476,7 +479,26 @@ fn check_operation(
         "run {id} uses key {} twice",
         operation.key
     );
-    let request = match &operation.kind {
+    if let OperationKind::Withdraw(withdrawal) = &operation.kind {
+        withdraw(run, operation.number, withdrawal, row);
+    }
+    if let OperationKind::UndoTo(mark) = &operation.kind {
+        // The items of a map that began before the mark continue.
+        let first = end_of_map_with(run, *mark).unwrap_or(*mark);
+        for (_, undone) in run.operations.range_mut(first..operation.number) {
+            undone.withdrawn_by.get_or_insert(operation.number);
+            undone.is_undo_requested = true;
+        }
+    }
+    let observed = run.operations.entry(operation.number);
+    observed
+        .or_insert_with(|| ObservedOperation::new(OperationRequest::Other))
+        .set_request(request_of(operation, row));
+    Ok(())
+}
+
+fn request_of(operation: &Operation, row: &JournalRow) -> OperationRequest {
+    match &operation.kind {
         OperationKind::Step(spec) => OperationRequest::Step(Box::new(spec.clone())),
         OperationKind::Child(spec) => OperationRequest::Child(spec.run.clone()),
         OperationKind::Map(spec) => OperationRequest::Map(spec.items, spec.enough),
@@ -493,31 +515,20 @@ fn check_operation(
             let due = timeout.map(|timeout| row.at.after(timeout));
             OperationRequest::Wait(signal.clone(), due, *token)
         }
+        OperationKind::Receive { timeout, .. } => {
+            OperationRequest::Receive(timeout.map(|timeout| row.at.after(timeout)))
+        }
         OperationKind::Record(_)
         | OperationKind::Publish { .. }
+        | OperationKind::Reply { .. }
+        | OperationKind::Emit { .. }
         | OperationKind::SetAttribute { .. }
         | OperationKind::Withdraw(_)
         | OperationKind::Fold(_)
         | OperationKind::Complete(_)
         | OperationKind::Fail { .. } => OperationRequest::Other,
-        OperationKind::UndoTo(mark) => {
-            // The items of a map that began before the mark continue.
-            let first = end_of_map_with(run, *mark).unwrap_or(*mark);
-            for (_, undone) in run.operations.range_mut(first..operation.number) {
-                undone.withdrawn_by.get_or_insert(operation.number);
-                undone.is_undo_requested = true;
-            }
-            OperationRequest::UndoTo(*mark)
-        }
-    };
-    if let OperationKind::Withdraw(withdrawal) = &operation.kind {
-        withdraw(run, operation.number, withdrawal, row);
+        OperationKind::UndoTo(mark) => OperationRequest::UndoTo(*mark),
     }
-    let observed = run.operations.entry(operation.number);
-    observed
-        .or_insert_with(|| ObservedOperation::new(OperationRequest::Other))
-        .set_request(request);
-    Ok(())
 }
 
 fn has_expired(run: &FinishedRun, collect: &CollectExpiredRuns) -> bool {

@@ -384,6 +384,7 @@ impl ObservedOperation {
             | OperationRequest::Map(..)
             | OperationRequest::Timer(_)
             | OperationRequest::Wait(..)
+            | OperationRequest::Receive(_)
             | OperationRequest::UndoTo(_)
             | OperationRequest::Other => None,
         }

@@ -83,6 +83,11 @@ impl InvariantChecker {
                 }
                 self.check_start(start, reply, number == 0)?;
             }
+            (ClientCommand::SendRequest(send), _) => {
+                if let Some(start) = &send.start {
+                    self.check_start(start, reply, number == 0)?;
+                }
+            }
             (ClientCommand::RestartRun(restart), _) => {
                 self.check_restart(&restart.run, reply, entry)?;
             }

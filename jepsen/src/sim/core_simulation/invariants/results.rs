@@ -230,6 +230,7 @@ pub(super) fn check_source(
         OperationRequest::Map(..)
         | OperationRequest::Timer(_)
         | OperationRequest::Wait(..)
+        | OperationRequest::Receive(_)
         | OperationRequest::UndoTo(_)
         | OperationRequest::Other => true,
     };

@@ -1,0 +1,165 @@
+//! The clients that call counters and read stories, beside the other load.
+//!
+//! Unlike the other clients, they repeat a call at the next node until it is answered. Only the starts of their runs are in
+//! the common history.
+
+mod callers;
+mod readers;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures::future::{join, join_all};
+use holdfast::wire as v1;
+use holdfast_proto::codes;
+use serde::Serialize;
+use tokio::sync::watch;
+use tonic::Status;
+use tonic_types::StatusExt;
+
+use super::entities::NEXT;
+use super::{
+    ApiClient, CALL_TIMEOUT, Clients, NodeClient, PlannedCall, first_serial, with_timeout,
+};
+use crate::dice::Dice;
+use crate::records::{Call, Outcome, READS, REQUESTS};
+use crate::store::{JsonLines, RunStore};
+
+/// How long a node holds a call that waits for a reply or a batch.
+const WAIT_MS: u64 = 1500;
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// After the end of the load, the last counters and stories get this much time. The checkers report what is left.
+const END_TIMEOUT: Duration = Duration::from_secs(60);
+
+pub(crate) struct Audience {
+    clients: Arc<Clients>,
+    api: ApiClient,
+    requests: JsonLines,
+    reads: JsonLines,
+    stop: watch::Receiver<bool>,
+}
+
+impl Audience {
+    pub(crate) fn new(
+        clients: &Arc<Clients>,
+        store: &RunStore,
+        stop: watch::Receiver<bool>,
+    ) -> io::Result<Self> {
+        Ok(Self {
+            clients: Arc::clone(clients),
+            api: ApiClient::default(),
+            requests: store.json_lines(REQUESTS)?,
+            reads: store.json_lines(READS)?,
+            stop,
+        })
+    }
+
+    /// Keeps this many counters and as many stories busy until the load stops, and then lets them end.
+    pub(crate) async fn run(self, seed: u64, entities: u32) {
+        let this = &self;
+        let dice = |name: &str, number: u32| Dice::new(seed).stream(&format!("{name}-{number}"));
+        let pairs = (0..entities).map(|number| async move {
+            this.wait_for_feature_level().await;
+            let counters = this.call_counters(dice("counter", number));
+            let stories = this.read_stories(dice("story", number));
+            Box::pin(join(counters, stories)).await;
+        });
+        let mut stop = self.stop.clone();
+        let timeout = async {
+            drop(stop.wait_for(|is_stopped| *is_stopped).await);
+            tokio::time::sleep(END_TIMEOUT).await;
+        };
+        tokio::select! {
+            _ = join_all(pairs) => {}
+            () = timeout => {}
+        }
+    }
+
+    fn is_stopped(&self) -> bool {
+        *self.stop.borrow()
+    }
+
+    /// While a member has an earlier release, requests are refused. Only after that, the cluster looks for their run.
+    async fn wait_for_feature_level(&self) {
+        let request = v1::SendRequest {
+            run_id: "no-counter".to_owned(),
+            name: NEXT.name().to_owned(),
+            request_id: "probe".to_owned(),
+            input: "false".into(),
+            ..Default::default()
+        };
+        let mut node = 0;
+        while !self.is_stopped() {
+            let request = request.clone();
+            let send = |node: NodeClient| async move { node.requests().send(request).await };
+            let (_, answer) = self.call_next_node(&mut node, send).await;
+            if answer.is_err_and(|error| error == codes::NOT_FOUND.id) {
+                return;
+            }
+        }
+    }
+
+    /// Starts a run, and returns its ID. `input` gets its serial.
+    async fn start(&self, workflow: &str, input: impl FnOnce(u64) -> serde_json::Value) -> String {
+        let mut client = self.clients.new_client();
+        let (run, serial) = (format!("{workflow}-{client}"), first_serial(client));
+        let mut start = PlannedCall {
+            node: client as usize,
+            call: Call::Start {
+                run: run.clone(),
+                workflow: workflow.to_owned(),
+                serial,
+            },
+            input: Some(input(serial).to_string()),
+            needs_fresh_read: false,
+        };
+        let mut seen = BTreeMap::new();
+        loop {
+            let call = self
+                .clients
+                .call(&self.api, client, start.clone(), &mut seen);
+            match call.await.outcome {
+                Outcome::Ok => return run,
+                Outcome::Fail => {}
+                Outcome::Info => client = self.clients.new_client(),
+            }
+            start.node += 1;
+            // Starts that fail at once must not outnumber the answered calls of the other clients.
+            tokio::time::sleep(10 * RETRY_DELAY).await;
+        }
+    }
+
+    /// Makes one call at the node after `node`. Returns the name of that node, and the answer or the code of the error.
+    async fn call_next_node<T, F>(
+        &self,
+        node: &mut usize,
+        call: impl FnOnce(NodeClient) -> F,
+    ) -> (String, Result<T, String>)
+    where
+        F: Future<Output = Result<tonic::Response<T>, Status>>,
+    {
+        *node += 1;
+        let (name, address) = self.clients.node(*node);
+        let answer = match self.api.node(&address) {
+            Ok(client) => with_timeout(CALL_TIMEOUT, call(client)).await,
+            Err(status) => Err(status),
+        };
+        if answer.is_err() {
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+        let code = |status: Status| match status.get_details_error_info() {
+            Some(info) => info.reason,
+            None => format!("{:?}: {}", status.code(), status.message()),
+        };
+        (name, answer.map_err(code))
+    }
+
+    fn record(&self, file: &JsonLines, line: &impl Serialize) {
+        if file.append(line).is_err() {
+            self.clients.unwritten.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+}

@@ -1,0 +1,258 @@
+//! The model of the requests to one run ID, through all of its generations.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use bytes::Bytes;
+use holdfast_scheduler::{
+    bounds,
+    entry::{RequestReply, SendRequest},
+    ids::{Digest, Name, OperationNo, RequestId},
+    reply::{Outcome, Status},
+    time::Timestamp,
+    values::{request::RequestOutcome, run::Run},
+};
+
+use crate::sim::core_simulation::coverage::Milestone;
+
+#[derive(Debug, Default)]
+pub struct Inbox {
+    /// The requests without an outcome, the oldest first.
+    open: Vec<OpenRequest>,
+    /// The size of their inputs.
+    open_bytes: u64,
+    pub known: BTreeMap<RequestId, KnownRequest>,
+    /// The receives that wait, with the names that they accept.
+    waiting: BTreeMap<OperationNo, Vec<Name>>,
+    /// The same for those that have got a request.
+    served: BTreeMap<OperationNo, Vec<Name>>,
+    /// What the current entry has handed to receives.
+    pub handed: BTreeMap<OperationNo, Outcome>,
+    /// The requests that have got an outcome in the current entry.
+    pub settled: BTreeSet<RequestId>,
+    pub reached: Vec<Milestone>,
+}
+
+#[derive(Debug)]
+struct OpenRequest {
+    id: RequestId,
+    name: Name,
+    input: Bytes,
+    /// The receive that has got it.
+    receive: Option<OperationNo>,
+}
+
+#[derive(Debug, Default)]
+pub struct KnownRequest {
+    /// Its name and the digest of its input. `None` if it was withdrawn before it had arrived.
+    content: Option<(Name, Digest)>,
+    has_started_run: bool,
+    pub outcome: Option<RequestOutcome>,
+    /// When it got its outcome, on the steady clock.
+    settled_at: Option<Timestamp>,
+}
+
+impl KnownRequest {
+    /// Whether no function has kept it, and a start may bring it to another generation.
+    fn may_be_sent_again(&self) -> bool {
+        matches!(self.outcome, Some(RequestOutcome::NotReceived(_))) && !self.has_started_run
+    }
+}
+
+/// What callers do.
+impl Inbox {
+    pub fn is_repeat(&self, send: &SendRequest) -> bool {
+        let known = self.known.get(&send.id);
+        known.is_some_and(|known| send.start.is_none() || !known.may_be_sent_again())
+    }
+
+    pub fn has_other_request_with_id_of(&self, send: &SendRequest) -> bool {
+        let known = self.known.get(&send.id);
+        let content = known.and_then(|known| known.content.as_ref());
+        content.is_some_and(|(name, digest)| *name != send.name || *digest != send.digest)
+    }
+
+    pub fn has_room_for(&self, send: &SendRequest) -> bool {
+        self.open.len() < bounds::OPEN_REQUESTS_MAX
+            && self.open_bytes + send.input.len() as u64 <= bounds::OPEN_REQUEST_BYTES_MAX
+    }
+
+    pub fn queue(&mut self, send: &SendRequest) {
+        if self.known.insert(send.id.clone(), known(send)).is_some() {
+            self.reached.push(Milestone::RequestSentAgain);
+        }
+        self.open_bytes += send.input.len() as u64;
+        self.open.push(OpenRequest {
+            id: send.id.clone(),
+            name: send.name.clone(),
+            input: send.input.clone(),
+            receive: None,
+        });
+        self.hand_out();
+    }
+
+    pub fn queue_with_start(&mut self, send: &SendRequest) {
+        self.reached.push(Milestone::RequestStartedRun);
+        self.queue(send);
+        let known = self.known.entry(send.id.clone()).or_default();
+        known.has_started_run = true;
+    }
+
+    pub fn arrive_after_end(&mut self, send: &SendRequest, status: Status) {
+        if !self.known.contains_key(&send.id) {
+            self.known.insert(send.id.clone(), known(send));
+            self.settle(&send.id, RequestOutcome::NotReceived(status));
+        }
+    }
+
+    /// A withdrawal counts only if the request could still reach a function.
+    pub fn withdraw(&mut self, id: &RequestId) {
+        let mut open = self.open.iter();
+        let is_queued = open.any(|open| open.id == *id && open.receive.is_none());
+        let known = self.known.get(id);
+        if is_queued || known.is_none_or(KnownRequest::may_be_sent_again) {
+            self.settle(id, RequestOutcome::Withdrawn);
+        }
+    }
+}
+
+/// What functions do.
+impl Inbox {
+    pub fn receive(&mut self, receive: OperationNo, names: Vec<Name>) {
+        self.waiting.insert(receive, names);
+        self.hand_out();
+    }
+
+    /// Only the first reply counts.
+    pub fn reply(&mut self, id: &RequestId, reply: &RequestReply) {
+        if self.open.iter().any(|open| open.id == *id) {
+            let outcome = match reply.clone() {
+                RequestReply::Value(value) => RequestOutcome::Replied(value),
+                RequestReply::Refusal { code, message } => {
+                    RequestOutcome::Refused { code, message }
+                }
+            };
+            self.settle(id, outcome);
+        }
+    }
+
+    /// The requests that these receives have got keep their place, and go to the next ones.
+    pub fn withdraw_receives(&mut self, receives: &[OperationNo]) {
+        self.waiting
+            .retain(|receive, _| !receives.contains(receive));
+        for open in &mut self.open {
+            if let Some(receive) = open.receive.take_if(|by| receives.contains(by)) {
+                self.handed.remove(&receive);
+                self.reached.push(Milestone::RequestGivenBack);
+            }
+        }
+        self.hand_out();
+    }
+
+    /// The receive waits for the next request.
+    pub fn refuse_unreadable(&mut self, receive: OperationNo, why: &str) {
+        let mut open = self.open.iter();
+        let unreadable = open.find(|open| open.receive == Some(receive));
+        if let Some(id) = unreadable.map(|open| open.id.clone()) {
+            let (code, message) = ("INPUT_TYPE".to_owned(), why.to_owned());
+            self.settle(&id, RequestOutcome::Refused { code, message });
+            self.reached.push(Milestone::RequestUnreadable);
+        }
+        if let Some(names) = self.served.remove(&receive) {
+            self.receive(receive, names);
+        }
+    }
+
+    /// The function has not seen what the receives of its last Advance have got. These requests stay, like queued ones.
+    pub fn fold(&mut self) {
+        self.waiting.clear();
+        let unseen: Vec<OperationNo> = self.handed.keys().copied().collect();
+        self.withdraw_receives(&unseen);
+        let received = self.open.iter().filter(|open| open.receive.is_some());
+        for id in received.map(|open| open.id.clone()).collect::<Vec<_>>() {
+            self.settle(&id, RequestOutcome::UnansweredAtFold);
+        }
+    }
+
+    pub fn end(&mut self, status: Status) {
+        self.open_bytes = 0;
+        for open in std::mem::take(&mut self.open) {
+            let outcome = match open.receive {
+                Some(_) => RequestOutcome::Unanswered(status),
+                None => RequestOutcome::NotReceived(status),
+            };
+            self.settle(&open.id, outcome);
+        }
+    }
+}
+
+impl Inbox {
+    /// Timeouts, cancellations and restarts close and open receives as they do other waits, so the run says which are open.
+    pub fn begin_entry(&mut self, run: Option<&Arc<Run>>) {
+        let receives = run.iter().flat_map(|run| run.receives());
+        self.waiting = receives.map(|(at, names)| (at, names.to_vec())).collect();
+        self.handed.clear();
+        self.settled.clear();
+    }
+
+    pub fn end_entry(&mut self, steady_now: Timestamp) {
+        for id in &self.settled {
+            self.known.entry(id.clone()).or_default().settled_at = Some(steady_now);
+        }
+    }
+
+    /// Returns when the request had got its outcome.
+    pub fn forget(&mut self, id: &RequestId) -> Option<Timestamp> {
+        self.known.remove(id)?.settled_at
+    }
+
+    /// The name of each open request, and the receive that has got it.
+    pub fn open_requests(&self) -> impl Iterator<Item = (&Name, Option<OperationNo>)> {
+        let open = self.open.iter();
+        open.map(|open| (&open.name, open.receive))
+    }
+
+    /// Each receive takes the oldest queued request that it accepts.
+    fn hand_out(&mut self) {
+        self.waiting.retain(|receive, names| {
+            let mut queued = self.open.iter_mut().filter(|open| open.receive.is_none());
+            let Some(oldest) = queued.find(|open| names.contains(&open.name)) else {
+                return true;
+            };
+            oldest.receive = Some(*receive);
+            self.served.insert(*receive, names.clone());
+            let request = Outcome::Request {
+                name: oldest.name.clone(),
+                id: oldest.id.clone(),
+                input: oldest.input.clone(),
+            };
+            self.handed.insert(*receive, request);
+            false
+        });
+    }
+
+    fn settle(&mut self, id: &RequestId, outcome: RequestOutcome) {
+        for open in self.open.extract_if(.., |open| open.id == *id) {
+            self.open_bytes -= open.input.len() as u64;
+        }
+        self.reached.push(match outcome {
+            RequestOutcome::Replied(_) => Milestone::RequestReplied,
+            RequestOutcome::Refused { .. } => Milestone::RequestRefused,
+            RequestOutcome::Withdrawn => Milestone::RequestWithdrawn,
+            RequestOutcome::NotReceived(_) => Milestone::RequestNotReceived,
+            RequestOutcome::Unanswered(_) => Milestone::RequestUnanswered,
+            RequestOutcome::UnansweredAtFold => Milestone::RequestUnansweredAtFold,
+        });
+        self.known.entry(id.clone()).or_default().outcome = Some(outcome);
+        self.settled.insert(id.clone());
+    }
+}
+
+fn known(send: &SendRequest) -> KnownRequest {
+    KnownRequest {
+        content: Some((send.name.clone(), send.digest)),
+        ..KnownRequest::default()
+    }
+}
