@@ -8,9 +8,11 @@
 mod code;
 mod effects;
 mod limits;
+mod requests;
 mod schedules;
 mod security;
 mod start_runs;
+mod streams;
 mod waits;
 mod workers;
 

@@ -11,9 +11,10 @@ use std::{
     time::Duration,
 };
 
+use bytes::Bytes;
 use futures::stream::BoxStream;
 use holdfast::{
-    Client,
+    Client, Codec,
     wire::{self, from_worker::Message as From, to_worker::Message as To},
 };
 use parking_lot::Mutex;
@@ -58,6 +59,9 @@ pub struct Script {
     pub lists: Call<wire::ListRequest, wire::ListReply>,
     pub settles: Call<wire::SettleStepRequest, wire::ChangeReply>,
     pub restarts: Call<wire::RestartRequest, wire::StartReply>,
+    pub sends: Call<wire::SendRequest, wire::RequestStatus>,
+    pub replies: Call<wire::GetReplyRequest, wire::RequestStatus>,
+    pub reads: Call<wire::ReadStreamRequest, wire::ReadStreamReply>,
     attached: mpsc::UnboundedSender<WorkStream>,
 }
 
@@ -113,6 +117,23 @@ pub fn led_at(leader: &str) -> Status {
     Status::with_error_details(Code::Unavailable, message, details)
 }
 
+/// A codec that inverts all bits.
+pub struct Inverted;
+
+impl Codec for Inverted {
+    fn encode(&self, payload: &[u8]) -> Vec<u8> {
+        payload.iter().map(|byte| !byte).collect()
+    }
+    fn decode(&self, encoded: &[u8]) -> Result<Vec<u8>, String> {
+        Ok(self.encode(encoded))
+    }
+}
+
+/// A payload as a program with this codec sends it. The first byte marks it as encoded.
+pub fn inverted(json: &str) -> Bytes {
+    [vec![0], Inverted.encode(json.as_bytes())].concat().into()
+}
+
 impl Node {
     /// Starts a node that leads the only partition.
     pub async fn start() -> Self {
@@ -131,6 +152,9 @@ impl Node {
             lists: Call::new(),
             settles: Call::new(),
             restarts: Call::new(),
+            sends: Call::new(),
+            replies: Call::new(),
+            reads: Call::new(),
             attached,
         });
         let services = Services(Arc::clone(&script));
@@ -147,6 +171,8 @@ impl Node {
                 let serving = Server::builder()
                     .add_service(wire::cluster_server::ClusterServer::new(services.clone()))
                     .add_service(wire::runs_server::RunsServer::new(services.clone()))
+                    .add_service(wire::requests_server::RequestsServer::new(services.clone()))
+                    .add_service(wire::streams_server::StreamsServer::new(services.clone()))
                     .add_service(wire::work_server::WorkServer::new(services))
                     .serve_with_incoming(incoming);
                 tokio::select! {
@@ -440,6 +466,20 @@ calls! {
     restart: wire::RestartRequest => wire::StartReply = |script, request| script.restarts.answer(request);
     preview_restart: wire::RestartRequest => wire::RestartPreview = not_scripted;
     watch: wire::WatchRequest => Self::WatchStream = not_scripted;
+}
+
+calls! {
+    wire::requests_server::Requests {}
+    send: wire::SendRequest => wire::RequestStatus = |script, request| script.sends.answer(request);
+    get_reply: wire::GetReplyRequest => wire::RequestStatus = |script, request| script.replies.answer(request);
+    withdraw: wire::WithdrawRequest => wire::RequestStatus = not_scripted;
+}
+
+calls! {
+    wire::streams_server::Streams {}
+    read: wire::ReadStreamRequest => wire::ReadStreamReply = |script, request| script.reads.answer(request);
+    list: wire::ListStreamsRequest => wire::ListStreamsReply = not_scripted;
+    create_token: wire::CreateStreamTokenRequest => wire::StreamToken = not_scripted;
 }
 
 calls! {

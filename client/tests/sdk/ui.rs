@@ -111,7 +111,7 @@ fn each_mistake_is_refused_with_its_message() {
         .filter(|path| path.extension().is_some_and(|e| e == "rs"))
         .collect();
     programs.sort();
-    assert_eq!(programs.len(), 16, "one program for each mistake");
+    assert_eq!(programs.len(), 18, "one program for each mistake");
     for program in programs {
         let expected = program.with_extension("txt");
         let errors = errors_of(program.to_str().unwrap(), folder, &library);

@@ -4,6 +4,7 @@ mod changes;
 mod connections;
 mod keys;
 mod leaders;
+mod requests;
 mod results;
 mod starts;
 

@@ -8,6 +8,7 @@ mod replays;
 mod runs;
 mod saved_values;
 mod shutdown;
+mod streams;
 mod unreadable_values;
 
 use std::{

@@ -12,7 +12,7 @@ use std::{
 
 use futures::FutureExt;
 use holdfast::{
-    Client, Run, RunError, Step,
+    Client, Request, RequestError, Run, RunError, SentRequest, Step, Stream,
     testing::{TestCluster, crash_everywhere},
     wire::{intent, outcome::Kind},
 };
@@ -43,6 +43,7 @@ enum Action {
     Answer(String, Value),
     Reject(String, String),
     Heartbeat(String),
+    Request(String, Value),
     Cancel,
 }
 
@@ -70,7 +71,9 @@ files!(
     logs_and_spans,
     maps,
     polling,
+    requests,
     steps,
+    streams,
     timers,
     types,
     waits
@@ -121,7 +124,7 @@ async fn check(name: &str, case: &Case) -> String {
     if case.crash_everywhere {
         crash_everywhere(async |cluster| {
             let crashed = play(&cluster, name, case).await;
-            for what in ["output", "fails", "children", "executed"] {
+            for what in ["output", "fails", "children", "executed", "replies"] {
                 assert_eq!(crashed.get(what), observed.get(what), "{name}: {what}");
             }
         })
@@ -143,10 +146,11 @@ async fn play(cluster: &TestCluster, id: &str, case: &Case) -> Value {
     let elapsed = || cluster.now().duration_since(begin).unwrap();
     let run = client.start_json(&case.program, id, &case.input);
     let run = run.await.unwrap();
+    let mut requests = Vec::new();
     for (second, action) in &case.outside {
         let left = Duration::from_secs(*second).saturating_sub(elapsed());
         cluster.advance(left).await;
-        act(&client, &run, &world, action).await;
+        requests.extend(act(&client, &run, &world, action).await);
     }
     let (end, result) = match run.result().await {
         Ok(output) => ("output", output),
@@ -167,6 +171,8 @@ async fn play(cluster: &TestCluster, id: &str, case: &Case) -> Value {
         "seconds": elapsed().as_secs(),
         "children": statuses_of_children(&client, id).await,
         "recorded": recorded(&run).await,
+        "replies": replies(&requests).await,
+        "streams": pieces_by_stream(&run).await,
         "log": log,
         "journal": without_tokens(&cluster.journal(id)),
     })
@@ -182,7 +188,13 @@ fn without_tokens(journal: &str) -> String {
     })
 }
 
-async fn act(client: &Client, run: &Run<Value>, world: &World, action: &Action) {
+/// Returns the request, if the action sends one.
+async fn act(
+    client: &Client,
+    run: &Run<Value>,
+    world: &World,
+    action: &Action,
+) -> Option<SentRequest<Value>> {
     match action {
         Action::Answer(wait, answer) => {
             let token = token_of(client, world, wait).await;
@@ -196,10 +208,43 @@ async fn act(client: &Client, run: &Run<Value>, world: &World, action: &Action) 
             let token = token_of(client, world, wait).await;
             client.heartbeat(&token).await.unwrap();
         }
+        Action::Request(name, input) => {
+            let request = run.request(Request::new(programs::name(name)), input.clone());
+            return Some(request.send().await.unwrap());
+        }
         Action::Cancel => {
             run.cancel("not needed").await.unwrap();
         }
     }
+    None
+}
+
+async fn replies(requests: &[SentRequest<Value>]) -> Vec<Value> {
+    let mut replies = Vec::new();
+    for request in requests {
+        replies.push(match request.reply().await {
+            Ok(reply) => reply,
+            Err(RequestError::Refused { code, .. }) => json!({ "refused": code }),
+            Err(RequestError::NotReceived { .. }) => "not received".into(),
+            Err(RequestError::Unanswered { .. }) => "unanswered".into(),
+            Err(other) => panic!("{other}"),
+        });
+    }
+    replies
+}
+
+/// The pieces of each stream, with `retry` before the first one of another attempt.
+async fn pieces_by_stream(run: &Run<Value>) -> BTreeMap<String, Vec<Value>> {
+    let mut streams = BTreeMap::new();
+    for stream in run.streams().await.unwrap() {
+        let mut reader = run.read(Stream::<Value>::new(programs::name(&stream.name)));
+        let pieces: &mut Vec<Value> = streams.entry(stream.name).or_default();
+        while let Some(batch) = reader.next().await.unwrap() {
+            pieces.extend(batch.is_retry.then(|| "retry".into()));
+            pieces.extend(batch.pieces);
+        }
+    }
+    streams
 }
 
 /// The token that a step has sent, or else the one that the cluster lists.

@@ -4,8 +4,9 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::{FutureExt, future::LocalBoxFuture};
 use holdfast::{
-    Branches, Call, Child, Client, Cx, Either, Fail, FallibleWait, GiveUp, MapCall, Retry, Signal,
-    Step, StepCx, StepError, StepResult, Undo, Wait, Worker, Workflow,
+    Branches, Call, Child, Client, Cx, Either, Fail, FallibleWait, GiveUp, MapCall, Received,
+    Request, Retry, Signal, Step, StepCx, StepError, StepResult, Stream, Undo, Wait, Worker,
+    Workflow,
 };
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -58,7 +59,7 @@ pub fn workers(client: &Client, world: &Arc<World>) -> [Worker; 2] {
 
 pub fn name(text: &str) -> &'static str {
     let known = NAMES.into_iter().find(|name| *name == text);
-    known.expect("steps and waits have one of these names")
+    known.expect("steps, waits, requests and streams have one of these names")
 }
 
 // The program `script`.
@@ -92,6 +93,19 @@ enum Operation {
     Await {
         r#await: String,
     },
+    Receive {
+        receive: Vec<String>,
+        timeout: Option<u64>,
+    },
+    Reply {
+        reply: String,
+    },
+    Refuse {
+        refuse: String,
+    },
+    Emit {
+        emit: String,
+    },
     Child(ChildSpec),
     Race {
         race: [Vec<Operation>; 2],
@@ -119,6 +133,8 @@ struct StepSpec {
     retry: Option<RetrySpec>,
     sends: Option<String>,
     polls: Option<Polls>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    emits: Option<String>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -192,7 +208,7 @@ fn run_script<'a>(
     mut value: Value,
 ) -> LocalBoxFuture<'a, Outcome> {
     Box::pin(async move {
-        let mut waits = BTreeMap::new();
+        let (mut waits, mut requests) = (BTreeMap::new(), BTreeMap::new());
         for operation in script {
             value = match operation {
                 Operation::Value { value } => value.clone(),
@@ -216,6 +232,25 @@ fn run_script<'a>(
                 }
                 Operation::Await { r#await } => {
                     waits.remove(r#await).expect("the wait is open").await?
+                }
+                Operation::Receive { receive, timeout } => {
+                    let (name, request) = receive_request(cx, receive, *timeout).await?;
+                    let (input, caller) = request.split();
+                    requests.insert(name, caller);
+                    input
+                }
+                Operation::Reply { reply } => {
+                    requests.remove(name(reply)).unwrap().reply(value.clone());
+                    value
+                }
+                Operation::Refuse { refuse } => {
+                    let caller = requests.remove(name(refuse)).unwrap();
+                    caller.refuse("REFUSED", "as demanded");
+                    value
+                }
+                Operation::Emit { emit } => {
+                    cx.emit(Stream::new(name(emit)), value.clone());
+                    value
                 }
                 Operation::Child(spec) => call_child(cx, spec, value).await?,
                 Operation::Race { race: [one, other] } => {
@@ -288,6 +323,10 @@ async fn execute(cx: StepCx, (spec, value): (StepSpec, Value)) -> StepResult<Val
     let app = cx.app::<App>();
     app.note(&spec.step);
     tracing::info!("working");
+    if let Some(stream) = &spec.emits {
+        let piece = format!("{} {}", spec.step, cx.attempt());
+        cx.emit(Stream::new(name(stream)), piece).await?;
+    }
     match spec.fails.get(cx.attempt() as usize - 1) {
         Some(Fault::Retryable) => return Err(StepError::retryable("try again")),
         Some(Fault::RetryAfter(delay)) => {
@@ -346,6 +385,37 @@ fn open_wait(cx: &Cx, spec: &WaitSpec) -> (String, LocalBoxFuture<'static, Outco
     let (token, answer) = wait.timeout(seconds(timeout)).token();
     let answer = async { answer.await?.ok_or(Fail::new("NO_ANSWER", "too late")) };
     (token, answer.boxed_local())
+}
+
+/// Receives a request with one of one or two names, and returns it with its name.
+async fn receive_request(
+    cx: &Cx,
+    names: &[String],
+    timeout: Option<u64>,
+) -> Result<(&'static str, Received<Value, Value>), Fail> {
+    async fn receive<R: holdfast::Requests>(
+        cx: &Cx,
+        kinds: R,
+        timeout: Option<u64>,
+    ) -> Result<R::Received, Fail> {
+        let Some(timeout) = timeout else {
+            return Ok(cx.receive(kinds).await?);
+        };
+        let request = cx.receive(kinds).timeout(seconds(timeout)).await?;
+        request.ok_or(Fail::new("NO_REQUEST", "too late"))
+    }
+    let kind = |text: &str| Request::<Value, Value>::new(name(text));
+    let [first, second] = names else {
+        return Ok((
+            name(&names[0]),
+            receive(cx, kind(&names[0]), timeout).await?,
+        ));
+    };
+    let request = receive(cx, (kind(first), kind(second)), timeout).await?;
+    Ok((
+        name(request.name()),
+        request.of(kind(request.name())).unwrap(),
+    ))
 }
 
 async fn call_child(cx: &Cx, spec: &ChildSpec, value: Value) -> Outcome {

@@ -195,3 +195,29 @@ async fn an_attempt_that_blocks_its_thread_is_named_also_if_its_worker_shuts_dow
     assert_eq!(late, ["step pay of run order-7 (fence 9)"]);
     drop(release);
 }
+
+#[tokio::test]
+async fn an_attempt_that_only_waits_for_its_last_batch_does_not_overrun_its_lease() {
+    let mut bench = Bench::new();
+    bench
+        .executor
+        .set_protocol(1, protocol::REQUESTS_AND_STREAMS);
+    bench.start(grant(9), async |cx| {
+        cx.emit(crate::Stream::new("numbers"), 1).await?;
+        Ok(Bytes::from_static(b"7"))
+    });
+    let Some(ToNode::Emit(_, answer)) = bench.sent.recv().await else {
+        panic!("no batch is sent");
+    };
+    for _ in 0..10 {
+        tokio::task::yield_now().await; // the body ends
+    }
+    assert_eq!(bench.executor.running_attempts(1), Vec::<String>::new());
+    assert!(bench.sent.is_empty(), "the result waits for the batch");
+    let saved = v1::Saved {
+        outcome: v1::SaveOutcome::Saved.into(),
+        ..Default::default()
+    };
+    answer.send(saved).unwrap();
+    assert_eq!(bench.outcome().await, Kind::Done("7".into()));
+}
