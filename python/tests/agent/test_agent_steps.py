@@ -11,6 +11,7 @@ from typing import Self
 
 import pytest
 from pydantic_ai import Agent, AgentStreamEvent, FunctionToolset, ModelRetry, RunContext, Tool, UsageLimits
+from pydantic_ai.exceptions import UsageLimitExceeded
 from pydantic_ai.messages import ModelMessage, ModelRequest, ToolReturnPart
 from pydantic_ai.toolsets import DynamicToolset
 
@@ -127,11 +128,17 @@ def test_the_usage_of_an_agent_in_a_tool_counts_in_replays_too(holdfast: Cluster
     async def delegate(ctx: RunContext[None]) -> str:
         return (await helper.run("help", usage=ctx.usage)).output
 
-    model = Scripted(call("delegate"))
-    run = start(holdfast, agent_of(model, delegate), usage_limits=UsageLimits(request_limit=2))
-    with pytest.raises(hf.RunFailed, match=r"USAGE_LIMIT_EXCEEDED.*request_limit of 2"):
-        run.result()
-    assert len(model.calls) == 1
+    agent, errors = agent_of(Scripted(call("delegate")), delegate), []
+
+    @hf.workflow
+    async def thrifty(cx: hf.Cx) -> None:
+        with durable(cx), pytest.raises(UsageLimitExceeded, match="request_limit of 2") as exceeded:
+            await agent.run("go", usage_limits=UsageLimits(request_limit=2))
+        errors.append(exceeded.value)
+
+    holdfast.serve(thrifty)
+    holdfast.start(thrifty, "run").result()
+    assert len(errors) > 1
 
 
 def test_results_of_tools_arrive_unchanged(holdfast: Cluster) -> None:
