@@ -36,7 +36,8 @@ const HIDDEN_CAUSE: &str = "the cause is left out, because it may contain a part
 ///
 /// With a codec that encrypts, the cluster stores and sends nothing that it can read of inputs, outputs, signals,
 /// requests, replies, streams, answers, views, recorded values, and what steps save or record as their progress. Names,
-/// ids, attributes, questions, refusals and the errors that your code returns stay readable, so keep secrets out of them.
+/// ids, attributes, questions, refusals and the errors that your code returns stay readable, so keep secrets out of
+/// them.
 ///
 /// If a worker cannot read or record a value, for example because it has another type, only the log of the worker says
 /// why. The cause may contain a part of the value.

@@ -182,8 +182,8 @@ impl RecordedIntent {
     }
 }
 
-/// The intent that is recorded in place of a view, an attribute or a batch that cannot be recorded. It holds the reason,
-/// for people.
+/// The intent that is recorded in place of a view, an attribute or a batch that cannot be recorded. It holds the
+/// reason, for people.
 pub(crate) fn placeholder_of_label(reason: &str) -> v1::intent::Kind {
     let reason = serde_json::to_vec(&format!("{LEFT_OUT}{reason}")).unwrap_or_default();
     v1::intent::Kind::Record(reason.into())

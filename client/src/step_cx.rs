@@ -216,9 +216,9 @@ impl StepCx {
 
     /// Adds a piece to a stream of the run, which clients follow with [`Run::read`](crate::Run::read).
     ///
-    /// This returns at once, unless 1 MiB is unsent. The first piece is sent immediately, and later ones in batches, ten
-    /// times a second. The result of the attempt is recorded only after its last piece. Pieces keep their order also over
-    /// several streams, so each change of the stream begins a new batch.
+    /// This returns at once, unless 1 MiB is unsent. The first piece is sent immediately, and later ones in batches,
+    /// ten times a second. The result of the attempt is recorded only after its last piece. Pieces keep their order
+    /// also over several streams, so each change of the stream begins a new batch.
     ///
     /// A stream is for display, and the workflow function cannot read it: return what counts as the output. If the step
     /// is retried, readers learn from [`is_retry`](crate::StreamBatch::is_retry) that it begins again.
@@ -239,12 +239,12 @@ impl StepCx {
     /// ```
     ///
     /// # Errors
-    /// Returns `Stopped` if the lease is lost or the run is cancelled: return at once. Returns `Retryable` if some nodes
-    /// run an older release, and `Terminal` with the code `NOT_EMITTED` if the piece is larger than 256 KiB or cannot be
-    /// written as JSON.
+    /// Returns `Stopped` if the lease is lost or the run is cancelled: return at once. Returns `Retryable` if some
+    /// nodes run an older release, and `Terminal` with the code `NOT_EMITTED` if the piece is larger than 256 KiB or
+    /// cannot be written as JSON.
     ///
-    /// If the cluster refuses a batch, for example because the run has 64 other streams, later calls return `NOT_EMITTED`
-    /// as well. The step then fails with this code even if it returns an output.
+    /// If the cluster refuses a batch, for example because the run has 64 other streams, later calls return
+    /// `NOT_EMITTED` as well. The step then fails with this code even if it returns an output.
     pub async fn emit<T: Data>(&self, stream: Stream<T>, piece: T) -> StepResult<()> {
         let stream = stream.name();
         let json = match digest::text(&piece) {

@@ -13,7 +13,8 @@ use super::{
     topology::{leader_of, partition_of},
 };
 
-/// After a node has failed a reader, readers go to the leaders for this long. Each call would otherwise wait for it first.
+/// After a node has failed a reader, readers go to the leaders for this long. Each call would otherwise wait for it
+/// first.
 const AT_LEADERS_FOR: Duration = Duration::from_secs(10);
 
 /// Returns each node once: the leader of the run first, if it is known, and then all others. For a call that any node
@@ -94,8 +95,8 @@ impl<'a> NodesToTry<'a> {
 }
 
 impl Caller {
-    /// The node at which this caller reads a run. It is always the same, so that a reader does not wait for several nodes
-    /// to catch up.
+    /// The node at which this caller reads a run. It is always the same, so that a reader does not wait for several
+    /// nodes to catch up.
     fn reader_of(&self, run: &str, topology: &v1::TopologyReply) -> Option<String> {
         if !self.is_for_any_node {
             return None;

@@ -1,6 +1,7 @@
 //! `Exchange`: the calls with which one request is sent, awaited and withdrawn.
 //!
-//! Invariant: all of them have the ID of the request, so each can be repeated. If no node answers, the error has this ID.
+//! Invariant: all of them have the ID of the request, so each can be repeated. If no node answers, the error has this
+//! ID.
 
 use std::time::Duration;
 

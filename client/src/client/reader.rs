@@ -61,8 +61,8 @@ impl<R> Run<R> {
         Ok(list(&self.caller, &self.id).await?.streams)
     }
 
-    /// Creates a token with which a web page can read this stream over HTTP, and nothing else. It ends after this time, or
-    /// with the API key of this client. `Duration::ZERO` means one hour.
+    /// Creates a token with which a web page can read this stream over HTTP, and nothing else. It ends after this time,
+    /// or with the API key of this client. `Duration::ZERO` means one hour.
     ///
     /// ```no_run
     /// # use std::time::Duration;

@@ -29,8 +29,8 @@ impl<R> Run<R> {
     /// Sends the run a request, and waits for the reply of its function, which gets it from
     /// [`Cx::receive`](crate::Cx::receive).
     ///
-    /// The request is stored durably, and is handled once, also if nodes or workers fail. Its input has at most 256 KiB.
-    /// If the run may not exist yet, use [`Start::request`](crate::Start::request).
+    /// The request is stored durably, and is handled once, also if nodes or workers fail. Its input has at most 256
+    /// KiB. If the run may not exist yet, use [`Start::request`](crate::Start::request).
     ///
     /// ```no_run
     /// # use holdfast::{Request, RequestError, Run};
@@ -182,8 +182,8 @@ impl<O> OutgoingRequest<O> {
     /// ```
     ///
     /// # Errors
-    /// Returns `KeyReused`, `Overflow`, `NotFound` or `Client` if the cluster does not accept the request, and `Pending`
-    /// if no node answers in time.
+    /// Returns `KeyReused`, `Overflow`, `NotFound` or `Client` if the cluster does not accept the request, and
+    /// `Pending` if no node answers in time.
     pub async fn send(self) -> Result<SentRequest<O>, RequestError> {
         let (exchange, request) = prepare(self.caller, self.request?)?;
         let stored = exchange.wait(Some(request), Until::Stored, self.timeout);
@@ -282,7 +282,8 @@ impl<O> SentRequest<O> {
     }
 
     /// The position in the streams of the run at which the request has arrived. A [reader](crate::Reader::after) gets
-    /// everything from there that the run emits in answer to it. This makes no call if this handle has sent the request.
+    /// everything from there that the run emits in answer to it. This makes no call if this handle has sent the
+    /// request.
     ///
     /// # Errors
     /// Returns the errors of [`status_within`](Self::status_within).
@@ -301,7 +302,8 @@ impl<O> SentRequest<O> {
         self.exchange.wait(None, Until::Settled, d).await
     }
 
-    /// Takes the request back. Returns `true` if it is never handled, and `false` if the function has received it already.
+    /// Takes the request back. Returns `true` if it is never handled, and `false` if the function has received it
+    /// already.
     ///
     /// A request that has not arrived yet is withdrawn as well, so this also settles one that no node has confirmed.
     ///
@@ -315,7 +317,8 @@ impl<O> SentRequest<O> {
         ))
     }
 
-    /// Takes the request back like [`withdraw`](Self::withdraw), and returns its raw status afterwards. Use this in tools.
+    /// Takes the request back like [`withdraw`](Self::withdraw), and returns its raw status afterwards. Use this in
+    /// tools.
     ///
     /// # Errors
     /// Returns the errors of [`withdraw`](Self::withdraw).

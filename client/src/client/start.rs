@@ -300,12 +300,12 @@ impl<O> Start<O> {
         self
     }
 
-    /// Sends the run a [request](Run::request), and starts it first unless it is open. This addresses an entity, such as a
-    /// cart, that may not exist yet.
+    /// Sends the run a [request](Run::request), and starts it first unless it is open. This addresses an entity, such
+    /// as a cart, that may not exist yet.
     ///
     /// The input of the start has at most 256 KiB, and an open run ignores it. With [`Ended::NewGeneration`], a request
-    /// that the run has not received at its end starts the next generation, so exactly one of them handles it. The ID of
-    /// the request is by default the key of the start ([`under`](Start::under)).
+    /// that the run has not received at its end starts the next generation, so exactly one of them handles it. The ID
+    /// of the request is by default the key of the start ([`under`](Start::under)).
     ///
     /// ```no_run
     /// # use holdfast::{Client, Ended, Request, RequestError, Workflow};
@@ -324,8 +324,8 @@ impl<O> Start<O> {
         self.with_request(request.name(), encode_input(&input))
     }
 
-    /// Sends a [request](Start::request) by its name, with JSON text as input and as reply. Use this in tools that do not
-    /// know the types.
+    /// Sends a [request](Start::request) by its name, with JSON text as input and as reply. Use this in tools that do
+    /// not know the types.
     pub fn request_text(self, request: &str, input: &str) -> OutgoingRequest<Box<RawValue>> {
         self.with_request(request, check_input(input))
     }

@@ -90,7 +90,8 @@ impl<T: Data> Watch<T> {
     /// once the run has ended and its last value was returned.
     ///
     /// # Errors
-    /// Returns the errors of [`Run::view`], and `Refused` if the node has an older release, which cannot wait for values.
+    /// Returns the errors of [`Run::view`], and `Refused` if the node has an older release, which cannot wait for
+    /// values.
     pub async fn next(&mut self) -> Result<Option<T>, ClientError> {
         if self.has_ended {
             return Ok(None);

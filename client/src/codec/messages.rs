@@ -91,8 +91,8 @@ impl Encoder {
     }
 }
 
-/// Replaces a reply or a batch that the codec has made too large, as if it had been too large before. Returns whether it
-/// has done so.
+/// Replaces a reply or a batch that the codec has made too large, as if it had been too large before. Returns whether
+/// it has done so.
 fn replace_if_too_large(kind: &mut intent::Kind) -> bool {
     match kind {
         intent::Kind::Reply(reply) => {

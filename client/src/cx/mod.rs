@@ -571,7 +571,8 @@ impl Cx {
         self.0.publish(view.name(), &value);
     }
 
-    /// Adds a piece to a stream, which clients follow with [`Run::read`](crate::Run::read). A replay does not add it again.
+    /// Adds a piece to a stream, which clients follow with [`Run::read`](crate::Run::read). A replay does not add it
+    /// again.
     ///
     /// Each piece is an entry of the journal, so use this for a few events, and [`StepCx::emit`] for many. A piece that
     /// cannot be recorded, for example because it is larger than 256 KiB, is left out. The run continues, and has a

@@ -97,14 +97,14 @@ impl<O: Data> Replier<O> {
 
     /// Replies to the caller. The reply is recorded as soon as the function waits or ends, before its next step begins.
     ///
-    /// The caller gets a refusal instead, and the run a warning, if the value is larger than 256 KiB (`REPLY_TOO_LARGE`)
-    /// or cannot be written as JSON (`REPLY_TYPE`).
+    /// The caller gets a refusal instead, and the run a warning, if the value is larger than 256 KiB
+    /// (`REPLY_TOO_LARGE`) or cannot be written as JSON (`REPLY_TYPE`).
     pub fn reply(self, value: O) {
         self.state.reply(&self.name, &self.id, &value);
     }
 
-    /// Refuses the request: the caller gets [`Refused`](crate::RequestError::Refused) with this code and message. The run
-    /// continues, and nothing is undone. A codec does not encode the message.
+    /// Refuses the request: the caller gets [`Refused`](crate::RequestError::Refused) with this code and message. The
+    /// run continues, and nothing is undone. A codec does not encode the message.
     pub fn refuse(self, code: &str, message: impl Into<String>) {
         self.state
             .refuse(&self.name, &self.id, code.to_owned(), message.into());

@@ -38,9 +38,9 @@
 //! arrive. Steps are your own code. They run in real time, and so do their timeouts. Missing heartbeats are not
 //! noticed. The clock stands still while a step runs, unless the step waits for another run.
 //!
-//! Other waits move the clock only a little, so that they do not fire the timeout of an idle entity. A caller that waits
-//! for the reply to a request moves it at most by its own timeout. A reader of a stream or a view moves it only to timers
-//! within the next 20 seconds, such as a retry.
+//! Other waits move the clock only a little, so that they do not fire the timeout of an idle entity. A caller that
+//! waits for the reply to a request moves it at most by its own timeout. A reader of a stream or a view moves it only
+//! to timers within the next 20 seconds, such as a retry.
 //!
 //! # Waits that would never end
 //!

@@ -116,8 +116,8 @@ impl Node {
         }
     }
 
-    /// Holds a call until there is something new or until `end`. A call of the test moves the clock when nothing else can
-    /// move, but not beyond `latest`.
+    /// Holds a call until there is something new or until `end`. A call of the test moves the clock when nothing else
+    /// can move, but not beyond `latest`.
     pub(super) async fn long_poll(
         self: &Arc<Self>,
         attempt: Option<Fence>,

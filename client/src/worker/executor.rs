@@ -263,8 +263,8 @@ impl Executor {
         outcome
     }
 
-    /// Waits until the batches of an attempt are stored, so that they come before those of later steps. Returns the error
-    /// that replaces the success of the attempt if the cluster has refused one.
+    /// Waits until the batches of an attempt are stored, so that they come before those of later steps. Returns the
+    /// error that replaces the success of the attempt if the cluster has refused one.
     async fn emit_rest(
         &self,
         assignment: &Assignment,

@@ -14,8 +14,8 @@ use crate::{
 };
 
 impl WorkflowState {
-    /// A value that cannot be recorded becomes a refusal, so that it stops neither the run nor the caller. The run gets a
-    /// warning: see `journal::warning_of`.
+    /// A value that cannot be recorded becomes a refusal, so that it stops neither the run nor the caller. The run gets
+    /// a warning: see `journal::warning_of`.
     pub(crate) fn reply<T: Serialize>(&self, name: &str, id: &str, value: &T) {
         let reply = match self.convert(|| self.encode_reply(name, value)) {
             Ok(json) => Kind::Value(json),
