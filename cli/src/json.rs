@@ -32,7 +32,9 @@ pub fn resource<R: From<M> + Serialize, M: Clone>(message: &M) -> Value {
 }
 
 /// The fields with payloads.
-const PAYLOADS: [&str; 5] = ["input", "output", "saved", "state", "value"];
+const PAYLOADS: [&str; 7] = [
+    "input", "output", "pieces", "reply", "saved", "state", "value",
+];
 
 /// Prints the fields of objects sorted by name, and payloads exactly as they were recorded.
 pub struct Sorted<T>(pub T);

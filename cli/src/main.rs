@@ -40,10 +40,6 @@ use settings::{Flags, Settings};
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// A help text without options, for commands with so many subcommands that both do not fit on a screen.
-const HELP_WITHOUT_OPTIONS: &str =
-    "{about}\n\n{usage-heading} {usage}\n\nCommands:\n{subcommands}{after-help}";
-
 #[derive(Parser)]
 #[command(
     name = "holdfast",
@@ -66,7 +62,7 @@ enum Command {
     /// Start, inspect and control runs
     #[command(
         subcommand,
-        help_template = HELP_WITHOUT_OPTIONS,
+        help_template = commands::help::overview_of::<commands::run::Run>(&commands::run::RARE),
         after_help = "Examples:\n  holdfast run start order '\"1001\"' --id order-1001\n  holdfast run explain order-1001"
     )]
     Run(commands::run::Run),

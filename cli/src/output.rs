@@ -54,10 +54,10 @@ pub const EXIT_CODES: [(Exit, &str); 10] = [
     (Exit::Error, "any other error"),
     (Exit::Usage, "invalid usage"),
     (Exit::NotFound, "not found"),
-    (Exit::RunFailed, "the run failed"),
+    (Exit::RunFailed, "the run failed, or refused the request"),
     (
         Exit::RunCancelled,
-        "the run was cancelled, was terminated, or timed out",
+        "the run was cancelled, was terminated, timed out, or left the request unanswered",
     ),
     (Exit::GaveUp, "gave up waiting"),
     (
@@ -135,7 +135,7 @@ impl Failure {
 impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Self {
         let exit = match &error {
-            ClientError::NotFound(_) => Exit::NotFound,
+            ClientError::NotFound(_) | ClientError::PositionGone(_) => Exit::NotFound,
             ClientError::IdConflict { .. } => Exit::Conflict,
             ClientError::NotAllowed(_) => Exit::NotAllowed,
             ClientError::Unavailable(_) => Exit::NoCluster,
@@ -176,7 +176,21 @@ impl From<io::Error> for Failure {
 /// Prints a line to stdout. If that is closed, as behind `| head`, the program unwinds with [`StdoutClosed`], so that
 /// processes which it started are stopped.
 pub fn print(text: impl Display) {
-    let Err(cause) = try_print(text) else {
+    end_unless_written(try_print(text));
+}
+
+/// Prints a part of a line at once, and otherwise works like [`print`].
+pub fn print_part(text: &str) {
+    let mut stdout = io::stdout().lock();
+    end_unless_written(
+        stdout
+            .write_all(text.as_bytes())
+            .and_then(|()| stdout.flush()),
+    );
+}
+
+fn end_unless_written(written: io::Result<()>) {
+    let Err(cause) = written else {
         return;
     };
     let exit = if cause.kind() == io::ErrorKind::BrokenPipe {
@@ -230,6 +244,19 @@ pub fn escaped(text: &str) -> String {
         }
     }
     escaped
+}
+
+/// Like [`escaped`], for a text of several lines. Line ends and tabs stay.
+pub fn escaped_lines(text: &str) -> String {
+    let parts = text.split_inclusive(['\n', '\t']).map(|part| {
+        let (inner, end) = part.split_at(part.trim_end_matches(['\n', '\t']).len());
+        let inner = inner
+            .strip_suffix('\r')
+            .filter(|_| end == "\n")
+            .unwrap_or(inner);
+        escaped(inner) + end
+    });
+    parts.collect()
 }
 
 fn is_line_or_direction_mark(c: char) -> bool {
@@ -331,7 +358,7 @@ pub fn print_item<T: Serialize>(format: Format, id: &str, item: &T) {
 }
 
 /// One line. Payloads may have the line breaks of the file from which they were sent.
-fn compact_json<T: Serialize>(item: &T) -> String {
+pub fn compact_json<T: Serialize>(item: &T) -> String {
     match serde_json::to_string(item) {
         Ok(text) => json::without_white_space(&text),
         Err(cause) => format!("{{\"error\":\"{cause}\"}}"),

@@ -108,6 +108,28 @@ pub(crate) fn waiting_notice(failure: Failure) -> Result<String, Failure> {
     }
 }
 
+/// A time in which the cluster does not answer a command that follows something.
+#[derive(Default)]
+pub struct Outage {
+    is_reported: bool,
+}
+
+impl Outage {
+    /// Pauses before the next attempt, and reports the first failure. A failure that waiting does not mend is returned.
+    pub async fn wait(
+        &mut self,
+        failure: Failure,
+        report: impl FnOnce(&str),
+    ) -> Result<(), Failure> {
+        let notice = waiting_notice(failure)?;
+        if !std::mem::replace(&mut self.is_reported, true) {
+            report(&notice);
+        }
+        tokio::time::sleep(REFRESH_EVERY).await;
+        Ok(())
+    }
+}
+
 /// Lines of a terminal that are drawn again in place.
 pub struct Screen {
     terminal: Term,

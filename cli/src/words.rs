@@ -31,7 +31,7 @@ pub fn state(state: &str) -> &str {
         "withdrawn" => "will run when the run ends",
         "held" => "stuck",
         "timer" => "sleeping",
-        "wait" => "waiting",
+        "wait" | "receive" => "waiting",
         "map" => "in progress",
         other => other,
     }
@@ -89,7 +89,11 @@ pub fn run_order(serial_key: &str, priority: i32) -> Vec<String> {
 
 /// Writes a number with its noun, such as `1 step` or `3 steps`.
 pub fn count(number: usize, noun: &str) -> String {
-    let plural = if number == 1 { "" } else { "s" };
+    let plural = match number {
+        1 => "",
+        _ if noun.ends_with("ch") => "es",
+        _ => "s",
+    };
     format!("{number} {noun}{plural}")
 }
 

@@ -180,21 +180,36 @@ const RARE: [&str; 11] = [
 
 /// The template for the help text of the program, with a list of its commands.
 pub fn overview() -> String {
-    let (styles, mut rare) = (Styles::default(), Vec::new());
+    overview_of::<crate::Command>(&RARE)
+}
+
+/// The template for a command with so many subcommands that its options do not fit on a screen. It only names the `rare` ones.
+pub fn overview_of<S: Subcommand>(rare: &[&str]) -> String {
+    let styles = Styles::default();
     let style = styles.get_literal();
-    let mut text = "{about}\n{usage-heading} {usage}\n\n".to_owned();
-    let commands = crate::Command::augment_subcommands(Command::new("holdfast"));
-    for command in commands.get_subcommands() {
-        let name = command.get_name();
-        if RARE.contains(&name) {
-            rare.push(format!("{style}{name}{style:#}"));
-        } else if !command.is_hide_set() {
-            let about = command.get_about().map(ToString::to_string);
-            let about = about.unwrap_or_default();
-            writeln!(text, "  {style}{name:<8}{style:#} {about}").expect("a String takes all text");
-        }
+    let commands = S::augment_subcommands(Command::new("holdfast"));
+    let visible = commands
+        .get_subcommands()
+        .filter(|command| !command.is_hide_set());
+    let (named, described): (Vec<_>, Vec<_>) =
+        visible.partition(|command| rare.contains(&command.get_name()));
+    let width = described.iter().map(|command| command.get_name().len());
+    let width = width.max().unwrap_or_default();
+    let mut text = "{about}\n{usage-heading} {usage}\n".to_owned();
+    for command in described {
+        let (name, about) = (command.get_name(), command.get_about());
+        let about = about.map(ToString::to_string).unwrap_or_default();
+        write!(text, "\n  {style}{name:<width$}{style:#} {about}")
+            .expect("a String takes all text");
     }
-    text + "\nLess common: " + &rare.join(", ") + "{after-help}"
+    let names = named
+        .iter()
+        .map(|command| format!("{style}{}{style:#}", command.get_name()));
+    let names: Vec<String> = names.collect();
+    if !names.is_empty() {
+        text = text + "\n\nLess common: " + &names.join(", ");
+    }
+    text + "{after-help}"
 }
 
 /// Options of every command, and exit codes.

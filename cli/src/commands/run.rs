@@ -3,20 +3,24 @@
 mod change;
 mod children;
 mod export;
+mod follow;
 mod journal;
 mod list;
 mod redact;
+mod request;
 mod restart;
 mod show;
 mod start;
+mod streams;
 mod tree;
+mod view;
 mod watch;
 
 use std::time::Duration;
 
 use holdfast_proto::forms;
 
-use super::run_id::{AnyRun, RunIdOrPrefix};
+use super::run_id::{AnyRun, FullRunId, RunIdOrPrefix};
 use crate::{
     json,
     output::{self, Exit, Failure, Format, one_line},
@@ -25,6 +29,9 @@ use crate::{
 
 /// How long an error message waits for an explanation.
 const EXPLAIN_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Commands that the help only names, so that it fits on a screen.
+pub const RARE: [&str; 6] = ["export", "reply", "withdraw", "streams", "token", "delete"];
 
 #[derive(clap::Subcommand)]
 pub enum Run {
@@ -58,6 +65,11 @@ pub enum Run {
         after_help = "Examples:\n  holdfast run watch order-1001\n  holdfast run watch order-1001 -o jsonl"
     )]
     Watch(RunIdOrPrefix),
+    /// Print a stream of a run while it is emitted
+    #[command(
+        after_help = "Examples:\n  holdfast run follow chat-7\n  holdfast run follow chat-7 tokens --no-wait -o json"
+    )]
+    Follow(follow::Follow),
     /// Wait for a run to end and print its output
     #[command(
         after_help = "Examples:\n  holdfast run result order-1001\n  holdfast run result order-1001 --within 5s"
@@ -71,14 +83,9 @@ pub enum Run {
     },
     /// Print a view that a run has published
     #[command(
-        after_help = "Examples:\n  holdfast run view order-1001 stage\n  holdfast run view order-1001 stage -o json"
+        after_help = "Examples:\n  holdfast run view order-1001 stage\n  holdfast run view order-1001 stage --next --within 5m\n  holdfast run view order-1001 stage --follow"
     )]
-    View {
-        #[command(flatten)]
-        run: RunIdOrPrefix,
-        /// Name of the view
-        name: String,
-    },
+    View(view::View),
     /// Export a run and its journal as one JSON document
     #[command(
         after_help = "Examples:\n  holdfast run export order-17 > order-17.json\n  holdfast run export order-17 --redact"
@@ -89,6 +96,39 @@ pub enum Run {
         /// Omit payloads, and replace ids, limits, queues, attributes, messages and names of people
         #[arg(long)]
         redact: bool,
+    },
+    /// Send a request to a run and print the reply
+    #[command(
+        after_help = "Examples:\n  holdfast run request cart-7 checkout --request-id order-1001\n  holdfast run request cart-7 add '{\"sku\":\"tea\"}' --start cart --if-ended new-generation"
+    )]
+    Request(request::Request),
+    /// Wait for the reply to an earlier request and print it
+    #[command(
+        after_help = "Examples:\n  holdfast run reply cart-7 order-1001\n  holdfast run reply cart-7 order-1001 --within 0 -o json"
+    )]
+    Reply(request::Reply),
+    /// Take back a request that the workflow has not received yet
+    #[command(
+        after_help = "Examples:\n  holdfast run withdraw cart-7 order-1001\n  holdfast run withdraw cart-7 order-1001 -o json"
+    )]
+    Withdraw(request::Withdraw),
+    /// List the streams of a run
+    #[command(
+        after_help = "Examples:\n  holdfast run streams chat-7\n  holdfast run streams chat-7 -o json"
+    )]
+    Streams(RunIdOrPrefix),
+    /// Print a token with which a web page can read one stream of a run
+    #[command(
+        after_help = "Examples:\n  holdfast run token chat-7 tokens\n  holdfast run token chat-7 tokens --valid-for 10m -o json"
+    )]
+    Token {
+        #[command(flatten)]
+        run: FullRunId,
+        /// Name of the stream
+        stream: String,
+        /// Time after which the token expires
+        #[arg(long, default_value = "1h", value_name = "DURATION", value_parser = forms::duration_or_seconds)]
+        valid_for: Duration,
     },
     #[command(flatten)]
     Change(change::Change),
@@ -110,10 +150,20 @@ impl Run {
             Self::Result { run, within } => {
                 print_result(&run.find(&client).await?, within, format).await
             }
-            Self::View { run, name } => print_view(&run.find(&client).await?, &name, format).await,
+            Self::Follow(follow) => follow.call(&client, format).await,
+            Self::View(view) => view.call(&client, format).await,
             Self::Export { run, redact } => {
                 export::export(&run.find(&client).await?, redact, format).await
             }
+            Self::Request(request) => request.call(&client, format).await,
+            Self::Reply(reply) => reply.call(&client, format).await,
+            Self::Withdraw(withdraw) => withdraw.call(&client, format).await,
+            Self::Streams(run) => streams::list(&run.find(&client).await?, format).await,
+            Self::Token {
+                run,
+                stream,
+                valid_for,
+            } => streams::print_token(&client.run_json(&run.id), &stream, valid_for, format).await,
             Self::Change(change) => change.call(&client).await,
         }
     }
@@ -147,15 +197,6 @@ async fn print_result(run: &AnyRun, within: Duration, format: Format) -> Result<
 async fn explanation(run: &AnyRun) -> Option<String> {
     let explained = tokio::time::timeout(EXPLAIN_TIMEOUT, run.explain()).await;
     Some(one_line(explained.ok()?.ok()?))
-}
-
-async fn print_view(run: &AnyRun, name: &str, format: Format) -> Result<(), Failure> {
-    let Some(payload) = run.view_bytes(name).await? else {
-        let message = format!("run {} has not published a view {name:?}", run.id());
-        return Err(Failure::new(Exit::NotFound, message));
-    };
-    print_payload(&json::payload_text(&payload), format);
-    Ok(())
 }
 
 /// Prints JSON in one line for `-o jsonl`, and otherwise indented.

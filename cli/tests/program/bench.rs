@@ -33,11 +33,12 @@ fn number(measured: &Value, path: &str) -> f64 {
 
 #[test]
 fn every_workload_reports_throughput_latencies_and_costs() {
-    let workloads: [&[&str]; 10] = [
+    let workloads: [&[&str]; 11] = [
         &["raft", "--conc", "8"],
         &["steps", "--steps", "3", "--conc", "4"],
         &["latency", "--rate", "20"],
         &["signals", "--conc", "4", "--pause-ms", "20"],
+        &["requests", "--entities", "100", "--conc", "4"],
         &["timers", "--conc", "4", "--sleep-ms", "100"],
         &["payload", "--conc", "2", "--steps", "2"],
         &["fanout", "--conc", "1", "--steps", "10"],
@@ -60,6 +61,22 @@ fn every_workload_reports_throughput_latencies_and_costs() {
             let ms = number(measured, &format!("/spent/stages_ms/{stage}"));
             assert!(ms > 0.0, "{stage} of {workload:?}: {measured}");
         }
+    }
+}
+
+#[test]
+fn streams_reports_that_each_piece_has_arrived_once_and_the_bytes_that_are_stored() {
+    let measured = &bench(&["streams", "--streams", "3", "--rate", "20"], "1")[0];
+    let streams = &measured["streams"];
+    let counts = ["pieces", "lost", "repeated"].map(|name| &streams[name]);
+    assert_eq!(counts, [60, 0, 0], "{measured}");
+    assert!(streams["rate_reached"].is_boolean(), "{measured}");
+    for path in [
+        "/p50_ms",
+        "/spent/commits_per_s",
+        "/streams/stored_bytes_per_piece",
+    ] {
+        assert!(number(measured, path) > 0.0, "{path}: {measured}");
     }
 }
 

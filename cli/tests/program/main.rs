@@ -26,7 +26,9 @@ mod payloads;
 mod promises;
 mod recover;
 mod reference;
+mod requests;
 mod restarts;
+mod streams;
 #[path = "../support/mod.rs"]
 mod support;
 mod surface;

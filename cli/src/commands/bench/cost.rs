@@ -196,11 +196,15 @@ fn items(measurement: &Measurement) -> f64 {
 }
 
 fn unit(measurement: &Measurement) -> &'static str {
-    if measurement.steps > 0 { "step" } else { "run" }
+    if measurement.steps > 0 {
+        "step"
+    } else {
+        measurement.unit
+    }
 }
 
 #[expect(clippy::cast_precision_loss, reason = "figures for people")]
-fn as_float(number: u64) -> f64 {
+pub fn as_float(number: u64) -> f64 {
     number as f64
 }
 

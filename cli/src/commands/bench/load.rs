@@ -41,6 +41,7 @@ pub(crate) async fn run(
     let runs = latency.len();
     Ok(Measurement {
         name: String::new(),
+        unit: "run",
         runs,
         steps: runs * workload.steps(),
         duration: started.elapsed(),

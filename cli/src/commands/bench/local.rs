@@ -123,6 +123,16 @@ impl Local {
         Ok(pages)
     }
 
+    /// The size of the files with the rows of a node, as the mean of all nodes.
+    pub fn state_bytes(&self) -> u64 {
+        let folders = self
+            .cluster
+            .ids()
+            .map(|id| self.cluster.data(id).join("state"));
+        let sizes: Vec<u64> = folders.map(|folder| bytes_in(&folder)).collect();
+        sizes.iter().sum::<u64>() / sizes.len().max(1) as u64
+    }
+
     pub fn sizes(&self) -> Vec<NodeSize> {
         let size = |id| {
             let pid = self.cluster.node(id).pid().unwrap_or_default();

@@ -9,9 +9,11 @@ mod large;
 mod load;
 mod local;
 mod raft;
+mod requests;
 mod results;
 mod scale;
 mod sleepers;
+mod streams;
 mod table;
 mod workload;
 
@@ -30,14 +32,16 @@ use cost::with_cost;
 use failover::How;
 use load::Pace;
 use local::Local;
+use requests::Counters;
 use results::Measurement;
 use sleepers::Sleepers;
+use streams::Streams;
 use workload::Workload;
 
 #[derive(clap::Args)]
 #[command(
-    help_template = crate::HELP_WITHOUT_OPTIONS,
-    after_long_help = "Examples:\n  holdfast bench raft --conc 256 --local 3\n  holdfast bench steps --steps 10 --conc 64 --local 3 --repeats 3\n  holdfast bench latency --rate 500 --local 3\n\nWith --local, the processor time, the disk writes and the stages of a commit are printed as well."
+    help_template = super::help::overview_of::<Benchmark>(&[]),
+    after_long_help = "Examples:\n  holdfast bench raft --conc 256 --local 3\n  holdfast bench steps --steps 10 --conc 64 --local 3 --repeats 3\n  holdfast bench latency --rate 500 --local 3\n  holdfast bench requests --entities 1000 --conc 256 --local 3\n  holdfast bench streams --local 3\n\nWith --local, the processor time, the disk writes and the stages of a commit are printed as well."
 )]
 pub struct Bench {
     #[command(subcommand)]
@@ -111,6 +115,24 @@ enum Benchmark {
         /// Time from the start of a run to its signal in milliseconds
         #[arg(long, default_value_t = 0)]
         pause_ms: u64,
+    },
+    /// Requests to counters: the time to a reply, and requests per second
+    Requests {
+        /// Counters, which get the requests in turn
+        #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
+        entities: u32,
+        /// Concurrent requests
+        #[arg(long, default_value_t = 64)]
+        conc: usize,
+    },
+    /// Time from a piece of a stream to its reader, and the bytes that are stored
+    Streams {
+        /// Streams, each with a run and a reader
+        #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..))]
+        streams: u32,
+        /// Pieces per second of each stream
+        #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..))]
+        rate: u32,
     },
     /// Delay of runs that sleep
     Timers {
@@ -226,6 +248,9 @@ enum Benchmark {
         /// Leave out the benchmarks that the other system does not have
         #[arg(long, requires = "peer")]
         only_compared: bool,
+        /// Run only the rows of this benchmark, e.g. requests
+        #[arg(long, value_name = "BENCHMARK")]
+        only: Option<String>,
     },
     /// Run the worker of the benchmarks
     #[command(hide = true)]
@@ -291,6 +316,8 @@ impl Benchmark {
                 (name, Workload::Children(*children), Pace::Callers(1))
             }
             Self::Raft { .. }
+            | Self::Requests { .. }
+            | Self::Streams { .. }
             | Self::Failover { .. }
             | Self::Soak { .. }
             | Self::Idle
@@ -322,6 +349,7 @@ impl Bench {
         if let Benchmark::Table {
             peer,
             only_compared,
+            only,
         } = &self.benchmark
         {
             let table = table::Table {
@@ -330,6 +358,7 @@ impl Bench {
                 repeats: self.repeats,
                 peer: peer.clone(),
                 only_compared: *only_compared,
+                only: only.clone(),
             };
             return table.print().await;
         }
@@ -401,6 +430,20 @@ impl Bench {
         worker: &Process,
     ) -> Result<(), Failure> {
         match &self.benchmark {
+            Benchmark::Requests { entities, conc } => {
+                let counters = Counters::start(client, *entities).await?;
+                let measure = |duration| counters.measure(*conc, duration);
+                let measured = self.repeat(local, Some(worker), measure).await;
+                measured.and(counters.terminate().await)
+            }
+            &Benchmark::Streams { streams, rate } => {
+                let streams = Streams {
+                    streams,
+                    per_second: rate,
+                };
+                self.streams(required(local)?, client, worker, streams)
+                    .await
+            }
             Benchmark::Failover { kills, conc, how } => {
                 let local = required(local)?;
                 failover::measure(local, client, *how, *kills, *conc, self.json).await
@@ -481,6 +524,27 @@ impl Bench {
 
     fn duration(&self) -> Duration {
         Duration::from_secs(self.secs)
+    }
+
+    async fn streams(
+        &self,
+        local: &Local,
+        client: &Client,
+        worker: &Process,
+        streams: Streams,
+    ) -> Result<(), Failure> {
+        if self.warm_up > 0 {
+            streams
+                .warm_up(client, Duration::from_secs(self.warm_up))
+                .await?;
+        }
+        let mut measurements = Vec::new();
+        for _ in 0..self.repeats {
+            let measuring = streams.measure(local, client, worker, self.duration(), self.json);
+            measurements.push(measuring.await?);
+        }
+        results::print_medians(&measurements, self.json);
+        Ok(())
     }
 
     /// Measures and prints once in every interval.

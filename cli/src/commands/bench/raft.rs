@@ -35,6 +35,7 @@ pub(crate) async fn measure(
     let commands = latency.len();
     Ok(Measurement {
         name: format!("raft conc {conc}"),
+        unit: "run",
         runs: commands,
         steps: commands,
         duration: started.elapsed(),

@@ -12,6 +12,8 @@ use crate::output::{self, Failure};
 /// The result of one measurement.
 pub struct Measurement {
     pub name: String,
+    /// What `runs` counts, such as `run` or `request`.
+    pub unit: &'static str,
     /// Runs, or other executions, that succeeded.
     pub runs: u64,
     /// The steps of all these executions.
@@ -55,7 +57,7 @@ pub(crate) async fn gather(
 
 impl Measurement {
     #[expect(clippy::cast_precision_loss, reason = "figures for people")]
-    fn per_second(&self, count: u64) -> f64 {
+    pub fn per_second(&self, count: u64) -> f64 {
         count as f64 / self.duration.as_secs_f64()
     }
 
@@ -63,7 +65,7 @@ impl Measurement {
         to_ms(self.latency.value_at_quantile(quantile))
     }
 
-    fn json(&self) -> Value {
+    pub fn json(&self) -> Value {
         let mut result = json!({
             "bench": self.name, "runs_per_s": self.per_second(self.runs), "steps_per_s": self.per_second(self.steps),
             "p50_ms": self.ms(0.5), "p90_ms": self.ms(0.9), "p99_ms": self.ms(0.99), "p999_ms": self.ms(0.999),
@@ -76,16 +78,32 @@ impl Measurement {
     }
 
     fn line(&self) -> String {
+        let steps = format!("{:9.0}", self.per_second(self.steps));
         format!(
-            "{:24} {:9.0} runs/s {:9.0} steps/s   p50 {:.3} ms  p99 {:.3} ms  max {:.1} ms  errors {}",
+            "{:24} {:9.0} {}   p50 {:.3} ms  p99 {:.3} ms  max {:.1} ms  errors {}",
             self.name,
             self.per_second(self.runs),
-            self.per_second(self.steps),
+            self.units(&steps),
             self.ms(0.5),
             self.ms(0.99),
             to_ms(self.latency.max()),
             self.errors,
         )
+    }
+
+    /// What follows the first rate in a line. Only runs have steps.
+    fn units(&self, steps_per_second: &str) -> String {
+        match self.unit {
+            "run" => format!("runs/s {steps_per_second} steps/s"),
+            unit => format!("{unit}s/s"),
+        }
+    }
+
+    pub fn print_lines(&self) {
+        output::print(self.line());
+        for line in self.cost.iter().flat_map(|cost| cost.lines(self)) {
+            output::print(format!("    {line}"));
+        }
     }
 }
 
@@ -99,19 +117,23 @@ pub fn print(measurements: &[Measurement], as_json: bool) {
         });
         return;
     }
-    for measurement in measurements {
-        output::print(measurement.line());
-        if let Some(cost) = &measurement.cost {
-            for line in cost.lines(measurement) {
-                output::print(format!("    {line}"));
-            }
-        }
-    }
-    if measurements.len() > 1 {
+    measurements.iter().for_each(Measurement::print_lines);
+    print_medians(measurements, as_json);
+}
+
+/// Prints the medians if there are several measurements.
+pub fn print_medians(measurements: &[Measurement], as_json: bool) {
+    let [first, _, ..] = measurements else {
+        return;
+    };
+    if as_json {
+        output::print(json!({ "median": median_json(measurements) }));
+    } else {
         let [runs, steps, p50, p99] = medians(measurements).map(|range| range.text());
         output::print(format!(
-            "median of {} (min to max): {runs} runs/s  {steps} steps/s  p50 {p50} ms  p99 {p99} ms",
+            "median of {} (min to max): {runs} {}  p50 {p50} ms  p99 {p99} ms",
             measurements.len(),
+            first.units(&format!(" {steps}")),
         ));
     }
 }

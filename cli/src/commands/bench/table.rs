@@ -15,7 +15,7 @@ use crate::output::{self, Failure};
 const BENCHMARK_TIMEOUT: Duration = Duration::from_secs(900);
 
 /// Rows of the table: our arguments, what is counted, and the name of the same workload for the other system.
-const LOADS: [(&str, Count, Option<&str>); 18] = [
+const LOADS: [(&str, Count, Option<&str>); 22] = [
     ("raft --conc 1", Count::Runs("commands"), None),
     ("raft --conc 64", Count::Runs("commands"), None),
     ("raft --conc 256", Count::Runs("commands"), None),
@@ -37,6 +37,22 @@ const LOADS: [(&str, Count, Option<&str>); 18] = [
         "signals --conc 1 --pause-ms 20",
         Count::Latency,
         Some("signalx1"),
+    ),
+    ("requests --conc 1", Count::Latency, Some("counter1x1")),
+    (
+        "requests --conc 64",
+        Count::Runs("requests"),
+        Some("counter1x64"),
+    ),
+    (
+        "requests --entities 1000 --conc 1",
+        Count::Latency,
+        Some("counter1000x1"),
+    ),
+    (
+        "requests --entities 1000 --conc 256",
+        Count::Runs("requests"),
+        Some("counter1000x256"),
     ),
     ("timers --conc 1024", Count::Runs("timers"), None),
     (
@@ -61,7 +77,8 @@ const LOADS: [(&str, Count, Option<&str>); 18] = [
 ];
 
 /// Benchmarks that print lines below the table.
-const OTHERS: [&str; 5] = [
+const OTHERS: [&str; 6] = [
+    "streams",
     "failover --how kill",
     "failover --how pause",
     "failover --how transfer",
@@ -74,7 +91,7 @@ enum Count {
     Steps,
     /// Runs, or what takes their place, with its name.
     Runs(&'static str),
-    /// The median of the latencies in milliseconds, for a load that pauses.
+    /// The median of the latencies in milliseconds, for a load with one caller.
     Latency,
 }
 
@@ -89,6 +106,8 @@ pub struct Table {
     pub peer: Option<PathBuf>,
     /// Whether benchmarks are left out that the other system does not have.
     pub only_compared: bool,
+    /// The name of the only benchmark to run, such as `requests`.
+    pub only: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -102,22 +121,32 @@ struct Figures {
 impl Table {
     /// Prints each row as soon as it is measured.
     pub async fn print(&self) -> Result<(), Failure> {
+        let mut all = LOADS.iter().map(|(args, ..)| args).chain(&OTHERS);
+        if !all.any(|args| self.includes(args)) {
+            return Err(Failure::usage(
+                "the table has no such benchmark; use a name like --only requests",
+            ));
+        }
         output::print("| command | | per second, or ms | p50 | p99 | peer | ratio |");
         output::print("|---|---|---|---|---|---|---|");
         for (args, count, peer_workload) in LOADS {
-            if peer_workload.is_some() || !self.only_compared {
+            if self.includes(args) && (peer_workload.is_some() || !self.only_compared) {
                 output::print(self.row(args, count, peer_workload).await?);
             }
         }
         if self.only_compared {
             return Ok(());
         }
-        for args in OTHERS {
+        for args in OTHERS.into_iter().filter(|args| self.includes(args)) {
             for line in self.run_own(args, false).await?.lines() {
                 output::print(format!("`{args}` {line}"));
             }
         }
         Ok(())
+    }
+
+    fn includes(&self, args: &str) -> bool {
+        self.only.is_none() || self.only.as_deref() == args.split(' ').next()
     }
 
     async fn row(

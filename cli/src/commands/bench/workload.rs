@@ -16,7 +16,7 @@ use holdfast_node::backup::NewRun;
 use rand::{Rng, SeedableRng, rngs::SmallRng};
 use serde_json::json;
 
-use super::local::STOP_TIMEOUT;
+use super::{local::STOP_TIMEOUT, requests, streams};
 use crate::output::Failure;
 use crate::settings::Globals;
 use crate::time::to_ms;
@@ -38,7 +38,7 @@ const NO_OP: Step<u32, u32> = Step::new("bench-noop");
 const MAKE_PAYLOAD: Step<u32, String> = Step::new("bench-make");
 const CONTINUE: Signal<u32> = Signal::new("bench-go");
 /// Workflows that the worker registers.
-const WORKFLOWS: usize = 11;
+const WORKFLOWS: usize = 13;
 /// More runs and steps than any benchmark has in progress.
 const SLOTS: usize = 1024;
 const MONTH_MS: u64 = 30 * 86_400_000;
@@ -203,56 +203,65 @@ fn incompressible(seed: u64, bytes: usize) -> String {
     text
 }
 
+async fn steps(cx: Cx, steps: u32) -> Result<u32, Fail> {
+    let mut sum = 0;
+    for number in 0..steps {
+        sum += cx.step(NO_OP, number).await?;
+    }
+    Ok(sum)
+}
+
+async fn folds(cx: Cx, (steps, every): (u32, u32)) -> Result<u32, Fail> {
+    let first: u32 = cx.folded().unwrap_or(0);
+    let end = steps.min(first.saturating_add(every));
+    for number in first..end {
+        cx.step(NO_OP, number).await?;
+    }
+    if end < steps {
+        return cx.fold(end).await;
+    }
+    Ok(end)
+}
+
+async fn fan_out(cx: Cx, steps: u32) -> Result<u32, Fail> {
+    let steps = (0..steps).map(|number| cx.step(NO_OP, number));
+    Ok(cx.join_all(steps).await?.into_iter().sum())
+}
+
+async fn map(cx: Cx, (items, in_flight): (u32, u32)) -> Result<u32, Fail> {
+    let outputs = cx.map(NO_OP, 0..items).max_in_flight(in_flight).await?;
+    Ok(u32::try_from(outputs.len()).unwrap_or(u32::MAX))
+}
+
+async fn children(cx: Cx, count: u32) -> Result<u32, Fail> {
+    let children = (0..count).map(|number| cx.child(CHILD, number));
+    let outputs = cx.join_all(children).await?;
+    Ok(u32::try_from(outputs.len()).unwrap_or(u32::MAX))
+}
+
+async fn wait(cx: Cx, (): ()) -> Result<u32, Fail> {
+    Ok(cx.wait(CONTINUE).await?)
+}
+
+async fn sleep(cx: Cx, ms: u64) -> Result<u64, Fail> {
+    cx.sleep(Duration::from_millis(ms)).await?;
+    Ok(ms)
+}
+
+async fn wake(cx: Cx, due: u64) -> Result<(), Fail> {
+    cx.sleep_until(UNIX_EPOCH + Duration::from_millis(due))
+        .await?;
+    Ok(())
+}
+
+async fn payload(cx: Cx, (steps, bytes): (u32, u32)) -> Result<u32, Fail> {
+    for _ in 0..steps {
+        cx.step(MAKE_PAYLOAD, bytes).await?;
+    }
+    Ok(steps)
+}
+
 pub fn worker(client: &Client) -> Worker {
-    async fn steps(cx: Cx, steps: u32) -> Result<u32, Fail> {
-        let mut sum = 0;
-        for number in 0..steps {
-            sum += cx.step(NO_OP, number).await?;
-        }
-        Ok(sum)
-    }
-    async fn folds(cx: Cx, (steps, every): (u32, u32)) -> Result<u32, Fail> {
-        let first: u32 = cx.folded().unwrap_or(0);
-        let end = steps.min(first.saturating_add(every));
-        for number in first..end {
-            cx.step(NO_OP, number).await?;
-        }
-        if end < steps {
-            return cx.fold(end).await;
-        }
-        Ok(end)
-    }
-    async fn fan_out(cx: Cx, steps: u32) -> Result<u32, Fail> {
-        let steps = (0..steps).map(|number| cx.step(NO_OP, number));
-        Ok(cx.join_all(steps).await?.into_iter().sum())
-    }
-    async fn map(cx: Cx, (items, in_flight): (u32, u32)) -> Result<u32, Fail> {
-        let outputs = cx.map(NO_OP, 0..items).max_in_flight(in_flight).await?;
-        Ok(u32::try_from(outputs.len()).unwrap_or(u32::MAX))
-    }
-    async fn children(cx: Cx, count: u32) -> Result<u32, Fail> {
-        let children = (0..count).map(|number| cx.child(CHILD, number));
-        let outputs = cx.join_all(children).await?;
-        Ok(u32::try_from(outputs.len()).unwrap_or(u32::MAX))
-    }
-    async fn wait(cx: Cx, (): ()) -> Result<u32, Fail> {
-        Ok(cx.wait(CONTINUE).await?)
-    }
-    async fn sleep(cx: Cx, ms: u64) -> Result<u64, Fail> {
-        cx.sleep(Duration::from_millis(ms)).await?;
-        Ok(ms)
-    }
-    async fn wake(cx: Cx, due: u64) -> Result<(), Fail> {
-        cx.sleep_until(UNIX_EPOCH + Duration::from_millis(due))
-            .await?;
-        Ok(())
-    }
-    async fn payload(cx: Cx, (steps, bytes): (u32, u32)) -> Result<u32, Fail> {
-        for _ in 0..steps {
-            cx.step(MAKE_PAYLOAD, bytes).await?;
-        }
-        Ok(steps)
-    }
     Worker::new(client, "bench")
         .slots(SLOTS)
         .workflow(STEPS, steps)
@@ -266,6 +275,9 @@ pub fn worker(client: &Client) -> Worker {
         .workflow(WAKE, wake)
         .workflow(PAYLOAD, payload)
         .workflow(KEEP, async |_, _: String| Ok(()))
+        .workflow(requests::COUNTER, requests::counter)
+        .workflow(streams::SPEAKER, streams::speaker)
+        .step(streams::SPEAK, streams::speak)
         .step(NO_OP, async |_, number: u32| Ok(number))
         .step(MAKE_PAYLOAD, async |_, bytes: u32| {
             // A worker serves one benchmark, whose results have one size.

@@ -16,7 +16,9 @@ use tonic::{Request, Response, Status, Streaming, transport::Server};
 use crate::output::Failure;
 
 /// Workers can replay journals since this version of their protocol.
-const PROTOCOL: u32 = 3;
+const REPLAYS: u32 = 3;
+/// Journals can have requests and streams since this version, which is the newest.
+const REQUESTS_AND_STREAMS: u32 = 6;
 /// Messages that wait for a worker. Its stream slows the sender down.
 const QUEUED_MAX: usize = 16;
 const BEAT_MS: u64 = 1_000;
@@ -106,10 +108,18 @@ impl ConnectedWorker {
 
     /// Lets the worker replay these runs, and returns those that its code does not fit.
     pub async fn replay(&mut self, runs: Vec<wire::Drive>) -> Result<Vec<wire::Misfit>, Failure> {
-        if self.hello.protocol_max < PROTOCOL {
+        if self.hello.protocol_max < REPLAYS {
             let message =
                 "the worker cannot replay journals; build it with the SDK of this release";
             return Err(Failure::error(message));
+        }
+        if self.hello.protocol_max < REQUESTS_AND_STREAMS
+            && let Some(run) = runs.iter().find(|run| has_requests_or_streams(run))
+        {
+            return Err(Failure::error(format!(
+                "run {} has requests or streams, which the worker does not know; build it with the SDK of this release",
+                run.run
+            )));
         }
         let parts: Vec<wire::Drive> = runs.into_iter().flat_map(in_parts).collect();
         let mut left = parts.len();
@@ -137,6 +147,17 @@ impl ConnectedWorker {
         };
         drop(self.to_worker.send(Ok(message)).await);
     }
+}
+
+fn has_requests_or_streams(run: &wire::Drive) -> bool {
+    use wire::intent::Kind;
+    let mut intents = run.rows.iter().flat_map(|row| &row.intents);
+    intents.any(|intent| {
+        matches!(
+            intent.kind,
+            Some(Kind::Receive(_) | Kind::Reply(_) | Kind::Emit(_))
+        )
+    })
 }
 
 /// Splits a run into messages with one row each, because a whole journal may be too large for one.
@@ -206,7 +227,7 @@ impl work_server::Work for Services {
         tokio::spawn(read(inbound, to_worker.clone(), forward));
         let welcome = wire::Welcome {
             session: 1,
-            protocol: PROTOCOL.min(hello.protocol_max),
+            protocol: REQUESTS_AND_STREAMS.min(hello.protocol_max),
             beat_ms: BEAT_MS,
             term_ms: TERM_MS,
             ..Default::default()

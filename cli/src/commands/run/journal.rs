@@ -1,8 +1,10 @@
 //! Describes the journal of a run in words, such as `#2 charge-payment started`.
 
-use std::collections::BTreeMap;
+use std::{borrow::Cow, collections::BTreeMap};
 
-use holdfast::wire::{self, intent::Kind as Request, outcome::Kind as Outcome};
+use holdfast::wire::{
+    self, intent::Kind as Request, outcome::Kind as Outcome, reply_intent::Kind as Reply,
+};
 
 use crate::{json::payload_text, output::one_line, time, words};
 
@@ -21,9 +23,10 @@ pub fn lines(rows: &[wire::JournalRow]) -> Vec<String> {
     lines
 }
 
-/// The step, signal or value that an entry is about.
-pub fn name(intent: &wire::Intent) -> &str {
-    match &intent.kind {
+/// The step, signal, requests or value that an entry is about.
+pub fn name(intent: &wire::Intent) -> Cow<'_, str> {
+    Cow::Borrowed(match &intent.kind {
+        Some(Request::Receive(receive)) => return Cow::Owned(receive.names.join(", ")),
         Some(Request::Step(step)) => &step.step,
         Some(Request::Child(child)) => &child.run_id,
         Some(Request::Map(map)) => map.step.as_ref().map_or("", |step| step.step.as_str()),
@@ -31,13 +34,14 @@ pub fn name(intent: &wire::Intent) -> &str {
         Some(Request::Timer(_)) => "sleep",
         Some(Request::UndoTo(_)) => "undo",
         _ => intent.key.as_ref().map_or("", |key| key.name.as_str()),
-    }
+    })
 }
 
 fn line(row: &wire::JournalRow, entries: &Entries<'_>) -> Option<String> {
     let mut parts = Vec::new();
     if let Some(items) = &row.items {
-        let name = entries.get(&items.entry).copied().map_or("", name);
+        let name = entries.get(&items.entry).copied().map(name);
+        let name = name.unwrap_or_default();
         parts.push(format!(
             "#{} {name}: {}",
             items.entry,
@@ -50,7 +54,7 @@ fn line(row: &wire::JournalRow, entries: &Entries<'_>) -> Option<String> {
         parts.push(format!("#{} {text}", outcome.entry));
     }
     for intent in &row.intents {
-        parts.push(format!("#{} {}", intent.entry, describe_request(intent)));
+        parts.push(format!("#{} {}", intent.entry, describe_operation(intent)));
     }
     if !row.note.is_empty() {
         parts.push(describe_note(&row.note, entries));
@@ -82,15 +86,18 @@ fn describe_outcome(outcome: &wire::Outcome, entry: Option<&wire::Intent>) -> St
         Some(Request::Child(child)) if child.detached => "started",
         _ => "completed",
     };
-    let name = entry.map_or("", name);
+    let name = entry.map(name).unwrap_or_default();
     if entry.is_some_and(|entry| matches!(entry.kind, Some(Request::UndoTo(_)))) {
         return "steps undone".to_owned();
     }
     match &outcome.kind {
-        Some(Outcome::Done(value)) if value.is_empty() => format!("{name} {completed}"),
-        Some(Outcome::Done(value)) => format!("{name} {completed}: {}", payload_text(value)),
+        Some(Outcome::Done(value)) => with_payload(format!("{name} {completed}"), value),
         Some(Outcome::Failed(failure)) => {
             format!("{name} failed [{}]: {}", failure.code, failure.message)
+        }
+        Some(Outcome::Request(request)) => {
+            let (name, id) = (&request.name, &request.request_id);
+            with_payload(format!("request {name} received ({id})"), &request.input)
         }
         Some(Outcome::Fired(_)) => format!("{name} ended"),
         Some(Outcome::TimedOut(_)) => format!("{name} timed out"),
@@ -99,9 +106,17 @@ fn describe_outcome(outcome: &wire::Outcome, entry: Option<&wire::Intent>) -> St
     }
 }
 
+/// Payloads are empty unless they were requested.
+fn with_payload(text: String, payload: &[u8]) -> String {
+    match payload {
+        [] => text,
+        payload => format!("{text}: {}", payload_text(payload)),
+    }
+}
+
 /// Why the workflow does not await some operations any more.
 pub fn withdrawal_reason(withdrawal: &wire::Intent) -> &'static str {
-    match name(withdrawal) {
+    match &*name(withdrawal) {
         "cx.withdraw" => "cancelled by an undo",
         "cx.fold" => "closed by the fold",
         "cx.drop" => "not awaited any more",
@@ -109,7 +124,7 @@ pub fn withdrawal_reason(withdrawal: &wire::Intent) -> &'static str {
     }
 }
 
-fn describe_request(intent: &wire::Intent) -> String {
+fn describe_operation(intent: &wire::Intent) -> String {
     let name = name(intent);
     match &intent.kind {
         Some(Request::Step(_)) => format!("{name} started"),
@@ -126,6 +141,11 @@ fn describe_request(intent: &wire::Intent) -> String {
             None => format!("sleeping for {}", time::exact(timer.delay_ms)),
         },
         Some(Request::Wait(_)) => format!("waiting for {name}"),
+        Some(Request::Receive(_)) => format!("waiting for request {name}"),
+        Some(Request::Reply(reply)) => describe_reply(reply),
+        Some(Request::Emit(emit)) => {
+            with_payload(format!("emitted to {}", emit.stream), &emit.pieces)
+        }
         Some(Request::Record(_)) => match name.split_once('.') {
             Some((kind @ ("view" | "attribute"), label)) => format!("{kind} {label} left out"),
             _ => format!("{name} recorded"),
@@ -143,7 +163,18 @@ fn describe_request(intent: &wire::Intent) -> String {
         Some(Request::Fail(failure)) => {
             format!("workflow failed [{}]: {}", failure.code, failure.message)
         }
-        None => "unknown request".to_owned(),
+        None => "unknown operation".to_owned(),
+    }
+}
+
+fn describe_reply(reply: &wire::ReplyIntent) -> String {
+    let id = &reply.request_id;
+    match &reply.kind {
+        Some(Reply::Refusal(refusal)) => {
+            format!("refused {id} [{}]: {}", refusal.code, refusal.message)
+        }
+        Some(Reply::Value(value)) => with_payload(format!("replied to {id}"), value),
+        None => format!("replied to {id}"),
     }
 }
 
@@ -151,7 +182,7 @@ fn describe_request(intent: &wire::Intent) -> String {
 fn describe_note(stored: &str, entries: &Entries<'_>) -> String {
     let name_of = |number: &str| {
         let number: u32 = number.parse().ok()?;
-        entries.get(&number).map(|entry| name(entry).to_owned())
+        entries.get(&number).map(|entry| name(entry).into_owned())
     };
     if let Some((undo, number)) = stored.split_once(" took back entry ")
         && let Some(undone) = name_of(number)

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use serde_json::{Map, Value};
 
 /// Fields whose texts come from Holdfast, or from constants in the code of a workflow.
-const KEPT: [&str; 29] = [
+const KEPT: [&str; 32] = [
     "action",
     "after",
     "at",
@@ -21,6 +21,8 @@ const KEPT: [&str; 29] = [
     "name",
     "position",
     "probe",
+    "request",
+    "requests",
     "schema",
     "scope",
     "session",
@@ -30,6 +32,7 @@ const KEPT: [&str; 29] = [
     "state",
     "status",
     "step",
+    "stream",
     "timeout",
     "undo",
     "unread_signals",

@@ -6,7 +6,7 @@ use holdfast::{Attribute, Client, Status, wire};
 use holdfast_proto::resources::{journal::JournalRow, runs::Run};
 use serde::Serialize;
 
-use super::{children, journal};
+use super::{EXPLAIN_TIMEOUT, children, journal, streams};
 use crate::{
     commands::run_id::{AnyRun, Generation},
     json,
@@ -69,6 +69,9 @@ pub(crate) async fn show(
         let lines = lines(&description, include.payloads);
         lines.iter().for_each(output::print);
         let generation = include.generation.number;
+        if generation.is_none() {
+            stream_lines(run).await.iter().for_each(output::print);
+        }
         history_lines(run.id(), &description, generation).for_each(output::print);
         if description.has_failed_attempts && status_of(&description) != Status::Completed {
             let attempts = history.failed_attempts().await?;
@@ -96,6 +99,13 @@ pub(crate) async fn show(
 
 fn status_of(run: &wire::RunDescription) -> Status {
     Status::of(run.summary.clone().unwrap_or_default().status())
+}
+
+/// Nodes of an older release have no streams, and the details of a run must not depend on them.
+async fn stream_lines(run: &AnyRun) -> Vec<String> {
+    let listed = tokio::time::timeout(EXPLAIN_TIMEOUT, run.streams()).await;
+    let listed = listed.ok().and_then(Result::ok).unwrap_or_default();
+    listed.iter().map(streams::line).collect()
 }
 
 /// The traceback of the attempt that has failed last, if its worker has sent one.
@@ -167,6 +177,7 @@ fn lines(run: &wire::RunDescription, payloads: bool) -> Vec<String> {
         let (unread, names) = (run.signals_buffered, run.unread_signals.join(", "));
         lines.push(one_line(format!("signals  {unread} unread: {names}")));
     }
+    lines.extend(run.open_requests.iter().map(open_requests));
     lines.extend(run.answers.iter().map(answer));
     lines.extend(run.changes.iter().map(change));
     if run.changes.len() >= CHANGES_MAX {
@@ -283,12 +294,20 @@ fn open_entry(open: &wire::OpenStep) -> String {
     let kind = match open.state.as_str() {
         "timer" => "timer",
         "wait" => "wait",
+        "receive" => "receive",
         "map" => "map",
         _ => "step",
     };
     let state = words::open(open);
     let saved = words::saved(open.saved_bytes, &open.saved);
     format!("{kind}  #{} {}: {state}{saved}", open.entry, open.name)
+}
+
+fn open_requests(open: &wire::OpenRequests) -> String {
+    let (name, queued, received) = (&open.name, open.queued, open.received);
+    one_line(format!(
+        "requests  {name}: {queued} queued, {received} received without a reply"
+    ))
 }
 
 fn undo(undo: &wire::OwedUndo) -> String {

@@ -53,7 +53,7 @@ pub struct Start {
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
-enum IfEnded {
+pub(super) enum IfEnded {
     // The aliases are the names in the HTTP API.
     /// Return its result
     #[value(alias = "return_result")]

@@ -1,10 +1,10 @@
-//! Draws a run as a tree of its steps, waits and timers, from its journal.
+//! Draws a run as a tree of its steps, waits, requests and timers, from its journal.
 
 use std::collections::BTreeMap;
 
 use holdfast::{
     Status,
-    wire::{self, intent::Kind as Request, outcome::Kind as Outcome},
+    wire::{self, intent::Kind as Request, outcome::Kind as Outcome, reply_intent::Kind as Reply},
 };
 
 use super::journal;
@@ -21,6 +21,8 @@ const OTHER_LINES: usize = 3;
 pub struct Tree {
     /// The branches by the numbers of their journal entries.
     branches: BTreeMap<u32, Branch>,
+    /// The entries that have received requests without a reply so far, by the IDs of these requests.
+    received: BTreeMap<String, u32>,
     next_seq: u32,
 }
 
@@ -43,6 +45,11 @@ impl Tree {
         for outcome in &row.outcomes {
             if let Some(branch) = self.branches.get_mut(&outcome.entry) {
                 branch.outcome = outcome.kind.as_ref().map(describe_outcome);
+                if let Some(Outcome::Request(request)) = &outcome.kind {
+                    branch.name = request.name.clone();
+                    let id = request.request_id.clone();
+                    self.received.insert(id, outcome.entry);
+                }
             }
         }
         for intent in &row.intents {
@@ -63,7 +70,11 @@ impl Tree {
                         step.outcome.get_or_insert_with(undone);
                     }
                 }
-                Some(Request::Fold(_)) => self.branches.clear(),
+                Some(Request::Reply(reply)) => self.add_reply(reply),
+                Some(Request::Fold(_)) => {
+                    self.branches.clear();
+                    self.received.clear();
+                }
                 _ => {}
             }
             let is_branch = matches!(
@@ -74,18 +85,34 @@ impl Tree {
                         | Request::Map(_)
                         | Request::Timer(_)
                         | Request::Wait(_)
+                        | Request::Receive(_)
                         | Request::UndoTo(_)
                 )
             );
             if is_branch {
                 let branch = Branch {
-                    name: journal::name(intent).to_owned(),
+                    name: journal::name(intent).into_owned(),
                     is_step: matches!(intent.kind, Some(Request::Step(_) | Request::Map(_))),
                     outcome: None,
                 };
                 self.branches.insert(intent.entry, branch);
             }
         }
+    }
+
+    /// A reply is drawn in the branch of its request.
+    fn add_reply(&mut self, reply: &wire::ReplyIntent) {
+        let entry = self.received.remove(&reply.request_id);
+        let Some(branch) = entry.and_then(|entry| self.branches.get_mut(&entry)) else {
+            return;
+        };
+        branch.outcome = Some(match &reply.kind {
+            Some(Reply::Refusal(refusal)) => {
+                let text = format!("refused [{}]: {}", refusal.code, refusal.message);
+                (Mark::Failed, one_line(text))
+            }
+            Some(Reply::Value(_)) | None => (Mark::Done, "replied".to_owned()),
+        });
     }
 
     /// Draws at most `lines_max` lines. The oldest branches are hidden if there is no room for all.
@@ -130,6 +157,7 @@ impl Tree {
 fn describe_outcome(outcome: &Outcome) -> (Mark, String) {
     match outcome {
         Outcome::Done(_) | Outcome::Fired(_) => (Mark::Done, String::new()),
+        Outcome::Request(_) => (Mark::Running, "received, no reply".to_owned()),
         Outcome::TimedOut(_) => (Mark::Failed, "timed out".to_owned()),
         Outcome::Cancelled(_) => (Mark::Failed, "cancelled".to_owned()),
         Outcome::Failed(failure) => {
@@ -258,6 +286,44 @@ mod tests {
         tree.add(&row(2, &[], vec![undo]));
         let lines = tree.draw(&run, "", 20);
         assert_eq!(lines[1..3], ["├ fetch", "├ charge  undone"]);
+    }
+
+    #[test]
+    fn a_request_is_drawn_with_its_name_and_then_with_its_reply() {
+        let intent = |entry, kind| wire::Intent {
+            entry,
+            kind: Some(kind),
+            ..Default::default()
+        };
+        let receive = wire::ReceiveIntent {
+            names: vec!["add".to_owned(), "checkout".to_owned()],
+            timeout_ms: 0,
+        };
+        let mut tree = Tree::default();
+        let branch = |tree: &Tree| {
+            tree.draw(&wire::RunDescription::default(), "", 20)
+                .remove(1)
+        };
+        tree.add(&row(0, &[], vec![intent(0, Request::Receive(receive))]));
+        assert_eq!(branch(&tree), "└ add, checkout");
+        let request = wire::ReceivedRequest {
+            name: "checkout".to_owned(),
+            request_id: "r-1".to_owned(),
+            ..Default::default()
+        };
+        let mut received = row(1, &[0], vec![]);
+        received.outcomes[0].kind = Some(Outcome::Request(request));
+        tree.add(&received);
+        assert_eq!(branch(&tree), "└ checkout  received, no reply");
+        let refusal = wire::ReplyIntent {
+            request_id: "r-1".to_owned(),
+            kind: Some(Reply::Refusal(wire::Failure {
+                code: "EMPTY".to_owned(),
+                message: "no items".to_owned(),
+            })),
+        };
+        tree.add(&row(2, &[], vec![intent(1, Request::Reply(refusal))]));
+        assert_eq!(branch(&tree), "└ checkout  refused [EMPTY]: no items");
     }
 
     #[test]
