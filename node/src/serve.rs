@@ -486,6 +486,11 @@ impl Node {
     pub fn node_id(&self) -> u64 {
         self.id
     }
+
+    /// The places of the calls that wait at this node. This is for tests.
+    pub fn places(&self) -> &WaitingPlaces {
+        &self.api.places
+    }
 }
 
 /// Creates what all services share. Backups end when `stopped` is set.

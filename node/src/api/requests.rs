@@ -1,7 +1,8 @@
 //! Implements the `Requests` service, which sends requests to runs, and reads and withdraws them.
 //!
 //! The leader answers a whole `Send`, because it has the outcome before any follower. It does not know the limits of a key
-//! with which another node was called, so that node checks them before it forwards the call, and hides payloads afterwards.
+//! with which another node was called, so that node checks them before it forwards the call, and hides afterwards what the key
+//! may not see.
 
 mod outcome;
 pub(super) mod routes;
@@ -60,11 +61,15 @@ impl RequestsApi {
             return Err(describe::no_such_run(&send.run));
         }
         let request = if let Some(leader) = self.other_leader(&partition, hop) {
-            Box::pin(self.forward(&partition, &leader, call)).await?
+            let mut request = Box::pin(self.forward(&partition, &leader, call)).await?;
+            let watched = WatchedRequest::new(&self.0, &partition, &send.run, &send.id);
+            watched.limit_explanation(&mut request).await;
+            request
         } else {
             drop(call);
             self.send_here(&partition, send, deadline).await?
         };
+        self.0.access.verify_caller()?; // the key may have been revoked during the wait
         if hop == Hop::First {
             partition.run_metrics.count_request(label(request.state()));
         }
@@ -129,10 +134,12 @@ impl RequestsApi {
         if !self.verify_limits(&partition, &withdrawal.run).await? {
             return Err(describe::no_such_run(&withdrawal.run));
         }
-        if let Some(leader) = self.other_leader(&partition, call.hop) {
-            return self.forward(&partition, &leader, call).await.map(respond);
-        }
         let watched = WatchedRequest::new(&self.0, &partition, &withdrawal.run, &withdrawal.id);
+        if let Some(leader) = self.other_leader(&partition, call.hop) {
+            let mut request = self.forward(&partition, &leader, call).await?;
+            watched.limit_explanation(&mut request).await;
+            return Ok(respond(request));
+        }
         let command = ClientCommand::WithdrawRequest(withdrawal);
         self.0.propose_here(&partition, command).await?;
         Ok(respond(watched.describe(Freshness::Stale).await?.status))
@@ -161,7 +168,6 @@ impl RequestsApi {
         call: Call<M>,
     ) -> Result<v1::RequestStatus, Status> {
         let response = self.0.forward(partition, leader, call, true).await?;
-        self.0.access.verify_caller()?; // the key may have been revoked during the wait
         Ok(response.into_inner())
     }
 

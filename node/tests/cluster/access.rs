@@ -2,6 +2,7 @@
 
 mod permissions;
 mod records;
+mod requests_and_streams;
 mod sessions;
 mod teams;
 mod walk;

@@ -16,10 +16,12 @@ mod node;
 mod partitions;
 mod parts;
 mod remote_steps;
+mod requests;
 mod run_order;
 mod runs;
 mod s3;
 mod schedules;
+mod streams;
 mod waits;
 mod workers;
 
@@ -58,6 +60,20 @@ async fn worker_with_protocol_3(cluster: &Cluster, hello: v1::Hello) -> Worker {
         assert!(began.elapsed() < PATIENCE, "{:?}", worker.welcome);
         hello.session = worker.welcome.session;
         tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// Lets workers keep their leases without heartbeats.
+fn long_leases(overrides: Overrides) -> Overrides {
+    overrides.set("lease.term", "2m")
+}
+
+/// A change of a run, such as its termination.
+fn change(run: &str) -> v1::ChangeRequest {
+    v1::ChangeRequest {
+        run_id: run.into(),
+        reason: "a test".into(),
+        request_id: format!("{:x}", rand::random::<u64>()),
     }
 }
 

@@ -12,10 +12,13 @@ use holdfast_node::{
     serve::{Node, ServeError},
     settings::{Overrides, Settings},
 };
-use holdfast_proto::v1::{self, cluster_client::ClusterClient, runs_client::RunsClient};
+use holdfast_proto::v1::{
+    self, cluster_client::ClusterClient, requests_client::RequestsClient, runs_client::RunsClient,
+    streams_client::StreamsClient,
+};
 use tonic::transport::{Channel, Endpoint};
 
-use crate::harness::{Cluster, PATIENCE, http_get, settings_of, start};
+use crate::harness::{Cluster, PATIENCE, cart::request_with_start, http_get, settings_of, start};
 
 /// Starts a node that belongs to no cluster yet.
 async fn start_node(data: &Path) -> (Node, Channel) {
@@ -89,6 +92,41 @@ async fn start_with_held_level(data: &Path) -> (Node, Channel, v1::ClusterStatus
     let is_led = |status: &v1::ClusterStatusReply| status.groups.iter().any(|g| g.epoch > 0);
     let status = wait_for_status(&mut admin, is_led).await;
     (node, channel, status)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn requests_streams_and_waits_for_views_are_refused_while_the_feature_level_is_held() {
+    let folder = tempfile::tempdir().unwrap();
+    let (node, channel, _) = start_with_held_level(folder.path()).await;
+    let mut requests = RequestsClient::new(channel.clone());
+    let withdrawal = v1::WithdrawRequest {
+        run_id: "cart-7".into(),
+        request_id: "tea".into(),
+    };
+    let read = v1::ReadStreamRequest {
+        run_id: "cart-7".into(),
+        stream: "added".into(),
+        ..v1::ReadStreamRequest::default()
+    };
+    let view = v1::GetViewRequest {
+        run_id: "cart-7".into(),
+        name: "count".into(),
+        after: "none".into(),
+        wait_ms: 1,
+    };
+    for refused in [
+        requests
+            .send(request_with_start("cart-7", "add", "tea"))
+            .await
+            .err(),
+        requests.withdraw(withdrawal).await.err(),
+        StreamsClient::new(channel.clone()).read(read).await.err(),
+        RunsClient::new(channel).get_view(view).await.err(),
+    ] {
+        let refused = refused.unwrap();
+        assert!(refused.message().contains("upgrade.hold"), "{refused}");
+    }
+    node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,5 +1,7 @@
 //! Test support: a cluster of three nodes in this process, and a worker whose messages the test sends.
 
+pub mod cart;
+pub mod function;
 mod worker;
 
 use std::{
@@ -320,6 +322,15 @@ impl Cluster {
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
+    }
+}
+
+/// Waits until something is true that the test cannot wait for in another way.
+pub async fn wait_until(what: &str, is_true: impl Fn() -> bool) {
+    let began = Instant::now();
+    while !is_true() {
+        assert!(began.elapsed() < PATIENCE, "never true: {what}");
+        tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
 

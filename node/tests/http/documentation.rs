@@ -92,6 +92,11 @@ pub(super) async fn the_examples_in_the_documentation_work(api: &TestApi) {
         }
         let body: Value = response.json().await.unwrap();
         let documented: Value = serde_json::from_str(lines.peek().unwrap()).unwrap();
+        // A list stands for its first item.
+        let (body, documented) = (
+            body.get(0).unwrap_or(&body),
+            documented.get(0).unwrap_or(&documented),
+        );
         for field in documented.as_object().unwrap().keys() {
             assert!(
                 body.get(field).is_some(),

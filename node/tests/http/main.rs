@@ -11,15 +11,17 @@ mod filters;
 mod harness;
 mod history;
 mod openapi;
+mod replies;
 mod requests;
 mod runs;
 mod schedules;
 mod steps;
+mod streams;
 mod worker;
 
 use std::time::Duration;
 
-use harness::{Cluster, Worker, hello};
+use harness::{Cluster, Worker, cart::Carts, hello};
 use reqwest::{Client, Method, RequestBuilder, StatusCode};
 use serde_json::{Value, json};
 
@@ -126,6 +128,24 @@ macro_rules! check {
 /// otherwise block the test.
 const PROMISE_MAX: Duration = Duration::from_secs(60);
 
+/// The promises that need a worker for the workflow `cart`.
+async fn promises_with_carts(api: &TestApi) {
+    let _carts = Carts::serve(&api.cluster).await;
+    check! { api:
+        replies::a_request_without_any_header_gets_its_reply
+        replies::a_request_without_an_outcome_says_where_its_reply_will_be
+        replies::each_other_outcome_is_a_problem_with_the_request
+        replies::a_wrong_request_is_refused_with_its_field
+        replies::a_client_waits_for_the_next_value_of_a_view
+        replies::waiting_calls_have_a_limit_of_their_own
+        streams::a_stream_is_read_from_any_offset
+        streams::a_long_poll_ends_with_a_batch_at_its_time_or_with_the_run
+        streams::an_event_source_continues_at_another_node_and_stops_after_the_end
+        streams::a_wrong_read_is_refused
+        documentation::the_examples_in_the_documentation_work
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn the_http_api_keeps_its_promises() {
     let cluster = Cluster::formed(1).await;
@@ -189,8 +209,8 @@ async fn the_http_api_keeps_its_promises() {
         documentation::a_proxy_can_serve_the_api_documentation_below_a_prefix
         events::events_are_filtered
         events::a_reader_that_knows_a_deleted_cluster_gets_the_current_state
-        documentation::the_examples_in_the_documentation_work
     }
+    promises_with_carts(&api).await;
     println!("an event stream continues at another node without gaps or duplicates");
     let continues =
         events::an_event_stream_continues_at_another_node_without_gaps_or_duplicates(&mut api);

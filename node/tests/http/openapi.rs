@@ -153,6 +153,19 @@ fn responses_require_all_fields_and_requests_only_those_without_a_default() {
 }
 
 #[test]
+fn every_error_is_documented_as_a_problem() {
+    let api = document();
+    for (route, operation) in operations(&api) {
+        let responses = operation["responses"].as_object().unwrap();
+        assert!(responses.contains_key("default"), "{route}");
+        for (status, response) in responses {
+            let is_problem = response["content"]["application/problem+json"].is_object();
+            assert_eq!(is_problem, !status.starts_with('2'), "{route}: {status}");
+        }
+    }
+}
+
+#[test]
 fn the_states_of_attempts_in_events_are_an_enum() {
     let api = document();
     let events = api["components"]["schemas"]["Data"]["oneOf"].as_array();

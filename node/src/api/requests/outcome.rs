@@ -15,14 +15,14 @@ use holdfast_scheduler::{
     ids::{RequestId, RunId},
     rows::TypedRows,
     values::request::RequestRecord,
-    views::{self, AnyRun, RequestView},
+    views::{self, AnyRun, Reader, RequestView},
 };
 
 use crate::{
     api::{
         Api,
         access::Caller,
-        after_entry,
+        after_entry, freshness,
         runs::{RunsApi, latest_time},
         status,
     },
@@ -95,14 +95,14 @@ impl<'a> WatchedRequest<'a> {
     pub(super) async fn describe(&self, freshness: Freshness) -> Result<Found, Status> {
         let (partition, runs) = (self.partition, RunsApi(Arc::clone(self.api)));
         let (queues, now) = (partition.queues(), partition.approximate_now());
-        let ((run_id, id), reader) = (self.key.clone(), Caller::current().reader());
+        let ((run_id, id), caller) = (self.key.clone(), Caller::current());
         let read = runs.read_run(partition, &self.key.0, freshness, move |rows, run| {
             let Some(request) = views::request(rows, (&run_id, run), &id)? else {
                 return Ok(None);
             };
             let mut sentence = String::new();
             if request.record.outcome.is_none() {
-                let now = latest_time(rows, now)?;
+                let (reader, now) = (reader_of(&caller, run), latest_time(rows, now)?);
                 sentence = explain::run_for(&reader, rows, &queues, run, now)?.sentence;
             }
             Ok(Some((request, sentence)))
@@ -112,6 +112,17 @@ impl<'a> WatchedRequest<'a> {
         let mut found = self.found(request, position);
         found.status.explanation = sentence;
         Ok(found)
+    }
+
+    /// Replaces the explanation from the leader if the caller's API key is limited. It may name runs of other teams.
+    pub(super) async fn limit_explanation(&self, request: &mut v1::RequestStatus) {
+        if request.explanation.is_empty() || !Caller::current().is_limited() {
+            return;
+        }
+        let freshness = freshness(self.partition.number, false, request.position);
+        let own = Box::pin(self.describe(freshness)).await;
+        // The state is true even if this node cannot explain it.
+        request.explanation = own.map(|own| own.status.explanation).unwrap_or_default();
     }
 
     /// Whether a repeat with this start would queue the request anew.
@@ -146,4 +157,15 @@ impl<'a> WatchedRequest<'a> {
         );
         status::with_code(codes::NOT_FOUND, message)
     }
+}
+
+/// A key that is limited to queues may send to runs of all workflows, but must not learn of runs that it has not named.
+fn reader_of(caller: &Caller, run: &AnyRun) -> Reader {
+    let mut reader = caller.reader();
+    if caller.has_queue_limits() {
+        reader
+            .workflows
+            .get_or_insert_with(|| [run.workflow().clone()].into());
+    }
+    reader
 }

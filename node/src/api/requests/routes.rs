@@ -111,7 +111,8 @@ async fn send_request(
 }
 
 impl Http {
-    /// Repeats the call during an election. A client that has sent no key cannot do that itself.
+    /// Repeats the call during an election, which a client without a key cannot do itself. Once the request may have
+    /// arrived, this goes on as long as the client wants to wait.
     async fn send_to_any_leader(
         &self,
         message: &v1::SendRequest,
@@ -132,7 +133,9 @@ impl Http {
             if !problem.is_about_election() {
                 return Err(problem);
             }
-            if Instant::now() >= give_up_at || *self.stop.borrow() {
+            let now = Instant::now();
+            let goes_on = now < give_up_at || (may_have_arrived && now < deadline);
+            if !goes_on || *self.stop.borrow() {
                 return Err(if may_have_arrived {
                     problem.with_unknown_outcome()
                 } else {

@@ -78,6 +78,8 @@ async fn list_streams(
 #[derive(Debug, Clone, Copy, Deserialize, ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Live {
+    // The values of parameters are read with `_` in place of `-`.
+    #[serde(alias = "long_poll")]
     LongPoll,
     Sse,
 }

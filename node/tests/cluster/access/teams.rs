@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_proto::{
     api_key::ApiKey,
-    v1::{self, intent::Kind, schedules_client::SchedulesClient},
+    v1::{self, intent::Kind, requests_client::RequestsClient, schedules_client::SchedulesClient},
 };
 use serde_json::Value;
 
@@ -17,7 +17,10 @@ use super::{
 };
 use crate::{
     codes,
-    harness::{Cluster, Worker, advance, charge, hello, intent, start, wait_for_approval},
+    harness::{
+        Cluster, Worker, advance, cart::request, charge, function::emit, hello, intent, start,
+        wait_for_approval,
+    },
     worker_with_protocol_3,
 };
 
@@ -47,6 +50,7 @@ fn zebra_hello() -> v1::Hello {
     };
     let mut hello = v1::Hello {
         name: "zebra-worker".into(),
+        protocol_max: 6,
         queue: "zebra-queue".into(),
         steps: vec!["zebra-step".into()],
         limits: vec![one_at_a_time("zebra-limit"), one_at_a_time("bank")],
@@ -118,7 +122,7 @@ async fn begin(
     (drive, advanced)
 }
 
-/// Starts a run with a view and a question, whose step has failed once.
+/// Starts a run with a view, a question, a stream and a request, whose step has failed once.
 async fn begin_zebra_run(cluster: &Cluster, worker: &mut Worker, run: v1::StartRequest) {
     let view = v1::PublishIntent {
         view: "zebra-view".into(),
@@ -134,16 +138,29 @@ async fn begin_zebra_run(cluster: &Cluster, worker: &mut Worker, run: v1::StartR
         intent(0, "zebra-view", Kind::Publish(view)),
         intent(1, "zebra-signal", Kind::Wait(question)),
         step_with_limit(2, "zebra-step", "zebra-limit"),
+        intent(
+            3,
+            "zebra-stream",
+            emit("zebra-stream", format!("[{:?}]", run.run_id)),
+        ),
     ];
+    let sent = v1::SendRequest {
+        wait_ms: 0,
+        ..request(&run.run_id, "zebra-signal", "zebra-request")
+    };
     let (drive, begun) = begin(cluster, worker, run, intents).await;
     let failed = vec![failed_attempt(&begun.grants[0])];
     worker.advance(advance(&drive, 2, failed, vec![])).await;
+    RequestsClient::new(cluster.channel(0))
+        .send(sent)
+        .await
+        .unwrap();
 }
 
 /// Lets both teams work. The run `order-1` waits for a limit that `zebra-2` holds, `order-2` waits behind `zebra-1`, and
 /// `order-3` is a child of their run `trip-4`. A child may know the ID of its parent.
 async fn two_teams(cluster: &Cluster) -> (Worker, Worker) {
-    let mut theirs = worker_with_protocol_3(cluster, zebra_hello()).await;
+    let mut theirs = cluster.worker_with(zebra_hello()).await;
     let mut ours = worker_with_protocol_3(cluster, hello(1)).await;
     let with_serial_key = |run| v1::StartRequest {
         serial_key: Some("customer-7".into()),
@@ -207,6 +224,8 @@ fn target(run: &str, team: &str, worker: &Worker, position: &str) -> Target {
         ("limit", "limit"),
         ("view", "view"),
         ("signal", "signal"),
+        ("stream", "stream"),
+        ("request", "request"),
         ("schedule", "nightly"),
     ] {
         target = target.with(field, format!("{team}-{ending}"));
@@ -306,12 +325,21 @@ async fn a_key_for_one_queue_learns_nothing_of_another_team_but_results_that_it_
     };
     limited_key(&cluster, &admin, new).await;
     let answers = walk(&cluster, &limited, &targets(&ours, &theirs, &position)).await;
-    // Only `--workflow` limits which runs a key may start, signal, answer and get the result of.
+    // Only `--workflow` limits which runs a key may start, signal and answer, and of which it gets results, replies and streams.
     let is_about_a_named_run = |answer: &&Answer| {
         let route = answer.route.to_lowercase();
-        let is_documented = ["result", "start", "post /api/v1/runs", "signal", "waits"]
-            .iter()
-            .any(|word| route.contains(word));
+        let is_documented = [
+            "result",
+            "start",
+            "post /api/v1/runs",
+            "signal",
+            "waits",
+            "request",
+            "replies",
+            "streams",
+        ]
+        .iter()
+        .any(|word| route.contains(word));
         let names_run = |value: &String| value.contains(MARKER) || value.starts_with("777");
         is_documented && answer.asked.iter().any(names_run)
     };
@@ -360,7 +388,7 @@ async fn a_key_for_one_queue_cannot_take_a_workflow_that_another_queue_serves() 
 async fn no_route_and_no_event_has_anything_of_a_run_after_it_was_deleted() {
     const CUSTOMER: &str = "example.com";
     let (cluster, admin, position) = cluster_with_keys().await;
-    let mut worker = worker_with_protocol_3(&cluster, zebra_hello()).await;
+    let mut worker = cluster.worker_with(zebra_hello()).await;
     let id = format!("ada@{CUSTOMER}");
     let run = v1::StartRequest {
         input: format!("{id:?}").into(),

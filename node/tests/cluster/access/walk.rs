@@ -38,12 +38,13 @@ impl Target {
 
     fn value(&self, route: &str, field: &str) -> Option<&str> {
         let route = route.to_lowercase();
-        let mut kinds = ["schedule", "limit", "workflow", "view"].into_iter();
+        let mut kinds = ["schedule", "limit", "workflow", "view", "stream"].into_iter();
         let field = match field {
             "name" => kinds.find(|kind| route.contains(kind)).unwrap_or("signal"),
             "id" if route.contains("/workers/") => "worker",
             "id" | "run_id" => "run",
             "steps" => "step",
+            "key" | "request_id" if route.contains("repl") => "request",
             "from" if route.ends_with("/events") => "position",
             other => other,
         };
@@ -150,6 +151,9 @@ impl Call<'_> {
         let method = Method::from_bytes(method.to_uppercase().as_bytes()).unwrap();
         let request = self.http.request(method, url + "?" + &query.join("&"));
         let mut request = request.bearer_auth(self.key.text());
+        if path.contains("/requests/") {
+            request = request.header("prefer", "wait=0"); // no function replies
+        }
         let schema = &operation["requestBody"]["content"]["application/json"]["schema"];
         if !schema.is_null() {
             request = request.json(&self.body(document, schema, path, &mut asked));
@@ -232,9 +236,11 @@ impl Call<'_> {
         let mut encoded = Vec::new();
         for field in &messages.find(is_meant).unwrap().field {
             let number = field.number().try_into().unwrap();
-            let is_filter = route.contains("List") && route != "holdfast.v1.Runs/ListAttempts";
+            let is_filter = route.contains("List")
+                && !route.ends_with("ListAttempts")
+                && !route.contains("Streams");
             match (field.r#type(), field.name()) {
-                (Type::String, "request_id" | "signal_id") => {
+                (Type::String, "request_id" | "signal_id") if !route.ends_with("GetReply") => {
                     let id = format!("{:x}", rand::random::<u64>());
                     encoding::string::encode(number, &id, &mut encoded);
                 }
