@@ -1,9 +1,9 @@
-/** A reverse proxy that serves a node below a prefix. */
+/** A reverse proxy that serves a node below a prefix, and can cut its connections. */
 import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { API } from './api';
 
-export async function startProxy(prefix: string) {
+export async function startProxy(prefix: string, api = API) {
   const server = createServer((incoming, response) => {
     const path = incoming.url ?? '/';
     if (!path.startsWith(`${prefix}/`)) {
@@ -11,7 +11,7 @@ export async function startProxy(prefix: string) {
       return;
     }
     const { method, headers } = incoming;
-    const outgoing = request(API + path.slice(prefix.length), { method, headers }, (answer) => {
+    const outgoing = request(api + path.slice(prefix.length), { method, headers }, (answer) => {
       response.writeHead(answer.statusCode ?? 502, answer.headers);
       answer.pipe(response);
     });
@@ -21,9 +21,10 @@ export async function startProxy(prefix: string) {
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const { port } = server.address() as AddressInfo;
+  const cut = () => server.closeAllConnections();
   const close = () => {
     server.close();
-    server.closeAllConnections();
+    cut();
   };
-  return { address: `http://127.0.0.1:${port}${prefix}`, close };
+  return { address: `http://127.0.0.1:${port}${prefix}`, cut, close };
 }

@@ -1,5 +1,6 @@
 /** Three empty nodes for the tests of one file, with workers of `client/examples/checkout.rs` whose steps fail on request. */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
@@ -15,7 +16,9 @@ import { PROGRAM } from './cluster';
 const WORKER = join(dirname(PROGRAM), 'examples', 'checkout');
 const HOST = join(dirname(PROGRAM), 'holdfast-host');
 const TRIPS = fileURLToPath(new URL('trips.py', import.meta.url));
+const DESK = fileURLToPath(new URL('desk.py', import.meta.url));
 const PYTHON_PACKAGE = fileURLToPath(new URL('../../python', import.meta.url));
+const PYTHON_VARIABLES = { PYTHONPATH: PYTHON_PACKAGE, HOLDFAST_HOST: HOST };
 /** Nine replicas on a busy machine would otherwise elect new leaders all the time. */
 const PATIENT_ELECTIONS = ['--set', 'raft.profile=wan'];
 const PATIENCE = { timeout: 30_000 };
@@ -28,12 +31,18 @@ export interface Cart {
   note?: string;
 }
 
+/** What a step of `desk.py` does next. */
+export type Cue = { emit: unknown[]; times?: number } | 'fail' | 'return';
+
 export class Shop {
   /** The address of the first node. */
   api = '';
+  /** The key of an admin, if the cluster has keys. */
+  key: string | undefined;
   readonly nodes: { api: string; process: ChildProcess }[] = [];
   private workers: ChildProcess[] = [];
   private folder = '';
+  private cues = 0;
 
   async open(partitions = 1) {
     this.folder = mkdtempSync(join(tmpdir(), 'holdfast-console-'));
@@ -62,6 +71,15 @@ export class Shop {
     await expect(() => this.holdfast('backup', 'create')).toPass(PATIENCE);
   }
 
+  /** Returns a new key with this role. The first one is for an admin, and the cluster then refuses calls without a key. */
+  async addKey(role: 'admin' | 'viewer'): Promise<string> {
+    const key = `hf_${randomBytes(32).toString('hex')}`;
+    const request = { name: role, role, key };
+    await expect(() => call(this.api, '/keys', request, this.key)).toPass(PATIENCE);
+    this.key ??= key;
+    return key;
+  }
+
   async close() {
     await Promise.all([...this.workers, ...this.nodes.map(({ process }) => process)].map(kill));
     rmSync(this.folder, { recursive: true, force: true });
@@ -79,7 +97,12 @@ export class Shop {
 
   /** Starts the worker of `trips.py`, and returns once the cluster knows it. */
   async startTripWorker() {
-    await this.addWorker('python3', ['-B', TRIPS], { PYTHONPATH: PYTHON_PACKAGE, HOLDFAST_HOST: HOST });
+    await this.addWorker('python3', ['-B', TRIPS], PYTHON_VARIABLES);
+  }
+
+  /** Starts the worker of `desk.py`, and returns once the cluster knows it. */
+  async startDeskWorker() {
+    await this.addWorker('python3', ['-B', DESK, this.folder], PYTHON_VARIABLES);
   }
 
   private async addWorker(program: string, options: string[], variables = {}) {
@@ -114,6 +137,20 @@ export class Shop {
     rmSync(join(this.folder, step), { force: true });
   }
 
+  /** Lets the step of this run of `desk.py` do these things, in this order. */
+  cue(id: string, ...cues: Cue[]) {
+    for (const cue of cues) {
+      const draft = join(this.folder, 'draft');
+      writeFileSync(draft, JSON.stringify(cue));
+      renameSync(draft, join(this.folder, `${id}.${String(this.cues++).padStart(6, '0')}`));
+    }
+  }
+
+  /** Starts a workflow of `desk.py`. */
+  async startAtDesk(workflow: 'basket' | 'story', id: string) {
+    await call(this.api, '/runs', { workflow, id, input: id }, this.key);
+  }
+
   /** Starts a checkout, with its customer as an attribute. */
   async start(id: string, changes: Partial<Cart> = {}) {
     const lines = [{ sku: 'widget', units: 1 }];
@@ -127,7 +164,7 @@ export class Shop {
   }
 
   run(id: string): Promise<Run> {
-    return call(this.api, `/runs/${encodeURIComponent(id)}`);
+    return call(this.api, `/runs/${encodeURIComponent(id)}`, undefined, this.key);
   }
 
   /** Waits until the run has this status. */
@@ -136,7 +173,8 @@ export class Shop {
   }
 
   private environment() {
-    return { ...process.env, HOLDFAST_ENDPOINTS: this.nodes.map(({ api }) => new URL(api).host).join(',') };
+    const endpoints = this.nodes.map(({ api }) => new URL(api).host).join(',');
+    return { ...process.env, HOLDFAST_ENDPOINTS: endpoints, HOLDFAST_KEY: this.key };
   }
 }
 

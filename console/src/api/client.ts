@@ -10,12 +10,15 @@ import { parse, stringify } from '../lib/json';
 import { SilenceTimeout } from '../lib/silence';
 import { answeredBy, apiUrl, currentNode, leaveNode } from './nodes';
 import { authorization, currentToken, endIfRefused } from './session';
-import type { Answer, Body, Method, Params, PathOf } from './types';
+import type { Answer, Body, Method, Params, PathOf, RequestStatus } from './types';
 
 /** How long a node may send nothing: longer than an election, and longer than a node waits for another one. */
 const SILENCE_MAX_MS = 5_000;
+/** How long a node may hold a long poll. It is over before the node counts as silent, and frees its connection for other tabs. */
+export const LONG_POLL_SECONDS = 3;
 const RETRY_FOR_MS = 15_000;
 const RETRY_PAUSE_MS = 250;
+const NO_CONTENT = 204;
 
 /** Whether the last read was answered without a leader. Such reads are soon repeated: see `cached-read`. */
 export const hasNoLeader = signal(false);
@@ -26,6 +29,8 @@ export class ApiError extends Error {
     readonly code: string,
     message: string,
     readonly isRetryable: boolean,
+    /** The request to a run, if its outcome is the reason for the error. */
+    readonly request?: RequestStatus,
   ) {
     super(message);
   }
@@ -78,24 +83,44 @@ export async function change<M extends Exclude<Method, 'get'>, P extends PathOf<
   hasKey = true,
 ): Promise<Answer<M, P>> {
   const headers = { 'content-type': 'application/json', 'idempotency-key': newKey() };
-  const request = { headers, body: stringify(body ?? {}) };
+  return sendChange(method, pathWith(path, params), { headers, body: stringify(body ?? {}) }, hasKey);
+}
+
+/** Sends a change again for a while, as long as that may help. */
+export async function sendChange<T>(
+  method: Method,
+  path: string,
+  request: Message,
+  hasKey = true,
+): Promise<T> {
   const deadline = Date.now() + RETRY_FOR_MS;
   const node = currentNode.value;
   for (;;) {
     try {
-      return await send(method, pathWith(path, params), request);
+      return await send(method, path, request);
     } catch (error) {
       // A node with a full disk refuses changes, although the leader may have space.
       if ((error as ApiError).code === 'HF1004') leaveNode(node);
       const isRetryable =
         error instanceof ApiError ? error.isRetryable : hasKey && error instanceof NoNodeError;
       if (!isRetryable || Date.now() > deadline) throw error;
-      await new Promise((resolve) => setTimeout(resolve, RETRY_PAUSE_MS));
+      await pauseBeforeRetry();
     }
   }
 }
 
+export function pauseBeforeRetry(): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, RETRY_PAUSE_MS));
+}
+
 let lastAnswerAt = 0;
+
+interface Problem {
+  code?: string;
+  detail?: string;
+  retryable?: boolean;
+  request?: RequestStatus;
+}
 
 interface Message {
   headers?: Record<string, string>;
@@ -108,9 +133,19 @@ interface Message {
 export async function send<T>(
   method: Method,
   path: string,
-  { isRaw, ...request }: Message,
+  request: Message,
   signal?: AbortSignal,
 ): Promise<T> {
+  return (await exchange<T>(method, path, request, signal)).body;
+}
+
+/** Sends a request once, and returns the answer with its headers. The body of an answer without content is `null`. */
+export async function exchange<T>(
+  method: Method,
+  path: string,
+  { isRaw, ...request }: Message,
+  signal?: AbortSignal,
+): Promise<{ body: T; headers: Headers }> {
   const node = currentNode.value;
   const token = currentToken();
   const sentAt = Date.now();
@@ -124,7 +159,7 @@ export async function send<T>(
       headers: { ...request.headers, ...authorization(token) },
       signal: signal ? AbortSignal.any([signal, silence.signal]) : silence.signal,
     });
-    const text = await silence.textOf(response);
+    const text = response.status === NO_CONTENT ? 'null' : await silence.textOf(response);
     body = isRaw && response.ok ? text : parse(text);
   } catch (error) {
     if (signal?.aborted) throw error;
@@ -136,15 +171,15 @@ export async function send<T>(
   }
   lastAnswerAt = Date.now();
   answeredBy.value = response.headers.get('x-holdfast-node') ?? answeredBy.value;
-  if (response.ok) return body as T;
+  if (response.ok) return { body: body as T, headers: response.headers };
   // A proxy may answer with JSON of its own.
-  const { code, detail, retryable } = body as { code?: string; detail?: string; retryable?: boolean };
+  const { code, detail, retryable, request: status } = body as Problem;
   endIfRefused(code, token, detail);
-  throw new ApiError(code ?? `HTTP ${response.status}`, detail ?? response.statusText, !!retryable);
+  throw new ApiError(code ?? `HTTP ${response.status}`, detail ?? response.statusText, !!retryable, status);
 }
 
 /** `crypto.randomUUID` is missing on pages that were loaded over plain HTTP from another machine. */
-function newKey(): string {
+export function newKey(): string {
   const bytes = crypto.getRandomValues(new Uint8Array(16));
   return `console-${Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('')}`;
 }

@@ -528,6 +528,41 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/runs/{id}/replies/{key}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Show the reply to a request that was sent before. */
+        get: operations["get_reply"];
+        put?: never;
+        post?: never;
+        /** Take a request back, unless the function has received it. */
+        delete: operations["withdraw_request"];
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/runs/{id}/requests/{name}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Send a request to a run, and wait for its reply. */
+        post: operations["send_request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/runs/{id}/restart": {
         parameters: {
             query?: never;
@@ -648,6 +683,58 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/runs/{id}/streams": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the streams of a run. */
+        get: operations["list_streams"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/runs/{id}/streams/{name}": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Read a stream of a run. */
+        get: operations["read_stream"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        /** Find the newest position of a stream, and whether it has ended. */
+        head: operations["stream_tail"];
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/runs/{id}/streams/{name}/token": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Create a token with which a web page can read one stream. It ends with the API key that asks for it. */
+        post: operations["create_stream_token"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/runs/{id}/terminate": {
         parameters: {
             query?: never;
@@ -689,7 +776,7 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Show a view of a run. */
+        /** Show a view of a run, or wait for its next value. */
         get: operations["view"];
         put?: never;
         post?: never;
@@ -1242,6 +1329,27 @@ export interface components {
             timeout: string | null;
         } | {
             /** @enum {string} */
+            kind: "receive";
+            /** @description Names of the requests. */
+            requests: string[];
+            /** @description Time limit. */
+            timeout: string | null;
+        } | {
+            /** @enum {string} */
+            kind: "reply";
+            refusal: components["schemas"]["Refusal"] | null;
+            request_id: string;
+            /** @description The reply, if requested with `payloads=true`. */
+            value: unknown;
+        } | {
+            /** @enum {string} */
+            kind: "emit";
+            /** @description The pieces of the batch, if requested with `payloads=true`. */
+            pieces: unknown;
+            /** @description Name of the stream. */
+            stream: string;
+        } | {
+            /** @enum {string} */
             kind: "record";
             /** @description Recorded value, if requested with `payloads=true`. */
             value: unknown;
@@ -1408,12 +1516,38 @@ export interface components {
             /** @description `null` if the setting has no value. */
             place: string | null;
         };
+        /** @description Pieces that were emitted together. */
+        Batch: {
+            /** Format: date-time */
+            at: string;
+            /**
+             * Format: u-int32
+             * @description Number of the step in the journal. `null` if the workflow function has emitted the batch.
+             */
+            entry: number | null;
+            /** @description An array, unless a codec has encoded it. */
+            pieces: unknown;
+            /** @description The `offset` with which a reader continues after this batch. */
+            position: string;
+            /** @description Another attempt at the step begins with this batch, so its earlier batches in this stream are void. */
+            retry: boolean;
+            /** @description Name of that step, or of its undo. */
+            step: string | null;
+        };
         /** @description Kind of an outcome, with its details. */
         Came: {
             /** @enum {string} */
             kind: "done";
             /** @description Output or payload, if requested with `payloads=true`. */
             value: unknown;
+        } | {
+            /** @description Input of the request, if requested with `payloads=true`. */
+            input: unknown;
+            /** @enum {string} */
+            kind: "request";
+            /** @description Name of the request. */
+            request: string;
+            request_id: string;
         } | {
             /**
              * Format: u-int32
@@ -2289,6 +2423,20 @@ export interface components {
         Nodes: {
             nodes: components["schemas"]["Node"][];
         };
+        /** @description The requests with one name that have no outcome yet. */
+        OpenRequests: {
+            name: string;
+            /**
+             * Format: u-int32
+             * @description Number of those that wait for the workflow.
+             */
+            queued: number;
+            /**
+             * Format: u-int32
+             * @description Number of those that it has received.
+             */
+            received: number;
+        };
         /** @description Number of open runs in each status. */
         OpenRuns: {
             paused: string;
@@ -2335,7 +2483,7 @@ export interface components {
             schema: unknown;
             /** @description Session of the worker that holds the lease. */
             session: string | null;
-            /** @description `scheduled`, `leased`, `backoff`, `polling`, `waits_for_limit` or `held` for a step, `timer`, `wait`, or `map`. */
+            /** @description `scheduled`, `leased`, `backoff`, `polling`, `waits_for_limit` or `held` for a step, `timer`, `wait`, `receive`, or `map`. */
             state: string;
         };
         /** @description Outcome of an operation. */
@@ -2423,6 +2571,7 @@ export interface components {
             errors: components["schemas"]["FieldFault"][];
             /** @description `unknown` if the change may or may not have been made. Repeat the request with the same ID or key. */
             outcome: string | null;
+            request: components["schemas"]["RequestStatus"] | null;
             /** @description When to retry, such as `100ms`. */
             retry_after: string | null;
             /** @description Whether the same request may succeed later. */
@@ -2490,6 +2639,12 @@ export interface components {
             percent: number;
             /** Format: u-int32 */
             version: number;
+        };
+        /** @description Why a workflow has refused a request. */
+        Refusal: {
+            /** @description Code from the workflow, or `INPUT_TYPE` if it cannot read the input. */
+            code: string;
+            message: string;
         };
         /** @description A worker for steps of workflows. */
         RegisterRequest: {
@@ -2610,6 +2765,34 @@ export interface components {
             next_try: string | null;
             result: components["schemas"]["ReportResult"];
         };
+        /**
+         * @description State of a request. Only `queued` and `received` can still change.
+         * @enum {string}
+         */
+        RequestState: "queued" | "received" | "replied" | "refused" | "withdrawn" | "not_received" | "unanswered";
+        /** @description A request to a run. */
+        RequestStatus: {
+            /** @description What the run waits for, while the request has no outcome. */
+            explanation: string | null;
+            /**
+             * Format: u-int32
+             * @description Generation of the run that has got the request.
+             */
+            generation: number;
+            /** @description ID of the request. */
+            id: string;
+            /** @description `null` if the request was withdrawn before it had arrived. */
+            name: string | null;
+            refusal: components["schemas"]["Refusal"] | null;
+            /** @description What the workflow has replied. */
+            reply: unknown;
+            /** @description ID of the run. */
+            run_id: string;
+            run_status: components["schemas"]["Status"] | null;
+            state: components["schemas"]["RequestState"];
+            /** @description Everything that the run has emitted since the request arrived comes after this position of its streams. */
+            stream_position: string;
+        };
         /** @description Requested runs. Some may have to wait for an earlier one. */
         RequestedRuns: {
             /** @description Those of the runs that existed before. They are not started again. */
@@ -2717,6 +2900,8 @@ export interface components {
             not_undone: string[];
             /** @description Open steps, timers and waits. */
             open: components["schemas"]["OpenStep"][];
+            /** @description Requests that have no outcome yet, for at most 16 names. */
+            open_requests: components["schemas"]["OpenRequests"][];
             /** @description Output of the workflow function. */
             output: unknown;
             /**
@@ -3001,6 +3186,12 @@ export interface components {
             /** Format: date-time */
             second: string;
         };
+        /** @description A request to the function of a run. */
+        SendRequest: {
+            /** @description What the function receives, at most 256 KiB. Passed on exactly as written. */
+            input?: unknown;
+            start?: components["schemas"]["StartRequest"] | null;
+        };
         /** @description A session of the console. */
         Session: {
             /** @description Name of the API key. */
@@ -3231,6 +3422,50 @@ export interface components {
             /** @description `null` on the last page. */
             next_page_token: string | null;
             steps: components["schemas"]["StepInFlight"][];
+        };
+        /** @description A stream of a run. */
+        StreamInfo: {
+            /**
+             * Format: u-int32
+             * @description Number of the batches that are kept.
+             */
+            batches: number;
+            /**
+             * Format: u-int64
+             * @description Size of these batches.
+             */
+            bytes: number;
+            /** @description Position of the newest batch. */
+            last: string;
+            name: string;
+            /** @description Whether its first batches are deleted. */
+            truncated: boolean;
+        };
+        /** @description Lets a web page read one stream. */
+        StreamToken: {
+            /** Format: date-time */
+            expires: string;
+            /** @description The value of the parameter `token`. */
+            token: string;
+        };
+        /** @description The token to create. */
+        StreamTokenRequest: {
+            /** @description How long it is valid, such as `10m`: one hour by default, at most 24 hours. */
+            valid_for?: string | null;
+        };
+        /** @description The streams to which the current generation of a run has emitted. */
+        Streams: {
+            /** @description Sorted by name. */
+            streams: components["schemas"]["StreamInfo"][];
+        };
+        /** @description The latest value that a run published under a name, with what a client needs to wait for the next one. */
+        TaggedView: {
+            /** @description Whether the run has ended, so that the view keeps this value. */
+            ended: boolean;
+            name: string;
+            /** @description Stands for the value in the parameter `after`. `null` if the API key may not see payloads. */
+            tag: string | null;
+            value: unknown;
         };
         /** @description Why a run is terminated. */
         TerminateRequest: {
@@ -4845,6 +5080,201 @@ export interface operations {
             };
         };
     };
+    get_reply: {
+        parameters: {
+            query?: {
+                /** @description How long to wait for the outcome, such as `10s`, at most 30 seconds. A plain number is in seconds. Does not wait by default. */
+                wait?: string;
+            };
+            header?: never;
+            path: {
+                id: string;
+                /** @description The ID of the request */
+                key: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The function has replied */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["RequestStatus"];
+                };
+            };
+            /** @description The request has no outcome yet */
+            202: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["RequestStatus"];
+                };
+            };
+            /** @description There is no such run or request */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description The request was withdrawn (HF2009), was not received (HF2010) or not answered (HF2011) */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description The function has refused the request (HF2008), or a parameter is invalid */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    withdraw_request: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+                /** @description The ID of the request */
+                key: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The function has not received the request, and never will */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["RequestStatus"];
+                };
+            };
+            /** @description It is too late, because the function has received the request (HF2002) */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    send_request: {
+        parameters: {
+            query?: never;
+            header?: {
+                /** @description The ID of the request. A repeat sends nothing, and gets the same outcome. Defaults to a new UUID. */
+                "Idempotency-Key"?: string | null;
+                /** @description `wait=5` waits up to 5 seconds for the outcome. The default is 20 seconds, and the maximum 30. */
+                Prefer?: string | null;
+                /** @description The caller's span (W3C Trace Context). A run that the request starts becomes part of its trace. */
+                traceparent?: string | null;
+            };
+            path: {
+                id: string;
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["SendRequest"];
+            };
+        };
+        responses: {
+            /** @description The function has replied */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["RequestStatus"];
+                };
+            };
+            /** @description The request has no outcome yet */
+            202: {
+                headers: {
+                    /** @description Where to read the reply */
+                    Location?: string;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["RequestStatus"];
+                };
+            };
+            /** @description The request was withdrawn (HF2009), was not received (HF2010) or not answered (HF2011), or its ID was used for another one (HF2007) */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description The function has refused the request (HF2008), or a field is invalid */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description The run has too many requests without a reply (HF2003), or too many calls wait at this node */
+            429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     preview_restart: {
         parameters: {
             query?: {
@@ -5162,6 +5592,215 @@ export interface operations {
             };
         };
     };
+    list_streams: {
+        parameters: {
+            query?: {
+                /** @description Return the data of this node, even if it may be out of date. */
+                stale?: boolean;
+                /** @description Return data at least as recent as this position, which is the `x-holdfast-position` header of an earlier response. */
+                at_least?: string;
+            };
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The streams to which the current generation of a run has emitted. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Streams"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    read_stream: {
+        parameters: {
+            query?: {
+                /** @description Read after this position. `-1`, the default, is before the oldest batch that is kept, and `now` after the newest. */
+                offset?: string;
+                /** @description `long-poll` waits for the next batch, and `sse` sends server-sent events until the stream ends. Does not wait by default. */
+                live?: "long-poll" | "sse";
+                /** @description How long a long poll waits, such as `10s`: 20 seconds by default, at most 30. A plain number is in seconds. */
+                wait?: string;
+                /** @description The `Stream-Cursor` of the last response. It gives each long poll another URL. */
+                cursor?: string;
+                /** @description A token for this stream, instead of an API key. */
+                token?: string;
+            };
+            header?: {
+                /** @description Continue after this event, at any node. Takes precedence over `offset`. */
+                "Last-Event-ID"?: string | null;
+            };
+            path: {
+                id: string;
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The next batches. With `live=sse`, each event `data` has such a list, and an event `control` follows it. */
+            200: {
+                headers: {
+                    /** @description `true` if it will never have one */
+                    "Stream-Closed"?: string | null;
+                    /** @description The `cursor` of the next long poll */
+                    "Stream-Cursor"?: string | null;
+                    /** @description The `offset` of the next read */
+                    "Stream-Next-Offset"?: string | null;
+                    /** @description `true` if the stream has no further batch at the moment */
+                    "Stream-Up-To-Date"?: string | null;
+                    /** @description `true` if the read had no position, and the first batches are deleted */
+                    "X-Holdfast-Truncated"?: string | null;
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Batch"][];
+                    "text/event-stream": unknown;
+                };
+            };
+            /** @description A long poll has got no batch, and has the same headers as with one. Or `Last-Event-ID` is that of the last event. */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description There is no such run */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Batches after this position are deleted (HF2012), or the data of the run is (HF2005) */
+            410: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description This node has too many readers */
+            429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    stream_tail: {
+        parameters: {
+            query?: {
+                /** @description A token for this stream, instead of an API key. */
+                token?: string;
+            };
+            header?: never;
+            path: {
+                id: string;
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The run exists, and so does the stream */
+            200: {
+                headers: {
+                    /** @description `true` if the stream has ended */
+                    "Stream-Closed"?: string | null;
+                    /** @description The position after the newest batch */
+                    "Stream-Next-Offset"?: string;
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    create_stream_token: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["StreamTokenRequest"];
+            };
+        };
+        responses: {
+            /** @description Lets a web page read one stream. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["StreamToken"];
+                };
+            };
+            /** @description The cluster has no API keys, or this one is not meant for the workflow */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     terminate: {
         parameters: {
             query?: never;
@@ -5238,6 +5877,10 @@ export interface operations {
     view: {
         parameters: {
             query?: {
+                /** @description Wait until the view has another `tag` than this, or the run has ended. `none` waits for the first value. */
+                after?: string;
+                /** @description How long to wait, such as `10s`: 20 seconds by default, at most 30. A plain number is in seconds. */
+                wait?: string;
                 /** @description Return the data of this node, even if it may be out of date. */
                 stale?: boolean;
                 /** @description Return data at least as recent as this position, which is the `x-holdfast-position` header of an earlier response. */
@@ -5252,13 +5895,13 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description The latest value that a run published under a name. */
+            /** @description The latest value that a run published under a name, with what a client needs to wait for the next one. */
             200: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["View"];
+                    "application/json": components["schemas"]["TaggedView"];
                 };
             };
             /** @description The request failed */

@@ -1,5 +1,5 @@
 /** Short names for the types of the HTTP API, all derived from `schema.d.ts`, which is generated from docs/openapi.json. */
-import type { paths } from './schema';
+import type { components, paths } from './schema';
 
 export type Method = 'get' | 'post' | 'put' | 'delete';
 type WithoutPrefix<Path> = Path extends `/api/v1${infer Rest}` ? Rest : never;
@@ -36,6 +36,9 @@ export type RunSummary = RunList['runs'][number];
 export type JournalRow = Answer<'get', '/runs/{id}/journal'>['rows'][number];
 export type Outcome = JournalRow['outcomes'][number];
 export type Intent = JournalRow['intents'][number];
+export type RequestStatus = components['schemas']['RequestStatus'];
+export type StreamInfo = Answer<'get', '/runs/{id}/streams'>['streams'][number];
+export type Batch = components['schemas']['Batch'];
 export type RepeatedEffect = Answer<'get', '/runs/{id}/restart'>['repeated'][number];
 export type Approval = Answer<'get', '/waits'>['waits'][number];
 export type Overview = Answer<'get', '/overview'>;

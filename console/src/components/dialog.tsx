@@ -29,6 +29,8 @@ interface Props {
   title: string;
   /** The label of the button that submits the form. */
   action: string;
+  /** Its label until `onSubmit` returns. */
+  busyAction?: string | undefined;
   isDangerous?: boolean;
   /** The label of the button that only closes the dialog. */
   dismiss?: string;
@@ -40,6 +42,7 @@ interface Props {
 export function Dialog({
   title,
   action,
+  busyAction,
   isDangerous = false,
   dismiss = 'Cancel',
   onSubmit,
@@ -70,7 +73,7 @@ export function Dialog({
         {children}
         <DialogNotices />
         <div class="buttons">
-          <SubmitButton {...{ isBusy, isDangerous }}>{action}</SubmitButton>
+          <SubmitButton {...{ isBusy, busyAction, isDangerous }}>{action}</SubmitButton>
           <Button onClick={() => dialog.current?.close()}>{dismiss}</Button>
         </div>
       </form>
@@ -80,15 +83,16 @@ export function Dialog({
 
 interface SubmitProps {
   isBusy: boolean;
+  busyAction?: string | undefined;
   isDangerous?: boolean;
   children: string;
 }
 
 /** A disabled button would lose the focus. So this one only looks disabled, and its form ignores it while it is busy. */
-export function SubmitButton({ isBusy, isDangerous, children }: SubmitProps) {
+export function SubmitButton({ isBusy, busyAction = 'Sending…', isDangerous, children }: SubmitProps) {
   return (
     <button type="submit" class={isDangerous ? 'danger' : 'primary'} aria-disabled={isBusy}>
-      {isBusy ? 'Sending…' : children}
+      {isBusy ? busyAction : children}
     </button>
   );
 }

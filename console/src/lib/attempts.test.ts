@@ -16,6 +16,9 @@ test('an open step says how it stands and when it continues', () => {
   expect(text({ state: 'wait', due })).toBe('charge: waiting · expires in 11 s');
   expect(text({ state: 'wait' })).toBe('charge: waiting');
   expect(text({ state: 'waits_for_limit', limits: ['payments'] })).toBe('charge: waiting for limit payments');
+  expect(text({ name: 'add, pay', state: 'receive', due })).toBe(
+    'add, pay: waiting for a request · expires in 11 s',
+  );
   expect(text({ state: 'scheduled' })).toBe('charge: queued');
   const items = { all: 5_000, done: 71, failed: 3, in_flight: 20, stuck_entry: null };
   expect(text({ state: 'map', items })).toBe('charge: 71 of 5,000 items done · 3 failed · 20 in progress');

@@ -13,6 +13,7 @@ const STATE_LABELS: Record<string, string> = {
   held: 'stuck',
   timer: 'sleeping',
   wait: 'waiting',
+  receive: 'waiting for a request',
   child: 'child run',
   map: 'in progress',
   owed: 'will run on failure',
@@ -52,6 +53,7 @@ export function openStepText(
     waits_for_limit: `waiting for limit ${limits.join(', ')}`,
     timer: `wakes up in ${left}`,
     wait: left ? `waiting · expires in ${left}` : 'waiting',
+    receive: joined([stateLabel(state), left && `expires in ${left}`]),
     ...(items && { map: `${itemsText(items)} · ${formatNumber(items.in_flight)} in progress` }),
   };
   return `${name}: ${texts[state] ?? stateLabel(state)}${last_error ? `: ${last_error}` : ''}`;

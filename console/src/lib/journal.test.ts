@@ -152,3 +152,28 @@ test('the line of a step that was undone later has no green tick', () => {
     { icon: 'rewind', tone: 'neutral', detail: 'undone later' },
   ]);
 });
+
+test('the journal names requests, their replies and refusals, and streams', () => {
+  const base = { ...common, name: '' };
+  const receive: Intent = { ...base, entry: 0, kind: 'receive', requests: ['add', 'pay'], timeout: '3d' };
+  const request: Outcome = { entry: 0, kind: 'request', request: 'add', request_id: 'r1', input: null };
+  const reply: Intent = { ...base, entry: 1, kind: 'reply', request_id: 'r1', value: 1, refusal: null };
+  const refusal: Intent = { ...reply, request_id: 'r0', refusal: { code: 'EMPTY', message: 'no items' } };
+  const emit: Intent = { ...base, entry: 2, kind: 'emit', stream: 'progress', pieces: null };
+  const rows = [
+    row(null, [], [receive]),
+    row(null, [request], [reply, refusal, emit]),
+    row(null, [{ entry: 0, kind: 'timed_out' }]),
+  ];
+  const context = journalContext(rows, { answers: [] } as unknown as Run);
+  expect(rows.flatMap((row) => journalLines(row, context)).map(({ text, detail }) => [text, detail])).toEqual(
+    [
+      ['Waiting for request add or pay', 'expires after 3 d'],
+      ['Request add received', 'ID r1'],
+      ['Replied to request add', 'ID r1'],
+      ['Refused a request', 'EMPTY: no items · ID r0'],
+      ['Emitted to stream progress', ''],
+      ['No request add or pay arrived in time', ''],
+    ],
+  );
+});

@@ -2,7 +2,7 @@
 import type { Intent, JournalRow, Outcome, Run } from '../api/types';
 import { attributeFilter } from './filters';
 import type { IconName, Look, Tone } from './status';
-import { capitalize, formatNumber, joined, plural } from './text';
+import { capitalize, formatNumber, joined, listOf, plural } from './text';
 import { formatApiDuration, formatMoment } from './time';
 import { undoNote, undoneSteps } from './undone';
 
@@ -25,6 +25,8 @@ const CHANGE = 'cx.patched.';
 export interface JournalContext {
   /** Outcomes refer to their intents by the number of the entry. */
   intents: Map<number, Intent>;
+  /** Replies refer to their requests by the ID. */
+  requestNames: Map<string, string>;
   answers: Run['answers'];
   /** Today's wording of texts that the cluster stored, by the stored text. */
   wording: Map<string, string>;
@@ -55,7 +57,14 @@ export function journalContext(
     wording.set(undoNote(undo, entry), `${step} undone by ${undo}`);
     wording.set(`${step} (entry ${entry}, by ${undo})`, `${step} (undo ${undo})`);
   }
-  return { intents: new Map(intents.map((intent) => [intent.entry, intent])), answers, wording, undone };
+  const requests = rows.flatMap((row) => row.outcomes).filter((outcome) => outcome.kind === 'request');
+  return {
+    intents: new Map(intents.map((intent) => [intent.entry, intent])),
+    requestNames: new Map(requests.map(({ request_id, request }) => [request_id, request])),
+    answers,
+    wording,
+    undone,
+  };
 }
 
 export function journalLines(row: JournalRow, context: JournalContext): JournalLine[] {
@@ -168,6 +177,10 @@ export function intentName(intent: Intent): string {
       return intent.run_id;
     case 'wait':
       return intent.signal;
+    case 'receive':
+      return `Request ${listOf(intent.requests, 'or')}`;
+    case 'emit':
+      return `Emit to ${intent.stream}`;
     case 'timer':
       return 'Sleep';
     case 'undo_to':
@@ -223,9 +236,13 @@ function outcomeLine(outcome: Outcome, row: JournalRow, context: JournalContext)
       const error = `${outcome.code}: ${outcome.message}`;
       return line('failed', `${name} failed`, joined([plural(outcome.attempts, 'attempt'), error]));
     }
+    case 'request':
+      return line('noted', `Request ${outcome.request} received`, `ID ${outcome.request_id}`, outcome.input);
     case 'fired':
       return line('succeeded', `${name} ended`);
     case 'timed_out':
+      if (intent?.kind === 'receive')
+        return line('stopped', `No request ${listOf(intent.requests, 'or')} arrived in time`);
       return line('stopped', `${name} timed out`);
     case 'cancelled':
       return line('stopped', `${name} cancelled`, outcome.message);
@@ -234,10 +251,13 @@ function outcomeLine(outcome: Outcome, row: JournalRow, context: JournalContext)
 
 /** What the journal says about an operation besides its name, such as the limits of a step or the question of a wait. */
 export function intentDetail(intent: Intent): string {
-  return intentLine(intent, { intents: new Map() }).detail;
+  return intentLine(intent, { intents: new Map(), requestNames: new Map() }).detail;
 }
 
-function intentLine(intent: Intent, { intents }: Pick<JournalContext, 'intents'>): JournalLine {
+function intentLine(
+  intent: Intent,
+  { intents, requestNames }: Pick<JournalContext, 'intents' | 'requestNames'>,
+): JournalLine {
   switch (intent.kind) {
     case 'step':
     case 'map': {
@@ -256,9 +276,24 @@ function intentLine(intent: Intent, { intents }: Pick<JournalContext, 'intents'>
     }
     case 'wait': {
       const { signal, ask, timeout } = intent;
-      const expiry = timeout && `expires after ${formatApiDuration(timeout)}`;
-      return line('waiting', `Waiting for ${signal}`, joined([ask, expiry]));
+      return line('waiting', `Waiting for ${signal}`, joined([ask, expiryText(timeout)]));
     }
+    case 'receive':
+      return line(
+        'waiting',
+        `Waiting for request ${listOf(intent.requests, 'or')}`,
+        expiryText(intent.timeout),
+      );
+    case 'reply': {
+      const { request_id, refusal, value } = intent;
+      // The row with the request may be earlier than those that the page has.
+      const name = requestNames.get(request_id);
+      const [request, id] = [name ? `request ${name}` : 'a request', `ID ${request_id}`];
+      if (!refusal) return line('succeeded', `Replied to ${request}`, id, value);
+      return line('failed', `Refused ${request}`, joined([`${refusal.code}: ${refusal.message}`, id]));
+    }
+    case 'emit':
+      return line('noted', `Emitted to stream ${intent.stream}`, '', intent.pieces);
     case 'record': {
       const { name, value } = intent;
       const change = changeText(intent);
@@ -289,6 +324,10 @@ function intentLine(intent: Intent, { intents }: Pick<JournalContext, 'intents'>
     case 'fail':
       return line('failed', 'Workflow failed', `${intent.code}: ${intent.message}`);
   }
+}
+
+function expiryText(timeout: string | null): string {
+  return timeout ? `expires after ${formatApiDuration(timeout)}` : '';
 }
 
 function stepDetail({ queue, limits, certainty, probe, undo }: StepIntent): string {

@@ -24,9 +24,9 @@ export function capitalize(text: string): string {
 }
 
 /** `a`, `a and b`, `a, b and c`. */
-export function listOf(parts: string[]): string {
+export function listOf(parts: string[], conjunction: 'and' | 'or' = 'and'): string {
   if (parts.length < 2) return parts.join('');
-  return `${parts.slice(0, -1).join(', ')} and ${parts.at(-1)}`;
+  return `${parts.slice(0, -1).join(', ')} ${conjunction} ${parts.at(-1)}`;
 }
 
 /** `a · b · c`, without empty parts. */

@@ -309,3 +309,38 @@ test('a child that had completed is undone once it is cancelled, unless it was r
   expect(labelWith({ started: at(50) })).toBe('completed');
   expect(labelWith({}, { ...child, detached: true } as Intent)).toBe('started');
 });
+
+const KEY = { scope: '0', name: '', occurrence: 0, digest: null };
+const RECEIVED = [
+  row(0, [], [{ ...KEY, entry: 0, kind: 'receive', requests: ['add', 'pay'], timeout: null }]),
+  row(50, [{ entry: 0, kind: 'request', request: 'add', request_id: 'r1', input: null }], []),
+];
+const linesOf = (rows: JournalRow[], run = RUN) =>
+  lanesOf(rows, [], run).map((lane) => `${lane.name}: ${laneStatus(lane).label}`);
+
+test('the lane of a request lasts until its reply or refusal', () => {
+  const reply: Intent = { ...KEY, entry: 1, kind: 'reply', request_id: 'r1', value: null, refusal: null };
+  const refusal: Intent = { ...reply, refusal: { code: 'FULL', message: 'no room' } };
+  expect(linesOf(RECEIVED.slice(0, 1))).toEqual(['Request add or pay: waiting for a request']);
+  expect(linesOf(RECEIVED)).toEqual(['Request add: received']);
+  expect(linesOf(RECEIVED, { ...RUN, ended: at(90) })).toEqual(['Request add: unanswered']);
+  expect(linesOf([...RECEIVED, row(80, [], [reply])])).toEqual(['Request add: replied']);
+  expect(linesOf([...RECEIVED, row(80, [], [refusal])])).toEqual(['Request add: refused']);
+  expect(lanesOf([...RECEIVED, row(80, [], [reply])], [], RUN)[0]?.periods).toMatchObject([
+    { state: 'receive', from: START, to: START + 50 },
+    { state: 'handling', from: START + 50, to: START + 80 },
+  ]);
+});
+
+test('a receive that has lost a race, or could not read its request, does not count as handling it', () => {
+  const race: Intent = { ...KEY, entry: 1, kind: 'withdraw', operations: [0] };
+  expect(linesOf([...RECEIVED, row(80, [], [race])])).toEqual(['Request add or pay: cancelled']);
+  const reopened = { ...RUN, open: [{ entry: 0, state: 'receive' }] } as Run;
+  expect(linesOf(RECEIVED, reopened)).toEqual(['Request add or pay: waiting for a request']);
+});
+
+test('what the function emits has a lane without a duration', () => {
+  const rows = [row(10, [], [{ ...KEY, entry: 0, kind: 'emit', stream: 'progress', pieces: null }])];
+  expect(linesOf(rows)).toEqual(['Emit to progress: emitted']);
+  expect(lanesOf(rows, [], RUN)).toMatchObject([{ from: START + 10, to: START + 10 }]);
+});

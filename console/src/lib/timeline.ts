@@ -1,5 +1,5 @@
 /**
- * The timeline of a run: a lane for each step, map, child run, timer, wait and undo.
+ * The timeline of a run: a lane for each step, map, child run, timer, wait, request, emit and undo.
  *
  * The journal says when each of them started and ended. The attempts in between come from events, as long as the nodes remember them;
  * after that, a lane has a single period.
@@ -18,6 +18,7 @@ import {
   type JournalContext,
   noteText,
 } from './journal';
+import { requestStyle } from './requests';
 import { scheduleOf } from './schedules';
 import { type BadgeStyle, STUCK_STATUSES, statusStyle } from './status';
 import { undoneEntries } from './undone';
@@ -26,9 +27,11 @@ import { undoneEntries } from './undone';
 export const FORGOTTEN = 'forgotten';
 /** The state after the last attempt. */
 const OVER = 'over';
+/** The state between the arrival of a request and its reply. */
+const HANDLING = 'handling';
 
 export interface Period {
-  /** As in the API, or `forgotten`. */
+  /** As in the API, or `forgotten` or `handling`. */
   state: string;
   attempt: number;
   from: number;
@@ -39,13 +42,15 @@ export interface Period {
 export interface Lane {
   entry: number;
   name: string;
-  kind: 'step' | 'map' | 'child' | 'undo' | 'timer' | 'wait';
+  kind: 'step' | 'map' | 'child' | 'undo' | 'timer' | 'wait' | 'receive' | 'emit';
   from: number;
   to: number | null;
   periods: Period[];
   outcome: Outcome['kind'] | null;
   /** What a person has answered, if the lane is a question. */
   decision?: Decision;
+  /** What has arrived, if the lane is a receive. The lane then lasts until the reply. */
+  request?: LaneRequest | undefined;
   /** Missing if the lane is not in the journal, like that of an undo. */
   intent?: Intent;
   /** The rows of the journal with its start and with its outcome. */
@@ -68,6 +73,12 @@ export interface Lane {
   reopenedAs?: Status | undefined;
 }
 
+export interface LaneRequest {
+  id: string;
+  /** Where the journal has the reply or the refusal. */
+  reply?: { row: number; entry: number };
+}
+
 /** How many items a map has, and how many of them are over. */
 export interface Items {
   all: number;
@@ -82,6 +93,7 @@ export interface Marker {
 }
 
 export function periodLabel(state: string): string {
+  if (state === HANDLING) return 'handling a request';
   return state === FORGOTTEN ? 'all attempts together' : stateLabel(state);
 }
 
@@ -91,6 +103,9 @@ export function laneStatus(lane: Lane): BadgeStyle {
   if (isUndone && outcome === 'failed') return { ...statusStyle(outcome), label: 'failed and undone' };
   if (isUndone) return { label: 'undone', icon: 'rewind', tone: 'neutral' };
   if (reopenedAs) return statusStyle(reopenedAs);
+  if (lane.kind === 'emit') return { label: 'emitted', icon: 'check', tone: 'success' };
+  if (lane.request?.reply) return requestStyle(error === null ? 'replied' : 'refused');
+  if (lane.request) return requestStyle(to === null ? 'received' : 'unanswered');
   if (decision) {
     const [icon, tone] = DECISION_LOOKS[decision];
     return { label: decision, icon, tone };
@@ -122,13 +137,19 @@ export function lanesOf(
   const openSteps = new Map(run.open.map((step) => [step.entry, step]));
   const lanes = new Map<number, Lane>();
   const undoNames = new Map<number, string | null>();
+  const receives = new Map<string, Lane | undefined>();
   for (const row of rows) {
     addItems(lanes, row.items);
-    for (const outcome of row.outcomes) endLane(lanes.get(outcome.entry), outcome, row);
+    for (const outcome of row.outcomes) {
+      const lane = lanes.get(outcome.entry);
+      endLane(lane, outcome, row);
+      if (outcome.kind === 'request') receives.set(outcome.request_id, lane);
+    }
     for (const intent of row.intents) {
       const lane = laneOf(intent, row);
       if (lane) lanes.set(intent.entry, lane);
       if (intent.kind === 'step') undoNames.set(intent.entry, intent.undo);
+      if (intent.kind === 'reply') addReply(receives.get(intent.request_id), intent, row);
       if (intent.kind === 'withdraw') withdraw(lanes, intent.operations, row);
       if (intent.kind === 'undo_to') withdraw(lanes, stepsSince(intent.mark, lanes), row);
     }
@@ -137,6 +158,7 @@ export function lanesOf(
   const stuckAs = STUCK_STATUSES.find((status) => status === run.status);
   for (const lane of lanes.values()) {
     const open = openSteps.get(lane.entry);
+    if (open && !lane.request?.reply) forgetRequest(lane);
     lane.to ??= endedAt;
     lane.stuckAs = stuckAs;
     lane.isUndone = undone.has(lane.entry);
@@ -214,10 +236,15 @@ function newLane(lane: Pick<Lane, 'entry' | 'name' | 'kind' | 'from'> & Partial<
   };
 }
 
+const KINDS_WITH_LANES = ['step', 'map', 'child', 'timer', 'wait', 'receive', 'emit'] as const;
+
+function hasLane(kind: Intent['kind']): kind is (typeof KINDS_WITH_LANES)[number] {
+  return KINDS_WITH_LANES.some((known) => known === kind);
+}
+
 function laneOf(intent: Intent, row: JournalRow): Lane | null {
   const { kind, entry } = intent;
-  if (kind !== 'step' && kind !== 'map' && kind !== 'child' && kind !== 'timer' && kind !== 'wait')
-    return null;
+  if (!hasLane(kind)) return null;
   const items = kind === 'map' ? { all: intent.items, done: 0, failed: 0 } : null;
   const isDetached = kind === 'child' && intent.detached;
   const from = Date.parse(row.at);
@@ -230,6 +257,7 @@ function laneOf(intent: Intent, row: JournalRow): Lane | null {
     isDetached,
     intent,
     firstRow: row.seq,
+    ...(kind === 'emit' && { to: from, periods: [] }),
   });
 }
 
@@ -249,16 +277,45 @@ export function laneOfRun({ id, status, started, ended }: RunSummary): Lane {
 
 function endLane(lane: Lane | undefined, outcome: Outcome, row: JournalRow) {
   if (!lane) return;
+  forgetRequest(lane);
   lane.to = Date.parse(row.at);
   lane.lastRow = row.seq;
   lane.outcome = outcome.kind;
   for (const period of lane.periods) period.to = lane.to;
+  if (outcome.kind === 'request') {
+    lane.name = `Request ${outcome.request}`;
+    lane.request = { id: outcome.request_id };
+    lane.periods.push({ state: HANDLING, attempt: 0, from: lane.to, to: null });
+    lane.to = null;
+  }
   if (outcome.kind === 'done' && isQuestion(lane.intent)) lane.decision = decisionIn(outcome.value);
   if (outcome.kind === 'failed') {
     lane.attempts = outcome.attempts;
     lane.isRefused = lane.kind === 'child' && outcome.attempts === 0;
     lane.error = `${outcome.code}: ${outcome.message}`;
   }
+}
+
+/** A receive gives its request back if it loses a race, and waits for another one if the function cannot read it. */
+function forgetRequest(lane: Lane) {
+  if (!lane.request || !lane.intent) return;
+  lane.name = intentName(lane.intent);
+  lane.request = undefined;
+  lane.outcome = null;
+  lane.periods = [{ state: lane.kind, attempt: 0, from: lane.from, to: null }];
+}
+
+function addReply(
+  lane: Lane | undefined,
+  { entry, refusal }: Extract<Intent, { kind: 'reply' }>,
+  row: JournalRow,
+) {
+  // Only the first reply reaches the caller.
+  if (!lane?.request || lane.request.reply) return;
+  lane.request.reply = { row: row.seq, entry };
+  lane.to = Date.parse(row.at);
+  lane.error = refusal && `${refusal.code}: ${refusal.message}`;
+  for (const period of lane.periods) period.to ??= lane.to;
 }
 
 /** The steps and maps that the workflow undoes. Its timers and waits continue. */
@@ -271,7 +328,8 @@ function stepsSince(mark: number, lanes: Map<number, Lane>): number[] {
 function withdraw(lanes: Map<number, Lane>, entries: number[], row: JournalRow) {
   for (const entry of entries) {
     const lane = lanes.get(entry);
-    if (lane && !lane.outcome) endLane(lane, { entry, kind: 'cancelled', code: '', message: '' }, row);
+    const isOpen = lane?.request ? !lane.request.reply : !lane?.outcome;
+    if (isOpen) endLane(lane, { entry, kind: 'cancelled', code: '', message: '' }, row);
   }
 }
 

@@ -18,11 +18,12 @@ import { LongText } from '../components/long-text';
 import { RunLink, RunsSection } from '../components/run-table';
 import { Section } from '../components/section';
 import { Ago, Duration } from '../components/time';
+import { useInterval } from '../components/use-interval';
 import { runsHref } from '../lib/filters';
 import { answerText, journalContext } from '../lib/journal';
 import { placeFrom, placeHref, type RunPlace } from '../lib/run-link';
 import { scheduleHref, scheduleOf } from '../lib/schedules';
-import { shownStatus, statusStyle } from '../lib/status';
+import { isEnded, shownStatus, statusStyle } from '../lib/status';
 import { capitalize, joined } from '../lib/text';
 import { lanesOf, markersOf } from '../lib/timeline';
 import { undoneEntries } from '../lib/undone';
@@ -30,15 +31,17 @@ import { versionOf } from '../lib/versions';
 import { Actions } from '../run/actions';
 import { ExportDialog } from '../run/export';
 import { JournalSection } from '../run/journal';
+import { OpenRequests } from '../run/open-requests';
 import { Payloads } from '../run/payloads';
 import { Pending } from '../run/pending';
 import { StepPanel } from '../run/step-panel';
+import { Streams } from '../run/streams';
 import { Timeline } from '../run/timeline';
 import { Undos } from '../run/undos';
 import { Warnings } from '../run/warnings';
 
-/** The explanation contains durations, which grow without an event. */
-const EXPLAIN_INTERVAL_MS = 10_000;
+/** No event says that the durations in the explanation have grown, or that a request is queued for a busy run. */
+const REFRESH_INTERVAL_MS = 10_000;
 const ROWS_WITH_ANSWERS_MAX = 200;
 /** The timeline needs more rows of the journal than people read. */
 const [ROWS_SHOWN, ROWS_READ] = [200, 5_000];
@@ -57,7 +60,8 @@ function RunById({ id, generation, step }: RunPlace) {
   const current = useRead('/runs/{id}', params, { on });
   const isEarlier = !!generation && !!current.data && generation !== current.data.generation;
   const earlier = useRead(isEarlier ? '/runs/{id}' : null, { ...params, generation });
-  const explanation = useRead('/runs/{id}/explain', { id }, { on, everyMs: EXPLAIN_INTERVAL_MS });
+  const explanation = useRead('/runs/{id}/explain', { id }, { on, everyMs: REFRESH_INTERVAL_MS });
+  useInterval(!!current.data && !isEnded(current.data.status), REFRESH_INTERVAL_MS, current.refresh);
   const run = isEarlier ? earlier : current;
   const sentence = isEarlier ? earlier.data && endOf(earlier.data) : explanation.data?.sentence;
   const place = { id, step, generation: isEarlier ? generation : undefined };
@@ -120,6 +124,7 @@ function RunDetails({ run, place, allEvents }: { run: Run; place: RunPlace; allE
       {approvals.map((approval) => (
         <ApprovalCard key={approval.signal} approval={approval} />
       ))}
+      {isCurrent && <Streams run={run} />}
       {refusal && <p class="error">Could not load the journal: {refusal}</p>}
       {rows && (rows.length > 0 || !refusal) ? (
         <div class={hasPanel ? 'run-body with-panel' : 'run-body'}>
@@ -139,6 +144,7 @@ function RunDetails({ run, place, allEvents }: { run: Run; place: RunPlace; allE
               />
               <div>
                 <Pending run={run} />
+                <OpenRequests run={run} />
                 <Undos run={run} context={context} />
                 <Warnings run={run} />
                 <Payloads run={run} hasViews={isCurrent} />

@@ -1,11 +1,12 @@
 /** The actions for a run, and for one of its steps. */
 
 import type { ComponentChildren } from 'preact';
+import { useState } from 'preact/hooks';
 import { ApiError, change, read } from '../api/client';
 import { permits } from '../api/session';
 import type { JournalRow, Run } from '../api/types';
 import { Button } from '../components/button';
-import { Dialog, DialogButton } from '../components/dialog';
+import { Dialog, DialogButton, OnClose } from '../components/dialog';
 import { ReasonField, textOf } from '../components/fields';
 import { perform } from '../components/notice';
 import { pause, resume } from '../components/pause';
@@ -17,6 +18,7 @@ import type { Lane } from '../lib/timeline';
 import { workflowHref } from '../lib/versions';
 import { DeleteDialog } from './delete';
 import { OutcomeDialog } from './outcome';
+import { RequestDialog } from './request';
 import { RestartDialog } from './restart';
 import { SignalDialog } from './signal';
 
@@ -61,7 +63,25 @@ async function retryNow(id: string, name: string | undefined) {
 }
 
 export function Actions({ run, rows = [] }: { run: Run; rows?: JournalRow[] }) {
-  if (!isEnded(run.status)) return <OpenRunActions run={run} />;
+  // A reply often ends the run, so the dialog that shows it has to outlast its button.
+  const [isRequesting, setIsRequesting] = useState(false);
+  return (
+    <>
+      {isEnded(run.status) ? (
+        <EndedRunActions run={run} rows={rows} />
+      ) : (
+        <OpenRunActions run={run} onRequest={() => setIsRequesting(true)} />
+      )}
+      {isRequesting && (
+        <OnClose.Provider value={() => setIsRequesting(false)}>
+          <RequestDialog run={run} />
+        </OnClose.Provider>
+      )}
+    </>
+  );
+}
+
+function EndedRunActions({ run, rows }: { run: Run; rows: JournalRow[] }) {
   return (
     <>
       <DialogButton dialog={<RestartDialog run={run} rows={rows} />}>Restart…</DialogButton>
@@ -94,7 +114,7 @@ export function StepActions({ run, rows, lane }: { run: Run; rows: JournalRow[];
   );
 }
 
-function OpenRunActions({ run }: { run: Run }) {
+function OpenRunActions({ run, onRequest }: { run: Run; onRequest: () => void }) {
   const { id, status } = run;
   const isStuck = STUCK_STATUSES.some((stuck) => stuck === status);
   const canPause = !isStuck && status !== 'undoing' && status !== 'scheduled';
@@ -117,6 +137,7 @@ function OpenRunActions({ run }: { run: Run }) {
         Set outcome…
       </DialogButton>
       <DialogButton dialog={<SignalDialog run={run} />}>Send signal…</DialogButton>
+      <Button onClick={onRequest}>Send request…</Button>
       {canPause && <Button onClick={() => pause(id, changeRun)}>Pause</Button>}
       <DialogButton isHidden={status === 'undoing'} dialog={<CancelDialog run={run} />}>
         Cancel…

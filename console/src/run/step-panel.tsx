@@ -14,6 +14,7 @@ import { RunLink } from '../components/run-table';
 import { Ago, Duration, Until } from '../components/time';
 import { itemsText } from '../lib/attempts';
 import { intentDetail } from '../lib/journal';
+import { type PayloadSource, payloadIn, payloadsOf } from '../lib/lane-payloads';
 import { placeHref, type RunPlace } from '../lib/run-link';
 import { type Lane, laneStatus } from '../lib/timeline';
 import { StepActions } from './actions';
@@ -79,8 +80,9 @@ export function StepPanel({ run, rows, lanes, place, isCut }: Props) {
             <p class="hint">Your API key does not permit to see payloads.</p>
           ) : (
             <div class="step-data">
-              {lane.intent && 'input' in lane.intent && <Data run={run} lane={lane} name="Input" />}
-              {lane.outcome === 'done' && <Data run={run} lane={lane} name="Output" />}
+              {payloadsOf(lane).map((source) => (
+                <Data key={source.name} run={run} lane={lane} source={source} />
+              ))}
             </div>
           )}
           {permits('operator') && !place.generation && <StepActions run={run} rows={rows} lane={lane} />}
@@ -122,7 +124,7 @@ function Status({ run, lane }: { run: Run; lane: Lane }) {
         )}
         {items && <span>{itemsText(items)}</span>}
         {kind === 'child' && !lane.isRefused && <RunLink id={name} />}
-        {intent && <span>{intentDetail(intent)}</span>}
+        {lane.request ? <span>ID {lane.request.id}</span> : intent && <span>{intentDetail(intent)}</span>}
       </p>
       {error && (
         <div class="step-error payload">
@@ -136,18 +138,14 @@ function Status({ run, lane }: { run: Run; lane: Lane }) {
 }
 
 /** Reads the one row of the journal that has this payload. */
-function Data({ run: { id, generation }, lane, name }: { run: Run; lane: Lane; name: 'Input' | 'Output' }) {
-  const from = name === 'Input' ? lane.firstRow : lane.lastRow;
+function Data({ run: { id, generation }, lane, source }: { run: Run; lane: Lane; source: PayloadSource }) {
+  const { name, row: from } = source;
   const reading = useRead('/runs/{id}/journal', { id, generation, from, page_size: 1, payloads: true });
-  const valueIn = (row?: JournalRow) => {
-    const part = (name === 'Input' ? row?.intents : row?.outcomes)?.find(({ entry }) => entry === lane.entry);
-    return part && ('input' in part ? part.input : 'value' in part ? part.value : null);
-  };
   return (
     <div>
       <h3>{lane.items && name === 'Input' ? 'Input of the first item' : name}</h3>
       <Loaded reading={reading} what={`the ${name.toLowerCase()}`}>
-        {({ rows }) => <Payload value={valueIn(rows[0]) ?? null} what={`${name} of ${lane.name}`} />}
+        {({ rows }) => <Payload value={payloadIn(rows[0], source)} what={`${name} of ${lane.name}`} />}
       </Loaded>
     </div>
   );

@@ -1,4 +1,4 @@
-/** The timeline of a run as a chart with a lane for each step, map, child run, timer, wait and undo, or as a table. */
+/** The timeline of a run as a chart with a lane for each step, map, child run, timer, wait, request and undo, or as a table. */
 
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { RUN_DETAILS } from '../api/refresh';
@@ -209,7 +209,7 @@ function LaneRow({ lane, axis, end, place, depth }: LaneProps) {
           const left = position(period.from);
           return (
             <span
-              key={period.from}
+              key={`${period.from}${period.state}`}
               class={`period ${period.state}`}
               style={{
                 left: percent(left),
@@ -256,6 +256,8 @@ const KIND_LABELS = {
   undo: 'Undo ',
   wait: 'Wait for ',
   timer: '',
+  receive: '',
+  emit: '',
 };
 
 function TableView({ lanes, markers, run, place }: Props) {

@@ -1,0 +1,60 @@
+"""A worker for the browser tests, with a workflow that receives requests and one that emits to streams.
+
+Its steps do what `Shop.cue` writes to the folder that is the argument of this program.
+"""
+
+import json
+import sys
+import time
+from pathlib import Path
+
+import holdfast as hf
+
+ADD = hf.Request[str, int]("add")
+CHECKOUT = hf.Request[None, list[str]]("checkout")
+LEAVE = hf.Request[None, None]("leave")
+ANSWER = hf.Stream[str | dict[str, int]]("answer")
+PROGRESS = hf.Stream[str]("progress")
+POLL_SECONDS = 0.02
+
+
+@hf.step
+def perform(name: str, attempt: hf.Attempt) -> None:
+    while True:
+        for file in sorted(Path(sys.argv[1]).glob(f"{name}.*")):
+            cue = json.loads(file.read_text())
+            file.unlink()
+            if cue == "return":
+                return
+            if cue == "fail":
+                raise ConnectionError("the model has hung up")
+            for piece in cue["emit"] * cue.get("times", 1):
+                attempt.emit(ANSWER, piece)
+        time.sleep(POLL_SECONDS)
+
+
+@hf.workflow
+async def story(cx: hf.Cx, name: str) -> None:
+    await cx.step(perform, name)
+    cx.emit(PROGRESS, "told")
+
+
+@hf.workflow
+async def basket(cx: hf.Cx, name: str) -> list[str]:
+    items: list[str] = []
+    while True:
+        request = await cx.receive(ADD, CHECKOUT, LEAVE)
+        if add := request.of(ADD):
+            items.append(add.input)
+            add.reply(len(items))
+        elif request.of(LEAVE):
+            return items
+        elif not items:
+            request.refuse("EMPTY", "the basket is <empty>")
+        elif checkout := request.of(CHECKOUT):
+            await cx.step(perform, name)
+            return checkout.reply(items)
+
+
+if __name__ == "__main__":
+    hf.serve(story, basket, perform, queue="desk")
