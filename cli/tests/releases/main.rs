@@ -5,6 +5,7 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 mod released;
+mod requests_and_streams;
 #[path = "../support/mod.rs"]
 mod support;
 mod upgrade;

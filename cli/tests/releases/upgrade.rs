@@ -31,7 +31,7 @@ fn worker_process() {
 }
 
 /// Shuts a node down and restarts it with another program.
-async fn replace_program(test: &TestCluster, id: u16, program: &Path) {
+pub async fn replace_program(test: &TestCluster, id: u16, program: &Path) {
     let node = test.cluster.node(id);
     node.stop(TIMEOUT).await.unwrap();
     node.set_program(program);
@@ -39,8 +39,7 @@ async fn replace_program(test: &TestCluster, id: u16, program: &Path) {
     test.cluster.wait_ready(TIMEOUT).await.unwrap();
 }
 
-/// Makes this node the leader and kills it under load.
-async fn kill_as_leader(test: &TestCluster, id: u16) {
+pub async fn make_leader(test: &TestCluster, id: u16) {
     test.wait_until(&format!("node {id} is the leader"), async |test| {
         if test.cluster.leader().await == Some(id) {
             return Some(());
@@ -50,6 +49,11 @@ async fn kill_as_leader(test: &TestCluster, id: u16) {
         None
     })
     .await;
+}
+
+/// Makes this node the leader and kills it under load.
+async fn kill_as_leader(test: &TestCluster, id: u16) {
+    make_leader(test, id).await;
     tokio::time::sleep(Duration::from_millis(300)).await; // The new leader writes some entries.
     let node = test.cluster.node(id);
     node.kill9().unwrap();
