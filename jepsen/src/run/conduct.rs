@@ -112,7 +112,8 @@ async fn go_through_phases(
 
     sleep_unless(&mut interrupted, LOAD_AFTER_HEAL).await;
     stop_load.send_replace(true);
-    if let Err(cause) = load.await.unwrap_or_else(|cause| Err(cause.into())) {
+    let ended = heal::wait_for_load(&testbed, load).await;
+    if let Err(cause) = ended.unwrap_or_else(|cause| Err(cause.into())) {
         errors.push(format!("the load ended early: {cause}"));
     }
     if options.faults.is_empty() {

@@ -1,6 +1,7 @@
 //! The end of a test run: repairs everything, queries every node, and waits until all workflow runs have ended.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -94,6 +95,19 @@ async fn query_nodes(testbed: &Testbed, clients: &Clients, nodes: usize, first: 
     }
 }
 
+/// Waits for the end of the load. Its last callers and readers may wait for runs that killed workers have left in quarantine.
+pub(super) async fn wait_for_load<T>(testbed: &Testbed, load: impl Future<Output = T>) -> T {
+    let mut load = pin!(load);
+    let mut round = 0;
+    loop {
+        if let Ok(result) = tokio::time::timeout(RESUME_INTERVAL, &mut load).await {
+            return result;
+        }
+        round += 1;
+        resume_waiting_runs(testbed, &format!("load-{round}")).await;
+    }
+}
+
 /// Waits until all workflow runs have ended, and continues those that wait for a person. Returns how many are still
 /// open.
 pub(super) async fn wait_for_open_runs(testbed: &Arc<Testbed>, clients: &Arc<Clients>) -> u64 {
@@ -111,7 +125,7 @@ pub(super) async fn wait_for_open_runs(testbed: &Arc<Testbed>, clients: &Arc<Cli
         }
         if waited > resumed_at + RESUME_INTERVAL {
             resumed_at = waited;
-            resume_waiting_runs(testbed, waited.as_secs()).await;
+            resume_waiting_runs(testbed, &waited.as_secs().to_string()).await;
         }
         if waited > CANCEL_AFTER && !were_cancelled {
             were_cancelled = true;
@@ -151,7 +165,7 @@ async fn runs_waiting_for_person(testbed: &Testbed) -> Option<(Vec<String>, Node
 }
 
 /// `round` distinguishes the requests from those that were made before for the same runs.
-async fn resume_waiting_runs(testbed: &Testbed, round: u64) {
+async fn resume_waiting_runs(testbed: &Testbed, round: &str) {
     let Some((runs, leader)) = runs_waiting_for_person(testbed).await else {
         return;
     };

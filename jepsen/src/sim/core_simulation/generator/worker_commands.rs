@@ -63,11 +63,11 @@ impl Generator {
             unreadable = self.unreadable_requests(run);
         }
         operations.extend(withdrawals_and_undos(run, runs));
-        operations.extend((0..count).map(|_| self.operation()));
-        if self.dice.chance(self.swarm.ending_percent) {
-            operations.push(self.end());
-        } else if self.swarm.has_folds() && self.dice.chance(20) {
+        // Other folds mostly have to wait for a step, but an entity folds directly after it has handled requests.
+        if self.is_in_second_part && !run.has_unfinished_steps() && self.dice.chance(25) {
             operations.push(OperationKind::Fold(payload("9")));
+        } else {
+            operations.extend(self.operations(count));
         }
         let trouble = self.dice.chance(2).then(|| self.trouble());
         // Sometimes the journal gets something that old workers cannot replay.
@@ -97,6 +97,17 @@ impl Generator {
             expected: "a".to_owned(),
             got: "b".to_owned(),
         }
+    }
+
+    /// This many operations, and sometimes an end or a fold after them.
+    fn operations(&mut self, count: u64) -> Vec<OperationKind> {
+        let mut operations: Vec<_> = (0..count).map(|_| self.operation()).collect();
+        if self.dice.chance(self.swarm.ending_percent) {
+            operations.push(self.end());
+        } else if self.swarm.has_folds() && self.dice.chance(20) {
+            operations.push(OperationKind::Fold(payload("9")));
+        }
+        operations
     }
 
     fn operation(&mut self) -> OperationKind {

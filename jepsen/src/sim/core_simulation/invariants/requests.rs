@@ -153,9 +153,10 @@ impl InvariantChecker {
         received.sort_by_key(|(id, receive, _)| (*id, *receive));
         let mut expected = Vec::new();
         for (id, inbox) in &self.requests.inboxes {
-            let handed = inbox.handed.iter();
+            let handed = inbox.received_requests();
             expected.extend(handed.map(|(receive, request)| (id, receive, request)));
         }
+        expected.sort_by_key(|(id, receive, _)| (*id, *receive));
         let describe = |list: &[(&RunId, _, &Outcome)]| -> Vec<String> {
             let lines = list.iter().map(|(run, receive, outcome)| match outcome {
                 Outcome::Request { id, .. } => format!("{id} by operation {receive} of {run}"),

@@ -28,8 +28,10 @@ pub struct Inbox {
     waiting: BTreeMap<OperationNo, Vec<Name>>,
     /// The same for those that have got a request.
     served: BTreeMap<OperationNo, Vec<Name>>,
-    /// What the current entry has handed to receives.
-    pub handed: BTreeMap<OperationNo, Outcome>,
+    /// What callers have handed to waiting receives in the current entry. It is in the journal at once.
+    delivered: BTreeMap<OperationNo, Outcome>,
+    /// What the receives have got since then. The Advance in which they get it can still withdraw them.
+    handed: BTreeMap<OperationNo, Outcome>,
     /// The requests that have got an outcome in the current entry.
     pub settled: BTreeSet<RequestId>,
     pub reached: Vec<Milestone>,
@@ -91,6 +93,7 @@ impl Inbox {
             receive: None,
         });
         self.hand_out();
+        self.delivered.append(&mut self.handed);
     }
 
     pub fn queue_with_start(&mut self, send: &SendRequest) {
@@ -193,6 +196,7 @@ impl Inbox {
     pub fn begin_entry(&mut self, run: Option<&Arc<Run>>) {
         let receives = run.iter().flat_map(|run| run.receives());
         self.waiting = receives.map(|(at, names)| (at, names.to_vec())).collect();
+        self.delivered.clear();
         self.handed.clear();
         self.settled.clear();
     }
@@ -206,6 +210,11 @@ impl Inbox {
     /// Returns when the request had got its outcome.
     pub fn forget(&mut self, id: &RequestId) -> Option<Timestamp> {
         self.known.remove(id)?.settled_at
+    }
+
+    /// The requests that the current entry has to write to the journal, each with its receive.
+    pub fn received_requests(&self) -> impl Iterator<Item = (&OperationNo, &Outcome)> {
+        self.delivered.iter().chain(&self.handed)
     }
 
     /// The name of each open request, and the receive that has got it.
