@@ -7,7 +7,10 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use holdfast_proto::v1::{self, RequestState, requests_client::RequestsClient};
+use parking_lot::Mutex;
 use tokio::time::Instant;
+use tonic::Status;
+use tonic_types::StatusExt;
 
 use super::{
     long_poll::{POLL_WAIT, pause_after},
@@ -33,6 +36,25 @@ pub(super) enum Until {
     Settled,
 }
 
+/// Why a node has refused a call last. Such calls are repeated, so the timeout of the caller would hide the reason.
+#[derive(Default)]
+struct LastRefusal(Mutex<Option<String>>);
+
+impl LastRefusal {
+    fn note(&self, status: &Status) {
+        if status.get_details_error_info().is_some() {
+            *self.0.lock() = Some(status.message().to_owned());
+        }
+    }
+
+    fn explain_timeout(&self) -> String {
+        match self.0.lock().take() {
+            Some(refusal) => format!("a node has refused the call: {refusal}"),
+            None => "no node has answered in time".to_owned(),
+        }
+    }
+}
+
 #[derive(Clone)]
 pub(super) struct Exchange {
     pub(super) caller: Caller,
@@ -52,13 +74,14 @@ impl Exchange {
     ) -> Outcome<'_> {
         Box::pin(async move {
             let end = Instant::now() + timeout.min(FOREVER);
-            let polling = self.poll(unsent, until, end);
+            let refusal = LastRefusal::default();
+            let polling = self.poll(unsent, until, end, &refusal);
             // A call that does not wait has as much time as any other. A test cluster always answers.
             let mut status = if timeout.is_zero() || self.caller.is_in_process() {
                 polling.await?
             } else {
                 let polled = tokio::time::timeout_at(end + ANSWER_WITHIN, polling).await;
-                polled.map_err(|_| self.pending("no node has answered in time".to_owned()))??
+                polled.map_err(|_| self.pending(refusal.explain_timeout()))??
             };
             self.caller.payloads().decode(&mut status.reply);
             Ok(status)
@@ -70,6 +93,7 @@ impl Exchange {
         mut unsent: Option<v1::SendRequest>,
         until: Until,
         end: Instant,
+        refusal: &LastRefusal,
     ) -> Result<v1::RequestStatus, RequestError> {
         let wait_end = match until {
             Until::Stored => Instant::now(),
@@ -78,8 +102,8 @@ impl Exchange {
         loop {
             let began = Instant::now();
             let answer = match &unsent {
-                Some(request) => self.send(request.clone(), wait_end).await,
-                None => self.get_reply(wait_end).await,
+                Some(request) => self.send(request.clone(), wait_end, refusal).await,
+                None => self.get_reply(wait_end, refusal).await,
             };
             match answer {
                 Ok(status) => {
@@ -118,17 +142,25 @@ impl Exchange {
         &self,
         request: v1::SendRequest,
         end: Instant,
+        refusal: &LastRefusal,
     ) -> Result<v1::RequestStatus, ClientError> {
         let send = |channel, mut request: tonic::Request<v1::SendRequest>| {
             request.get_mut().wait_ms = self.wait_ms(end); // a failover has taken a part of the time
-            async move { RequestsClient::new(channel).send(request).await }
+            async move {
+                let answer = RequestsClient::new(channel).send(request).await;
+                answer.inspect_err(|status| refusal.note(status))
+            }
         };
         let within = TRY_WITHIN + self.time_left(end);
         let run = Some(self.run.as_str());
         self.caller.call_within(run, request, within, send).await
     }
 
-    async fn get_reply(&self, end: Instant) -> Result<v1::RequestStatus, ClientError> {
+    async fn get_reply(
+        &self,
+        end: Instant,
+        refusal: &LastRefusal,
+    ) -> Result<v1::RequestStatus, ClientError> {
         let request = v1::GetReplyRequest {
             run_id: self.run.clone(),
             request_id: self.id.clone(),
@@ -136,7 +168,10 @@ impl Exchange {
         };
         let send = |channel, mut request: tonic::Request<v1::GetReplyRequest>| {
             request.get_mut().wait_ms = self.wait_ms(end);
-            async move { RequestsClient::new(channel).get_reply(request).await }
+            async move {
+                let answer = RequestsClient::new(channel).get_reply(request).await;
+                answer.inspect_err(|status| refusal.note(status))
+            }
         };
         let within = TRY_WITHIN + self.time_left(end);
         let run = Some(self.run.as_str());

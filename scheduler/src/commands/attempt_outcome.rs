@@ -176,9 +176,7 @@ fn complete_step<R: Rows>(
     output: &Bytes,
 ) -> Result<Outcome, Fault> {
     record_output_seq(run, operation);
-    run.suspects.clear();
-    run.refused_by.clear();
-    run.panics = 0;
+    run.forget_failures_of_workers();
     close_step(context, run, operation)?;
     Ok(Outcome::Done(output.clone()))
 }

@@ -69,6 +69,7 @@ pub fn reply<R: Rows>(
             message: truncated(message),
         },
     };
+    run.forget_failures_of_workers(); // an entity may have no steps
     settle(context, run, record.number, outcome)
 }
 

@@ -94,7 +94,7 @@ pub struct Run {
     pub undos: Vec<PendingUndo>,
     pub last_advance: Option<LastAdvance>,
     pub cached: Option<CachedWorkflow>,
-    /// Worker processes that died while they had this run. A completed step clears the list.
+    /// Worker processes that died while they had this run. A completed step or a reply clears the list.
     pub suspects: Vec<ProcessId>,
     /// The workers whose code could not replay the journal. They do not get the run again before it has completed a step,
     /// or a person has resumed it.
@@ -344,6 +344,13 @@ impl Run {
     pub fn has_lost_too_many_workers(&self) -> bool {
         matches!(self.mode, Mode::Quarantined { .. })
             && self.suspects.len() >= LOSSES_BEFORE_QUARANTINE
+    }
+
+    /// A step has completed, or a request has its reply. So earlier losses, refusals and panics do not lead to a quarantine.
+    pub fn forget_failures_of_workers(&mut self) {
+        self.suspects.clear();
+        self.refused_by.clear();
+        self.panics = 0;
     }
 
     /// Whether the run may only get a worker without other work.

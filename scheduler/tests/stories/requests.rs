@@ -433,6 +433,20 @@ fn a_request_past_a_limit_is_refused_and_leaves_no_trace() {
 }
 
 #[test]
+fn an_entity_without_steps_that_replies_between_lost_workers_is_not_quarantined() {
+    let mut cart = Cart::new();
+    for id in ["a", "b", "c", "d"] {
+        cart.send(add(id));
+        cart.advance(vec![receive(&["add"])]);
+        cart.story.lose_worker(cart.worker);
+        assert_eq!(cart.story.status(&cart.id), Status::Ready, "after {id}");
+        cart.worker = cart.story.worker(&format!("worker-{id}"));
+        cart.send(add(&format!("{id}2")));
+        cart.advance(vec![reply(id, "1"), receive(&["add"])]);
+    }
+}
+
+#[test]
 fn a_receive_has_one_to_sixteen_names() {
     let mut cart = Cart::new();
     for names in [&[][..], &["add"; 17][..]] {
