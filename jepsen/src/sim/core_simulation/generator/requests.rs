@@ -22,7 +22,7 @@ impl Generator {
         let request = match (self.dice.below(20), earlier) {
             (0..3, Some(earlier)) => earlier,
             (3..5, Some(earlier)) => SendRequest {
-                start: Some(self.start_of_request(&earlier.run)),
+                start: self.start_of_request(&earlier.run),
                 ..earlier
             },
             (5, Some(earlier)) if self.dice.chance(50) => SendRequest {
@@ -65,7 +65,7 @@ impl Generator {
         let start = self.dice.chance(30).then(|| self.start_of_request(&run));
         let name = self.request_name();
         SendRequest {
-            start,
+            start: start.flatten(),
             ..self.request_to(&run, name)
         }
     }
@@ -88,13 +88,15 @@ impl Generator {
         }
     }
 
-    fn start_of_request(&mut self, run: &RunId) -> Box<Start> {
-        Box::new(Start {
+    /// The invariants expect that only a schedule starts the runs with a slash in their ID.
+    fn start_of_request(&mut self, run: &RunId) -> Option<Box<Start>> {
+        let start = Start {
             run: run.clone(),
             signal: None,
             request: None,
             ..self.start()
-        })
+        };
+        (!run.as_str().contains('/')).then(|| Box::new(start))
     }
 
     fn request_name(&mut self) -> Name {
