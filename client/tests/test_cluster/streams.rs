@@ -1,4 +1,4 @@
-//! Streams: what steps and functions emit, and how readers follow it. Also watches of views.
+//! What steps and functions emit to streams, and how clients follow streams and views.
 
 use holdfast::{
     ClientError, Ended, Reader, Run, RunError, StepError, Stream, StreamBatch, Undo, View,

@@ -3458,15 +3458,6 @@ export interface components {
             /** @description Sorted by name. */
             streams: components["schemas"]["StreamInfo"][];
         };
-        /** @description The latest value that a run published under a name, with what a client needs to wait for the next one. */
-        TaggedView: {
-            /** @description Whether the run has ended, so that the view keeps this value. */
-            ended: boolean;
-            name: string;
-            /** @description Stands for the value in the parameter `after`. `null` if the API key may not see payloads. */
-            tag: string | null;
-            value: unknown;
-        };
         /** @description Why a run is terminated. */
         TerminateRequest: {
             /** @description Stored with the run. */
@@ -3552,7 +3543,11 @@ export interface components {
         };
         /** @description The latest value that a run published under a name. */
         View: {
+            /** @description Whether the run has ended, so that the view keeps this value. `null` in a list. */
+            ended: boolean | null;
             name: string;
+            /** @description Stands for the value in the parameter `after`. `null` in a list, and if the API key may not see payloads. */
+            tag: string | null;
             value: unknown;
         };
         /** @description The views of a run. */
@@ -5895,13 +5890,13 @@ export interface operations {
         };
         requestBody?: never;
         responses: {
-            /** @description The latest value that a run published under a name, with what a client needs to wait for the next one. */
+            /** @description The latest value that a run published under a name. */
             200: {
                 headers: {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["TaggedView"];
+                    "application/json": components["schemas"]["View"];
                 };
             };
             /** @description The request failed */

@@ -202,7 +202,7 @@ pub(super) async fn a_run_has_a_journal_views_and_an_explanation(api: &TestApi) 
     let sentence = explanation["sentence"].as_str().unwrap();
     assert!(sentence.starts_with("waiting for approval"), "{sentence}");
     let views = api.get(2, "/runs/waits-0/views").await.has_status(200).body;
-    let stage = json!({ "name": "stage", "value": "asking" });
+    let stage = json!({ "name": "stage", "value": "asking", "tag": null, "ended": null });
     assert_eq!(views["views"], json!([stage]));
     let view = api.get(2, "/runs/waits-0/views/stage").await;
     assert_eq!(view.has_status(200).body["value"], "asking");

@@ -71,7 +71,7 @@ fn an_error_about_arguments_names_variables_only_if_they_are_the_cause() {
         let command = command.env("HOLDFAST_OUTPUT", output);
         CommandOutput::of(&command.output().unwrap())
     };
-    call(&["run"], "").exits_with(2, &["Commands:\n  start "]);
+    call(&["run"], "").exits_with(2, &["<COMMAND>\n\n  start "]);
     call(&["run", "show"], "").exits_with(2, &["Usage: holdfast run show <ID>\n"]);
     call(&["run", "list"], "yaml").exits_with(2, &["tip: this is the variable HOLDFAST_OUTPUT"]);
 }

@@ -1,4 +1,4 @@
-//! The routes for the streams of runs. Those that read a stream are the read side of the protocol Durable Streams.
+//! The routes for the streams of runs, which include the read side of the protocol Durable Streams.
 
 use std::sync::Arc;
 

@@ -32,6 +32,10 @@ pub struct View {
     name: String,
     #[schema(value_type = Value)]
     value: Payload,
+    /// Stands for the value in the parameter `after`. `null` in a list, and if the API key may not see payloads.
+    tag: Option<String>,
+    /// Whether the run has ended, so that the view keeps this value. `null` in a list.
+    ended: Option<bool>,
 }
 
 /// The views of a run.
@@ -54,6 +58,8 @@ async fn views(
     let views = reply.views.into_iter().map(|view| View {
         value: Payload::from_stored(&view.value),
         name: view.name,
+        tag: None,
+        ended: None,
     });
     let views = views.collect();
     Ok(JsonResponse::new(reply.position, Views { views }))
@@ -75,28 +81,16 @@ struct ViewParams {
     at_least: Option<String>,
 }
 
-/// The latest value that a run published under a name, with what a client needs to wait for the next one.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct TaggedView {
-    name: String,
-    #[schema(value_type = Value)]
-    value: Payload,
-    /// Stands for the value in the parameter `after`. `null` if the API key may not see payloads.
-    tag: Option<String>,
-    /// Whether the run has ended, so that the view keeps this value.
-    ended: bool,
-}
-
 /// Show a view of a run, or wait for its next value.
 #[utoipa::path(
     get, path = "/runs/{id}/views/{name}", tag = "runs",
-    params(("id" = String, Path), ("name" = String, Path), ViewParams), responses((status = 200, body = TaggedView))
+    params(("id" = String, Path), ("name" = String, Path), ViewParams), responses((status = 200, body = View))
 )]
 async fn view(
     State(http): State<Arc<Http>>,
     IdAndName(run_id, name): IdAndName,
     Params(params): Params<ViewParams>,
-) -> ApiResult<TaggedView> {
+) -> ApiResult<View> {
     let missing = format!("run {run_id} has published no view {name}");
     let wait = params.wait.as_deref().map(parse_wait).transpose()?;
     let after = params.after.unwrap_or_default();
@@ -115,11 +109,11 @@ async fn view(
     if !reply.found {
         return Err(Problem::new(codes::NOT_FOUND, missing));
     }
-    let view = TaggedView {
+    let view = View {
         name,
         value: Payload::from_stored(&reply.value),
         tag: format::optional_text(reply.tag),
-        ended: reply.ended,
+        ended: Some(reply.ended),
     };
     Ok(JsonResponse::new(reply.position, view))
 }
