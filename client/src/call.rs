@@ -46,6 +46,9 @@ const CALL_WITHIN: Duration = Duration::from_secs(15);
 const SPACE_WITHIN: Duration = Duration::from_secs(5);
 /// The time for one attempt at one node.
 pub(crate) const TRY_WITHIN: Duration = Duration::from_secs(5);
+/// A test cluster replays a run before it answers with its result, which takes long on a busy machine. A repeated attempt would
+/// begin these replays again.
+const TEST_CLUSTER_WITHIN: Duration = Duration::from_mins(2);
 /// The time for the rest of an answer, once it has begun to arrive: a second for each MiB that it can have.
 const TRANSFER_WITHIN: Duration = Duration::from_secs((LARGE_MESSAGE_BYTES_MAX >> 20) as u64);
 /// An administrator waits no longer than this for an attempt that is refused again and again.
@@ -251,6 +254,11 @@ impl Caller {
         A: Send + 'static,
         F: Future<Output = Result<Response<A>, Status>> + Send,
     {
+        let try_within = if self.is_in_process() {
+            try_within.max(TEST_CLUSTER_WITHIN)
+        } else {
+            try_within
+        };
         let attempt = |channel| -> BoxFuture<'_, Result<Answer, Status>> {
             // The copy has the request id of the original, by which the cluster recognizes a repetition.
             let mut request = self.request(request.clone());
