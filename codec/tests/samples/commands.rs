@@ -334,6 +334,7 @@ pub fn set_attributes() -> Vec<Operation> {
 
 /// Returns samples of what was added later. The golden file has a line for each sample, so new ones
 /// go to its end.
+#[expect(clippy::too_many_lines, reason = "a list")]
 fn later_commands() -> Vec<Command> {
     let approval = Operation {
         number: OperationNo(3),

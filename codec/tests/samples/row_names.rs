@@ -178,6 +178,7 @@ pub const ROW_NAMES: &[&[&str]] = &[
 ];
 
 /// Returns the names of all variants in one row.
+#[expect(clippy::too_many_lines, reason = "one arm per kind")]
 pub fn row_names(key: &Key, row: &Row) -> Vec<&'static str> {
     let mut names = vec![kind(key)];
     if let Key::ByClass(indexed, ..) = key {
@@ -225,7 +226,7 @@ pub fn row_names(key: &Key, row: &Row) -> Vec<&'static str> {
         Row::Limit(limit) => names.push(limit_families::scope(&limit.scope)),
         Row::ClusterCall(call) => names.push(cluster_calls::first_reply(&call.reply)),
         Row::Request(record) => {
-            names.extend(record.outcome.iter().map(requests_and_streams::outcome))
+            names.extend(record.outcome.iter().map(requests_and_streams::outcome));
         }
         Row::Partition(_)
         | Row::OpenRequest(_)

@@ -234,23 +234,26 @@ fn only_a_queued_request_is_withdrawn_and_a_late_repeat_does_nothing() {
 
 #[test]
 fn every_way_to_end_a_run_gives_its_open_requests_an_outcome() {
-    let endings: [(Status, fn(&mut Cart)); 4] = [
-        (Status::Completed, |cart| {
-            drop(cart.advance(vec![complete()]))
-        }),
-        (Status::Failed, |cart| drop(cart.advance(vec![fail("NO")]))),
-        (Status::Cancelled, |cart| drop(cart.story.cancel(&cart.id))),
-        (Status::Terminated, |cart| {
-            let change = cart.story.change(&cart.id, "stop");
-            cart.story.send(RunAction::Terminate.command(change));
-        }),
-    ];
-    for (status, end) in endings {
+    let end = |cart: &mut Cart, status| {
+        let change = cart.story.change(&cart.id, "stop");
+        match status {
+            Status::Completed => drop(cart.advance(vec![complete()])),
+            Status::Failed => drop(cart.advance(vec![fail("NO")])),
+            Status::Cancelled => drop(cart.story.send(RunAction::Cancel.command(change))),
+            _ => drop(cart.story.send(RunAction::Terminate.command(change))),
+        }
+    };
+    for status in [
+        Status::Completed,
+        Status::Failed,
+        Status::Cancelled,
+        Status::Terminated,
+    ] {
         let mut cart = Cart::new();
         cart.send(add("received"));
         cart.send(add("queued"));
         cart.advance(vec![receive(&["add"])]);
-        end(&mut cart);
+        end(&mut cart, status);
         cart.send(add("late"));
         assert_eq!(
             cart.outcome("received"),
