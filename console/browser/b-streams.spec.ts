@@ -36,7 +36,7 @@ test(
     shop.cue('retried', 'return');
     await expect(state(page)).toHaveText('ended');
     await page.getByRole('button', { name: 'progress' }).click();
-    await expect(texts(page)).toHaveText(['told']);
+    await expect(texts(page)).toHaveText(['done']);
     await expect(page.locator('.journal')).toContainText('Emitted to stream progress');
   },
 );

@@ -36,7 +36,7 @@ def perform(name: str, attempt: hf.Attempt) -> None:
 @hf.workflow
 async def story(cx: hf.Cx, name: str) -> None:
     await cx.step(perform, name)
-    cx.emit(PROGRESS, "told")
+    cx.emit(PROGRESS, "done")
 
 
 @hf.workflow

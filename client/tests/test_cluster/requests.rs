@@ -88,8 +88,8 @@ async fn a_caller_gets_the_reply_or_the_refusal_of_the_function() {
         (refused.to_string(), refused.code()),
         (text.to_owned(), Some("HF2008"))
     );
-    let told = run.request(DO, "tell the ID".to_owned()).id("click-7");
-    assert_eq!(told.await.unwrap(), "click-7");
+    let asked = run.request(DO, "tell the ID".to_owned()).id("click-7");
+    assert_eq!(asked.await.unwrap(), "click-7");
     let expected = r#"counter@v1 waiting
 0 receive add, do for at most 1 d 0 h -> add 2
 1 reply add 2

@@ -186,7 +186,7 @@ async fn withdraw(run: &AnyRun, id: &str, format: Format) -> Result<(), Failure>
     Ok(())
 }
 
-/// Prints the id of a request that nobody waits for, unless it has failed already.
+/// Prints the id of a request whose caller does not wait, unless it has failed already.
 fn print_sent(status: &wire::RequestStatus, format: Format) -> Result<(), Failure> {
     let is_open = matches!(status.state(), State::Queued | State::Received);
     if !is_open && status.state() != State::Replied {

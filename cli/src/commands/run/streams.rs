@@ -60,7 +60,7 @@ pub(super) async fn print_token(
     output::print(&token.token);
     let (id, expires) = (run.id(), time::date(token.expires_unix_ms));
     output::eprint(format!(
-        "Whoever has this token can read stream {stream} of run {id} until {expires}"
+        "Anyone who has this token can read stream {stream} of run {id} until {expires}"
     ));
     Ok(())
 }
