@@ -261,7 +261,7 @@ pub(crate) fn is_encoded(payload: &[u8]) -> bool {
 /// Explains why a payload is not of the expected type.
 pub(crate) fn explain(payload: &[u8], cause: &serde_json::Error) -> String {
     if is_encoded(payload) {
-        "it was encoded by a codec that this client does not have; set the same one with `Client::builder().codec(…)`".to_owned()
+        "it was encoded by a codec that this client does not have, or with another key; give the client the same codec".to_owned()
     } else {
         cause.to_string()
     }

@@ -31,7 +31,7 @@ use std::{
 
 use futures::FutureExt;
 use parking_lot::Mutex;
-use serde::{Deserialize, de::DeserializeOwned};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json, value::RawValue};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
@@ -39,9 +39,11 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     call::{as_attempt, in_step_of},
     client::{Client, ClientBuilder},
+    cx::guest::Functions,
     error::panic_text,
     notice,
     testing::TestCluster,
+    time::millis,
 };
 use error::{Answer, CallError, Kind, answer};
 use pipe::Pipe;
@@ -50,6 +52,7 @@ use values::With;
 
 /// The versions of the protocol that this host speaks.
 const PROTOCOLS: [u32; 2] = [1, 2];
+const FEATURES: [Feature; 1] = [Feature::LookAhead];
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// How often the host checks that its guest exists. A fork of the guest may keep the pipe open.
 const CHECK_GUEST_EVERY: Duration = Duration::from_millis(100);
@@ -59,7 +62,9 @@ pub(crate) struct Host {
     pub(crate) pipe: Arc<Pipe>,
     /// What the guest has chosen with `hello`. One that does not call it speaks protocol 1.
     protocol: OnceLock<u32>,
+    features: OnceLock<Vec<Feature>>,
     attempts: Attempts,
+    pub(crate) functions: Functions,
     /// Ends the calls of the guest that are not answered yet, by their ids.
     open_calls: Mutex<HashMap<u64, CancellationToken>>,
     client: OnceLock<Client>,
@@ -68,11 +73,28 @@ pub(crate) struct Host {
     leaving: CancellationToken,
 }
 
+/// An addition to the protocol that changes the frames of the host. A guest gets only those that it asks for.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Feature {
+    /// A turn of a replay also has the events that probably follow.
+    LookAhead,
+}
+
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 enum Call {
     Hello {
         protocol: u32,
+        #[serde(default)]
+        features: Vec<Feature>,
+    },
+    /// The time by the clock of `lease_end_ms`, for a guest that cannot read that clock itself.
+    Clock {},
+    /// A function has done something wrong between its turns.
+    Broken {
+        function: u64,
+        message: String,
     },
     Connect(Connect),
     Serve(worker::Spec),
@@ -146,7 +168,8 @@ pub fn main() -> ExitCode {
 impl Host {
     fn start() -> Arc<Self> {
         let pipe = Pipe::open();
-        pipe.notify(&json!({ "hello": { "protocols": PROTOCOLS, "version": VERSION } }));
+        let hello = json!({ "protocols": PROTOCOLS, "features": FEATURES, "version": VERSION });
+        pipe.notify(&json!({ "hello": hello }));
         let logs = Arc::clone(&pipe);
         notice::GUEST_LOG.get_or_init(|| {
             Box::new(move |level, text| {
@@ -157,7 +180,9 @@ impl Host {
         Arc::new(Self {
             pipe,
             protocol: OnceLock::new(),
+            features: OnceLock::new(),
             attempts: Attempts::default(),
+            functions: Functions::default(),
             open_calls: Mutex::default(),
             client: OnceLock::new(),
             test_cluster: OnceLock::new(),
@@ -167,6 +192,12 @@ impl Host {
 
     pub(crate) fn speaks_first_protocol(&self) -> bool {
         self.protocol.get().is_none_or(|protocol| *protocol == 1)
+    }
+
+    pub(crate) fn has_feature(&self, feature: Feature) -> bool {
+        self.features
+            .get()
+            .is_some_and(|all| all.contains(&feature))
     }
 
     /// Reads a call or an action. `upgrade` rewrites one of protocol 1.
@@ -200,7 +231,12 @@ impl Host {
     async fn perform(self: &Arc<Self>, call: &RawValue) -> Answer {
         let call = self.read(call, first_protocol::upgrade_call);
         match call.map_err(CallError::malformed)? {
-            Call::Hello { protocol } => self.choose(protocol),
+            Call::Hello { protocol, features } => self.choose(protocol, features),
+            Call::Clock {} => answer(millis(steps::shared_clock())),
+            Call::Broken { function, message } => {
+                self.functions.report_broken(function, message);
+                answer(())
+            }
             Call::Connect(settings) => self.connect(settings).await,
             Call::Serve(spec) => self.serve(spec).await,
             Call::Leave {} => {
@@ -228,11 +264,12 @@ impl Host {
         }
     }
 
-    fn choose(&self, protocol: u32) -> Answer {
+    fn choose(&self, protocol: u32, features: Vec<Feature>) -> Answer {
         if !PROTOCOLS.contains(&protocol) || self.protocol.set(protocol).is_err() {
             let why = format!("a guest chooses one of the protocols {PROTOCOLS:?}, once");
             return Err(CallError::malformed(why));
         }
+        self.features.get_or_init(|| features);
         answer(())
     }
 

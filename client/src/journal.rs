@@ -214,11 +214,11 @@ fn is_placeholder_of_label(placeholder: &str, label: &str) -> bool {
     placeholder == "record" && matches!(label, "publish" | "emit" | "set attribute")
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Journal {
     pub(crate) intents: HashMap<OperationKey, RecordedIntent>,
     pub(crate) next_entry: u32,
-    /// Events in the order in which the function has to see them.
+    /// The events that a replay has not shown yet, in the order in which the function has to see them.
     pub(crate) events: VecDeque<EventBatch>,
     /// Deliveries by number, until a later row says when the function saw them.
     unplaced: BTreeMap<u32, EventBatch>,

@@ -6,15 +6,18 @@
 //! Invariant: the guest gets events one by one, in the order of the journal, as the branches of a race do. So it cannot
 //! tell how many of them have arrived together.
 
+mod look_ahead;
 mod messages;
 mod operations;
 mod receive;
+mod remote;
 mod wait;
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, VecDeque},
     future::poll_fn,
     panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
+    pin::pin,
     rc::Rc,
     sync::{Arc, mpsc},
     task::{Context, Poll, Wake, Waker},
@@ -23,7 +26,7 @@ use std::{
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use serde_json::json;
+use serde::de::DeserializeOwned;
 
 use super::{
     race::{self, Branch},
@@ -33,27 +36,17 @@ use super::{
 use crate::{
     error::{Fail, panic_text},
     host::{
-        Host, first_protocol,
+        Feature, Host, first_protocol,
         values::{Payload, Raw},
     },
     time::millis,
     worker::{CallWorkflow, encode_run_output, unreadable_input},
 };
-use messages::{Action, Event, Outcome, Refusal, Request, ToGuest};
+use look_ahead::{LookAhead, WrongGuess};
+use messages::{Action, Event, Guess, LookedAhead, Outcome, Refusal, Request, ToGuest};
+pub(crate) use remote::Functions;
+use remote::Remote;
 use wait::GuestWait;
-
-/// A function in the memory of the guest. Its inline steps need it even after it has folded.
-struct Remote {
-    host: Arc<Host>,
-    id: u64,
-}
-
-impl Drop for Remote {
-    fn drop(&mut self) {
-        let drop = json!({ "drop": { "function": self.id } });
-        self.host.pipe.notify(&drop);
-    }
-}
 
 /// An operation in progress. A wait returns itself as well, because it continues if the guest cannot read its payload.
 type Open = Branch<'static, (Outcome, Option<Unread>)>;
@@ -87,6 +80,8 @@ struct Function {
     knows_cancel: bool,
     /// The number of operations in the journal when the guest got their values.
     known_operations: usize,
+    /// None: the replay is over, or it does not look ahead.
+    look_ahead: Option<LookAhead>,
 }
 
 struct WakeOperation(u64, Arc<Mutex<BTreeSet<u64>>>);
@@ -109,24 +104,47 @@ pub(crate) fn workflow(host: &Arc<Host>, worker: u64, name: &str, version: u32) 
     let (host, name) = (Arc::clone(host), name.to_owned());
     Arc::new(move |state, input| {
         state.inner.borrow_mut().guest = Some(GuestState::default());
-        let (host, id, workflow) = (Arc::clone(&host), host.pipe.new_id(), name.clone());
+        let (host, workflow) = (Arc::clone(&host), name.clone());
         Box::pin(async move {
             let input = state.convert(|| serde_json::from_slice(&input));
             let input: Raw = input.map_err(|cause| unreadable_input(&state, cause.to_string()))?;
             let zone = state.inner.borrow().schedule_zone.clone();
-            let start = Event::Start {
+            let start = || Event::Start {
                 worker,
-                workflow,
+                workflow: workflow.clone(),
                 version,
                 run: state.run.clone(),
-                input: Payload(input),
+                input: Payload(input.clone()),
                 folded: state.folded().map(Payload),
                 is_check: state.wake_driver.is_none(),
-                schedule_zone: Some(zone).filter(|zone| !zone.is_empty()),
+                schedule_zone: Some(zone.clone()).filter(|zone| !zone.is_empty()),
             };
-            Function::new(state, Remote { host, id }).run(start).await
+            let mut function = pin!(execute(&state, &host, start));
+            poll_fn(|cx| match state.broken_between_turns() {
+                Some(why) => break_with(why),
+                None => function.as_mut().poll(cx),
+            })
+            .await
         })
     })
+}
+
+/// Lets the guest execute the function. After a wrong guess it does so once more, without guesses.
+async fn execute(
+    state: &Rc<WorkflowState>,
+    host: &Arc<Host>,
+    start: impl Fn() -> Event,
+) -> Result<Bytes, Fail> {
+    let may_look_ahead = host.has_feature(Feature::LookAhead);
+    let look_ahead = may_look_ahead.then(|| LookAhead::of(&state.inner.borrow().journal));
+    let mut look_ahead = look_ahead.flatten();
+    loop {
+        let function = Function::new(Rc::clone(state), host, look_ahead.take());
+        match function.run(start()).await {
+            Ok(result) => return result,
+            Err(WrongGuess(journal)) => state.begin_again(*journal),
+        }
+    }
 }
 
 /// Ends the function as a panic does: the node retries the run, and then quarantines it with this text.
@@ -135,39 +153,68 @@ fn break_with(why: String) -> ! {
 }
 
 impl Function {
-    fn new(state: Rc<WorkflowState>, remote: Remote) -> Self {
+    fn new(state: Rc<WorkflowState>, host: &Arc<Host>, look_ahead: Option<LookAhead>) -> Self {
         Self {
+            remote: Arc::new(Remote::new(Arc::clone(host), &state)),
             state,
-            remote: Arc::new(remote),
             open: HashMap::new(),
             woken: Arc::default(),
             immediate: VecDeque::new(),
             last_wait: None,
             knows_cancel: false,
             known_operations: 0,
+            look_ahead,
         }
     }
 
-    async fn run(mut self, mut event: Event) -> Result<Bytes, Fail> {
+    async fn run(mut self, mut event: Event) -> Result<Result<Bytes, Fail>, WrongGuess> {
         loop {
-            for Request { op, at, action } in self.turn(event).await {
+            for Request { op, at, action } in self.turn(event).await? {
                 self.state.note_event(); // the guest measures the time of its code itself
                 let performed = catch_unwind(AssertUnwindSafe(|| self.perform(op, &action)));
                 match performed {
                     Ok(None) => self.note_misfit(at),
-                    Ok(Some(End::Returned(result))) => return result,
+                    Ok(Some(End::Returned(result))) => return Ok(result),
                     Ok(Some(End::Folded)) => std::future::pending().await,
                     Err(panic) => break_with(format!("{} ({at})", panic_text(&*panic))),
                 }
             }
-            event = poll_fn(|_| self.poll_event()).await;
+            event = poll_fn(|_| self.poll_event_or_end_replay()).await?;
         }
     }
 
-    /// Shows the guest an event, and returns what the function requests then.
-    async fn turn(&mut self, event: Event) -> Vec<Request> {
+    fn poll_event_or_end_replay(&mut self) -> Poll<Result<Event, WrongGuess>> {
+        let event = self.poll_event();
+        if event.is_pending() && self.state.inner.borrow().journal.events.is_empty() {
+            self.look_ahead.take().map_or(Ok(()), LookAhead::end)?;
+        }
+        event.map(Ok)
+    }
+
+    /// Shows the guest an event, unless it has played that turn already, and returns what the function requests then.
+    async fn turn(&mut self, event: Event) -> Result<Vec<Request>, WrongGuess> {
+        let Some(mut look_ahead) = self.look_ahead.take() else {
+            return Ok(self.ask(event, &[]).await);
+        };
+        let requests = if look_ahead.has_played() {
+            look_ahead.take_played(&event, self.recorded())
+        } else if self.immediate.is_empty() && look_ahead.guess(&self.state) {
+            let answer: Option<LookedAhead> = self.ask(event, look_ahead.guesses()).await;
+            answer.map(|answer| look_ahead.keep_played(answer))
+        } else {
+            Some(self.ask(event, &[]).await)
+        };
+        let Some(requests) = requests else {
+            return Err(look_ahead.into());
+        };
+        self.look_ahead = Some(look_ahead);
+        Ok(requests)
+    }
+
+    /// Sends a turn, and returns the answer of the guest.
+    async fn ask<T: DeserializeOwned>(&mut self, event: Event, ahead: &[Guess]) -> T {
         let (state, (answer, answered)) = (Rc::clone(&self.state), mpsc::channel());
-        let (turn, pipe) = (self.turn_with(event), &self.remote.host.pipe);
+        let (turn, pipe) = (self.turn_with(event, ahead), &self.remote.host.pipe);
         let wake_driver = state.wake_driver.clone();
         let on_answer = move |requests| {
             drop(answer.send(requests)); // the driver may have dropped the function
@@ -191,7 +238,7 @@ impl Function {
         })
     }
 
-    fn turn_with(&mut self, event: Event) -> ToGuest {
+    fn turn_with<'a>(&mut self, event: Event, ahead: &'a [Guess]) -> ToGuest<'a> {
         let now_ms = self
             .state
             .now()
@@ -210,9 +257,16 @@ impl Function {
             function: self.remote.id,
             event,
             now_ms,
-            recorded: journal.unmatched() + usize::from(journal.end.is_some()),
+            recorded: self.recorded(),
             values,
+            ahead,
         }
+    }
+
+    /// The number of entries in the journal that the function has not requested yet.
+    fn recorded(&self) -> usize {
+        let journal = &self.state.inner.borrow().journal;
+        journal.unmatched() + usize::from(journal.end.is_some())
     }
 
     fn perform(&mut self, op: u64, action: &Raw) -> Option<End> {

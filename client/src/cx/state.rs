@@ -11,7 +11,7 @@ mod steps;
 use std::{
     cell::{Cell, RefCell},
     collections::{BTreeMap, BTreeSet, VecDeque},
-    sync::Arc,
+    sync::{Arc, OnceLock},
     task::Waker,
     time::{SystemTime, UNIX_EPOCH},
 };
@@ -76,6 +76,8 @@ pub(crate) struct WorkflowState {
 pub(crate) struct GuestState {
     /// The guest has got an event, and has not answered yet.
     pub(crate) is_working: bool,
+    /// Why the function is broken, if the guest has reported that between turns.
+    pub(super) broken: Arc<OnceLock<String>>,
     /// The file and the line of the first operation in a replay that the journal does not have.
     pub(super) first_misfit: Option<String>,
 }
@@ -247,9 +249,30 @@ impl WorkflowState {
         self.control(switch);
     }
 
+    /// Whether the guest is executing a turn, or has reported a broken function that the driver has to poll once more.
     pub(crate) fn waits_for_guest(&self) -> bool {
         let inner = self.inner.borrow();
-        inner.guest.as_ref().is_some_and(|guest| guest.is_working)
+        let has_more = |guest: &GuestState| guest.is_working || guest.broken.get().is_some();
+        inner.guest.as_ref().is_some_and(has_more)
+    }
+
+    /// Why the function is broken, if its guest has reported that between turns.
+    #[cfg(feature = "host")]
+    pub(crate) fn broken_between_turns(&self) -> Option<String> {
+        self.inner.borrow().guest.as_ref()?.broken.get().cloned()
+    }
+
+    /// Forgets all that the function has done in a replay, so that another one can replay this journal from its start.
+    #[cfg(feature = "host")]
+    pub(super) fn begin_again(&self, journal: Journal) {
+        let earlier = self.inner.take();
+        self.inner.replace(Inner {
+            journal,
+            guest: Some(GuestState::default()),
+            withdraws_dropped: earlier.withdraws_dropped,
+            schedule_zone: earlier.schedule_zone,
+            ..Inner::default()
+        });
     }
 
     /// Notes that an event lets the function continue.

@@ -186,11 +186,16 @@ impl Host {
     }
 }
 
-/// When the attempt has to be over, by the clock that all processes of this machine share. A duration would be wrong
-/// after the frame has waited for a guest that was frozen.
-fn lease_end_ms(cx: &StepCx) -> u64 {
+/// The clock that all processes of this machine share.
+pub(super) fn shared_clock() -> Duration {
     let clock = Duration::try_from(clock_gettime(ClockId::Monotonic));
-    let clock = clock.expect("this clock is never negative");
+    clock.expect("this clock is never negative")
+}
+
+/// When the attempt has to be over, by the shared clock. A duration would be wrong after the frame has waited for a
+/// guest that was frozen.
+fn lease_end_ms(cx: &StepCx) -> u64 {
+    let clock = shared_clock();
     let now = Instant::now();
     let left = |ends: Instant| ends.saturating_duration_since(now + TIME_TO_EXIT);
     let by_timeout = cx.0.lease_ends_at.map_or(LEASE_MAX, left);

@@ -26,8 +26,10 @@ pub(super) struct Commits {
 }
 
 impl Commits {
+    /// Replaces an earlier choice. The next commit has the number 1.
     pub(super) fn crash_at(&mut self, commit: usize, moment: Moment) {
-        self.crash = Some((commit, moment));
+        self.crash = Some((self.count + commit, moment));
+        self.crashed_at = None;
     }
 
     /// Counts a commit. Returns the moment at which its worker has to be killed, if it has to.

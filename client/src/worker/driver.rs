@@ -111,8 +111,8 @@ pub(crate) struct Driver {
     rows_seen: u32,
     /// The same when the last Advance was made.
     rows_before_advance: u32,
-    /// The events of the journal that a replay has not shown yet. None: the replay is over.
-    recorded: Option<VecDeque<EventBatch>>,
+    /// Whether the function is still getting the events of the journal.
+    is_replaying: bool,
     /// The results for the next Advance, once the function has got their outputs.
     shown_results: Option<Vec<v1::StepResult>>,
     /// Deliveries that the function has not seen yet, by number.
@@ -152,7 +152,7 @@ impl Driver {
             last_seen_delivery: 0,
             rows_seen: 0,
             rows_before_advance: 0,
-            recorded: None,
+            is_replaying: false,
             shown_results: None,
             deliveries: VecDeque::new(),
             unsent_intents: VecDeque::new(),

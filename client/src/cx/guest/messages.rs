@@ -1,6 +1,6 @@
 //! The events that a guest gets in a turn, and the requests with which it answers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
@@ -17,7 +17,7 @@ use crate::{
 
 #[derive(Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum ToGuest {
+pub(super) enum ToGuest<'a> {
     Turn {
         function: u64,
         event: Event,
@@ -27,6 +27,12 @@ pub(super) enum ToGuest {
         /// The recorded values and the tokens of waits by name, in the order in which the function needs them.
         #[serde(skip_serializing_if = "BTreeMap::is_empty")]
         values: BTreeMap<String, Vec<Option<String>>>,
+        /// The events that probably follow. With them, the answer is a `LookedAhead`.
+        #[serde(skip_serializing_if = "<[_]>::is_empty")]
+        ahead: &'a [Guess],
+    },
+    Drop {
+        function: u64,
     },
 }
 
@@ -57,7 +63,36 @@ pub(super) enum Event {
     CancelInFirstProtocol(String),
 }
 
+/// An operation that probably ends in a later turn, named by its key in the journal.
 #[derive(Serialize)]
+pub(super) struct Guess {
+    /// Its position in the list.
+    pub(super) id: usize,
+    pub(super) name: String,
+    pub(super) occurrence: u32,
+    #[serde(flatten)]
+    pub(super) outcome: Outcome,
+}
+
+/// The answer to a turn with guesses.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct LookedAhead {
+    pub(super) actions: Vec<Request>,
+    pub(super) ahead: VecDeque<GuessedTurn>,
+}
+
+/// A turn that the guest has played with a guess: what it has shown the function, and what that has requested.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct GuessedTurn {
+    pub(super) id: usize,
+    pub(super) op: u64,
+    pub(super) recorded: usize,
+    pub(super) actions: Vec<Request>,
+}
+
+#[derive(PartialEq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Outcome {
     Done(Payload),
@@ -70,7 +105,7 @@ pub(super) enum Outcome {
     Failed(Failure),
 }
 
-#[derive(Default, Serialize)]
+#[derive(Default, PartialEq, Serialize)]
 pub(super) struct Failure {
     pub(super) code: String,
     pub(super) message: String,

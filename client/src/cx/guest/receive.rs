@@ -38,21 +38,23 @@ fn open(mut receive: OpenReceive) -> Open {
     Box::pin(async move {
         let outcome = match poll_fn(|cx| receive.poll(cx.waker(), read)).await {
             Ok(Some(request)) => request,
-            Ok(None) => {
-                let message = "no request has come in time".to_owned();
-                Outcome::Failed(Failure::new("TIMED_OUT".to_owned(), message))
-            }
+            Ok(None) => timed_out(),
             Err(cancelled) => Outcome::Failed(cancelled.into()),
         };
         (outcome, Some(Unread::Request(receive)))
     })
 }
 
-fn read(request: v1::ReceivedRequest) -> Readable<Outcome> {
+pub(super) fn read(request: v1::ReceivedRequest) -> Readable<Outcome> {
     let input = serde_json::from_slice(&request.input);
     Ok(Outcome::Request {
         input: Payload(input.map_err(|cause| codec::explain(&request.input, &cause))?),
         name: request.name,
         id: request.request_id,
     })
+}
+
+pub(super) fn timed_out() -> Outcome {
+    let message = "no request has come in time".to_owned();
+    Outcome::Failed(Failure::new("TIMED_OUT".to_owned(), message))
 }

@@ -40,30 +40,28 @@ impl Driver {
         // The journal of a run that has folded begins with a later row.
         let next = drive.rows.last().map_or(0, |row| row.seq.saturating_add(1));
         self.rows_seen = drive.first_seq.saturating_add(rows).max(next);
-        let events = {
+        {
             let mut inner = self.state.inner.borrow_mut();
             inner.withdraws_dropped = drive.withdraws_dropped;
             inner.schedule_zone = drive.schedule_zone;
             inner.journal.add_rows(drive.rows);
-            std::mem::take(&mut inner.journal.events)
-        };
+        }
         self.last_seen_delivery = drive.delivery;
         self.must_report = true;
-        self.recorded = Some(events);
+        self.is_replaying = true;
         self.poll();
         self.show_recorded();
     }
 
     /// Shows the function the recorded events. It has to request everything that the journal has.
     pub(super) fn show_recorded(&mut self) {
-        while !self.waits_for_guest()
-            && let Some(events) = &mut self.recorded
-        {
-            if let Some(batch) = events.pop_front() {
+        while self.is_replaying && !self.waits_for_guest() {
+            let next = self.state.inner.borrow_mut().journal.events.pop_front();
+            if let Some(batch) = next {
                 self.state.add_events(batch);
                 self.poll();
             } else {
-                self.recorded = None;
+                self.is_replaying = false;
                 self.check_all_matched();
             }
         }
