@@ -135,7 +135,9 @@ class Cx:
         """
         if not isinstance(step, Step):
             raise TypeError("cx.step needs a function with the decorator @step; for other functions use cx.run")
-        all_options = {**step._options, **options, "undo": undo, "reconcile": reconcile}
+        all_options = {**step._options, **options}
+        if all_options or undo or reconcile:
+            all_options |= {"undo": undo, "reconcile": reconcile}
         request = self._step_request(step, () if input is _NO_INPUT else (input, *more_inputs), all_options)
         if "queue" in request or step.name not in self._local_steps:
             request["output"] = step._output.shape()
@@ -178,8 +180,10 @@ class Cx:
         return self._await({"step": request}, name, closure._output, closure)
 
     def _step_request(self, step: Step[Any, Any], inputs: Sequence[Any], options: Mapping[str, Any]) -> dict[str, Any]:
-        named = {name: value.name if isinstance(value, Step) else value for name, value in options.items()}
         input = self._function.send_input(f"the input of step {step.name}", *step._pack(inputs))
+        if not options:
+            return {"name": step.name, "input": input}
+        named = {name: value.name if isinstance(value, Step) else value for name, value in options.items()}
         return {**options_for_host(named), "name": step.name, "input": input}
 
     @overload

@@ -66,14 +66,12 @@ class Execution:
         self._coroutine: Coroutine[Any, Any, Any] | None = None
         self._thread = 0
 
-    def start(self, find_loop: Callable[[], asyncio.AbstractEventLoop]) -> None:
-        if not is_async(self._replacement or self._function):
-            return threads().submit(partial(self._run_in_thread, find_loop))
-        self.loop = find_loop()
-        try:
-            self.loop.call_soon_threadsafe(self._create_task, context=contextvars.Context())
-        except RuntimeError:  # the program has closed its loop
-            self._end(error=Stopped())
+    @property
+    def is_async(self) -> bool:
+        return is_async(self._replacement) if self._replacement else self._step._is_async
+
+    def start_in_thread(self, find_loop: Callable[[], asyncio.AbstractEventLoop]) -> None:
+        threads().submit(partial(self._run_in_thread, find_loop))
 
     def renew(self, lease_end_ms: int) -> None:
         self.attempt._lease_end_ms = lease_end_ms
@@ -87,9 +85,6 @@ class Execution:
             return place_of_coroutine(self._coroutine)
         frame = sys._current_frames().get(threads_at_work[0] if threads_at_work else self._thread)
         return place_of(frame) if frame else "an unknown place"
-
-    def _create_task(self) -> None:
-        self.task = asyncio.create_task(self._run_in_task())
 
     def _run_in_thread(self, find_loop: Callable[[], asyncio.AbstractEventLoop]) -> None:
         try:
@@ -196,7 +191,9 @@ class Execution:
 
     def _answer(self, answer: Frame) -> None:
         self._on_end()
-        self.attempt._pipe.answer(self.attempt._call, answer)
+        pipe = self.attempt._pipe
+        is_job = self.loop is None and self._thread == threading.get_ident()
+        (pipe.answer_from_job if is_job else pipe.answer)(self.attempt._call, answer)
 
     def _write_output(self, output: object) -> Frame:
         converter = self._step._output
@@ -217,6 +214,22 @@ class Execution:
             others = [text_of(one) if isinstance(one, Fail) else describe(one) for one in leaves if one is not meant]
             return _frame_of(meant, others, traceback)
         return error_frame("retry" if isinstance(error, Exception) else "crashed", describe(error), traceback=traceback)
+
+
+def start_in_loop(loop: asyncio.AbstractEventLoop, executions: list[Execution]) -> None:
+    """Starts the attempts of async steps."""
+
+    def create_tasks() -> None:
+        for execution in executions:
+            execution.task = asyncio.create_task(execution._run_in_task())
+
+    for execution in executions:
+        execution.loop = loop
+    try:
+        loop.call_soon_threadsafe(create_tasks, context=contextvars.Context())
+    except RuntimeError:  # the program has closed its loop
+        for execution in executions:
+            execution._end(error=Stopped())
 
 
 def _cancel_soon(loop: asyncio.AbstractEventLoop, task: asyncio.Task[Any]) -> None:

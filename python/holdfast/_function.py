@@ -4,7 +4,7 @@ import asyncio
 import contextvars
 import json
 import threading
-from collections import Counter, deque
+from collections import Counter, defaultdict, deque
 from collections.abc import AsyncGenerator, Callable, Coroutine
 from contextlib import suppress
 from itertools import count
@@ -27,6 +27,8 @@ Findings = Literal["refuse", "warn"] | None
 CANCELS_MAX = 20
 # The host has the same limit.
 REQUESTS_MAX = 100_000
+# Looking for clocks in all calls that read a longer value would take seconds.
+_WATCHED_CHARACTERS_MAX = 64 * 1024
 # The operations that get a value from outside, and continue if they cannot read it.
 _WAITS = ("wait", "receive")
 
@@ -46,6 +48,8 @@ class Operation(Future[T], Generic[T]):
         [self._kind] = action
         self._op = function.request(action, at)
         function.open[self._op] = self
+        if function.recorded > 0:
+            function.replayed[_name_in_journal(self._kind, action[self._kind])].append(self._op)
 
     def cancel(self, msg: Any = None) -> bool:
         """Withdraws the operation. Returns False if it has ended before."""
@@ -75,6 +79,16 @@ class Operation(Future[T], Generic[T]):
         return of_step
 
 
+def _name_in_journal(kind: str, fields: dict[str, Any]) -> str:
+    if kind in ("step", "map"):
+        return str(fields["name"])
+    if kind == "wait":
+        return str(fields["signal"])
+    if kind == "child":
+        return f"child.{fields['workflow']}"
+    return "cx.sleep" if kind == "sleep_until" else f"cx.{kind}"
+
+
 class Function(Loop):
     def __init__(
         self,
@@ -97,6 +111,10 @@ class Function(Loop):
         """The recorded values and tokens that the function has not requested yet, by name."""
         self.recorded = 0
         """The number of entries in the journal that the function has not requested yet."""
+        self.replayed = defaultdict[str, list[int]](list)
+        """The operations that were requested in the replay, by their names in the journal and in their order."""
+        self.guesses = 0
+        """The number of events in the present call of the host that may be wrong."""
         self.last_reply: object = None
         self.now_ms = 0
         self.is_silent = False
@@ -111,34 +129,62 @@ class Function(Loop):
         self._format_uses = Counter[str]()
         self._formats: set[str] = set()
 
-    def turn(self, turn: dict[str, Any] | None) -> list[Request]:
-        """Shows the function an event, or drops it without one. If it is `broken` then, its requests do not count."""
+    def turn(self, turn: dict[str, Any] | None) -> Any:
+        """Shows the function an event, or drops it without one. If it is `broken` then, its answer does not count."""
+        self.guesses = 0
+        answer: Any = []
         if turn and not self.is_over:
-            self._show(turn)
+            self.now_ms = turn["now_ms"]
+            if "values" in turn:
+                self.values = {name: deque(values) for name, values in turn["values"].items()}
+            [(kind, event)] = turn["event"].items()
+            with _guard.running(self):
+                answer = self._show(kind, event, turn["recorded"])
+                if "ahead" in turn:
+                    answer = {"actions": answer, "ahead": self._look_ahead(turn["ahead"])}
         if self.is_over or not turn:
             self._drop()
-        return self._requests
+        return answer
 
-    def _show(self, turn: dict[str, Any]) -> None:
-        self.recorded = turn["recorded"]
-        self.now_ms = turn["now_ms"]
-        self.is_silent = self.recorded > 0 or self.start["is_check"]
+    def _look_ahead(self, guesses: list[dict[str, Any]]) -> list[dict[str, Any]]:
+        """Plays further turns of a replay with the events that the host has guessed, for as long as they fit."""
+        played = []
+        for guess in guesses:
+            ops, recorded = self.replayed.get(guess["name"], ()), self.recorded
+            if self.is_over or recorded <= 0 or guess["occurrence"] >= len(ops) or self._expects_event_of_host():
+                break
+            op = guess["op"] = ops[guess["occurrence"]]
+            if op in self.open:  # otherwise it was withdrawn
+                self.guesses += 1
+                actions = self._show("ended", guess, recorded)
+                played.append({"id": guess["id"], "op": op, "recorded": recorded, "actions": actions})
+        return played
+
+    def _expects_event_of_host(self) -> bool:
+        """The host follows these actions with events that the journal does not have."""
+        return any("mark" in request["do"] or "undo_to" in request["do"] for request in self._requests)
+
+    def _show(self, kind: str, event: dict[str, Any], recorded: int) -> list[Request]:
+        self.recorded = recorded
+        self.is_silent = recorded > 0 or self.start["is_check"]
         self._time = None
         self._requests = []
-        if "values" in turn:
-            self.values = {name: deque(values) for name, values in turn["values"].items()}
-        [(kind, event)] = turn["event"].items()
-        with _guard.running(self):
-            if kind == "start":
-                self._task = self.create_task(self._execute(), context=contextvars.Context())
-            elif kind == "cancel":
-                self._cancel(event["reason"])
-            elif event["op"] in self.open:
-                self._end_operation(event)
-            self.drain(lambda: self.is_over)
-            if not (self.is_over or self.open):
-                place = place_of_coroutine(self._task.get_coro())
-                self.break_with(f"at {place} it waits for something that is no operation of cx, and would wait forever")
+        if not recorded:
+            self.replayed.clear()
+        if kind == "start":
+            self._task = self.create_task(self._execute(), context=contextvars.Context())
+        elif kind == "cancel":
+            self._cancel(event["reason"])
+        elif event["op"] in self.open:
+            self._end_operation(event)
+        self.drain(lambda: self.is_over)
+        if not (self.is_over or self.open):
+            place = place_of_coroutine(self._task.get_coro())
+            self.break_with(f"at {place} it waits for something that is no operation of cx, and would wait forever")
+        return self._requests
+
+    def places_of_requests(self) -> str:
+        return ", ".join(dict.fromkeys(request["at"] for request in self._requests))
 
     async def _execute(self) -> None:
         try:
@@ -268,6 +314,12 @@ class Function(Loop):
         return encoded.text
 
     def receive(self, text: str, converter: Converter) -> Any:
+        if len(text) > _WATCHED_CHARACTERS_MAX:
+            with _guard.watching_first_calls():
+                return self._receive(text, converter)
+        return self._receive(text, converter)
+
+    def _receive(self, text: str, converter: Converter) -> Any:
         value, has_more_digits = read_exactly(text, converter)
         if has_more_digits and not self.has_format("values"):
             return decode(text, converter, keeps_digits=False)
@@ -282,7 +334,7 @@ class Function(Loop):
         """Ends the function without its run: the node retries it, and then quarantines it with this text."""
         if not self.is_over:
             self.broken = why
-            if error:
+            if error and not self.guesses:  # after a right guess it raises again, in the replay without guesses
                 log.error("the workflow function of run %s has raised", self.run_id, exc_info=error)
         self.is_over = True
 

@@ -21,6 +21,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from datetime import date
 from functools import cache, wraps
+from itertools import count
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -72,6 +73,8 @@ DEBUGGERS = frozenset({"bdb", "pdb", "pydevd", "_pydevd_bundle"})
 _HARMLESS = DEBUGGERS | {"importlib", "linecache", "traceback", "warnings", "weakref", "zoneinfo", "coverage"}
 _HARMLESS |= {"logging", "loguru", "structlog", "opentelemetry", "sentry_sdk"}
 
+_FIRST_CALLS = 50_000
+
 _warn_once = cache(log.warning)
 _is_unchecked = ContextVar("holdfast_unchecked", default=False)
 _allows_clocks = ContextVar("holdfast_allows_clocks", default=False)
@@ -116,19 +119,39 @@ def allowing_clocks() -> Iterator[None]:
         _allows_clocks.reset(token)
 
 
-@contextmanager
-def unwatched() -> Iterator[None]:
+class unwatched:
     """Like `unchecked`, for a block that awaits nothing. Its calls are as fast as outside of a workflow."""
-    is_watched = sys.getprofile() is _on_call
-    if is_watched:
-        sys.setprofile(None)
-    token = _is_unchecked.set(True)
+
+    def __enter__(self) -> None:
+        self._is_watched = sys.getprofile() is _on_call
+        if self._is_watched:
+            sys.setprofile(None)
+        self._token = _is_unchecked.set(True)
+
+    def __exit__(self, *_: object) -> None:
+        _is_unchecked.reset(self._token)
+        if self._is_watched:
+            sys.setprofile(_on_call)
+
+
+@contextmanager
+def watching_first_calls() -> Iterator[None]:
+    """Looks for clocks only at the beginning of a block that repeats the same calls, and awaits nothing."""
+    if sys.getprofile() is not _on_call:
+        yield
+        return
+    calls = count()
+
+    def on_call(frame: FrameType, event: str, called: Any) -> None:
+        if next(calls) >= _FIRST_CALLS:
+            sys.setprofile(None)
+        _on_call(frame, event, called)
+
+    sys.setprofile(on_call)
     try:
         yield
     finally:
-        _is_unchecked.reset(token)
-        if is_watched:
-            sys.setprofile(_on_call)
+        sys.setprofile(_on_call)
 
 
 def is_inside(frame: FrameType, packages: frozenset[str]) -> bool:
@@ -168,6 +191,9 @@ def _on_audit(event: str, arguments: tuple[object, ...]) -> None:
 
 
 def _on_call(frame: FrameType, event: str, called: Any) -> None:
+    # Python calls this four times for each call, so the usual events leave first.
+    if event != "c_call" and (event != "call" or frame.f_code.co_name not in _NAMES_WITH_CHANCE):
+        return
     finding = _finding_of(frame, event, called)
     if finding is None or (finding in (_CLOCK, _CHANCE, _LOCAL_TIME) and _allows_clocks.get()):
         return
@@ -191,6 +217,7 @@ def _finding_of(frame: FrameType, event: str, called: Any) -> Finding | None:
 
 _SEED_CODE = random.Random.seed.__code__
 _UUID1_CODE = uuid.uuid1.__code__
+_NAMES_WITH_CHANCE = frozenset({_SEED_CODE.co_name, _UUID1_CODE.co_name})
 _POSIX = sys.modules[os.name]
 
 

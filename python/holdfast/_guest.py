@@ -1,7 +1,8 @@
 """`Guest`: executes the turns and the steps that a host sends."""
 
+import asyncio
 import threading
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable
 from functools import partial
 from typing import Any
@@ -11,9 +12,9 @@ from ._attempt import Attempt
 from ._context import name_log_records
 from ._cx import execute
 from ._errors import Dropped
-from ._execution import Execution
+from ._execution import Execution, start_in_loop
 from ._function import Findings, Function
-from ._pipe import Pipe, error_frame
+from ._pipe import Pipe
 from ._places import describe
 from ._registry import Registry
 from ._threads import threads
@@ -35,6 +36,8 @@ class Guest:
         self._is_strict = is_strict
         self._runs = Counter[str]()
         self._functions: dict[int, Function] = {}
+        self._unstarted = defaultdict[asyncio.AbstractEventLoop, list[Execution]](list)
+        pipe.after_frames = self._start_async_steps
         pipe.handlers.update(
             turn=self._on_turn,
             drop=lambda _, fields: self._drop(fields["function"]),
@@ -59,6 +62,7 @@ class Guest:
 
     def _on_end(self, _: object) -> None:
         self.stop_attempts()
+        self._start_async_steps()
         for function in list(self._functions):
             self._drop(function)
 
@@ -93,19 +97,18 @@ class Guest:
             return  # a function is dropped while it blocks
         turn = Turn(function, call, threading.current_thread(), blocked_after_s)
         self.watchdog.turns[turn] = True
+        answer = None
         try:
-            requests = function.turn(fields)
+            answer = function.turn(fields)
         except BaseException as error:  # `sys.exit` in a task, or an error in a type of the program
             function.broken = function.broken or describe(error)
-            requests = []
         function.in_turn.release()
         if not self.watchdog.turns.pop(turn, False):
             raise Dropped
         try:
-            self.pipe.answer(call, error_frame("crashed", function.broken) if function.broken else {"answer": requests})
+            self.pipe.answer_from_job(call, turn.failure(function.broken) if function.broken else {"answer": answer})
         except (TypeError, ValueError) as cause:
-            places = ", ".join(dict.fromkeys(request["at"] for request in requests))
-            self.pipe.answer(call, error_frame("crashed", f"an option is wrong: {cause} ({places})"))
+            self.pipe.answer(call, turn.failure(f"an option is wrong: {cause} ({function.places_of_requests()})"))
 
     def _on_step(self, call: int, fields: dict[str, Any]) -> None:
         if "worker" in fields:
@@ -124,7 +127,15 @@ class Guest:
             replacement=self.find_replacement(step.name),
             on_end=partial(executions.pop, call),
         )
-        execution.start(lambda: registry.loop or threads().loop)
+        if execution.is_async:
+            self._unstarted[registry.loop or threads().loop].append(execution)
+        else:
+            execution.start_in_thread(lambda: registry.loop or threads().loop)
+
+    def _start_async_steps(self) -> None:
+        """Waking an event loop is a system call, so the steps that have arrived together share one."""
+        while self._unstarted:
+            start_in_loop(*self._unstarted.popitem())
 
     def _on_renew(self, _: None, fields: dict[str, Any]) -> None:
         if execution := self.watchdog.executions.get(fields["attempt"]):

@@ -1,6 +1,5 @@
 """`Pipe`: the child process `holdfast-host`, and the frames with which it and this program call each other."""
 
-import json
 import logging
 import os
 import shutil
@@ -19,14 +18,19 @@ from typing import Any, Literal
 from ._context import log
 from ._errors import HostError, exception_of
 from ._guard import refuse_in_workflow
-from ._values import dumps
+from ._values import dumps, loads
 
 PROTOCOL = 2
+FEATURES = ["look_ahead"]
+"""The additions to the protocol that this package uses if its host has them."""
 HELLO_WITHIN_S = 20
 # A longer first frame is the text of another program.
 HELLO_BYTES_MAX = 1000
 LENGTH_BYTES = 4
 READ_BYTES = 64 * 1024
+# A guest is busy, and writes its answers in batches, if one of its last reads has had more than two frames.
+FRAMES_OF_CALM_READ = 2
+CALM_AFTER_READS = 20
 
 Frame = dict[str, Any]
 Handler = Callable[[Any, dict[str, Any]], None]
@@ -88,12 +92,16 @@ class Pipe:
             "log": lambda _, line: log.log(logging.getLevelName(line["level"].upper()), "%s", line["text"]),
             "ping": lambda call, _: self.answer(call, {}),
         }
+        self.after_frames: Callable[[], None] = lambda: None
+        """Is called after the handlers of all frames that have arrived together. It must not wait."""
         self._input: Any = self.process.stdin
         self._output: Any = self.process.stdout
         self._ids = count()
         self._hello = Answer(next(self._ids))
         self._calls = {self._hello.id: self._hello}
         self._unsent = SimpleQueue[bytes]()
+        self._writing = threading.Lock()
+        self._calm_reads = 0
         _pipes.add(self)
         for work in (self._read, self._write):
             threading.Thread(target=work, name="holdfast-pipe", daemon=True).start()
@@ -104,7 +112,8 @@ class Pipe:
             host = self._hello.result(HELLO_WITHIN_S)
             self.version: str = host["version"]
             if PROTOCOL in host["protocols"]:
-                self.ask({"hello": {"protocol": PROTOCOL}})
+                features = [feature for feature in FEATURES if feature in host.get("features", ())]
+                self.ask({"hello": {"protocol": PROTOCOL, **({"features": features} if features else {})}})
                 return
             problem = f"has version {self.version}, which does not speak protocol {PROTOCOL}"
         except (HostError, TimeoutError):
@@ -133,29 +142,47 @@ class Pipe:
         if call is not None:
             self._send({"id": call, **frame})
 
+    def answer_from_job(self, call: int | None, frame: Frame) -> None:
+        """Like `answer`, for a thread that may wait. If no other frame follows soon, it writes this one itself."""
+        if call is None:
+            return
+        encoded = _encode({"id": call, **frame})
+        if self._calm_reads < CALM_AFTER_READS or not self._unsent.empty() or not self._writing.acquire(blocking=False):
+            return self._unsent.put(encoded)
+        try:
+            with suppress(OSError, ValueError):  # the host has ended
+                self._write_all(encoded)
+        finally:
+            self._writing.release()
+
     def kill(self) -> None:
         if self.is_open:  # a fork must not end the host of its parent
             self.process.kill()
 
     def _send(self, frame: Frame) -> None:
-        body = dumps(frame).encode(errors="replace")
-        self._unsent.put(len(body).to_bytes(LENGTH_BYTES, "big") + body)
+        self._unsent.put(_encode(frame))
 
     def _write(self) -> None:
         """Writes frames that are waiting together, because each write lets another thread take the interpreter."""
-        with suppress(OSError), self._input:  # the thread that reads notices the end of the host
+        with suppress(OSError):  # the thread that reads notices the end of the host
             while first := self._unsent.get():
-                others = [self._unsent.get() for _ in range(self._unsent.qsize())]
-                unsent = memoryview(b"".join([first, *others]))
-                while unsent:
-                    unsent = unsent[self._input.write(unsent) :]
+                with self._writing:
+                    others = [self._unsent.get() for _ in range(self._unsent.qsize())]
+                    self._write_all(b"".join([first, *others]))
                 if b"" in others:
-                    return
+                    break
+        with suppress(OSError), self._writing:
+            self._input.close()
+
+    def _write_all(self, frames: bytes) -> None:
+        unsent = memoryview(frames)
+        while unsent:
+            unsent = unsent[self._input.write(unsent) :]
 
     def _read(self) -> None:
         try:
             for body in self._frames():
-                self._dispatch(json.loads(body.decode()))
+                self._dispatch(loads(body.decode()))
         except ValueError:
             pass  # the host is another program
         finally:
@@ -172,6 +199,7 @@ class Pipe:
         unread = bytearray()
         while part := self._output.read(READ_BYTES):
             unread += part
+            frames = 0
             while len(unread) >= LENGTH_BYTES:
                 end = LENGTH_BYTES + int.from_bytes(unread[:LENGTH_BYTES], "big")
                 if end > HELLO_BYTES_MAX and not self._hello.done():
@@ -180,6 +208,9 @@ class Pipe:
                     break
                 yield unread[LENGTH_BYTES:end]
                 del unread[:end]
+                frames += 1
+            self._calm_reads = self._calm_reads + 1 if frames <= FRAMES_OF_CALM_READ else 0
+            self.after_frames()
 
     def _dispatch(self, frame: Frame) -> None:
         if "call" in frame:
@@ -197,6 +228,11 @@ class Pipe:
                 answer.set_exception(
                     HostError(f"the host {self.path} has ended; a call may or may not have taken effect")
                 )
+
+
+def _encode(frame: Frame) -> bytes:
+    body = dumps(frame).encode(errors="replace")
+    return len(body).to_bytes(LENGTH_BYTES, "big") + body
 
 
 def error_frame(kind: GuestErrorKind, message: str, **details: object) -> Frame:

@@ -42,7 +42,10 @@ def _innermost(frames: Iterable[tuple[FrameType, int]]) -> str:
 
 def place_of(frame: FrameType | None = None) -> str:
     """Where a thread is. By default, it is this one."""
-    return _innermost(traceback.walk_stack(frame or sys._getframe(1)))
+    first = frame = frame or sys._getframe(1)
+    while frame and _rank(frame.f_code.co_filename):
+        frame = frame.f_back
+    return f"{frame.f_code.co_filename}:{frame.f_lineno}" if frame else _innermost(traceback.walk_stack(first))
 
 
 def place_of_coroutine(coroutine: object) -> str:

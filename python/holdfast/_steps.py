@@ -14,7 +14,7 @@ from ._attempt import Attempt
 from ._inputs import In, Inputs, Out, Ts
 from ._names import Named
 from ._options import StepOptions
-from ._signature import Signature, name_of
+from ._signature import Signature, is_async, name_of
 from ._values import BadHint, Converter, converter_for, sender_for
 from ._values.hints import signature_of
 
@@ -90,6 +90,10 @@ class Step(Named, Generic[In, Out]):
     @property
     def _needs_several(self) -> bool:
         return self._signature.needs_several if self._signature else get_origin(self._type_argument(0)) is Inputs
+
+    @cached_property
+    def _is_async(self) -> bool:
+        return is_async(self.function)
 
     def _pack(self, inputs: Sequence[Any]) -> tuple[Any, Converter]:
         """Returns the one value that stands for the inputs of a call, and its converter."""

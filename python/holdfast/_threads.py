@@ -1,14 +1,16 @@
 """The threads that execute turns and steps."""
 
+from __future__ import annotations
+
 import asyncio
 import contextvars
 import os
 import threading
+from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from contextlib import suppress
 from functools import cache, cached_property, partial
-from queue import Empty, SimpleQueue
 from typing import Any
 
 from ._context import current_attempt
@@ -24,26 +26,73 @@ def pause(seconds: float) -> None:
 
 
 class Threads:
-    """Starts each job at once. No job waits for another one, which may be blocked."""
+    """Executes jobs. No job waits for another one, which may be blocked.
+
+    Invariant: while a job is queued, a thread is on its way to the queue. That one gets the interpreter as soon as the
+    others wait or compute for long. Until then they take job after job, which saves a change of threads for each.
+    """
 
     def __init__(self) -> None:
-        self._jobs = SimpleQueue[Callable[[], None]]()
-        self._idle = threading.Semaphore(0)
+        self._jobs = deque[Callable[[], None]]()
+        self._lock = threading.Lock()
+        self._idle: list[threading.Lock] = []
+        """A thread without a job waits for its own lock."""
+        self._on_their_way = 0
 
     def submit(self, job: Callable[[], None]) -> None:
-        if not self._idle.acquire(blocking=False):
+        self._jobs.append(job)
+        if not self._on_their_way:
+            self._add_thread()
+
+    def _add_thread(self) -> None:
+        with self._lock:
+            self._on_their_way += 1
+            if self._idle:
+                return self._idle.pop().release()
+        try:
             threading.Thread(target=self._work, name="holdfast", daemon=True).start()
-        self._jobs.put(job)
+        except RuntimeError:  # the system has no more threads
+            with self._lock:
+                self._on_their_way -= 1
+            raise
 
     def _work(self) -> None:
+        woken = threading.Lock()
+        woken.acquire()
         with suppress(Dropped):  # the watchdog has given up on this thread
-            while True:
-                try:
-                    contextvars.Context().run(self._jobs.get(timeout=_IDLE_THREAD_ENDS_S))
-                    self._idle.release()
-                except Empty:
-                    if self._idle.acquire(blocking=False):
-                        return
+            self._take_jobs()
+            while self._wait_for_jobs(woken):
+                self._take_jobs()
+
+    def _take_jobs(self) -> None:
+        with self._lock:
+            self._on_their_way -= 1
+        job = self._next_job()
+        # If all jobs block, the number of threads doubles with each round.
+        with suppress(RuntimeError):
+            for _ in range(min(len(self._jobs) - self._on_their_way, 2)):
+                self._add_thread()
+        while job:
+            contextvars.Context().run(job)
+            job = self._next_job()
+
+    def _next_job(self) -> Callable[[], None] | None:
+        try:
+            return self._jobs.popleft()
+        except IndexError:
+            return None
+
+    def _wait_for_jobs(self, woken: threading.Lock) -> bool:
+        """Returns False if this thread is not needed any more."""
+        with self._lock:
+            self._idle.append(woken)
+        if woken.acquire(timeout=_IDLE_THREAD_ENDS_S):
+            return True
+        with self._lock:
+            if woken in self._idle:
+                self._idle.remove(woken)
+                return False
+        return woken.acquire()
 
     @cached_property
     def loop(self) -> asyncio.AbstractEventLoop:

@@ -6,23 +6,27 @@ import logging
 import os
 import sys
 import threading
+import traceback
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass
+from types import FrameType
 from typing import NoReturn
 
-from . import _guard
+from . import _guard, _values
 from ._context import current_attempt, log
 from ._errors import Dropped
 from ._execution import Execution
 from ._function import Function
-from ._pipe import Pipe, error_frame
+from ._pipe import Frame, Pipe, error_frame
 from ._places import place_of
 from ._threads import pause
 
 # The watchdog counts its checks instead of time. It does not run either while a step keeps the interpreter to itself.
 CHECK_EVERY_S = 0.1
 SLOW_AFTER_CHECKS = 10
+# No value that a cluster accepts takes five minutes.
+CONVERSION_CHECKS_MAX = 3000
 STOP_AFTER_CHECKS = 2
 EXIT_AFTER_CHECKS = 4
 BLOCKED_THREADS_MAX = 32
@@ -38,6 +42,39 @@ class Turn:
     thread: threading.Thread
     blocked_after_s: float
     checks: int = 0
+    checks_in_conversions: int = 0
+    guesses: int = 0
+    """Those of the function at the last check. Each begins a turn with its own time."""
+    hook: FrameType | None = None
+    """The code that a conversion had called at the last check, such as a `from_json`."""
+
+    def failure(self, why: str) -> Frame:
+        """The answer if the function is broken. If a wrong guess may be the cause, the host replays it without any."""
+        return {"answer": None} if self.function.guesses else error_frame("crashed", why)
+
+    def count_check(self, frame: FrameType) -> bool:
+        """Returns False if the time does not count, because Holdfast converts a value, which may be large."""
+        if self.guesses != self.function.guesses:
+            self.guesses = self.function.guesses
+            self.checks = self.checks_in_conversions = 0
+        earlier_hook = self.hook
+        is_converting, self.hook = _find_conversion(frame)
+        self.checks_in_conversions += is_converting
+        is_hook_slow = self.hook is not None and self.hook is earlier_hook
+        if is_converting and not is_hook_slow and self.checks_in_conversions <= CONVERSION_CHECKS_MAX:
+            return False
+        self.checks += 1
+        return True
+
+
+def _find_conversion(frame: FrameType) -> tuple[bool, FrameType | None]:
+    """Returns whether a thread converts a value, and the call that the conversion is making for a part of it."""
+    called = None
+    for caller, _ in traceback.walk_stack(frame):
+        if caller.f_globals.get("__name__", "").startswith(_values.__name__):
+            return True, called
+        called = caller
+    return False, None
 
 
 class _LoopProbe:
@@ -82,14 +119,15 @@ class Watchdog:
         frame = sys._current_frames().get(turn.thread.ident or 0)
         if frame is None or _guard.is_inside(frame, _guard.DEBUGGERS):
             return
-        turn.checks += 1
+        if not turn.count_check(frame):
+            return
         blocked_s = turn.checks * CHECK_EVERY_S
         blocked = f"has blocked for {blocked_s:g} s at {place_of(frame)}; move this into a step"
         run = turn.function.run_id
         if blocked_s >= turn.blocked_after_s and self.turns.pop(turn, False):
             turn.function.break_with(f"it {blocked}")
             self.blocked[turn.thread] = 0
-            self._pipe.answer(turn.call, error_frame("crashed", f"it {blocked}"))
+            self._pipe.answer(turn.call, turn.failure(f"it {blocked}"))
             if len(self.blocked) >= BLOCKED_THREADS_MAX:
                 _end_process(f"functions block {BLOCKED_THREADS_MAX} threads; that of run {run} {blocked}")
         elif turn.checks == SLOW_AFTER_CHECKS:

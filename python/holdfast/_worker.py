@@ -14,7 +14,7 @@ from typing import Any, Self, Unpack
 from ._async_client import AsyncClient
 from ._client import Client
 from ._context import log
-from ._errors import ClientError, HostError
+from ._errors import ClientError, ErrorKind, HostError
 from ._guest import Guest
 from ._places import place_of
 from ._registry import Code, Registry, WorkerOptions
@@ -62,6 +62,7 @@ class Worker:
         self._options = options
         self._exits_if_stuck = options.get("if_stuck") != "go_on"
         self._is_leaving = False
+        self._waits_for_cluster = True
         self._is_registered_or_over = threading.Event()
         self._ended = Future[None]()
         self._ended.set_running_or_notify_cancel()
@@ -161,8 +162,12 @@ class Worker:
 
     def _supervise(self) -> None:
         """Starts another host if one dies. The steps of the old one stop, or end the program when their leases end."""
-        while isinstance(error := self._served.exception(), HostError) and not self._is_leaving:
-            log.warning("the host has ended with code %s, so another one starts", self._guest.pipe.ended.result())
+        while self._deserves_another_host(error := self._served.exception()):
+            if isinstance(error, HostError):
+                log.warning("the host has ended with code %s, so another one starts", self._guest.pipe.ended.result())
+            else:
+                log.warning("the worker at %s tries again: %s", self._place, error)
+                self._guest.pipe.kill()
             pause(RESTART_AFTER_S)
             while self._guest.running_steps and self._exits_if_stuck:
                 pause(RESTART_AFTER_S)
@@ -179,6 +184,11 @@ class Worker:
         else:
             self._ended.set_result(None)
         self._is_registered_or_over.set()
+
+    def _deserves_another_host(self, error: BaseException | None) -> bool:
+        has_no_cluster = isinstance(error, ClientError) and error.kind is ErrorKind.UNAVAILABLE
+        waits = self._waits_for_cluster or self._is_registered_or_over.is_set()
+        return not self._is_leaving and (isinstance(error, HostError) or (has_no_cluster and waits))
 
 
 def _refuse_gevent() -> None:
@@ -218,6 +228,7 @@ def serve(
         )
     _show_log_by_default()
     worker = Worker(*code, queue=queue, client=client, **options)
+    worker._waits_for_cluster = False  # the address may be wrong, and a supervisor starts the program again
     _serving[os.getpid()] = place_of()
     try:
         try:

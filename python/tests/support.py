@@ -166,8 +166,8 @@ def free_ports() -> int:
 
 
 @contextmanager
-def running_node(folder: Path) -> Iterator[Node]:
-    port = free_ports()
+def running_node(folder: Path, port: int | None = None) -> Iterator[Node]:
+    port = port or free_ports()
     ready = folder / "ready"
     options = ["--port", str(port), "--data", str(folder / "data"), "--ready-file", str(ready)]
     server = Process([os.environ["HOLDFAST_BIN"], "dev", *options], folder / "node.log")

@@ -4,13 +4,14 @@ import asyncio
 import logging
 import socket
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
 import holdfast as hf
 from holdfast import _worker
 from holdfast.testing import Cluster
-from support import Node, echo
+from support import Node, echo, free_ports, running_node, until
 
 
 @hf.workflow
@@ -75,6 +76,23 @@ def test_without_a_cluster_the_block_begins_with_a_warning(
     monkeypatch.setattr(_worker, "REGISTERED_WITHIN_S", 0.1)
     with caplog.at_level(logging.WARNING), hf.Worker(echo, queue="q", client=hf.Client(silent_node)):
         assert "no cluster has registered the worker" in caplog.text
+
+
+def test_a_worker_in_the_background_tries_until_there_is_a_cluster(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(_worker, "REGISTERED_WITHIN_S", 0.1)
+    port = free_ports()
+    worker = hf.Worker(echo, queue="q", client=hf.Client(f"127.0.0.1:{port}"), grace=0)
+    with caplog.at_level(logging.INFO):
+        worker.start()
+        try:
+            until(lambda: "tries again" in caplog.text)
+            with running_node(tmp_path, port):
+                until(lambda: "connected to" in caplog.text)
+        finally:
+            worker.stop()
+            worker.wait()
 
 
 def test_a_call_gives_up_at_the_timeout_of_its_client_and_the_async_one_blocks_nothing(silent_node: str) -> None:

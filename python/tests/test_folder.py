@@ -291,7 +291,7 @@ def test_a_missing_or_an_old_program_is_named(shop: Shop) -> None:
     host = str(shutil.copy(os.environ["HOLDFAST_HOST"], shop.folder))  # so that no program is beside it
     variables = {"HOLDFAST_ENDPOINTS": shop.address, "HOLDFAST_HOST": host, "HOLDFAST_BIN": "", "PATH": ""}
     missing = run_python("import holdfast; holdfast.Client().runs()", **variables).stderr
-    assert "the program holdfast is not on the PATH; install it (for Python, the wheel holdfast_server)" in missing
+    assert "the program holdfast is not on the PATH; install it (for Python, the wheel holdfast_server;" in missing
     assert "the program /gone cannot be started: No such file" in shop.refusal(HOLDFAST_BIN="/gone")
     old = shop.folder / "old"
     old.write_text("#!/bin/sh\necho \"error: unrecognized subcommand '$1'\" >&2\nexit 2\n")

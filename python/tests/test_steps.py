@@ -394,3 +394,19 @@ def test_a_signal_to_a_run_that_is_unknown_or_has_ended_fails_with_a_code(holdfa
     for run, target, code in [("first", "nobody", "NOT_FOUND"), ("second", "first", "RUN_ENDED")]:
         with pytest.raises(hf.RunFailed, match=code):
             holdfast.start(paying, run, target).result()
+
+
+def test_steps_that_arrive_together_do_not_wait_for_each_other(holdfast: Cluster) -> None:
+    all_have_begun = threading.Barrier(40)
+
+    @hf.step
+    def meet(number: int) -> int:
+        all_have_begun.wait(60)
+        return number
+
+    @hf.workflow
+    async def meeting(cx: hf.Cx) -> list[int]:
+        return await asyncio.gather(*(cx.step(meet, number) for number in range(40)))
+
+    holdfast.serve(meeting, meet, slots=40)
+    assert holdfast.start(meeting, "run").result() == list(range(40))

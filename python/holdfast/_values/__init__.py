@@ -18,7 +18,7 @@ from .check import Encoded, decode, encode, read_exactly
 from .converter import Converter
 from .errors import BadValue
 from .hints import BadHint
-from .plain import dumps, encode_as_released
+from .plain import dumps, encode_as_released, loads
 
 __all__ = [
     "OWN_CLASS",
@@ -31,6 +31,7 @@ __all__ = [
     "dumps",
     "encode",
     "encode_as_released",
+    "loads",
     "read_exactly",
     "send",
     "sender_for",

@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 from .compare import differences
 from .converter import Converter, Reading
 from .errors import BadValue
-from .plain import TOO_DEEP, Writing, to_text
+from .plain import TOO_DEEP, Writing, loads, to_text
 
 _LOSSES_MAX = 5
 
@@ -57,5 +57,5 @@ def read_exactly(text: str, converter: Converter) -> tuple[Any, bool]:
     """Also returns whether a `Decimal` has got digits that a float does not keep."""
     reading = Reading(has_marks='"$' in text)
     has_fractions = converter.reads_digits and ("." in text or "e" in text or "E" in text)
-    plain = json.loads(text, parse_float=reading.parse_float) if has_fractions else json.loads(text)
+    plain = json.loads(text, parse_float=reading.parse_float) if has_fractions else loads(text)
     return converter.read(plain, reading), reading.has_used_digits

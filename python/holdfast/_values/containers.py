@@ -1,7 +1,7 @@
 """The converters of lists, sets, tuples and dictionaries."""
 
 from collections.abc import Iterable, Sequence
-from itertools import repeat
+from itertools import chain, repeat
 from typing import Any
 
 from . import marks
@@ -9,6 +9,9 @@ from .converter import Converter, Reading, Shape
 from .errors import REFUSALS, BadValue, of_other_kind, refused_by
 from .plain import Writing, dumps, key_text, with_all_keys
 from .scalars import Choice, Parsed, Primitive
+
+# From this size on, it pays to check first whether JSON needs any conversion.
+_MANY = 32
 
 
 def write_items(items: Iterable[Any], converters: Iterable[Converter], writing: Writing) -> list[Any]:
@@ -54,11 +57,18 @@ class Items(Converter):
     def read(self, plain: Any, reading: Reading) -> Any:
         if type(plain) is not list:
             raise of_other_kind(plain, f"of type {self.cls.__name__}")
+        if len(plain) >= _MANY and self.reads_unchanged([plain], reading):
+            return plain
         items = read_items(plain, repeat(self._item), reading)
         try:
             return items if self.cls is list else self.cls(items)
         except TypeError as cause:  # a set of lists
             raise refused_by(self.cls, cause) from cause
+
+    def reads_unchanged(self, plains: Iterable[Any], reading: Reading) -> bool:
+        lists = list(plains)
+        are_lists = self.cls is list and set(map(type, lists)) <= {list}
+        return not lists or (are_lists and self._item.reads_unchanged(chain.from_iterable(lists), reading))
 
     def parts(self) -> Iterable[Converter]:
         return [self._item]
@@ -139,6 +149,8 @@ class Dictionary(Converter):
     def read(self, plain: Any, reading: Reading) -> Any:
         if type(plain) is not dict:
             raise of_other_kind(plain, f"of type {self.cls.__name__}")
+        if len(plain) >= _MANY and self.reads_unchanged([plain], reading):
+            return plain
         value = {}
         for text, item in plain.items():
             if text in marks.DETAILS:
@@ -148,6 +160,18 @@ class Dictionary(Converter):
             except BadValue as error:
                 raise error._within(text) from error.__cause__
         return value if self.cls is dict else self.cls(value)
+
+    def reads_unchanged(self, plains: Iterable[Any], reading: Reading) -> bool:
+        dicts = list(plains)
+        if not dicts:
+            return True
+        return (
+            self.cls is dict
+            and set(map(type, dicts)) == {dict}
+            and marks.DETAILS.isdisjoint(chain.from_iterable(dicts))
+            and self._key.reads_unchanged(chain.from_iterable(dicts), reading)
+            and self._item.reads_unchanged(chain.from_iterable(map(dict.values, dicts)), reading)
+        )
 
     def _read_key(self, text: str, reading: Reading) -> Any:
         is_number = text.isascii() and text.removeprefix("-").isdecimal()

@@ -78,6 +78,10 @@ class Converter:
     def read(self, plain: Any, reading: Reading) -> Any:
         raise NotImplementedError
 
+    def reads_unchanged(self, plains: Iterable[Any], reading: Reading) -> bool:
+        """True only if `read` would return each of these as it is. It checks many at once, without a call for each."""
+        return False
+
     @property
     def name(self) -> str:
         """The type as a program writes it."""

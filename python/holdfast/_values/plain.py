@@ -27,6 +27,15 @@ AS_TEXT = (date, time, UUID, Decimal, PurePath)
 _VERBATIM = frozenset({type(None), bool, int, str})
 
 dumps = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), allow_nan=False).encode
+_decode_prefix = json.JSONDecoder().raw_decode
+
+
+def loads(text: str) -> Any:
+    """Like `json.loads`, which takes twice as long for a short text because it looks for spaces around it."""
+    if text[:1].isspace():
+        return json.loads(text)
+    plain, end = _decode_prefix(text)
+    return plain if end == len(text) else json.loads(text)
 
 
 @dataclasses.dataclass

@@ -1,7 +1,7 @@
 """The converters of values without parts."""
 
 import base64
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum
@@ -31,6 +31,9 @@ class Untyped(Converter):
     def read(self, plain: Any, reading: Reading) -> Any:
         return reading.ordinary(plain)
 
+    def reads_unchanged(self, plains: Iterable[Any], reading: Reading) -> bool:
+        return not (reading.has_marks or reading.has_digits)
+
 
 class Primitive(Converter):
     """None, bool, int, float or str."""
@@ -56,6 +59,9 @@ class Primitive(Converter):
             return self.cls(plain)
         except OverflowError as cause:
             raise refused_by(self.cls, cause) from cause
+
+    def reads_unchanged(self, plains: Iterable[Any], reading: Reading) -> bool:
+        return set(map(type, plains)) <= {self.cls}
 
     def shape(self, depth: int = 0) -> Shape:
         return {"type": [PRIMITIVES[self.cls]]}

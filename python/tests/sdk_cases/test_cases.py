@@ -2,6 +2,7 @@
 
 import json
 import logging
+import os
 import re
 from datetime import timedelta
 from pathlib import Path
@@ -11,6 +12,7 @@ import pytest
 from programs import Steps, World, doubled, typed
 
 import holdfast as hf
+from guesses import CHANGES, change_guesses
 from holdfast.testing import Cluster, crash_everywhere
 
 FOLDER = Path(__file__).parents[3] / "sdk-cases"
@@ -20,6 +22,12 @@ JOURNALS = dict(
     for file in FOLDER.glob("journals/*.txt")
     for journal in file.read_text().strip().split("\n\n")
 )
+
+
+@pytest.fixture(autouse=True)
+def varied_guesses(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The replays take turns with right, wrong and no guesses. `GUESSES` chooses one of these changes for all."""
+    change_guesses(monkeypatch, *([os.environ["GUESSES"]] if "GUESSES" in os.environ else CHANGES))
 
 
 @pytest.mark.parametrize("name", CASES)
