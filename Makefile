@@ -42,10 +42,14 @@ quick: ## runs the tests that need no RocksDB: those of the core, the stored for
 wheel: ## builds the two wheels, with the Python package and with the program, in target/package
 	@scripts/setup python3/ensurepip:python3-venv strip:binutils
 	scripts/wheel
+npm: ## builds the npm package, with the host and the server, in target/package (Node.js 20.19)
+	@scripts/setup python3 strip:binutils
+	scripts/npm
 fix: ## formats the code and applies lints
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
 	scripts/lint-python --fix
+	scripts/lint-typescript --fix
 	cargo fmt --all
 	cargo clippy --workspace --all-targets --all-features --fix --allow-dirty --allow-staged
 
@@ -55,7 +59,7 @@ ci: lint ## runs everything that CI runs
 	nice -n 19 $(MAKE) ahead >/dev/null 2>&1 </dev/null &
 	trap "kill -- -$$! 2>/dev/null || true" EXIT
 	set +m
-	$(MAKE) --no-print-directory test test-newest-python test-agent-page test-namespaces test-openapi test-manifests test-wheels demo check-no-failpoints test-console-short test-releases chaos
+	$(MAKE) --no-print-directory test test-newest-python test-typescript test-newest-node test-agent-page test-namespaces test-openapi test-manifests test-wheels demo check-no-failpoints test-console-short test-releases chaos
 # Tests leave the processor idle while they wait. CI uses this time for the builds that `test-releases` and `chaos` need. These
 # targets wait for a build that is not done, and repeat one that has failed, so its errors are shown there.
 ahead:
@@ -81,7 +85,7 @@ bench: wheel ## prints the figures of docs/operate/performance.md; measures Rest
 	@scripts/bench "$${CARGO_TARGET_DIR:-target}/package" $(if $(PEERS_DIR),'$(PEERS_DIR)/restate3.sh')
 
 ## Check without running
-lint: check-format check-python ## checks formatting and lints; changes no files
+lint: check-format check-python check-typescript ## checks formatting and lints; changes no files
 	@$(ready)
 	cargo clippy --workspace --all-targets --all-features -- -D warnings
 check-format: ## checks the formatting of all Rust code
@@ -90,6 +94,8 @@ check-format: ## checks the formatting of all Rust code
 check-python: ## checks the formatting, the lints and the types of all Python code
 	@scripts/setup python3/ensurepip:python3-venv
 	scripts/lint-python
+check-typescript: ## checks the formatting, the lints and the types of the TypeScript package (Node.js 20.19)
+	@scripts/lint-typescript
 check-console: ## checks, tests and builds the web console, and compares console/dist with the committed files (Node.js 20.19)
 	@scripts/console
 check-mac: ## checks that the client, the host and the server compile for macOS (needs its target of rustup, or micromamba)
@@ -113,6 +119,27 @@ test-newest-python: ## runs the quick tests of the Python package with the newes
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
 	VERSIONS=3.15 scripts/pythons -m quick --numprocesses 2
+test-typescript: ## runs the tests of the TypeScript package and of its examples (Node.js 20.19; ONLY=… selects some by name)
+	@scripts/setup python3
+	$(ready)
+	$(program) --bin holdfast-host --example languages
+	scripts/test-typescript $(if $(ONLY),'--test-name-pattern=$(ONLY)')
+test-newest-node: ## runs the quick tests in TypeScript, `make test-npm` and the larger examples with the newest Node.js (needs it, or micromamba)
+	@scripts/setup python3 strip:binutils pgrep:procps
+	$(ready)
+	$(program) --bin holdfast-host
+	scripts/with-node newest scripts/test-typescript --quick
+	scripts/with-node newest scripts/try-npm $(bin)
+	scripts/with-node newest scripts/try-examples $(bin)
+test-node-versions: ## runs all tests in TypeScript and `make test-npm` with the oldest and the newest Node.js (VERSIONS='22 24' with others)
+	@scripts/setup python3 strip:binutils pgrep:procps
+	$(ready)
+	$(program) --bin holdfast-host --example languages
+	for version in $(or $(VERSIONS),oldest newest); do
+	  scripts/with-node $$version scripts/test-typescript
+	  scripts/with-node $$version scripts/try-npm $(bin)
+	done
+	scripts/with-node newest cargo test --workspace --all-features --test builds -- --ignored in_typescript
 test-console: ## builds console/dist, compares it with the committed files, and tests the console in Chromium with three nodes
 	@$(ready)
 	$(program) --example checkout --bin holdfast-host
@@ -137,6 +164,10 @@ test-wheels: ## installs wheels without Rust, and tries a new project, and the h
 	$(if $(WHEELS),,$(program))
 	scripts/try-wheel $(if $(WHEELS),'$(WHEELS)',$(bin))
 	scripts/try-pip-git --without-cargo
+test-npm: ## installs the npm package without Rust, and tries a new project (Node.js 20.19; TARBALL=FILE tries this one)
+	@scripts/setup python3 strip:binutils pgrep:procps
+	$(if $(TARBALL),,$(ready); $(program) --bin holdfast-host)
+	scripts/try-npm $(if $(TARBALL),'$(TARBALL)',$(bin))
 test-pip-git: ## installs the Python package with pip from a git repository, which builds its host
 	@scripts/setup python3/ensurepip:python3-venv
 	scripts/try-pip-git
@@ -177,6 +208,11 @@ chaos: ## simulates the core and whole clusters, then tests real processes under
 	  $(simulate_clusters) --scenario all; $(simulate_clusters) --seeds 0..30 )
 	$(jepsen) run --bin $(bin) --profile $(or $(PROFILE),ci) --seed $(or $(SEED),42)
 	scripts/pytest jepsen/python
+	SEED=$(or $(SEED),42) scripts/test-typescript test/faults/under-faults.ts
+typescript-faults: ## tests workers in TypeScript under faults, for about ten minutes (Node.js 20.19)
+	@$(ready)
+	$(harness) --bin holdfast --bin holdfast-host
+	FAULTS=long SEED=$(or $(SEED),42) scripts/test-typescript test/faults/under-faults.ts
 faults: ## only tests real processes under faults, with nodes that have failpoints (PROFILE=ci, JOBS=1 at the same time)
 	@scripts/setup ip:iproute2 iptables faketime
 	$(ready)

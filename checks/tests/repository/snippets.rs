@@ -5,13 +5,23 @@ use std::path::{Path, PathBuf};
 use super::{assert_none, root};
 
 /// What begins the blocks of one example. `docs/tabs.js` shows them as tabs.
-const LANGUAGE_BLOCKS: [&str; 2] = [
+const LANGUAGE_BLOCKS: [&str; 3] = [
     "<details open><summary>Python</summary>",
+    "<details><summary>TypeScript</summary>",
     "<details><summary>Rust</summary>",
 ];
 
-/// Adds all files below a folder that have this extension.
+/// The tag of the code blocks of each language, and its name in a heading.
+const LANGUAGES: [(&str, &str); 3] = [("python", "python"), ("ts", "typescript"), ("rust", "rust")];
+
+/// These pages are about libraries that exist in only some of the languages.
+const PAGES_ABOUT_LIBRARIES: [&str; 3] = ["agents.md", "mcp.md", "nextjs.md"];
+
+/// Adds all files below a folder that have this extension, without installed packages and builds.
 fn find_files(folder: &Path, extension: &str, found: &mut Vec<PathBuf>) {
+    if folder.ends_with("node_modules") || folder.ends_with(".next") {
+        return;
+    }
     for entry in std::fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
@@ -52,13 +62,15 @@ fn is_part_of(block: &[String], example: &str) -> bool {
 fn assert_snippets_are_in_examples(language: &str, extension: &str) {
     let mut pages = vec![root().join("README.md")];
     find_files(&root().join("docs"), "md", &mut pages);
-    // This page is generated from docstrings, and `test_docstrings.py` runs their examples.
-    pages.retain(|page| !page.ends_with("reference/python.md"));
+    // These pages are generated. `test_docstrings.py` and `reference.test.ts` check their examples.
+    let generated = ["reference/python.md", "reference/typescript.md"];
+    pages.retain(|page| !generated.iter().any(|name| page.ends_with(name)));
     let mut examples = Vec::new();
     for folder in [
         "client/examples",
         "python/examples",
         "python/http_worker",
+        "typescript/examples",
         "cli/templates",
     ] {
         find_files(&root().join(folder), extension, &mut examples);
@@ -90,8 +102,8 @@ fn missing_languages(page: &str) -> Vec<String> {
     for (number, line) in (1..).zip(page.lines()) {
         if let Some(language) = line.strip_prefix("```") {
             is_in_code = !is_in_code;
-            let has_twins = ["python", "rust"].contains(&language);
-            if has_twins && !is_in_block && !heading.contains(language) {
+            let name = LANGUAGES.iter().find(|(tag, _)| *tag == language);
+            if !is_in_block && name.is_some_and(|(_, name)| !heading.contains(name)) {
                 found.push(format!("{number}: only {language} is shown"));
             }
         } else if line.starts_with("<details") {
@@ -126,6 +138,11 @@ fn every_python_snippet_is_a_part_of_an_example() {
 }
 
 #[test]
+fn every_typescript_snippet_is_a_part_of_an_example() {
+    assert_snippets_are_in_examples("ts", "ts");
+}
+
+#[test]
 fn readme_shows_the_whole_workflow_of_the_shop() {
     let example = super::read("python/examples/shop.py");
     let workflow = &example[example.find("@hf.workflow").unwrap()..];
@@ -142,7 +159,11 @@ fn every_guide_shows_its_examples_in_each_language() {
     for part in ["docs/start", "docs/workflows", "docs/operate"] {
         find_files(&root().join(part), "md", &mut pages);
     }
-    pages.retain(|page| !page.ends_with("agents.md")); // it is about a library for Python
+    pages.retain(|page| {
+        !PAGES_ABOUT_LIBRARIES
+            .iter()
+            .any(|name| page.ends_with(name))
+    });
     let mut found = Vec::new();
     for page in pages {
         let missing = missing_languages(&std::fs::read_to_string(&page).unwrap());
@@ -165,7 +186,7 @@ fn an_example_in_one_language_is_found_unless_its_heading_names_the_language() {
         missing_languages(&page),
         [
             "5: only rust is shown",
-            "end: expected <details><summary>Rust</summary>"
+            "end: expected <details><summary>TypeScript</summary>"
         ]
     );
 }

@@ -3,6 +3,8 @@
 mod python;
 mod rust;
 mod sdk;
+mod tarball;
+mod typescript;
 mod wheels;
 
 use std::path::{Path, PathBuf};
@@ -10,10 +12,12 @@ use std::path::{Path, PathBuf};
 use crate::output::{self, Exit, Failure};
 
 const NAME_BYTES_MAX: usize = 64;
+/// Where `make wheel` and `make npm` write in the source that this binary was built from.
+const PACKAGES_OF_SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../target/package");
 
 #[derive(clap::Args)]
 #[command(
-    after_help = "Examples:\n  holdfast new greeter\n  holdfast new greeter --sdk ~/holdfast/client\n  holdfast new greeter --git https://example.com/holdfast.git\n  holdfast new shop --lang python"
+    after_help = "Examples:\n  holdfast new greeter\n  holdfast new greeter --sdk ~/holdfast/client\n  holdfast new greeter --git https://example.com/holdfast.git\n  holdfast new shop --lang python\n  holdfast new shop --lang ts"
 )]
 pub struct New {
     /// Project name; a folder of this name is created here
@@ -30,6 +34,9 @@ pub struct New {
     /// Wheel of Holdfast, for a project in Python; an installed program prefers its own [default: the one that `make wheel` has built]
     #[arg(long, value_name = "FILE")]
     wheel: Option<PathBuf>,
+    /// npm package of Holdfast, for a project in TypeScript; an installed program prefers its own [default: the one that `make npm` has built]
+    #[arg(long, value_name = "FILE")]
+    tarball: Option<PathBuf>,
 }
 
 #[derive(Clone, Copy, clap::ValueEnum)]
@@ -38,6 +45,8 @@ enum Language {
     Rust,
     #[value(alias = "py", alias = "python3")]
     Python,
+    #[value(name = "typescript", alias = "ts")]
+    TypeScript,
 }
 
 struct Project {
@@ -47,7 +56,7 @@ struct Project {
     copies: Vec<(PathBuf, PathBuf)>,
     /// Says where the project gets Holdfast from.
     dependency: String,
-    /// Says why the project would not work on another machine.
+    /// Says what is special about this machine, such as why the project would not work on another one.
     warning: Option<String>,
     /// Commands, each with its purpose.
     next_steps: Vec<(String, &'static str)>,
@@ -57,14 +66,23 @@ impl New {
     pub fn call(self) -> Result<(), Failure> {
         let name = self.name;
         let project = match self.lang {
-            Language::Rust if self.wheel.is_some() => Err(Failure::usage(
+            Language::Rust | Language::TypeScript if self.wheel.is_some() => Err(Failure::usage(
                 "--wheel is for a project in Python; add --lang python",
             )),
+            Language::Rust | Language::Python if self.tarball.is_some() => Err(Failure::usage(
+                "--tarball is for a project in TypeScript; add --lang ts",
+            )),
+            Language::TypeScript if self.sdk.is_some() || self.git.is_some() => {
+                Err(Failure::usage(
+                    "--sdk and --git are for a project in Rust; one in TypeScript takes --tarball FILE, which `make npm` builds",
+                ))
+            }
             Language::Python if self.sdk.is_some() || self.git.is_some() => Err(Failure::usage(
                 "--sdk and --git are for a project in Rust; one in Python takes --wheel FILE, which `make wheel` builds",
             )),
             Language::Rust => rust::project(&name, self.git, self.sdk),
             Language::Python => python::project(&name, self.wheel),
+            Language::TypeScript => typescript::project(&name, self.tarball),
         }?;
         project.write(&name)?;
         output::eprint(format!("Created {name}, {}. Next:", project.dependency));
@@ -106,6 +124,13 @@ impl Project {
             output::eprint(format!("  {command:<width$}   # {purpose}"));
         }
     }
+}
+
+/// The folders with built packages: in the target folder that contains this binary, and in that of its source.
+fn package_folders() -> impl Iterator<Item = PathBuf> {
+    let binary = std::env::current_exe().ok();
+    let beside = binary.and_then(|binary| Some(binary.parent()?.with_file_name("package")));
+    beside.into_iter().chain([PACKAGES_OF_SOURCE.into()])
 }
 
 /// The step that starts a run on the folder of a project. `holdfast` is what has to be typed for this program.

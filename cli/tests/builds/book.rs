@@ -358,6 +358,14 @@ fn in_rust(page: &str, example: &str) -> String {
     with_worker(page, example, &command)
 }
 
+/// Uses the command that the text of the page names for TypeScript. The package has to be built.
+fn in_typescript(page: &str, example: &str) -> String {
+    let file = format!("typescript/examples/{example}.ts");
+    assert!(page.contains(&format!("`node {file} &`")));
+    let command = format!("node '{}' &", root().join(file).display());
+    with_worker(page, example, &command)
+}
+
 fn check_quickstart(page: &str) {
     let setup = Setup::new();
     let examples = parse_page(page);
@@ -386,6 +394,19 @@ fn the_tutorial_prints_what_it_shows() {
 #[test]
 fn the_tutorial_prints_the_same_with_the_worker_in_rust() {
     let page = in_rust(&read_page("start/tutorial.md"), "order");
+    Setup::new().check("tutorial", &parse_page(&page));
+}
+
+#[test]
+#[ignore = "needs Node.js 22.18: make test-node-versions"]
+fn the_quickstart_prints_the_same_with_the_worker_in_typescript() {
+    check_quickstart(&in_typescript(&read_page("start/quickstart.md"), "hello"));
+}
+
+#[test]
+#[ignore = "needs Node.js 22.18: make test-node-versions"]
+fn the_tutorial_prints_the_same_with_the_worker_in_typescript() {
+    let page = in_typescript(&read_page("start/tutorial.md"), "order");
     Setup::new().check("tutorial", &parse_page(&page));
 }
 

@@ -212,16 +212,48 @@ fn a_python_project_has_its_own_names_and_its_own_copies_of_the_wheels() {
     }
 }
 
+/// `scripts/try-npm` types the printed commands, with a real tarball.
 #[test]
-fn a_python_project_that_could_not_work_is_refused_and_leaves_no_folder() {
+fn a_typescript_project_has_its_own_names_and_its_own_copy_of_the_tarball() {
+    let folder = tempfile::tempdir().unwrap();
+    let tarball = "holdfast-0.2.0.tgz";
+    std::fs::write(folder.path().join(tarball), "the package").unwrap();
+    let mut new = holdfast(&["new", "My-Shop", "--lang", "ts", "--tarball", tarball]);
+    new.env("PATH", folder.path()); // without Node.js
+    CommandOutput::of(&new.current_dir(&folder).output().unwrap())
+        .exits_with(0, &["Created My-Shop", "npm --prefix My-Shop start"]);
+    let read = |name: &str| std::fs::read_to_string(folder.path().join("My-Shop").join(name));
+    for (name, part) in [
+        ("workflows.ts", "\"My-Shop-hello\""),
+        ("main.ts", "\"My-Shop-greetings\""),
+        ("vendor/holdfast-0.2.0.tgz", "the package"),
+    ] {
+        let text = read(name).unwrap();
+        assert!(text.contains(part) && !text.contains("greeter"), "{text}");
+    }
+    let manifest: serde_json::Value = serde_json::from_str(&read("package.json").unwrap()).unwrap();
+    assert_eq!(manifest["name"], "my-shop");
+    assert_eq!(manifest["scripts"]["start"], "exec node main.ts");
+    let dependency = &manifest["dependencies"]["holdfast"];
+    assert_eq!(dependency, "file:vendor/holdfast-0.2.0.tgz");
+}
+
+#[test]
+fn a_project_that_could_not_work_is_refused_and_leaves_no_folder() {
     let folder = tempfile::tempdir().unwrap();
     for (arguments, message) in [
         ("json --lang python", "such as my-json"),
-        ("shop --lang cobol", "rust, python"),
+        ("shop --lang cobol", "rust, python, typescript"),
         ("shop --lang python --wheel gone.whl", "gone.whl: No such"),
         ("shop --lang python --wheel .", "not a wheel of Holdfast"),
         ("shop --lang python --sdk .", "takes --wheel FILE"),
         ("shop --wheel gone.whl", "add --lang python"),
+        ("Holdfast --lang ts", "such as my-Holdfast"),
+        ("../up --lang ts", "invalid project name"),
+        ("shop --lang ts --tarball gone.tgz", "gone.tgz: No such"),
+        ("shop --lang ts --tarball .", "not the tarball of Holdfast"),
+        ("shop --lang ts --git URL", "takes --tarball FILE"),
+        ("shop --tarball gone.tgz", "add --lang ts"),
     ] {
         let mut new = holdfast(&["new"]);
         new.args(arguments.split(' ')).current_dir(&folder);

@@ -7,14 +7,13 @@ use std::{
 
 use holdfast_proto::folder;
 
+use super::package_folders;
 use crate::output::Failure;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The two packages, as the names of their wheels begin.
 const PACKAGE: &str = "holdfast";
 const SERVER: &str = "holdfast_server";
-/// Where `make wheel` writes in the source that this binary was built from.
-const PACKAGES_OF_SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../target/package");
 
 #[derive(Debug, PartialEq, Eq)]
 pub struct Wheel {
@@ -98,12 +97,9 @@ pub fn named(typed: &Path) -> Result<Vec<Wheel>, Failure> {
     Ok(Wheel::at(PACKAGE, path).into_iter().chain(server).collect())
 }
 
-/// The wheels that `make wheel` has built: in the target folder that contains this binary, or in that of its source.
+/// The wheels that `make wheel` has built.
 pub fn built() -> Result<Vec<Wheel>, Failure> {
-    let binary = std::env::current_exe().ok();
-    let beside = binary.and_then(|binary| Some(binary.parent()?.with_file_name("package")));
-    let mut folders = beside.into_iter().chain([PACKAGES_OF_SOURCE.into()]);
-    let wheel = folders.find_map(|folder| find(&folder, PACKAGE, VERSION)?.path);
+    let wheel = package_folders().find_map(|folder| find(&folder, PACKAGE, VERSION)?.path);
     named(&wheel.ok_or_else(|| {
         Failure::usage(format!(
             "found no wheel of Holdfast {VERSION}, which is not on PyPI; build it with `make wheel` in a clone of Holdfast's repository, and pass the printed path with --wheel FILE"

@@ -1,0 +1,13 @@
+// The frame of the page.
+
+import type { ReactNode } from "react";
+
+export const metadata = { title: "Reports" };
+
+export default function Layout({ children }: { children: ReactNode }) {
+  return (
+    <html lang="en">
+      <body>{children}</body>
+    </html>
+  );
+}

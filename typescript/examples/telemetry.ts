@@ -1,0 +1,66 @@
+// A span of OpenTelemetry and a scope of Sentry around each attempt. docs/workflows/workers.md explains it.
+
+import { context, propagation, ROOT_CONTEXT, SpanStatusCode, trace } from "@opentelemetry/api";
+import { AsyncLocalStorageContextManager } from "@opentelemetry/context-async-hooks";
+import { W3CTraceContextPropagator } from "@opentelemetry/core";
+import {
+  AlwaysOnSampler,
+  BasicTracerProvider,
+  BatchSpanProcessor,
+  ConsoleSpanExporter,
+  type SpanProcessor,
+} from "@opentelemetry/sdk-trace-base";
+import * as Sentry from "@sentry/node-core/light";
+import { type AttemptHook, type Logger, serve, setLogger, step, workflow } from "holdfast";
+import { isMain } from "./is-main.ts";
+
+const tracer = trace.getTracer("shop");
+
+export const observe: AttemptHook = async (attempt, next) => {
+  const run = propagation.extract(ROOT_CONTEXT, { traceparent: await attempt.traceparent() });
+  await tracer.startActiveSpan(attempt.step, {}, run, async (span) => {
+    try {
+      await Sentry.withIsolationScope((scope) => {
+        scope.setTags({ run: attempt.runId, step: attempt.step });
+        return next();
+      });
+    } catch (error) {
+      span.setStatus({ code: SpanStatusCode.ERROR });
+      throw error;
+    } finally {
+      span.end();
+    }
+  });
+};
+
+export const logToSentry: Logger = ({ level, message, fields, ...origin }) => {
+  if (level === "error") Sentry.captureException(fields.error ?? new Error(message));
+  if (level !== "debug") console[level](message, { ...origin, ...fields });
+};
+
+export const askSupplier = step("ask-supplier", (_product: string, attempt) => {
+  if (attempt.number === 1) throw new Error("the supplier does not answer");
+  return 120;
+});
+
+export const quote = workflow("quote", async (cx, product: string) => {
+  if (!cx.isReplaying) cx.unchecked(() => tracer.startSpan("quote requested").end());
+  return await cx.step(askSupplier, product);
+});
+
+export function startTracing(processor: SpanProcessor): BasicTracerProvider {
+  // The parent of an attempt counts as sampled only if the worker exports spans too.
+  const provider = new BasicTracerProvider({ sampler: new AlwaysOnSampler(), spanProcessors: [processor] });
+  trace.setGlobalTracerProvider(provider);
+  context.setGlobalContextManager(new AsyncLocalStorageContextManager());
+  propagation.setGlobalPropagator(new W3CTraceContextPropagator());
+  return provider;
+}
+
+if (isMain(import.meta)) {
+  const provider = startTracing(new BatchSpanProcessor(new ConsoleSpanExporter()));
+  Sentry.init(); // reads SENTRY_DSN
+  setLogger(logToSentry);
+  await serve({ queue: "quotes", workflows: [quote], steps: [askSupplier], aroundAttempt: observe });
+  await Promise.all([provider.shutdown(), Sentry.close()]);
+}

@@ -1,0 +1,45 @@
+// `Batch`: one change of many runs.
+
+import { Changes, type RestartOptions, restartFields } from "./changes.ts";
+import type { Connection } from "./connection.ts";
+import { type RestartPreview, readRestartPreview } from "./results/restarts.ts";
+import type { Waiting } from "./waiting.ts";
+
+/** The ID of each selected run, with `null` if the run was changed, and otherwise the reason why it was not. */
+export type BatchResult = Map<string, string | null>;
+
+/** The name of a method that changes runs. */
+export type ChangeName = "signal" | "cancel" | "pause" | "resume" | "retry" | "restart" | "delete";
+
+const PREVIEW_FIELDS: Partial<Record<ChangeName, object>> = {
+  signal: { name: "preview", value: "null" },
+  retry: {},
+  restart: { from_failure: false },
+};
+
+/** Many runs, which {@link Client.batch} selects. Each method applies to every selected run. */
+export class Batch extends Changes<BatchResult> {
+  readonly #ask: <T>(call: object, form?: { is_preview: true }) => Promise<T>;
+
+  /** @internal */
+  constructor(connection: Connection, fields: object, waiting: Waiting) {
+    super(async (call) => new Map(Object.entries(await this.#ask<Record<string, string | null>>(call))));
+    this.#ask = (call, form) => connection.wait({ batch: { ...fields, call, ...form } }, waiting);
+  }
+
+  /**
+   * Returns the IDs of the runs that a change would apply to, and changes nothing.
+   *
+   * @param change The name of the method that makes the change.
+   */
+  async preview(change: ChangeName): Promise<string[]> {
+    return await this.#ask({ [change]: PREVIEW_FIELDS[change] ?? { reason: "" } }, { is_preview: true });
+  }
+
+  /** Returns for each run what `restart` would repeat, or why it cannot be restarted. It changes nothing. */
+  async previewRestart(options: RestartOptions = {}): Promise<Map<string, RestartPreview | string>> {
+    const previews = await this.#ask<Record<string, object | string>>({ preview_restart: restartFields(options) });
+    const read = (preview: object | string) => (typeof preview === "string" ? preview : readRestartPreview(preview));
+    return new Map(Object.entries(previews).map(([id, preview]) => [id, read(preview)]));
+  }
+}

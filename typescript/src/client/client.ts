@@ -1,0 +1,313 @@
+// `Client`: starts runs, finds them, answers their questions, and manages schedules.
+
+import { checkKind, type Signal } from "../definitions/names.ts";
+import type { AnyWorkflow, Workflow } from "../definitions/workflow.ts";
+import { ms } from "../duration.ts";
+import { encode } from "../values/index.ts";
+import type { InputAnd } from "../workflow/cx.ts";
+import { Batch } from "./batch.ts";
+import { type ClientOptions, CONNECTION, Connection } from "./connection.ts";
+import {
+  checkString,
+  type EntityOptions,
+  filterFields,
+  type HandleOptions,
+  only,
+  type RunFilter,
+  reasonOf,
+  type StartOptions,
+  signalFields,
+  startFields,
+  timeField,
+} from "./options.ts";
+import { type Question, type RunSummary, readQuestion, readRunSummary } from "./results/runs.ts";
+import { readSchedule, type ScheduleDescription } from "./results/schedules.ts";
+import { Run } from "./run.ts";
+import { Schedule, type ScheduleOptions, scheduleFields, scheduleInput } from "./schedule.ts";
+import type { WaitingOptions } from "./waiting.ts";
+
+/** The options of {@link Client.approve}. */
+export interface AnswerOptions {
+  /** Who has answered. The run records it. */
+  by?: string | undefined;
+}
+
+/** The options of {@link Client.resolve}. */
+export interface ResolveOptions<T = unknown> extends AnswerOptions {
+  /** The signal of the wait, so that the value is checked against its type and its schema. */
+  signal?: Signal<T> | undefined;
+}
+
+/** The options of {@link Client.reject}. */
+export interface RejectOptions extends AnswerOptions {
+  /** With a code, the wait is rejected with {@link WaitFailed}. The wait needs the option `fallible` for this. */
+  code?: string | undefined;
+}
+
+const RUNS_OF_LIST_MAX = 1000;
+const RUNS_OF_BATCH_MAX = 10_000;
+
+/**
+ * A client of a cluster. Create one, and use it in the whole program.
+ *
+ * A call that a node does not answer is retried on other nodes, and takes effect only once. A call that fails throws a
+ * {@link ClientError}. The first call starts a child process, which keeps the program from ending only while a call is
+ * open.
+ *
+ * @example
+ * ```ts
+ * const greeting = workflow<string, string>("greeting");
+ * const client = new Client({ endpoints: "127.0.0.1:7100" });
+ * const run = await client.start(greeting, "greeting-ada", "Ada");
+ * console.log(await run.result());
+ * ```
+ */
+export class Client implements AsyncDisposable {
+  readonly #connection: Connection;
+
+  /** Creates a client. This calls no node. */
+  constructor(options?: ClientOptions);
+  /** @internal */
+  constructor(connection: Connection);
+  constructor(options?: ClientOptions | Connection) {
+    this.#connection = options instanceof Connection ? options : new Connection(options);
+    Object.defineProperty(this, CONNECTION, { value: this.#connection });
+  }
+
+  /**
+   * Starts a run, and returns once the cluster has stored it. Repeating the call starts no second run.
+   *
+   * @param workflow The workflow.
+   * @param id The ID of the run. Derive it from your own data, such as the number of an order.
+   * @throws {ClientError} The kind is `id_conflict` if the ID belongs to a run with another workflow or input, and
+   * `not_found` if no worker has ever registered the workflow.
+   * @throws {BadValue} The input does not match its schema, or cannot be stored as JSON without a change.
+   */
+  async start<In, Out, T = unknown>(
+    workflow: Workflow<In, Out>,
+    id: string,
+    ...[input, options = {}]: InputAnd<In, StartOptions<T>>
+  ): Promise<Run<Out>> {
+    checkKind(workflow, "workflow", "client.start");
+    const { at, withSignal, signalId, request, ifEnded = "return_result", ...others } = options;
+    if ("signal" in others) throw new TypeError("a start has no option signal; write withSignal: [signal, value]");
+    if (withSignal && !Array.isArray(withSignal)) throw new TypeError("withSignal has the form [signal, value]");
+    const start = {
+      ...startFields(workflow, id, input, { ...others, ifEnded }),
+      at_ms: timeField(at),
+      signal: withSignal && signalFields(withSignal[0], withSignal[1]),
+      signal_id: signalId,
+      request,
+    };
+    return new Run(this.#connection, await this.#connection.ask({ start }), { workflow });
+  }
+
+  /**
+   * Returns a handle for a run that exists. Its output is plain JSON. This calls no node.
+   *
+   * @example
+   * ```ts
+   * await new Client().run("order-7", { request: "event-1138" }).signal(signal<boolean>("approval"), true);
+   * ```
+   */
+  run(id: string, options?: HandleOptions): Run;
+  /** Returns a handle for a run that exists. The workflow gives the output its type. This calls no node. */
+  run<Out>(workflow: Workflow<never, Out>, id: string, options?: HandleOptions): Run<Out>;
+  run(...given: HandleArguments): Run {
+    const { workflow, name, request } = readHandle("client.run", "the ID of a run", given);
+    return new Run(this.#connection, name, { workflow, request });
+  }
+
+  /**
+   * Returns a handle for a run that each request starts unless it is open, in one commit. This calls no node.
+   *
+   * Only {@link Run.request} and {@link Run.sendRequest} start the run. Its other methods need a run that exists. The
+   * input has up to 256 KiB, and is ignored while the run is open.
+   *
+   * @param workflow The workflow.
+   * @param id The ID of the run, such as `"cart-7"`.
+   * @throws {BadValue} The input does not match its schema, or cannot be stored as JSON without a change.
+   * @example
+   * ```ts
+   * const cart = new Client().entity(workflow("cart"), "cart-7");
+   * console.log(await cart.request(request<string, number>("add"), "tea"));
+   * ```
+   */
+  entity<In, Out>(
+    workflow: Workflow<In, Out>,
+    id: string,
+    ...[input, options = {}]: InputAnd<In, EntityOptions>
+  ): Run<Out> {
+    checkKind(workflow, "workflow", "client.entity");
+    const start = startFields(workflow, id, input, { ...options, ifEnded: options.ifEnded ?? "new_generation" });
+    return new Run(this.#connection, id, { workflow, start });
+  }
+
+  /**
+   * Lists the newest runs that match all filters.
+   *
+   * @example
+   * ```ts
+   * for (const run of await new Client().runs({ workflow: "purchase", status: "waiting" })) {
+   *   console.log(run.id, run.started);
+   * }
+   * ```
+   */
+  async runs(filter: RunFilter = {}): Promise<RunSummary[]> {
+    return (await this.#connection.ask<object[]>({ runs: filterFields(filter, RUNS_OF_LIST_MAX) })).map(readRunSummary);
+  }
+
+  /**
+   * Returns a handle for one change of all runs that match the filters. This calls no node.
+   *
+   * @param id A name for this change. If it is repeated with the same one, it changes no run twice.
+   * @param filter Selects the runs.
+   * @param options They apply to each call of the handle. A call that they end may have changed some of the runs.
+   * @example
+   * ```ts
+   * const batch = new Client().batch("sold-out", { workflow: "purchase" });
+   * if ((await batch.preview("cancel")).length < 100) await batch.cancel("the product is sold out");
+   * ```
+   */
+  batch(id: string, filter: RunFilter, options: WaitingOptions = {}): Batch {
+    const { timeout, signal } = only("a batch", options, "timeout", "signal");
+    const fields = { id: checkString("the ID of a batch", id), filter: filterFields(filter, RUNS_OF_BATCH_MAX) };
+    return new Batch(this.#connection, fields, { timeoutMs: ms(timeout), signal });
+  }
+
+  /**
+   * Lists the open questions with their tokens.
+   *
+   * @param run The ID of a run, to list only its questions.
+   */
+  async waits(run?: string): Promise<Question[]> {
+    return (await this.#connection.ask<object[]>({ waits: { run } })).map(readQuestion);
+  }
+
+  /**
+   * Answers a wait with a value. Repeating the same answer has no further effect.
+   *
+   * @param token The token of the wait.
+   * @param value The answer.
+   * @param options Who has answered, and the signal of the wait.
+   * @throws {ClientError} The wait has ended, has another answer, or expects another type.
+   */
+  async resolve<T = unknown>(token: string, value: NoInfer<T>, options: ResolveOptions<T> = {}): Promise<void> {
+    const { by, signal } = only("resolve", options, "by", "signal");
+    if (signal !== undefined) checkKind(signal, "signal", "the option signal of resolve");
+    await this.#answer(
+      token,
+      { value: { value: encode("the answer", value, signal?.schema, { sortKeys: true }) } },
+      by,
+    );
+  }
+
+  /**
+   * Answers yes to a question.
+   *
+   * @param token The token of the wait.
+   * @param options Who has answered.
+   */
+  async approve(token: string, options: AnswerOptions = {}): Promise<void> {
+    await this.#answer(token, { approve: {} }, only("approve", options, "by").by);
+  }
+
+  /**
+   * Answers no to a question, or makes a fallible wait fail.
+   *
+   * @param token The token of the wait.
+   * @param reason The reason for the rejection.
+   * @param options Who has answered, and the code of a failure.
+   */
+  async reject(token: string, reason = "", options: RejectOptions = {}): Promise<void> {
+    const { by, code } = only("reject", options, "by", "code");
+    const message = reasonOf(reason);
+    await this.#answer(token, code === undefined ? { reject: { reason: message } } : { fail: { code, message } }, by);
+  }
+
+  /**
+   * Sends a heartbeat to a wait with the option `heartbeat`, to show that its answer is still being worked on.
+   *
+   * @param token The token of the wait.
+   */
+  async heartbeat(token: string): Promise<void> {
+    await this.#answer(token, { heartbeat: {} }, undefined);
+  }
+
+  /**
+   * Creates a schedule, which starts runs at certain times.
+   *
+   * If the schedule exists, its definition is replaced, and settings that you leave out get their defaults.
+   *
+   * @param workflow The workflow of the runs.
+   * @param name The name of the schedule. The ID of each run is this name and its time.
+   * @param input The input of each run.
+   * @param options The times, and the settings of the runs.
+   * @example
+   * ```ts
+   * const report = workflow<string>("report");
+   * await new Client().createSchedule(report, "weekly", "sales", { cron: "0 9 * * MON", zone: "Europe/Berlin" });
+   * ```
+   */
+  async createSchedule<In>(
+    workflow: Workflow<In, unknown>,
+    name: string,
+    input: NoInfer<In>,
+    options: ScheduleOptions,
+  ): Promise<Schedule<In>> {
+    checkKind(workflow, "workflow", "client.createSchedule");
+    checkString("the name of a schedule", name);
+    if (options === undefined) throw new TypeError("createSchedule needs the input, and then { cron } or { every }");
+    const set = {
+      ...scheduleFields({ ...options, zone: options.zone ?? "", overlap: options.overlap ?? "skip" }),
+      workflow: workflow.name,
+      input: scheduleInput(name, workflow, input, options),
+    };
+    return new Schedule(this.#connection, await this.#connection.ask({ schedule: { name, call: { set } } }), workflow);
+  }
+
+  /** Returns a handle for a schedule that exists. This calls no node. */
+  schedule(name: string, options?: HandleOptions): Schedule;
+  /** Returns a handle for a schedule that exists. The workflow gives a new input its type. This calls no node. */
+  schedule<In>(workflow: Workflow<In, unknown>, name: string, options?: HandleOptions): Schedule<In>;
+  schedule(...given: HandleArguments): Schedule {
+    const { workflow, name, request } = readHandle("client.schedule", "the name of a schedule", given);
+    return new Schedule(this.#connection, name, workflow, request);
+  }
+
+  /** Lists all schedules. */
+  async schedules(): Promise<ScheduleDescription[]> {
+    return (await this.#connection.ask<object[]>({ schedules: {} })).map(readSchedule);
+  }
+
+  /**
+   * Stops the child process that sends the calls. Open calls are rejected with {@link HostError}, and a later call starts
+   * another process. The process also stops with the program, and once nothing refers to the client or its handles.
+   */
+  async close(): Promise<void> {
+    await this.#connection.close();
+  }
+
+  /** Closes the client at the end of a block with `await using`. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close();
+  }
+
+  async #answer(token: string, answer: object, by: string | undefined): Promise<void> {
+    await this.#connection.ask({ answer: { token: checkString("the token of a wait", token), answer, by } });
+  }
+}
+
+type HandleArguments = [first: AnyWorkflow | string, second?: string | HandleOptions, third?: HandleOptions];
+
+/** Reads `(name, options)` or `(workflow, name, options)`. */
+function readHandle(caller: string, what: string, given: HandleArguments) {
+  const hasWorkflow = typeof given[0] === "object";
+  const workflow = hasWorkflow ? (given[0] as AnyWorkflow) : undefined;
+  const [name, options = {}] = given.slice(hasWorkflow ? 1 : 0) as [string, HandleOptions?];
+  if (hasWorkflow) checkKind(workflow, "workflow", caller);
+  if (options !== null && typeof options === "object" && "kind" in options) {
+    throw new TypeError(`${caller} takes the workflow as its first argument`);
+  }
+  return { workflow, name: checkString(what, name), request: only(caller, options, "request").request };
+}

@@ -1,0 +1,58 @@
+// The public names of the client.
+
+export { Batch, type BatchResult, type ChangeName } from "./batch.ts";
+export { Changes, type RestartOptions } from "./changes.ts";
+export { type AnswerOptions, Client, type RejectOptions, type ResolveOptions } from "./client.ts";
+export type { Bytes, Codec } from "./codec.ts";
+export type { ClientOptions } from "./connection.ts";
+export {
+  ClientError,
+  type ErrorKind,
+  PositionGone,
+  RequestFailed,
+  RequestIdReused,
+  RequestNotReceived,
+  RequestPending,
+  RequestRefused,
+  RequestUnanswered,
+  RequestWithdrawn,
+  RunFailed,
+  TooManyRequests,
+} from "./errors.ts";
+export type {
+  Attributes,
+  EntityOptions,
+  HandleOptions,
+  IfEnded,
+  RunFilter,
+  RunSettings,
+  StartOptions,
+} from "./options.ts";
+export { type ReplyOptions, type RequestOptions, type SendOptions, SentRequest } from "./requests.ts";
+export type { Intent, IntentKind, ItemOutcomes, JournalRow, Outcome } from "./results/journal.ts";
+export type { RequestStatus } from "./results/requests.ts";
+export type { RepeatedEffect, RestartPreview } from "./results/restarts.ts";
+export type {
+  AuditRecord,
+  Explanation,
+  FailedAttempt,
+  Failure,
+  GivenAnswer,
+  ItemCounts,
+  OpenRequests,
+  OpenStep,
+  OwedUndo,
+  Question,
+  RunDescription,
+  RunError,
+  RunInfo,
+  RunSummary,
+  RunWarning,
+  StoredAttributes,
+} from "./results/runs.ts";
+export type { BackfillPreview, Overlap, PastTime, ScheduleDescription } from "./results/schedules.ts";
+export { type DecisionOptions, type GenerationOptions, type ResultOptions, Run } from "./run.ts";
+export { Schedule, type ScheduleChanges, type ScheduleOptions } from "./schedule.ts";
+export { hasEnded, type Status } from "./status.ts";
+export type { ReadOptions, StreamBatch, StreamInfo, StreamToken } from "./streams.ts";
+export type { WaitingOptions } from "./waiting.ts";

@@ -1,0 +1,204 @@
+// The options of starts and lists, and their format for the host.
+
+import { checkKind, type Signal } from "../definitions/names.ts";
+import type { AnyWorkflow } from "../definitions/workflow.ts";
+import { type Duration, epochMs, ms } from "../duration.ts";
+import { count, refuseUnknown } from "../options.ts";
+import { encode, encodeInput } from "../values/index.ts";
+import type { Status } from "./status.ts";
+
+/** Up to eight values by which {@link Client.runs} finds a run. Numbers have to be whole. */
+export type Attributes = Readonly<Record<string, string | number | boolean>>;
+
+/**
+ * What a start does if a run with its ID has ended.
+ *
+ * - `return_result` starts nothing.
+ * - `reject` throws a {@link ClientError}.
+ * - `new_generation` starts the run again.
+ * - `retry_failed` starts it again only if it has failed or timed out.
+ */
+export type IfEnded = "return_result" | "reject" | "new_generation" | "retry_failed";
+
+/** The settings of a run, which a client or a schedule starts. */
+export interface RunSettings {
+  /** How long the run may take. After that, it undoes its steps and ends as timed out. */
+  timeout?: Duration | undefined;
+  /** Up to eight values by which {@link Client.runs} finds the run. */
+  attributes?: Attributes | undefined;
+  /** Runs with the same key run one after another, in the order of their starts. */
+  serialKey?: string | undefined;
+  /** If workers are busy, runs with a higher number go first. It is from -100 to 100, and 0 by default. */
+  priority?: number | undefined;
+}
+
+/** The options of {@link Client.entity}. */
+export interface EntityOptions extends RunSettings {
+  /**
+   * What happens if the run has ended. The default is `"return_result"` for {@link Client.start}, and
+   * `"new_generation"` for {@link Client.entity}.
+   */
+  ifEnded?: IfEnded | undefined;
+  /** The HTTP header `traceparent` of the request that has caused the start. A new run joins its trace. */
+  traceparent?: string | undefined;
+}
+
+/** The options of {@link Client.start}. */
+export interface StartOptions<T = unknown> extends EntityOptions {
+  /** The time at which the run begins. By default it begins now. */
+  at?: Date | undefined;
+  /** A signal and its value, which the run gets whether it is new or not. */
+  withSignal?: readonly [signal: Signal<T>, value: NoInfer<T>] | undefined;
+  /** An ID for that signal. The run gets signals with the same ID only once. */
+  signalId?: string | undefined;
+  /** An idempotency key. You need it to repeat a start with `"new_generation"` or `"retry_failed"` safely. */
+  request?: string | undefined;
+}
+
+/** The options of {@link Client.run} and {@link Client.schedule}. */
+export interface HandleOptions {
+  /** An idempotency key. A change that is repeated with the same one has no further effect. */
+  request?: string | undefined;
+}
+
+/** What {@link Client.runs} and {@link Client.batch} select. A run has to match all filters. */
+export interface RunFilter {
+  /** The largest number of runs. The default is 1,000 for a list, and 10,000 for a batch. */
+  limit?: number | undefined;
+  /** Its status, or several of which it has one. */
+  status?: Status | readonly Status[] | undefined;
+  /** Its workflow, or the name of it. */
+  workflow?: AnyWorkflow | string | undefined;
+  /** The version of its workflow. */
+  version?: number | undefined;
+  /** The ID of the run that has started it. */
+  parent?: string | undefined;
+  /** Attributes that it has. */
+  attributes?: Attributes | undefined;
+  /** With `true`, one of its steps has failed and is retried. */
+  retrying?: boolean | undefined;
+  /** The name of the step that is failing, or that has made the run fail. */
+  step?: string | undefined;
+  /** The code of its error. */
+  code?: string | undefined;
+  /** The key of the cause of its error, as in {@link RunError.cause}. */
+  cause?: string | undefined;
+  /** A part of its ID or of its error message, in upper or lower case. */
+  text?: string | undefined;
+  /** It was started after this time. */
+  startedAfter?: Date | undefined;
+  /** It was started before this time. */
+  startedBefore?: Date | undefined;
+  /** It has ended after this time. */
+  endedAfter?: Date | undefined;
+  /** It has ended before this time. */
+  endedBefore?: Date | undefined;
+}
+
+/**
+ * Returns the options if they have only these names.
+ *
+ * @internal
+ */
+export function only<Options extends object>(what: string, options: Options, ...names: (keyof Options)[]): Options {
+  if (typeof options !== "object" || options === null) {
+    throw new TypeError(`${what} takes its options as an object, such as { ${String(names[0])}: … }`);
+  }
+  if (options instanceof AbortSignal) throw new TypeError(`${what} takes an AbortSignal as { signal }`);
+  const unknown = Object.entries(options).filter(([name]) => !names.includes(name as keyof Options));
+  refuseUnknown(what, Object.fromEntries(unknown));
+  return options;
+}
+
+/**
+ * Checks an ID, a name or a token. JSON would leave out one that is `undefined`.
+ *
+ * @internal
+ */
+export function checkString(what: string, value: string): string {
+  if (typeof value !== "string") {
+    throw new TypeError(`${what} has to be a string, and is ${value === null ? "null" : typeof value}`);
+  }
+  if (!value.isWellFormed()) throw new TypeError(`${what} has half of a character: ${JSON.stringify(value)}`);
+  return value;
+}
+
+/**
+ * Returns a reason as the host can read it. `slice` may have cut a character in half, which must not fail the call.
+ *
+ * @internal
+ */
+export function reasonOf(reason: string): string {
+  return checkString("the reason", typeof reason === "string" ? reason.toWellFormed() : reason);
+}
+
+/** @internal */
+export function runFields(what: string, settings: RunSettings): object {
+  const { timeout, attributes, serialKey, priority, ...rest } = settings;
+  refuseUnknown(what, rest);
+  if (priority !== undefined && !Number.isInteger(priority)) {
+    throw new TypeError(`priority is ${String(priority)}, and has to be a whole number from -100 to 100`);
+  }
+  return { timeout_ms: ms(timeout), attributes: checkAttributes(attributes), serial_key: serialKey, priority };
+}
+
+/** @internal */
+export function startFields(workflow: AnyWorkflow, id: string, input: unknown, options: EntityOptions): object {
+  const { ifEnded, traceparent, ...settings } = options;
+  return {
+    ...runFields("a start", settings),
+    workflow: workflow.name,
+    id: checkString("the ID of a run", id),
+    input: encodeInput(workflow, input),
+    if_ended: ifEnded,
+    traceparent,
+  };
+}
+
+/** @internal */
+export function signalFields(signal: Signal | string, value: unknown): object {
+  if (typeof signal !== "string") checkKind(signal, "signal", "sending a signal");
+  const { name, schema } = typeof signal === "string" ? { name: signal, schema: undefined } : signal;
+  return { name, value: encode(`the signal ${name}`, value, schema, { sortKeys: true }) };
+}
+
+/** @internal */
+export function filterFields(filter: RunFilter, defaultLimit: number): object {
+  const { limit, status, workflow, version, parent, attributes, retrying, step, code, cause, text, ...others } = filter;
+  const { startedAfter, startedBefore, endedAfter, endedBefore, ...rest } = others;
+  refuseUnknown("a filter of runs", rest);
+  if (typeof workflow !== "string" && workflow !== undefined) checkKind(workflow, "workflow", "the filter workflow");
+  return {
+    limit: limit === Number.POSITIVE_INFINITY ? Number.MAX_SAFE_INTEGER : (count("limit", limit) ?? defaultLimit),
+    status: typeof status === "string" ? [status] : status,
+    workflow: typeof workflow === "string" ? workflow : workflow?.name,
+    version: count("version", version),
+    parent,
+    attributes: checkAttributes(attributes),
+    retrying,
+    step,
+    code,
+    cause,
+    text,
+    started_after: timeField(startedAfter),
+    started_before: timeField(startedBefore),
+    ended_after: timeField(endedAfter),
+    ended_before: timeField(endedBefore),
+  };
+}
+
+/** @internal */
+export function timeField(time: Date | undefined): number | undefined {
+  return time === undefined ? undefined : epochMs(time);
+}
+
+/** JSON would leave out an attribute that is `undefined`, and a batch would then select more runs. */
+function checkAttributes(attributes: Attributes | undefined): Attributes | undefined {
+  for (const [name, value] of Object.entries(attributes ?? {})) {
+    if (typeof value === "string") checkString(`the attribute ${name}`, value);
+    if (typeof value === "string" || typeof value === "boolean" || Number.isSafeInteger(value)) continue;
+    const allowed = "a string, a boolean or a whole number below 2^53";
+    throw new TypeError(`the attribute ${name} is ${String(value)}, and has to be ${allowed}`);
+  }
+  return attributes;
+}

@@ -1,0 +1,355 @@
+// `Run`: the handle with which a client reads and changes one run.
+
+import { randomUUID } from "node:crypto";
+import { refuseInWorkflow } from "../context.ts";
+import { checkKind, type RequestType, type Stream, type View } from "../definitions/names.ts";
+import type { Step } from "../definitions/step.ts";
+import type { AnyWorkflow } from "../definitions/workflow.ts";
+import { type Duration, ms } from "../duration.ts";
+import { count } from "../options.ts";
+import { decode, encode } from "../values/index.ts";
+import type { InputAnd } from "../workflow/cx.ts";
+import { Changes, NO_REASON, type RestartOptions, restartFields } from "./changes.ts";
+import type { Connection } from "./connection.ts";
+import { checkString, only, reasonOf } from "./options.ts";
+import { type RequestOptions, type SendOptions, SentRequest } from "./requests.ts";
+import { type JournalRow, readJournalRow } from "./results/journal.ts";
+import { type RestartPreview, readRestartPreview } from "./results/restarts.ts";
+import {
+  type Explanation,
+  type FailedAttempt,
+  type RunDescription,
+  readFailedAttempt,
+  readRunDescription,
+} from "./results/runs.ts";
+import type { Status } from "./status.ts";
+import {
+  batchesOf,
+  type ReadOptions,
+  type StreamBatch,
+  type StreamInfo,
+  type StreamToken,
+  valuesOf,
+} from "./streams.ts";
+import { follow, type WaitingOptions } from "./waiting.ts";
+
+/** The options of {@link Run.result}. */
+export interface ResultOptions extends WaitingOptions {
+  /** Throws instead of waiting if the run is paused or quarantined. Without a timeout, test clusters always do that. */
+  unlessHeld?: boolean | undefined;
+}
+
+/** Selects a generation of a run. */
+export interface GenerationOptions {
+  /** The number of the generation before the last restart. The default is the current generation. */
+  generation?: number | undefined;
+}
+
+/** The options of {@link Run.completeStep} and {@link Run.failStep}. */
+export interface DecisionOptions {
+  /** The name of the person who has decided. */
+  by?: string | undefined;
+  /** The reason, which is stored with the run. */
+  reason?: string | undefined;
+}
+
+const REQUEST_ID = "the ID of a request";
+
+interface RunFields {
+  workflow?: AnyWorkflow | undefined;
+  /** The idempotency key of changes. */
+  request?: string | undefined;
+  /** The start that each request to an entity carries. */
+  start?: object;
+}
+
+/**
+ * One run, which {@link Client.start}, {@link Client.run} or {@link Client.entity} returns.
+ *
+ * A method that changes the run returns its new {@link Status}, or throws a {@link ClientError} if the status does not
+ * allow the change.
+ */
+export class Run<Out = unknown> extends Changes<Status> {
+  /** The ID of the run. */
+  readonly id: string;
+  readonly #connection: Connection;
+  readonly #fields: RunFields;
+
+  /** @internal */
+  constructor(connection: Connection, id: string, fields: RunFields) {
+    super((call) => this.#ask(call));
+    this.id = id;
+    this.#connection = connection;
+    this.#fields = fields;
+  }
+
+  /**
+   * Waits for the end of the run, and returns its output. The timeout counts real time, also in a test cluster.
+   *
+   * @throws {RunFailed} The run has failed, was cancelled or terminated, or has timed out.
+   * @throws {ClientError} The kind is `timed_out` after the timeout. With `unlessHeld`, it is `held` if the run is paused
+   * or quarantined.
+   * @throws {BadValue} The output does not match the schema of the workflow.
+   */
+  async result(options: ResultOptions = {}): Promise<Out> {
+    const { timeout, signal, unlessHeld } = only("result", options, "timeout", "signal", "unlessHeld");
+    const timeoutMs = ms(timeout);
+    const { isTest } = this.#connection;
+    const stopsIfHeld = unlessHeld || (isTest && timeoutMs === undefined);
+    const call = stopsIfHeld ? { result_unless_held: {} } : { result: { timeout_ms: timeoutMs } };
+    // A node keeps the time itself, and answers for a run that has ended however short the timeout is.
+    const needsTimer = stopsIfHeld || (isTest && timeoutMs !== 0);
+    const waiting = { timeoutMs: needsTimer ? timeoutMs : undefined, signal };
+    return decode(await this.#connection.wait<string>(this.#call(call), waiting), this.#fields.workflow?.output) as Out;
+  }
+
+  /** Returns the status of the run. */
+  async status(): Promise<Status> {
+    return (await this.#ask<{ status: Status }>({ describe: {} })).status;
+  }
+
+  /** Returns a sentence that says what the run is doing or why it does not continue, with its evidence. */
+  async explain(): Promise<Explanation> {
+    return await this.#ask({ explain_with_evidence: {} });
+  }
+
+  /** Returns the state of the run, with its input, its output and its open steps. */
+  async describe(options: GenerationOptions = {}): Promise<RunDescription> {
+    return readRunDescription(await this.#ask({ describe: generationFields("describe", options) }));
+  }
+
+  /** Returns all that the run has recorded since its last fold. */
+  async journal(options: GenerationOptions = {}): Promise<JournalRow[]> {
+    return (await this.#ask<object[]>({ journal: generationFields("journal", options) })).map(readJournalRow);
+  }
+
+  /** Returns the first three and the last ten failed attempts of each step, with their errors and stack traces. */
+  async failedAttempts(options: GenerationOptions = {}): Promise<FailedAttempt[]> {
+    const attempts = await this.#ask<object[]>({ failed_attempts: generationFields("failedAttempts", options) });
+    return attempts.map(readFailedAttempt);
+  }
+
+  /** Returns the last value that the run has published for a view, or `undefined` if there is none. */
+  async view<T>(view: View<T>): Promise<T | undefined> {
+    checkKind(view, "view", "run.view");
+    const value = await this.#ask<string | null>({ view: { name: view.name } });
+    return value === null ? undefined : (decode(value, view.schema) as T);
+  }
+
+  /**
+   * Yields the value of a view as soon as it has one, and then each new value, until the run has ended.
+   *
+   * A value that is replaced before the loop asks for the next one is skipped. You may leave the loop at any time. The
+   * timeout is for the whole loop.
+   *
+   * @throws {ClientError} The kind is `not_found` if there is no such run.
+   * @throws {BadValue} A value does not match the schema.
+   * @example
+   * ```ts
+   * for await (const stage of new Client().run("order-7").watch(view<string>("stage"))) {
+   *   if (stage === "awaiting approval") break;
+   * }
+   * ```
+   */
+  watch<T>(view: View<T>, options: WaitingOptions = {}): AsyncIterableIterator<T> {
+    checkKind(view, "view", "run.watch");
+    const { timeout, signal } = only("watch", options, "timeout", "signal");
+    return follow({ timeoutMs: ms(timeout), signal }, (signal) =>
+      valuesOf((call) => this.#connection.wait(this.#call(call), { signal }), view),
+    );
+  }
+
+  /**
+   * Yields the batches of a stream in their order, each once, also over a failover.
+   *
+   * The loop ends after the last batch of a run that has ended, however it has ended. You may leave it at any time. The
+   * timeout is for the whole loop.
+   *
+   * @throws {PositionGone} The next batches are deleted, because the run has emitted too much since.
+   * @throws {ClientError} The kind is `not_found` if there is no such run. After `unavailable`, read again from the
+   * position of the last batch.
+   * @throws {BadValue} A piece does not match the schema.
+   * @example
+   * ```ts
+   * for await (const batch of new Client().run("chat-7").read(stream<string>("tokens"))) {
+   *   process.stdout.write(batch.pieces.join(""));
+   * }
+   * ```
+   */
+  read<T>(stream: Stream<T>, options: ReadOptions = {}): AsyncIterableIterator<StreamBatch<T>> {
+    checkKind(stream, "stream", "run.read");
+    const { timeout, signal } = only("read", options, "after", "follow", "timeout", "signal");
+    return follow({ timeoutMs: ms(timeout), signal }, (signal) => {
+      const ask = <Page>(call: object): Promise<Page> =>
+        options.follow === false ? this.#ask(call, signal) : this.#connection.wait(this.#call(call), { signal });
+      return batchesOf(ask, stream, options);
+    });
+  }
+
+  /** Lists the streams to which the current generation of the run has emitted. */
+  async streams(): Promise<StreamInfo[]> {
+    return await this.#ask({ streams: {} });
+  }
+
+  /**
+   * Returns a token with which a web page reads this one stream from a node, without an API key.
+   *
+   * @param stream The stream.
+   * @param options `validFor` is how long the token lasts, at most 24 hours. The default is an hour. The token also ends
+   * with the API key of this client.
+   * @throws {ClientError} The cluster has no API keys, or there is no such run.
+   */
+  async streamToken(stream: Stream, options: { validFor?: Duration | undefined } = {}): Promise<StreamToken> {
+    checkKind(stream, "stream", "run.streamToken");
+    const { validFor } = only("streamToken", options, "validFor");
+    const call = { stream_token: { stream: stream.name, valid_for_ms: ms(validFor) } };
+    const { token, expires_ms } = await this.#ask<{ token: string; expires_ms: number }>(call);
+    return { token, expires: new Date(expires_ms) };
+  }
+
+  /**
+   * Sends a request to the workflow function, waits for its reply, and returns it. The input has up to 256 KiB.
+   *
+   * @throws {RequestRefused} The workflow has refused the request.
+   * @throws {RequestPending} The timeout has passed. The request may still be handled.
+   * @throws {RequestWithdrawn} The request with this ID was withdrawn.
+   * @throws {RequestNotReceived} The run has ended before its function received the request.
+   * @throws {RequestUnanswered} The function has received the request, and has ended or folded without a reply.
+   * @throws {RequestIdReused} The ID belongs to a request with another name or input.
+   * @throws {TooManyRequests} The run has no room for another request.
+   * @throws {ClientError} The kind is `not_found` if there is no such run, and `refused` if a step sends the request to
+   * its own run.
+   * @throws {BadValue} The input or the reply does not match its schema.
+   * @example
+   * ```ts
+   * const add = request<string, number>("add");
+   * const count = await new Client().run("cart-7").request(add, "tea", { id: "click-1", timeout: "10s" });
+   * ```
+   */
+  async request<In, Reply>(
+    request: RequestType<In, Reply>,
+    ...[input, options = {}]: InputAnd<In, RequestOptions>
+  ): Promise<Reply> {
+    const { id, ...waiting } = only("a request", options, "id", "timeout", "signal");
+    return await this.#prepare(request, input, id).result(waiting);
+  }
+
+  /**
+   * Sends a request, and returns a handle for it once the cluster has stored it. It does not wait for the reply.
+   *
+   * @throws {RequestPending} No node has answered in time. Send the request again with the same ID, or withdraw it.
+   * @throws {RequestIdReused} The ID belongs to a request with another name or input.
+   * @throws {TooManyRequests} The run has no room for another request.
+   * @throws {ClientError} The kind is `not_found` if there is no such run.
+   * @throws {BadValue} The input does not match its schema.
+   */
+  async sendRequest<In, Reply>(
+    request: RequestType<In, Reply>,
+    ...[input, options = {}]: InputAnd<In, SendOptions>
+  ): Promise<SentRequest<Reply>> {
+    return await this.#prepare(request, input, only("sendRequest", options, "id").id).store();
+  }
+
+  /**
+   * Returns a handle for a request that was sent before, also by another program. This calls no node.
+   *
+   * @param id The ID of the request. Its reply is plain JSON.
+   */
+  sentRequest(id: string): SentRequest;
+  /**
+   * Returns a handle for a request that was sent before, and gives its reply a type. This calls no node.
+   *
+   * @param request The name and the types of the request.
+   * @param id The ID of the request.
+   */
+  sentRequest<Reply>(request: RequestType<unknown, Reply>, id: string): SentRequest<Reply>;
+  sentRequest(first: RequestType | string, second?: string): SentRequest {
+    if (second === undefined)
+      return new SentRequest(this.#connection, this.id, checkString(REQUEST_ID, first as string));
+    checkKind(first, "request", "run.sentRequest(request, id)");
+    return new SentRequest(this.#connection, this.id, checkString(REQUEST_ID, second), first as RequestType);
+  }
+
+  /** Returns the effects that `restart` would repeat, and changes nothing. */
+  async previewRestart(options: RestartOptions = {}): Promise<RestartPreview> {
+    return readRestartPreview(await this.#ask({ preview_restart: restartFields(options) }));
+  }
+
+  /**
+   * Ends the run at once, without its undos.
+   *
+   * @param reason The reason, which is stored with the run.
+   */
+  async terminate(reason = ""): Promise<Status> {
+    return await this.#ask({ terminate: { reason: reasonOf(reason) || NO_REASON } });
+  }
+
+  /**
+   * Records the output of a step that waits for a person's decision, so that the run continues.
+   *
+   * @param step The step, its name, or its entry in the journal, such as `"#3"`.
+   * @param output Its output. It is checked if the step has a schema.
+   * @param options Who has decided, and why.
+   */
+  async completeStep<T = unknown>(
+    step: Step<never, T> | string,
+    output: NoInfer<T>,
+    options: DecisionOptions = {},
+  ): Promise<Status> {
+    const fields = decisionFields("completeStep", step, options);
+    const text = encode(
+      `the output of step ${fields.step}`,
+      output,
+      typeof step === "string" ? undefined : step.output,
+    );
+    return await this.#ask({ complete_step: { ...fields, output: text } });
+  }
+
+  /**
+   * Marks a step that waits for a person's decision as failed, so that the workflow gets {@link StepFailed}.
+   *
+   * @param step The step, its name, or its entry in the journal, such as `"#3"`.
+   * @param code The code of the failure.
+   * @param message Its message.
+   * @param options Who has decided, and why.
+   */
+  async failStep(
+    step: Step<never, unknown> | string,
+    code: string,
+    message = "",
+    options: DecisionOptions = {},
+  ): Promise<Status> {
+    const failure = { code: checkString("the code of a failure", code), message: reasonOf(message) };
+    return await this.#ask({ fail_step: { ...decisionFields("failStep", step, options), failure } });
+  }
+
+  #prepare<Reply>(request: RequestType<unknown, Reply>, input: unknown, id: string | undefined): SentRequest<Reply> {
+    // The guard of workflows would otherwise blame the random ID.
+    refuseInWorkflow("a client");
+    checkKind(request, "request", "sending a request");
+    const { start, request: key } = this.#fields;
+    return new SentRequest(this.#connection, this.id, checkString(REQUEST_ID, id ?? key ?? randomUUID()), request, {
+      name: request.name,
+      input: encode(`the input of request ${request.name}`, input, request.input),
+      to: start ? { start } : { run: { id: this.id } },
+    });
+  }
+
+  #ask<T>(call: object, signal?: AbortSignal): Promise<T> {
+    return this.#connection.ask(this.#call(call), signal);
+  }
+
+  #call(call: object): object {
+    return { run: { id: this.id, request: this.#fields.request, call } };
+  }
+}
+
+function generationFields(what: string, options: GenerationOptions): object {
+  return { generation: count("generation", only(what, options, "generation").generation) };
+}
+
+function decisionFields(what: string, step: Step<never, unknown> | string, options: DecisionOptions) {
+  if (typeof step !== "string") checkKind(step, "step", what);
+  const { by = "", reason = "" } = only(what, options, "by", "reason");
+  return { step: typeof step === "string" ? step : step.name, by, reason: reasonOf(reason) };
+}

@@ -1,0 +1,197 @@
+// The errors that programs throw and catch.
+
+import type { Duration } from "./duration.ts";
+
+/**
+ * Names an error class, and lets `instanceof` recognize the errors of another copy of this package. Bundlers may load a
+ * module twice.
+ *
+ * @internal
+ */
+export function brand(errorClass: abstract new (...args: never[]) => Error, name: string): void {
+  const mark = Symbol.for(`holdfast.${name}`);
+  Object.defineProperty(errorClass.prototype, "name", { value: name, writable: true, configurable: true });
+  Object.defineProperty(errorClass.prototype, mark, { value: true });
+  Object.defineProperty(errorClass, Symbol.hasInstance, {
+    value(this: unknown, value: unknown): boolean {
+      if (this !== errorClass) return Function.prototype[Symbol.hasInstance].call(this, value);
+      return typeof value === "object" && value !== null && mark in value;
+    },
+  });
+}
+
+/**
+ * Throw this to fail a step without a retry, or to fail a run.
+ *
+ * If a step throws it, the workflow gets {@link StepFailed}. If the workflow function throws it or does not catch it,
+ * the run undoes its steps and ends as failed.
+ *
+ * @example
+ * ```ts
+ * const withdraw = step("withdraw", (cents: number) => {
+ *   if (cents > 10_000) throw new Fail("LIMIT_EXCEEDED", "the daily limit is 100 euros");
+ * });
+ * ```
+ */
+export class Fail extends Error {
+  static {
+    brand(Fail, "Fail");
+  }
+
+  /** A short name of the cause for programs, such as `CARD_DECLINED`. */
+  readonly code: string;
+
+  /**
+   * @param code A short name of the cause for programs.
+   * @param message A description of the cause for people.
+   * @param options Its `cause` appears in the stack trace that the cluster keeps for the attempt.
+   */
+  constructor(code: string, message = "", options?: ErrorOptions) {
+    super(message, options);
+    this.code = code;
+  }
+}
+
+/** A step has failed, and is not retried any more. */
+export class StepFailed extends Fail {
+  static {
+    brand(StepFailed, "StepFailed");
+  }
+
+  /** The name of the step. */
+  readonly step: string;
+  /** The number of its attempts. */
+  readonly attempts: number;
+  /** The position of the item that has failed, if the step belongs to a map. */
+  readonly item: number | undefined;
+
+  /** Holdfast creates this error. A test may do so as well. */
+  constructor(code: string, message: string, details: { step: string; attempts: number; item?: number | undefined }) {
+    super(code, message);
+    this.step = details.step;
+    this.attempts = details.attempts;
+    this.item = details.item;
+  }
+}
+
+/** A child run did not complete, or could not start. */
+export class ChildFailed extends Fail {
+  static {
+    brand(ChildFailed, "ChildFailed");
+  }
+
+  /** The ID of the child run. */
+  readonly run: string;
+
+  /** Holdfast creates this error. A test may do so as well. */
+  constructor(code: string, message: string, details: { run: string }) {
+    super(code, message);
+    this.run = details.run;
+  }
+}
+
+/** A wait has ended without a value: it was rejected with a code, or its heartbeats have stopped. */
+export class WaitFailed extends Fail {
+  static {
+    brand(WaitFailed, "WaitFailed");
+  }
+}
+
+/** No signal or request has arrived within the timeout of {@link Cx.wait} or {@link Cx.receive}. */
+export class WaitTimedOut extends WaitFailed {
+  static {
+    brand(WaitTimedOut, "WaitTimedOut");
+  }
+}
+
+/**
+ * The run was cancelled or has timed out.
+ *
+ * Each later operation is rejected with this again. To act on a cancellation, give steps an undo, or call
+ * {@link Cx.addUndo}.
+ */
+export class Cancelled extends Error {
+  static {
+    brand(Cancelled, "Cancelled");
+  }
+}
+
+/** An operation was withdrawn, for example because its branch has lost a {@link Cx.race}. Let it end the branch. */
+export class Withdrawn extends Error {
+  static {
+    brand(Withdrawn, "Withdrawn");
+  }
+}
+
+/** A delay, or the value of the HTTP header `Retry-After`. `null` stands for a missing header. */
+export type RetryAfter = Duration | (string & {}) | null;
+
+/** Retries a step, as any other error does, but without a stack trace in the log. */
+export class TryAgain extends Error {
+  static {
+    brand(TryAgain, "TryAgain");
+  }
+
+  /** Replaces the delay of the retry policy. */
+  readonly after: RetryAfter | undefined;
+
+  /**
+   * @param message A description of the cause for people.
+   * @param options `after` replaces the delay of the retry policy.
+   */
+  constructor(message = "", options: ErrorOptions & { after?: RetryAfter | undefined } = {}) {
+    super(message, options);
+    this.after = options.after;
+  }
+}
+
+/** Closes a limit of the step for all runs, because a service is overloaded. The attempt does not count. */
+export class Throttled extends TryAgain {
+  static {
+    brand(Throttled, "Throttled");
+  }
+
+  /** The name of the limit. */
+  readonly limit: string;
+
+  /**
+   * @param limit The name of the limit.
+   * @param after How long the limit stays closed, a minute by default.
+   * @param message A description of the cause for people.
+   */
+  constructor(limit: string, after?: RetryAfter, message = "") {
+    super(message, { after });
+    this.limit = limit;
+  }
+}
+
+/** Throw this in a step that polls. The step is executed again later, and no failure is counted. */
+export class NotYet extends TryAgain {
+  static {
+    brand(NotYet, "NotYet");
+  }
+
+  /** @param after When the step is executed again. */
+  constructor(after: Duration) {
+    super("not yet", { after });
+  }
+}
+
+/** The attempt has to stop, because its lease or its time ends, or because its run does not need it any more. */
+export class Stopped extends Error {
+  static {
+    brand(Stopped, "Stopped");
+  }
+
+  /** Holdfast creates this error. A test may do so as well. */
+  constructor(message = "the attempt has to stop") {
+    super(message);
+  }
+}
+
+/** The program `holdfast-host` is missing, belongs to another release, or has ended. */
+export class HostError extends Error {
+  static {
+    brand(HostError, "HostError");
+  }
+}

@@ -1,0 +1,31 @@
+// Watches what a workflow function does during its turns. There is no sandbox.
+
+import nodeModule from "node:module";
+import type { WorkflowFunction } from "../workflow/function.ts";
+import { traceAwaits } from "./awaits.ts";
+import { checkClocks } from "./clocks.ts";
+import { catchFailures } from "./failures.ts";
+import { checkIo } from "./io.ts";
+import { state } from "./state.ts";
+
+export { unchecked } from "./state.ts";
+
+/** Prepares the process for workflow functions. A worker or a test cluster calls it before its first turn. */
+export function install(): void {
+  if (state.checks.length > 0) return;
+  state.checks = [checkIo(), checkClocks(), catchFailures(), traceAwaits()];
+  // Named imports, as in `import { readFileSync } from "node:fs"`, get the wrappers too.
+  nodeModule.syncBuiltinESMExports();
+}
+
+/** Code of this function is about to run. */
+export function enter(owner: WorkflowFunction): void {
+  for (const check of state.checks) check.enter(owner);
+}
+
+/** All of its microtasks have run. */
+export function leave(owner: WorkflowFunction): void {
+  // A function that the watchdog has ended has not run its `finally` blocks.
+  state.isUnchecked = false;
+  for (const check of state.checks) check.leave(owner);
+}

@@ -1,0 +1,186 @@
+// `Pipe`: the calls with which this program and its host call each other.
+
+import { errorOf } from "../client/errors.ts";
+import { context, refuseInWorkflow } from "../context.ts";
+import { HostError } from "../errors.ts";
+import { report } from "../log.ts";
+import { clearTimeout, setImmediate, setTimeout } from "../real.ts";
+import { HostThread } from "../thread/host-thread.ts";
+import { findHost } from "./find.ts";
+import { HostProcess, type Listener, obstacleOf, type Transport } from "./process.ts";
+import { type Answer, FEATURES, type Frame, type HostCalls, PROTOCOL } from "./protocol.ts";
+
+const HELLO_WITHIN_MS = 20_000;
+const ADVICE = "use the host of this package, or correct HOLDFAST_HOST";
+
+/** A handler gets the fields and the ID of a call of the host. It must not throw. */
+type Handlers = { [Name in keyof HostCalls]?: (fields: HostCalls[Name], id: number) => void };
+
+export interface PipeOptions {
+  /** A host that executes functions needs a thread, which answers it while one of them blocks. */
+  hasThread: boolean;
+  hasCodec: boolean;
+  /** Whether the host has a test cluster. */
+  isTest: boolean;
+}
+
+interface OpenCall {
+  resolve(answer: unknown): void;
+  reject(error: unknown): void;
+}
+
+export class Pipe {
+  readonly options: PipeOptions;
+  readonly path: string;
+  readonly handlers: Handlers = { log: ({ level, text }) => report(level, text) };
+  /** Gets the end of a sentence about the host, as in "has ended with code 1". */
+  readonly ended: Promise<string>;
+  isOpen = true;
+  /** The release of the host. */
+  version = "";
+  /** The thread of a host that executes functions. */
+  readonly thread: HostThread | undefined;
+  readonly #transport: Transport;
+  readonly #calls = new Map<number, OpenCall>();
+  /** Frames that `poll` has taken, and that come before all others. */
+  #backlog: Frame[] = [];
+  #lastId = 0;
+
+  /** Starts a host, and agrees with it on the protocol. */
+  static async open(options: PipeOptions): Promise<Pipe> {
+    // The callbacks of the pipe would otherwise belong to the attempt that has opened it.
+    const pipe = context.attempts.exit(() => new Pipe(options));
+    // With one timer, a program that blocks for this long would kill a host whose greeting waits in the pipe.
+    let timer = setTimeout(() => {
+      timer = setTimeout(() => pipe.#transport.kill(), HELLO_WITHIN_MS / 2);
+    }, HELLO_WITHIN_MS / 2);
+    try {
+      await pipe.#greet();
+    } catch (error) {
+      await pipe.close();
+      throw error;
+    } finally {
+      clearTimeout(timer);
+    }
+    return pipe;
+  }
+
+  private constructor(options: PipeOptions) {
+    refuseInWorkflow("a client");
+    const program = findHost();
+    const obstacle = obstacleOf(program);
+    if (obstacle) throw new HostError(`the host ${program.path} ${obstacle}; ${ADVICE}`);
+    let onEnd: Listener["onEnd"] = () => {};
+    this.options = options;
+    this.path = program.path;
+    this.ended = new Promise((resolve) => {
+      onEnd = (how) => {
+        this.#failCalls(how);
+        resolve(how);
+      };
+    });
+    const listener = { onFrames: (frames: Frame[]) => this.#dispatch(frames), onEnd };
+    this.thread = options.hasThread ? new HostThread(program, listener) : undefined;
+    this.#transport = this.thread ?? new HostProcess(program, listener);
+  }
+
+  async #greet(): Promise<void> {
+    const greeting = new Promise<HostCalls["hello"]>((resolve) => {
+      this.handlers.hello = resolve;
+    });
+    const hello = await Promise.race([greeting, this.ended]);
+    if (typeof hello === "string") {
+      const problem = hello.startsWith("has ended") ? "does not answer as holdfast-host does" : hello;
+      throw new HostError(`the host ${this.path} ${problem}; ${ADVICE}`);
+    }
+    if (!hello.protocols.includes(PROTOCOL)) {
+      const problem = `has version ${hello.version}, which does not speak protocol ${PROTOCOL}`;
+      throw new HostError(`the host ${this.path} ${problem}; ${ADVICE}`);
+    }
+    this.version = hello.version;
+    const features = hello.features?.filter((feature) => FEATURES.includes(feature));
+    await this.call({ hello: { protocol: PROTOCOL, features } });
+  }
+
+  /** Calls the host. If `signal` is aborted, the host stops working on the call, and it is rejected with the reason. */
+  async call<T = unknown>(call: object, signal?: AbortSignal): Promise<T> {
+    refuseInWorkflow("a client");
+    signal?.throwIfAborted();
+    if (!this.isOpen) throw this.#endError(await this.ended);
+    const id = ++this.#lastId;
+    this.#transport.send(JSON.stringify({ id, call }));
+    const abandon = () => {
+      this.#take(id)?.reject(signal?.reason);
+      this.#transport.send(JSON.stringify({ id: ++this.#lastId, call: { abandon: { id } } }));
+    };
+    signal?.addEventListener("abort", abandon);
+    try {
+      return (await new Promise((resolve, reject) => {
+        if (this.#calls.set(id, { resolve, reject }).size === 1) this.#transport.hold(true);
+      })) as T;
+    } finally {
+      signal?.removeEventListener("abort", abandon);
+    }
+  }
+
+  /** Calls the host without waiting for its answer. Unlike `call`, this is allowed in the turn of a function. */
+  notify(call: object): void {
+    this.#transport.send(JSON.stringify({ id: ++this.#lastId, call }));
+  }
+
+  answer(id: number, answer: Answer): void {
+    this.#transport.send(JSON.stringify({ id, ...answer }), id);
+  }
+
+  /** Lets an attempt that blocks the event loop learn of its lease. All other frames keep their order, and wait. */
+  poll(): void {
+    const frames = this.#transport.poll();
+    for (const frame of frames) {
+      if (frame.call?.renew || frame.call?.stop) this.#handle(frame);
+    }
+    // They are handled again, because the attempt that they concern may be among those that wait.
+    if (frames.length > 0 && this.#backlog.length === 0) context.attempts.exit(setImmediate, () => this.#dispatch([]));
+    this.#backlog = this.#backlog.concat(frames);
+  }
+
+  /** Ends the host like a killed worker, and returns when it has ended. */
+  async close(): Promise<void> {
+    if (this.isOpen) {
+      this.#transport.kill();
+      this.#transport.hold(true);
+    }
+    await this.ended;
+  }
+
+  #dispatch(frames: Frame[]): void {
+    const all = this.#backlog.length > 0 ? this.#backlog.splice(0).concat(frames) : frames;
+    for (const frame of all) this.#handle(frame);
+  }
+
+  #handle({ id = 0, call, answer, error }: Frame): void {
+    if (!call) {
+      const open = this.#take(id);
+      if (error) open?.reject(errorOf(error));
+      else open?.resolve(answer ?? null);
+      return;
+    }
+    for (const name in call) {
+      this.handlers[name as keyof HostCalls]?.(call[name as keyof HostCalls] as never, id);
+    }
+  }
+
+  #take(id: number): OpenCall | undefined {
+    const open = this.#calls.get(id);
+    if (this.#calls.delete(id) && this.#calls.size === 0) this.#transport.hold(false);
+    return open;
+  }
+
+  #failCalls(how: string): void {
+    this.isOpen = false;
+    for (const id of [...this.#calls.keys()]) this.#take(id)?.reject(this.#endError(how));
+  }
+
+  #endError(how: string): HostError {
+    return new HostError(`the host ${this.path} ${how}; a call may or may not have taken effect`);
+  }
+}

@@ -1,0 +1,88 @@
+/**
+ * Durable execution: crashes happen, your workflow keeps going.
+ *
+ * A *workflow* is an async function that survives crashes. It calls *steps*, which do the work, and waits for timers and
+ * signals. Holdfast records the result of each step. If a worker dies, another one continues exactly where it stopped.
+ *
+ * @module
+ */
+
+export * from "./client/index.ts";
+export {
+  type RequestType,
+  request,
+  type Signal,
+  type Stream,
+  signal,
+  stream,
+  type View,
+  view,
+} from "./definitions/names.ts";
+export { type AnyStep, type Schemas, type Step, type StepCode, step } from "./definitions/step.ts";
+export { Found, type Probe, probe, type Undo, undo } from "./definitions/undo.ts";
+export {
+  type AnyWorkflow,
+  type Workflow,
+  type WorkflowCode,
+  type WorkflowOptions,
+  workflow,
+} from "./definitions/workflow.ts";
+export type { Duration, DurationUnit } from "./duration.ts";
+export {
+  Cancelled,
+  ChildFailed,
+  Fail,
+  HostError,
+  NotYet,
+  type RetryAfter,
+  StepFailed,
+  Stopped,
+  Throttled,
+  TryAgain,
+  WaitFailed,
+  WaitTimedOut,
+  Withdrawn,
+} from "./errors.ts";
+export { isReplaying, type Log, type Logger, type LogLevel, type LogRecord, log, setLogger } from "./log.ts";
+export type {
+  AttemptOptions,
+  BranchOptions,
+  ChildOptions,
+  DetachOptions,
+  Limit,
+  MapOptions,
+  ReceiveOptions,
+  Retry,
+  RetryPolicy,
+  StepOptions,
+  WaitOptions,
+} from "./options.ts";
+export { type Attempt, currentAttempt } from "./step/attempt.ts";
+export type { AttemptHook } from "./step/execute.ts";
+export {
+  BadValue,
+  json,
+  type NeedsSchema,
+  type Schema,
+  type SchemaResult,
+  type Sent,
+  yesOrNo,
+} from "./values/index.ts";
+export type { Definitions, WorkerCode, WorkerSettings } from "./worker/registry.ts";
+export { serve, startWorker, type Worker, type WorkerOptions } from "./worker/worker.ts";
+export type {
+  Branch,
+  CallOptions,
+  Cx,
+  InputAnd,
+  Mark,
+  OpenWait,
+  Operation,
+  OptionalIfVoid,
+  ReceivedOf,
+  ResultOf,
+  RunOptions,
+  ScheduledTime,
+  Settled,
+} from "./workflow/cx.ts";
+export type { Received } from "./workflow/received.ts";

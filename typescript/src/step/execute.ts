@@ -1,0 +1,155 @@
+// Calls the function of a step for one attempt, and says how it has ended.
+
+import type { AnyStep, StepCode } from "../definitions/step.ts";
+import { ms, parseDuration } from "../duration.ts";
+import { Fail, NotYet, type RetryAfter, Stopped, Throttled, TryAgain } from "../errors.ts";
+import type { Answer, ErrorFields } from "../host/protocol.ts";
+import { log } from "../log.ts";
+import { describe, isError, textOf, traceOf } from "../places.ts";
+import { BadValue, decodeInput, encodeOutput } from "../values/index.ts";
+import type { Attempt } from "./attempt.ts";
+import type { RunningAttempt } from "./running-attempt.ts";
+
+const THROTTLED_BY_DEFAULT_MS = 60_000;
+/** A test cluster makes the attempts of a whole day at once, which are about 2,000. */
+const LOGGED_ATTEMPTS_IN_TEST = 3;
+/** The names that outcomes have in the logs and metrics of Rust. */
+const OUTCOMES: Record<string, string> = {
+  retry: "retryable",
+  fail: "terminal",
+  crashed: "panicked",
+  unreadable: "terminal",
+};
+
+/**
+ * Runs around each attempt of a step. It has to call `next` once, which executes the step. The outcome of the attempt is
+ * that of `next`, unless the hook throws.
+ */
+export type AttemptHook = (attempt: Attempt, next: () => Promise<unknown>) => unknown;
+
+export interface Execution {
+  attempt: RunningAttempt;
+  step: AnyStep;
+  /** The function of the step, or what a test has put in its place. */
+  code: StepCode<never, unknown>;
+  input: string;
+  hook: AttemptHook | undefined;
+}
+
+/** Returns the answer for the host. It is never rejected. */
+export async function execute(execution: Execution): Promise<Answer> {
+  const { attempt } = execution;
+  let answer = await perform(execution);
+  const notEmitted = await attempt.finish();
+  if (notEmitted && "answer" in answer) answer = { error: explain(attempt, notEmitted) };
+  const kind = "error" in answer ? answer.error.kind : "done";
+  log.debug(OUTCOMES[kind] ?? kind);
+  return answer;
+}
+
+async function perform(execution: Execution): Promise<Answer> {
+  const { attempt, step, input, hook } = execution;
+  try {
+    attempt.input = decodeInput(step, input);
+  } catch (error) {
+    return {
+      error: { kind: "unreadable", message: error instanceof BadValue ? textOf(error.message) : describe(error) },
+    };
+  }
+  let output: unknown;
+  try {
+    attempt.checkBeforeStart();
+    output = await (hook ? callInHook(execution, hook) : call(execution));
+  } catch (error) {
+    return { error: explain(attempt, error) };
+  }
+  try {
+    return { answer: encodeOutput(step, output) };
+  } catch (error) {
+    // The step is done, so not even a getter that throws may repeat it.
+    const message = error instanceof BadValue ? `${textOf(error.message)} (${step.place})` : describe(error);
+    return { error: { kind: "unrecorded", message } };
+  }
+}
+
+async function call({ attempt, code }: Execution): Promise<unknown> {
+  try {
+    return await code(attempt.input as never, attempt);
+  } catch (error) {
+    // This is within the hook, whose scope or span the line belongs to.
+    const isRepetitive = attempt.pipe.options.isTest && attempt.number > LOGGED_ATTEMPTS_IN_TEST;
+    if (!isRepetitive && !hasFollowedStop(attempt, error) && !meantOutcome(error)) {
+      log.error(`attempt ${attempt.number} of step ${attempt.step} has thrown`, { error });
+    }
+    throw error;
+  }
+}
+
+async function callInHook(execution: Execution, hook: AttemptHook): Promise<unknown> {
+  let called: Promise<unknown> | undefined;
+  const next = () => {
+    called ??= call(execution);
+    called.catch(() => {});
+    return called;
+  };
+  try {
+    await hook(execution.attempt, next);
+  } finally {
+    // The attempt counts as running until the step has ended, whatever the hook does.
+    await called?.catch(() => {});
+  }
+  if (!called) throw new Error("the hook aroundAttempt has returned without calling next");
+  return called;
+}
+
+/** Recognizes the errors of `node:assert` and of the `expect` of vitest. */
+export function isAssertion(error: unknown): error is Error {
+  return isError(error) && error.name === "AssertionError";
+}
+
+function hasFollowedStop(attempt: RunningAttempt, error: unknown): boolean {
+  return attempt.isStopped || error instanceof Stopped;
+}
+
+/** Finds the error with which the step has said what follows. `Promise.any` may have collected several. */
+function meantOutcome(error: unknown): Fail | TryAgain | undefined {
+  const errors: unknown[] = error instanceof AggregateError ? error.errors : [error];
+  const decisive = errors.find((one) => one instanceof Fail) ?? errors.find((one) => one instanceof Throttled);
+  if (decisive) return decisive;
+  const retries = errors.filter((one) => one instanceof TryAgain);
+  return retries.length === errors.length ? (retries.find((one) => !(one instanceof NotYet)) ?? retries[0]) : undefined;
+}
+
+function explain(attempt: RunningAttempt, error: unknown): ErrorFields {
+  if (hasFollowedStop(attempt, error)) return { kind: "stopped", message: "" };
+  const traceback = traceOf(error, { withMessages: !attempt.pipe.options.hasCodec });
+  const meant = meantOutcome(error);
+  if (!meant) {
+    return { kind: isAssertion(error) ? "crashed" : "retry", message: describe(error), traceback };
+  }
+  const message = textOf(meant.message);
+  if (meant instanceof Fail) return { kind: "fail", code: textOf(meant.code), message, traceback };
+  const after_ms = delayMs(meant.after);
+  if (meant instanceof Throttled) {
+    const limit = textOf(meant.limit);
+    return { kind: "throttled", message, limit, after_ms: after_ms ?? THROTTLED_BY_DEFAULT_MS, traceback };
+  }
+  return meant instanceof NotYet
+    ? { kind: "not_yet", message, after_ms }
+    : { kind: "retry", message, after_ms, traceback };
+}
+
+function delayMs(after: RetryAfter | undefined): number | undefined {
+  if (after === undefined || after === null) return undefined;
+  const delay = typeof after === "string" ? parseRetryAfter(after.trim()) : after;
+  if (typeof delay === "number" && !Number.isNaN(delay)) return ms(delay);
+  log.warn(`${textOf(after)} is neither a duration nor a date, so the next attempt begins in a minute`);
+  return THROTTLED_BY_DEFAULT_MS;
+}
+
+/** Reads a duration, or the header Retry-After, which has seconds or a date. It returns NaN for anything else. */
+function parseRetryAfter(text: string): number {
+  if (/^\d+(\.\d+)?$/.test(text)) return Number(text) * 1000;
+  // `Date.parse` finds a date in almost any string with a number.
+  return /\d\d:\d\d:\d\d/.test(text) ? Date.parse(text) - Date.now() : parseDuration(text);
+}

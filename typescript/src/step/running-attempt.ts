@@ -1,0 +1,200 @@
+// `RunningAttempt`: the state of an attempt, and its calls of the host.
+
+import { once } from "node:events";
+import { checkKind, type Stream } from "../definitions/names.ts";
+import { type Duration, ms } from "../duration.ts";
+import { Fail, HostError, Stopped } from "../errors.ts";
+import type { Pipe } from "../host/pipe.ts";
+import type { StepCall } from "../host/protocol.ts";
+import { handled } from "../promises.ts";
+import { clearTimeout, monotonicMs, setTimeout } from "../real.ts";
+import { BadValue, decode, encode, type Schema } from "../values/index.ts";
+import type { Attempt } from "./attempt.ts";
+import { Emitter } from "./emitter.ts";
+
+/** A longer timer of Node would fire at once. */
+const TIMER_MS_MAX = 2 ** 31 - 1;
+
+/** The methods of `Attempt` are arrow functions, so that they also work in `(input, { emit, signal }) => …`. */
+export class RunningAttempt implements Attempt {
+  readonly idempotencyKey: string;
+  readonly number: number;
+  readonly runId: string;
+  readonly step: string;
+  readonly item: number | undefined;
+  input: unknown;
+  readonly #pipe: Pipe;
+  readonly #id: number;
+  readonly #fence: string;
+  #leaseEndMs: number;
+  #isStopped = false;
+  #controller: AbortController | undefined;
+  #emitter: Emitter | undefined;
+  /** The heartbeats and saves that the host has not answered. They are never rejected. */
+  readonly #openWrites = new Set<Promise<void>>();
+  #lastSave: Promise<void> | undefined;
+  #hasEnded = false;
+
+  constructor(pipe: Pipe, id: number, call: StepCall) {
+    this.idempotencyKey = call.key;
+    this.number = call.number;
+    this.runId = call.run;
+    this.step = call.name;
+    this.item = call.item ?? undefined;
+    this.#pipe = pipe;
+    this.#id = id;
+    this.#fence = call.fence;
+    this.#leaseEndMs = call.lease_end_ms;
+  }
+
+  /** Loggers pass an attempt to `JSON.stringify`, which throws for a `bigint` among its own properties. */
+  get fence(): bigint {
+    return BigInt(this.#fence);
+  }
+
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController();
+    if (this.#isStopped) this.#controller.abort(new Stopped());
+    return this.#controller.signal;
+  }
+
+  get pipe(): Pipe {
+    return this.#pipe;
+  }
+
+  get isStopped(): boolean {
+    return this.#isStopped;
+  }
+
+  readonly check = (): void => {
+    if (this.leaseRemaining() === 0) this.stop();
+    if (this.#isStopped) throw new Stopped();
+  };
+
+  /** Like `check`, but it looks for newer frames only if the known lease has ended. */
+  checkBeforeStart(): void {
+    if (this.#isStopped || this.#leaseEndMs <= monotonicMs()) this.check();
+  }
+
+  readonly sleep = async (duration: Duration): Promise<void> => {
+    const end = monotonicMs() + ms(duration);
+    const { signal } = this;
+    while (!signal.aborted && monotonicMs() < end) {
+      await new Promise<void>((resolve) => {
+        const wake = () => {
+          clearTimeout(timer);
+          signal.removeEventListener("abort", wake);
+          resolve();
+        };
+        const timer = setTimeout(wake, Math.min(end - monotonicMs(), TIMER_MS_MAX));
+        signal.addEventListener("abort", wake);
+      });
+    }
+    signal.throwIfAborted();
+  };
+
+  readonly leaseRemaining = (): number => {
+    this.#pipe.poll();
+    return this.#isStopped ? 0 : Math.max(this.#leaseEndMs - monotonicMs(), 0);
+  };
+
+  readonly heartbeat = <T>(progress?: T, schema?: Schema<T>): Promise<void> => {
+    const text = encode(`the progress of step ${this.step}`, progress, schema);
+    return this.#track(this.#tell({ heartbeat: { progress: text } }));
+  };
+
+  readonly progress = async <T>(schema?: Schema<T>): Promise<T | undefined> => {
+    try {
+      // A heartbeat without a progress has recorded `null`.
+      return (await this.#read("progress", schema)) ?? undefined;
+    } catch (error) {
+      // The progress is only a shortcut.
+      if (error instanceof BadValue) return undefined;
+      throw error;
+    }
+  };
+
+  readonly save = <T>(value: T, schema?: Schema<T>): Promise<void> => {
+    let text: string;
+    try {
+      text = encode(`the saved value of step ${this.step}`, value, schema);
+    } catch (error) {
+      // A retry would begin the same work again.
+      throw error instanceof BadValue ? new Fail("NOT_SAVED", error.message) : error;
+    }
+    // The host performs calls in any order, and the step may not have awaited the save before this one.
+    const send = () => this.#tell({ save: { value: text } });
+    const saving = this.#lastSave ? this.#lastSave.then(send) : send();
+    this.#lastSave = saving.catch(() => {});
+    return this.#track(saving);
+  };
+
+  readonly saved = async <T>(schema?: Schema<T>): Promise<T | undefined> => {
+    await this.#lastSave;
+    return await this.#read("saved", schema);
+  };
+
+  readonly savedByStep = <T>(schema?: Schema<T>): Promise<T | undefined> => {
+    return this.#read("saved_by_step", schema);
+  };
+
+  readonly outputOfStep = <T>(schema?: Schema<T>): Promise<T | undefined> => {
+    return this.#read("output_of_step", schema);
+  };
+
+  readonly emit = <T>(stream: Stream<T>, piece: T): Promise<void> => {
+    checkKind(stream, "stream", "attempt.emit");
+    this.#emitter ??= new Emitter((call) => this.#tell(call));
+    if (this.#isStopped || this.#hasEnded) this.#emitter.fail(new Stopped());
+    return handled(this.#emitter.add(stream, piece));
+  };
+
+  readonly traceparent = (): Promise<string> => {
+    return this.#ask({ traceparent: {} });
+  };
+
+  /** Returns after the last heartbeat, save and piece, with the error of a piece that was not stored. */
+  async finish(): Promise<unknown> {
+    if (this.#openWrites.size > 0 && !this.#isStopped) {
+      await Promise.race([Promise.all(this.#openWrites), once(this.signal, "abort")]);
+    }
+    const notEmitted = this.#emitter && (await this.#emitter.close());
+    this.#hasEnded = true;
+    return notEmitted;
+  }
+
+  renew(leaseEndMs: number): void {
+    this.#leaseEndMs = leaseEndMs;
+  }
+
+  stop(): void {
+    if (this.#isStopped) return;
+    this.#isStopped = true;
+    this.#emitter?.fail(new Stopped());
+    this.#controller?.abort(new Stopped());
+  }
+
+  #track(write: Promise<void>): Promise<void> {
+    const forget = () => void this.#openWrites.delete(ended);
+    const ended: Promise<void> = write.then(forget, forget);
+    this.#openWrites.add(ended);
+    return write;
+  }
+
+  async #read<T>(name: string, schema: Schema<T> | undefined): Promise<T | undefined> {
+    const text = await this.#ask<string | null>({ [name]: {} });
+    return text === null ? undefined : decode(text, schema);
+  }
+
+  async #tell(call: object): Promise<void> {
+    await this.#ask(call);
+  }
+
+  async #ask<T>(call: object): Promise<T> {
+    try {
+      return await this.#pipe.call<T>({ attempt: { attempt: this.#id, call } });
+    } catch (error) {
+      throw error instanceof HostError ? new Stopped() : error;
+    }
+  }
+}

@@ -1,0 +1,63 @@
+// What the main thread and the thread that owns the host send each other.
+
+import type { MessagePort } from "node:worker_threads";
+import type { HostProgram } from "../host/find.ts";
+import type { Frame } from "../host/protocol.ts";
+
+export const EXIT_CODE = 70;
+
+/** The name under which the global object has the {@link Inspection}, as a key of `Symbol.for`. */
+export const INSPECTION = "holdfast.inspection";
+
+/** The positions of the integers in shared memory, which the thread can read while the main thread blocks. */
+export const Slot = {
+  /** A number that differs for each stretch of code of a workflow function, and is 0 between them. */
+  turn: 0,
+  /** The number that the host has given that function. */
+  function: 1,
+  blockedAfterMs: 2,
+  /** Steps begin in the order of their frames, so a count says which of them have begun. */
+  stepsBegun: 3,
+  /** It is 1 from a message "probe" until the event loop of the main thread has handled it. */
+  isProbed: 4,
+} as const;
+
+export interface ThreadData {
+  program: HostProgram;
+  port: MessagePort;
+  slots: Int32Array;
+  /** The memory of `native-call.ts`. */
+  nativeCall: Uint8Array;
+  /** The inspector reaches only the main thread of the process. */
+  canInspect: boolean;
+}
+
+/** What a worker asks of its thread. Without it, as in a test cluster, the thread ends neither program nor host. */
+export interface Supervision {
+  ifStuck: "exit" | "goOn";
+  frozenAfterMs: number;
+}
+
+export type ToThread = { json: string; answered: number | undefined } | { supervision: Supervision } | "kill";
+
+export type FromThread = Frame[] | { ended: string } | "probe";
+
+/** An attempt whose lease has ended. `id` is that of the call of the host. */
+export interface Overdue {
+  id: number;
+  step: string;
+  run: string;
+}
+
+/** What the thread calls on the main thread through the inspector, in the middle of the code that runs there. */
+export interface Inspection {
+  warnOfTurn(turn: number, blockedMs: number): void;
+  /** Breaks the function, and says whether its code can be terminated at this point. */
+  breakTurn(turn: number, blockedMs: number): "terminate" | "stepOut" | "stepInto" | "resume";
+  warnOfStep(): void;
+  exit(overdue: Overdue, eventLoop: "blocked" | "free"): void;
+}
+
+export function describeOverdue({ step, run }: Overdue): string {
+  return `step ${step} of run ${run} did not stop before its lease ended, and may run elsewhere by now`;
+}

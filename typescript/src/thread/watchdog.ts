@@ -1,0 +1,209 @@
+// `Watchdog`: notices leases that end, workflow functions that block, and steps that block the event loop.
+
+import { writeSync } from "node:fs";
+import type { Frame } from "../host/protocol.ts";
+import { monotonicMs } from "../real.ts";
+import type { HostClock } from "./host-clock.ts";
+import { evaluate, interrupt, type Question } from "./inspector.ts";
+import { describeOverdue, type FromThread, type Overdue, Slot, type Supervision, type ThreadData } from "./messages.ts";
+
+/** The watchdog counts its checks instead of time, so that a process which was suspended is not blamed for it. */
+export const CHECK_EVERY_MS = 100;
+const SLOW_AFTER_CHECKS = 10;
+const STOP_AFTER_CHECKS = 2;
+const EXIT_AFTER_CHECKS = 4;
+/** A turn that is past its limit is given up if the inspector cannot pause it for this long, or not end it in a minute. */
+const GIVE_UP_AFTER_CHECKS = 50;
+const TERMINATE_WITHIN_CHECKS = 600;
+const KILL_AFTER_MS = 1000;
+/** The cluster tries a function three times within this time. */
+const BLAME_WITHIN_MS = 2000;
+
+interface Lease extends Overdue {
+  /** The number of steps that the host has sent before this one. */
+  position: number;
+  endMs: number;
+  overdueChecks: number;
+}
+
+interface OpenTurn {
+  id: number;
+  run: string | undefined;
+}
+
+/** How the watchdog reaches the main thread and the host. */
+export interface Outlets {
+  post(message: FromThread): void;
+  send(json: string): void;
+}
+
+export class Watchdog {
+  supervision: Supervision | undefined;
+  readonly #data: ThreadData;
+  readonly #clock: HostClock;
+  readonly #outlets: Outlets;
+  readonly #leases = new Map<number, Lease>();
+  /** The latest turn of each function. */
+  readonly #turns = new Map<number, OpenTurn>();
+  #stepsSent = 0;
+  #turn = 0;
+  #turnChecks = 0;
+  /** The value of `#turnChecks` when the inspector last paused this turn. */
+  #checksAtPause = 0;
+  #silentChecks = 0;
+  #isInterrupting = false;
+  #isExiting = false;
+  #blamed: { run: string | undefined; message: string } | undefined;
+
+  constructor(data: ThreadData, clock: HostClock, outlets: Outlets) {
+    this.#data = data;
+    this.#clock = clock;
+    this.#outlets = outlets;
+  }
+
+  /** Whether code still runs for which it may have to end the program. */
+  get isNeeded(): boolean {
+    return this.#read("turn") !== 0 || (this.supervision?.ifStuck === "exit" && this.#leases.size > 0);
+  }
+
+  /** Notes a call of the host, and converts the end of its lease. */
+  observe({ id = 0, call: { step, renew, turn, drop } = {} }: Frame): void {
+    if (step) {
+      step.lease_end_ms = this.#clock.toLocal(step.lease_end_ms);
+      const position = this.#stepsSent++;
+      this.#leases.set(id, {
+        id,
+        step: step.name,
+        run: step.run,
+        position,
+        endMs: step.lease_end_ms,
+        overdueChecks: 0,
+      });
+    } else if (renew) {
+      renew.lease_end_ms = this.#clock.toLocal(renew.lease_end_ms);
+      const lease = this.#leases.get(renew.attempt);
+      if (lease) lease.endMs = renew.lease_end_ms;
+    } else if (turn) {
+      const run = "start" in turn.event ? turn.event.start.run : this.#turns.get(turn.function)?.run;
+      this.#turns.set(turn.function, { id, run });
+      this.#answerIfBlamed({ id, run });
+    } else if (drop) {
+      this.#turns.delete(drop.function);
+    }
+  }
+
+  onAnswer(id: number): void {
+    this.#leases.delete(id);
+  }
+
+  check(): void {
+    this.#checkTurn();
+    this.#checkEventLoop();
+    const nowMs = monotonicMs();
+    for (const lease of this.#leases.values()) this.#checkLease(lease, nowMs);
+  }
+
+  #checkTurn(): void {
+    const turn = this.#read("turn");
+    this.#turnChecks = turn !== 0 && turn === this.#turn ? this.#turnChecks + 1 : 0;
+    this.#turn = turn;
+    this.#checksAtPause = Math.min(this.#checksAtPause, this.#turnChecks);
+    if (this.#turnChecks === 0 || this.#blamed) return;
+    const blockedMs = this.#turnChecks * CHECK_EVERY_MS;
+    const limitMs = this.#read("blockedAfterMs");
+    const checksMax = Math.ceil(limitMs / CHECK_EVERY_MS);
+    const patience = Math.min(
+      Math.max(this.#checksAtPause - checksMax, 0) + GIVE_UP_AFTER_CHECKS,
+      TERMINATE_WITHIN_CHECKS,
+    );
+    if (this.#turnChecks === checksMax + (this.#data.canInspect ? patience : 0)) this.#giveUp(blockedMs);
+    else if (this.#turnChecks >= checksMax) void this.#interrupt(["breakTurn", turn, limitMs]);
+    else if (this.#turnChecks === SLOW_AFTER_CHECKS) void this.#interrupt(["warnOfTurn", turn, blockedMs]);
+  }
+
+  #giveUp(blockedMs: number): void {
+    const turn = this.#turns.get(this.#read("function"));
+    const reason = this.#data.canInspect
+      ? "it is in a native call, or the inspector of Node is not available"
+      : "it runs in a worker thread; use the main thread of a process, as the pool forks of vitest does";
+    const blocked = `has blocked for ${blockedMs / 1000} s, and Holdfast can neither stop it nor name its line, because ${reason}`;
+    const why = `the workflow function of run ${turn?.run} ${blocked}`;
+    if (!this.supervision) {
+      writeError(why);
+      return;
+    }
+    this.#blamed = { run: turn?.run, message: `it ${blocked}` };
+    if (turn) this.#answerIfBlamed(turn);
+    setTimeout(() => kill(why), BLAME_WITHIN_MS);
+  }
+
+  /** The answers quarantine the run, which would otherwise end one worker after the other. */
+  #answerIfBlamed({ id, run }: OpenTurn): void {
+    if (!this.#blamed || this.#blamed.run !== run) return;
+    this.#outlets.send(JSON.stringify({ id, error: { kind: "crashed", message: this.#blamed.message } }));
+  }
+
+  #checkEventLoop(): void {
+    if (this.#read("isProbed")) {
+      if (++this.#silentChecks === SLOW_AFTER_CHECKS && this.#turn === 0) void this.#interrupt(["warnOfStep"]);
+    } else if (this.#leases.size > 0) {
+      this.#silentChecks = 0;
+      Atomics.store(this.#data.slots, Slot.isProbed, 1);
+      this.#outlets.post("probe");
+    }
+  }
+
+  #checkLease(lease: Lease, nowMs: number): void {
+    // An attempt that has not begun does no harm, and looks at its lease before it begins. The count wraps around.
+    const hasBegun = ((this.#read("stepsBegun") - lease.position) | 0) > 0;
+    const isOverdue = hasBegun && nowMs >= lease.endMs + this.#clock.uncertaintyMs;
+    lease.overdueChecks = isOverdue ? lease.overdueChecks + 1 : 0;
+    // After a suspension, the first check comes before the renewals that wait in the pipe.
+    if (lease.overdueChecks === STOP_AFTER_CHECKS) this.#outlets.post([{ call: { stop: { attempt: lease.id } } }]);
+    if (lease.overdueChecks >= EXIT_AFTER_CHECKS && this.supervision?.ifStuck === "exit") this.#exit(lease);
+  }
+
+  /** Only the main thread can end the process with an exit code. */
+  #exit(overdue: Overdue): void {
+    if (this.#isExiting) return;
+    this.#isExiting = true;
+    const { nativeCall, canInspect } = this.#data;
+    const call = Buffer.from(nativeCall.slice(0, nativeCall.indexOf(0))).toString();
+    const why = `${describeOverdue(overdue)}${call && `; ${call}: use an asynchronous call with attempt.signal`}`;
+    const timer = setTimeout(() => kill(why), call || !canInspect ? 0 : KILL_AFTER_MS);
+    if (!canInspect) return;
+    // The call returns only if the attempt has ended in the meantime.
+    evaluate(["exit", overdue, this.#silentChecks >= STOP_AFTER_CHECKS ? "blocked" : "free"], () => {
+      clearTimeout(timer);
+      this.#isExiting = false;
+    });
+  }
+
+  async #interrupt(question: Question): Promise<void> {
+    if (this.#isInterrupting || !this.#data.canInspect) return;
+    this.#isInterrupting = true;
+    const onPause = () => {
+      this.#checksAtPause = this.#turnChecks;
+    };
+    if ((await interrupt(question, onPause)) === "debugged") this.#turnChecks = 0;
+    this.#isInterrupting = false;
+  }
+
+  #read(slot: keyof typeof Slot): number {
+    return Atomics.load(this.#data.slots, Slot[slot]);
+  }
+}
+
+function kill(why: string): void {
+  writeError(`this worker ends, because ${why}`);
+  process.kill(process.pid, "SIGKILL");
+}
+
+/** The console of a thread writes through the main thread. */
+function writeError(message: string): void {
+  try {
+    writeSync(2, `holdfast: error: ${message}\n`);
+  } catch {
+    // Standard error is closed or full.
+  }
+}

@@ -1,0 +1,19 @@
+// Values as they are sent and read: plain JSON, checked by optional schemas.
+
+export { decodeAnswer, yesOrNo } from "./answers.ts";
+export { decodeInput, encodeInput, encodeOutput } from "./calls.ts";
+export { decode, encode } from "./payloads.ts";
+export { BadValue } from "./problems.ts";
+export { checkSchema, json, type Schema, type SchemaResult } from "./schema.ts";
+export { shapeOf } from "./shape.ts";
+export type {
+  Arriving,
+  IfJson,
+  JsonOrSchema,
+  NameIfJson,
+  NeedsSchema,
+  NotJson,
+  SchemasIfNeeded,
+  Sent,
+} from "./types.ts";
+export { checkInputFor, checkOutputFor, encodeFor, inputSchemaFor } from "./undos.ts";

@@ -1,0 +1,136 @@
+// `Guest`: executes the turns and the steps that a host sends.
+
+import { context } from "../context.ts";
+import type { AnyStep, StepCode } from "../definitions/step.ts";
+import * as guard from "../guard/index.ts";
+import type { Pipe } from "../host/pipe.ts";
+import type { Action, GuessedTurn, Start, StepCall, Turn } from "../host/protocol.ts";
+import { report } from "../log.ts";
+import { setImmediate } from "../real.ts";
+import { execute } from "../step/execute.ts";
+import { RunningAttempt } from "../step/running-attempt.ts";
+import { type Surroundings, WorkflowFunction } from "../workflow/function.ts";
+import type { Registry } from "./registry.ts";
+
+/** A worker looks for clocks and random numbers in this many runs of each workflow. */
+const WATCHED_RUNS = 20;
+
+export class Guest {
+  readonly pipe: Pipe;
+  readonly registries: Registry[] = [];
+  readonly attempts = new Map<number, RunningAttempt>();
+  /** Lets a test replace the function of a step. */
+  findReplacement: (step: string) => StepCode<never, unknown> | undefined = () => undefined;
+  /** In a test, reading a clock breaks a function. */
+  readonly #isStrict: boolean;
+  readonly #functions = new Map<number, WorkflowFunction>();
+  readonly #runs = new Map<string, number>();
+
+  constructor(pipe: Pipe, { isStrict }: { isStrict: boolean }) {
+    guard.install();
+    this.pipe = pipe;
+    this.#isStrict = isStrict;
+    pipe.handlers.turn = (turn, id) => this.#onTurn(turn, id);
+    pipe.handlers.drop = (fields) => this.#drop(fields.function);
+    pipe.handlers.step = (call, id) => this.#onStep(call, id);
+    pipe.handlers.renew = ({ attempt, lease_end_ms }) => this.attempts.get(attempt)?.renew(lease_end_ms);
+    pipe.handlers.stop = ({ attempt }) => this.attempts.get(attempt)?.stop();
+    void pipe.ended.then(() => {
+      this.stopAttempts();
+      for (const number of this.#functions.keys()) this.#drop(number);
+    });
+  }
+
+  /** Returns the description of the worker for the host. */
+  add(registry: Registry): object {
+    return registry.describe(this.registries.push(registry) - 1, this.pipe.version);
+  }
+
+  stopAttempts(): void {
+    for (const attempt of this.attempts.values()) attempt.stop();
+  }
+
+  #onTurn(turn: Turn, id: number): void {
+    if ("start" in turn.event)
+      this.#functions.set(turn.function, this.#createFunction(turn.function, turn.event.start));
+    const owner = known(this.#functions.get(turn.function), "a function");
+    owner.turn(turn, (actions) => {
+      if (!turn.ahead) return this.#answerTurn(id, owner, actions);
+      owner.lookAhead.play(turn, actions, (ahead) => this.#answerTurn(id, owner, actions, ahead));
+    });
+  }
+
+  #answerTurn(id: number, { broken }: WorkflowFunction, actions: Action[], ahead?: GuessedTurn[]): void {
+    const answerBroken = (message: string) => {
+      // A wrong guess may be the cause, so the host replays the function without guesses.
+      this.pipe.answer(id, ahead?.length ? { answer: null } : { error: { kind: "crashed", message } });
+    };
+    try {
+      if (broken) answerBroken(broken);
+      else this.pipe.answer(id, { answer: ahead ? { actions, ahead } : actions });
+    } catch (error) {
+      const places = [...new Set(actions.map(({ at }) => at))].join(", ");
+      answerBroken(`an option is wrong: ${error} (${places})`);
+    }
+  }
+
+  #createFunction(number: number, start: Start): WorkflowFunction {
+    const registry = known(this.registries[start.worker], "a worker");
+    return new WorkflowFunction(start, {
+      workflow: known(registry.workflow(start.workflow, start.version), "a workflow"),
+      localSteps: registry.steps,
+      findings: this.#findingsFor(start),
+      number,
+      thread: this.pipe.thread,
+      blockedAfterMs: registry.blockedAfterMs,
+      onBrokenBetweenTurns: (why) => this.#reportBroken(number, start.run, why),
+    });
+  }
+
+  #reportBroken(number: number, run: string, why: string): void {
+    report("error", `the workflow function of run ${run} is broken: ${why}`);
+    this.pipe.notify({ broken: { function: number, message: why } });
+  }
+
+  #findingsFor({ workflow, is_check }: Start): Surroundings["findings"] {
+    if (this.#isStrict || is_check) return "refuse";
+    const runs = (this.#runs.get(workflow) ?? 0) + 1;
+    this.#runs.set(workflow, runs);
+    return runs <= WATCHED_RUNS ? "warn" : undefined;
+  }
+
+  #drop(number: number): void {
+    this.#functions.get(number)?.drop();
+    this.#functions.delete(number);
+  }
+
+  #onStep(call: StepCall, id: number): void {
+    const [registry, step] = this.#findStep(call);
+    const attempt = new RunningAttempt(this.pipe, id, call);
+    const code = this.findReplacement(step.name) ?? known(step.code, "the code of a step");
+    const perform = async () => {
+      this.pipe.thread?.beginStep(id, step.place);
+      const answer = await execute({ attempt, step, code, input: call.input, hook: registry.hook });
+      this.attempts.delete(id);
+      this.pipe.answer(id, answer);
+    };
+    this.attempts.set(id, attempt);
+    // The frames behind this one may renew or stop the attempt, and its function may block.
+    setImmediate(() => context.attempts.run(attempt, perform));
+  }
+
+  #findStep(call: StepCall): [Registry, AnyStep] {
+    if ("worker" in call) {
+      const registry = known(this.registries[call.worker], "a worker");
+      return [registry, known(registry.steps.get(call.name), "a step")];
+    }
+    const owner = known(this.#functions.get(call.function), "a function");
+    return [known(this.registries[owner.start.worker], "a worker"), known(owner.closures.get(call.op), "a closure")];
+  }
+}
+
+/** The host names only what this program has described to it. */
+function known<T>(value: T | undefined, what: string): T {
+  if (value === undefined) throw new Error(`holdfast-host has named ${what} that this program does not have`);
+  return value;
+}

@@ -1,0 +1,120 @@
+// Begins an operation that has an outcome, and gives the workflow function its promise.
+
+import type { AnyStep } from "../definitions/step.ts";
+import { ChildFailed, type Fail, StepFailed, WaitFailed, WaitTimedOut } from "../errors.ts";
+import type { Failure, Outcome } from "../host/protocol.ts";
+import { describe, placeOfCall } from "../places.ts";
+import { deferred, handled, never } from "../promises.ts";
+import { BadValue } from "../values/index.ts";
+import type { Operation } from "./cx.ts";
+import type { WorkflowFunction } from "./function.ts";
+import type { Scope } from "./scope.ts";
+
+/** What an operation requests, and how its outcome is read. */
+export interface Plan<T> {
+  action: object;
+  /** Names the operation for people. */
+  what: string;
+  /** It throws `BadValue` for a payload of another type. */
+  read(outcome: Outcome): T;
+  failure(failed: Failure): Fail;
+  /** The step of `cx.run`. */
+  closure?: AnyStep;
+  /** What a wait or a receive takes, such as "signal approval". */
+  takes?: { names: string[]; alongside: boolean };
+}
+
+export interface OpenOperation extends Plan<unknown> {
+  op: number;
+  at: string;
+  scope: Scope;
+  /** The number of the turn that has begun it. */
+  turn: number;
+  resolve(value: unknown): void;
+  reject(error: unknown): void;
+}
+
+const IS_BUN = "bun" in process.versions;
+
+const operations = new WeakMap<Promise<unknown>, OpenOperation>();
+
+/** Returns the operation behind a promise of `cx`. */
+export function operationOf(promise: Promise<unknown>): OpenOperation | undefined {
+  return operations.get(promise);
+}
+
+/**
+ * Calls a function that checks the arguments of a call of `cx`. If it throws, the workflow function is broken, because a
+ * `catch` would take the mistake for the failure of a step.
+ */
+export function checked<T>(owner: WorkflowFunction, at: string, check: () => T): T | undefined {
+  if (!owner.admits(at)) return undefined;
+  try {
+    return check();
+  } catch (error) {
+    const isOurs = error instanceof BadValue || error instanceof TypeError;
+    owner.breakWith(isOurs ? `${error.message} (${at})` : describe(error));
+    return undefined;
+  }
+}
+
+export function begin<T>(owner: WorkflowFunction, scope: Scope, at: string, createPlan: () => Plan<T>): Operation<T> {
+  // This comes first, because the plan of a wait takes a recorded token, which belongs to a later wait.
+  if (scope.withdrawn) return withoutOperation(owner.admits(at) ? scope.refuse() : never());
+  const plan = checked(owner, at, () => {
+    refuseOuterCx(owner, scope);
+    return createPlan();
+  });
+  if (plan?.takes && !plan.takes.alongside) refuseSecondTaker(owner, scope, at, plan.takes.names);
+  if (!plan || owner.isOver) return withoutOperation(never());
+
+  const { promise, resolve, reject } = deferred<unknown>();
+  const op = owner.request(plan.action, at);
+  const operation: OpenOperation = { ...plan, op, at, scope, turn: owner.turns, resolve, reject };
+  owner.open.set(op, operation);
+  owner.lookAhead.note(op, plan.action);
+  scope.add(operation);
+  if (plan.takes) owner.waits.add(operation);
+  if (plan.closure) owner.closures.set(op, plan.closure);
+  operations.set(promise, operation);
+
+  function withdraw(): boolean {
+    const place = placeOfCall(withdraw);
+    return owner.admits(place) && owner.withdraw([operation], place);
+  }
+  // The guard takes the rejections of a turn, and warns of those that nothing awaits. Bun reports them after the turn.
+  if (IS_BUN) handled(promise);
+  return Object.assign(promise as Promise<T>, { withdraw });
+}
+
+function withoutOperation<T>(promise: Promise<T>): Operation<T> {
+  return Object.assign(promise, { withdraw: () => false });
+}
+
+export function refuseOuterCx({ startingBranch }: WorkflowFunction, scope: Scope): void {
+  if (!startingBranch || scope.isWithin(startingBranch)) return;
+  throw new TypeError("a branch uses the cx of its caller, so nothing could withdraw it; write (cx) => cx.…");
+}
+
+/** A wait that has lost a `Promise.race` stays open, and takes the value that is meant for the next one. */
+function refuseSecondTaker(owner: WorkflowFunction, scope: Scope, at: string, names: string[]): void {
+  for (const earlier of owner.waits) {
+    const name = earlier.takes?.names.find((one) => names.includes(one));
+    if (name === undefined || earlier.turn === owner.turns || !scope.isWithin(earlier.scope)) continue;
+    const advice = "use the option timeout or cx.race instead of Promise.race, or set the option alongside";
+    owner.breakWith(`at ${at} it waits for ${name}, but the wait at ${earlier.at} is still open; ${advice}`);
+    return;
+  }
+}
+
+export function stepFailure(step: string, { code, message, attempts, item }: Failure): StepFailed {
+  return new StepFailed(code, `${step}: ${message}`, { step, attempts, item: item ?? undefined });
+}
+
+export function childFailure({ code, message, run }: Failure): ChildFailed {
+  return new ChildFailed(code, `child run ${run}: ${message}`, { run: run ?? "" });
+}
+
+export function waitFailure(what: string, { code, message }: Failure): WaitFailed {
+  return new (code === "TIMED_OUT" ? WaitTimedOut : WaitFailed)(code, `wait for ${what}: ${message}`);
+}

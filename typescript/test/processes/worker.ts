@@ -1,0 +1,76 @@
+// A worker for `processes.test.ts`. Its argument is its queue, and the name of its workflow.
+
+import { execSync } from "node:child_process";
+import { pbkdf2Sync } from "node:crypto";
+import { existsSync } from "node:fs";
+import { setTimeout as delay } from "node:timers/promises";
+import { type Cx, serve, step, workflow } from "holdfast";
+
+const { OPTIONS = "{}", GATE = "" } = process.env;
+const [, , queue = ""] = process.argv;
+/** Longer than a lease of the node of the test. */
+const LONG_MS = 3500;
+
+const gated = step("gated", async (_: undefined, attempt) => {
+  console.log(`gated begins in ${attempt.runId}`);
+  try {
+    while (!existsSync(GATE)) await attempt.sleep(20);
+  } finally {
+    console.log(attempt.signal.aborted ? "gated is stopped" : "gated is done");
+  }
+  return attempt.number;
+});
+
+const deaf = step("deaf", async () => {
+  console.log("deaf begins");
+  while (!existsSync(GATE)) await delay(20);
+});
+
+const computes = step("computes", (durationMs: number, attempt) => {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, durationMs);
+  attempt.check();
+  return attempt.number;
+});
+
+const executes = step("executes", (seconds: number, attempt) => {
+  execSync(`sleep ${seconds}`, { stdio: "ignore" });
+  attempt.check();
+  return attempt.number;
+});
+
+const blocks = step("blocks", () => {
+  for (;;) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
+});
+
+const quick = step("quick", () => "quick");
+const shared = new Promise(() => {});
+
+const scenarios: Record<string, (cx: Cx) => unknown> = {
+  gated: (cx) => cx.step(gated),
+  deaf: (cx) => cx.step(deaf),
+  long: async (cx) => [await cx.step(computes, LONG_MS), await cx.step(executes, LONG_MS / 1000)],
+  behind: (cx) => Promise.all([cx.step(executes, (2 * LONG_MS) / 1000), cx.step(quick, undefined, { timeout: 100 })]),
+  blocks: (cx) => Promise.all([cx.step(gated, undefined, { timeout: 500 }), cx.step(blocks)]),
+  executes: (cx) => cx.step(executes, 8, { timeout: 100 }),
+  clock: () => typeof Date.now(),
+  shared: async () => await shared,
+  forgets: () => void Promise.reject(new Error("forgotten")),
+  loop: () => {
+    for (;;) JSON.stringify({});
+  },
+  native: () => pbkdf2Sync("", "", 2 ** 31 - 1, 64, "sha512").length,
+  breakpoint: () => {
+    // biome-ignore lint/suspicious/noDebugger: The test attaches a debugger.
+    debugger;
+    return "continued";
+  },
+};
+
+const flow = workflow(queue || "flow", async (cx, scenario: string) => (await scenarios[scenario]?.(cx)) as string);
+await serve({
+  queue,
+  workflows: [flow],
+  steps: [gated, deaf, computes, executes, blocks, quick],
+  ...JSON.parse(OPTIONS),
+});
+console.log("serve has returned");

@@ -1,0 +1,145 @@
+// Real nodes for tests: `holdfast dev` on a free port, and a folder on which a client starts one.
+
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { mkdtemp, rm } from "node:fs/promises";
+import { createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { promisify } from "node:util";
+import { Client, type ClientOptions, startWorker, type Worker, type WorkerOptions } from "holdfast";
+
+const WAIT_MS_MAX = 60_000;
+const HOLDFAST = process.env.HOLDFAST_BIN ?? "holdfast";
+
+/** The context of a test, or `{ after }` of `node:test` for a node that all tests of a file share. */
+export interface Owner {
+  after(cleanUp: () => Promise<unknown>): void;
+}
+
+/** Polls until `check` returns a truthy value, and returns that value. */
+export async function until<T>(check: () => T | Promise<T>): Promise<NonNullable<Exclude<T, false>>> {
+  const signal = AbortSignal.timeout(WAIT_MS_MAX);
+  for (;;) {
+    const found = await check();
+    if (found) return found as NonNullable<Exclude<T, false>>;
+    if (signal.aborted) throw new Error(`this never became true: ${check}`);
+    await sleep(20);
+  }
+}
+
+/** Returns the first of three free ports. They are below those that the system gives to outgoing connections. */
+export async function freePorts(): Promise<number> {
+  for (;;) {
+    const first = 27_100 + 10 * Math.floor(Math.random() * 490);
+    if ((await Promise.all([first, first + 1, first + 2].map(isFree))).every(Boolean)) return first;
+  }
+}
+
+function isFree(port: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const server = createServer().on("error", () => resolve(false));
+    server.listen(port, "127.0.0.1", () => server.close(() => resolve(true)));
+  });
+}
+
+/** Returns the process IDs of the hosts that a process has started, and that still run. */
+export function hostsOf(pid = process.pid): number[] {
+  return readdirSync("/proc")
+    .filter((name) => /^\d+$/.test(name))
+    .filter((name) => new RegExp(`\\(holdfast-host\\) [^Z] ${pid} `).test(statOf(name)))
+    .map(Number);
+}
+
+function statOf(pid: string): string {
+  try {
+    return readFileSync(`/proc/${pid}/stat`, "utf8");
+  } catch {
+    return ""; // the process has ended in the meantime
+  }
+}
+
+/** A node with the clients and workers that use it. All of them end with the owner, the workers first. */
+export class TestNode {
+  /** What a client takes as `endpoints`. */
+  readonly endpoint: string;
+  /** A temporary folder for the files of the test. The node has its data in the subfolder `data`. */
+  readonly folder: string;
+  /** The variables with which a program reaches the node. */
+  readonly env: { HOLDFAST_ENDPOINTS: string; HOLDFAST_FOLDER_IDLE: string };
+  readonly client: Client;
+  readonly #cleanUps: (() => unknown)[] = [];
+
+  /** Starts `holdfast dev`. `env` has further settings for it. */
+  static async start(owner: Owner, env: NodeJS.ProcessEnv = {}, chosenPort?: number): Promise<TestNode> {
+    const [folder, port] = [await temporaryFolder(), chosenPort ?? (await freePorts())];
+    const node = new TestNode(owner, `127.0.0.1:${port}`, folder);
+    const ready = join(folder, "ready");
+    const args = ["dev", "--port", String(port), "--data", join(folder, "data"), "--ready-file", ready];
+    const server = spawn(HOLDFAST, args, { env: { ...process.env, ...env }, stdio: ["ignore", "ignore", "pipe"] });
+    let log = "";
+    server.stderr.on("data", (part) => {
+      log += part;
+    });
+    const ended = once(server, "close");
+    node.#cleanUps.push(() => server.kill("SIGKILL") && ended);
+    // Node 20 runs the hook `after` of a file only once nothing holds the process.
+    server.unref();
+    (server.stderr as unknown as { unref(): void }).unref();
+    node.#cleanUps.push(() => server.ref());
+    await Promise.race([ended, until(() => existsSync(ready) || server.exitCode !== null)]);
+    if (!existsSync(ready)) throw new Error(`the node has not started:\n${log}`);
+    return node;
+  }
+
+  /** Names a folder as the endpoint. The first call starts a node, which ends by itself when the folder is deleted. */
+  static async inFolder(owner: Owner): Promise<TestNode> {
+    const folder = await temporaryFolder();
+    return new TestNode(owner, `file:${join(folder, "data")}`, folder);
+  }
+
+  private constructor(owner: Owner, endpoint: string, folder: string) {
+    this.endpoint = endpoint;
+    this.folder = folder;
+    this.env = { HOLDFAST_ENDPOINTS: endpoint, HOLDFAST_FOLDER_IDLE: "5s" };
+    this.client = new Client({ endpoints: endpoint });
+    owner.after(async () => {
+      for (const cleanUp of this.#cleanUps.reverse()) await cleanUp();
+      await this.client.close();
+      await rm(folder, { recursive: true, force: true, maxRetries: 5 });
+    });
+  }
+
+  /** Returns a further client. */
+  connect(options: ClientOptions = {}): Client {
+    const client = new Client({ endpoints: this.endpoint, ...options });
+    this.#cleanUps.push(() => client.close());
+    return client;
+  }
+
+  /** Starts a worker in the process of the test. In a file with a shared node, stop it at the end of the test. */
+  async serve(options: Omit<WorkerOptions, "queue"> & { queue?: string }): Promise<Worker> {
+    const worker = await startWorker({ queue: "test", client: this.client, ...options });
+    // The second call stops the steps that still run.
+    this.#cleanUps.push(() => Promise.allSettled([worker.stop(), worker.stop()]));
+    return worker;
+  }
+
+  /** Runs a command of `holdfast`, and returns its standard output. It throws unless the exit code is 0. */
+  async command(args: string[], env: NodeJS.ProcessEnv = {}): Promise<string> {
+    const options = { env: { ...process.env, ...this.env, ...env }, timeout: WAIT_MS_MAX };
+    return (await promisify(execFile)(HOLDFAST, args, options)).stdout;
+  }
+
+  /** Creates an API key. The first one has to be an admin's, and each later one needs that as `adminKey`. */
+  async createKey(role: string, adminKey?: string): Promise<string> {
+    const output = await this.command(["key", "create", role, "--role", role], { HOLDFAST_KEY: adminKey });
+    return /hf_\w+/.exec(output)?.[0] as string;
+  }
+}
+
+function temporaryFolder(): Promise<string> {
+  return mkdtemp(join(tmpdir(), "holdfast-test-"));
+}
