@@ -24,7 +24,7 @@ COPY . .
 # The commit, which the metric `holdfast_build_info` shows: --build-arg HOLDFAST_REVISION=$(git rev-parse --short HEAD)
 ARG HOLDFAST_REVISION
 RUN exports=$(scripts/rocksdb --optimized) && eval "$exports" \
- && export RUSTFLAGS="--cfg holdfast_jemalloc" && cargo build --profile dist --locked --bin holdfast \
+ && cargo build --profile dist --locked --bin holdfast \
  && mkdir -p /out/data /out/licenses && cp LICENSE-APACHE LICENSE-MIT /out/licenses \
  && python3 scripts/python/notices.py --package holdfast-cli > /out/licenses/THIRD-PARTY-NOTICES \
  && cp target/dist/holdfast /out/holdfast && strip /out/holdfast && rm -rf target

@@ -14,6 +14,8 @@ if [[ $platform == *-linux-* ]]; then
   # program needs /dev/urandom. The flags of the caller are left out, because one such as target-cpu would tie it to this machine.
   export RUSTFLAGS='-C target-feature=+crt-static --cfg getrandom_backend="linux_getrandom"'
 fi
+# jemalloc cannot run with larger memory pages than it was built for, and some systems on ARM have pages of 64 KiB.
+[[ $platform != aarch64-* ]] || export JEMALLOC_SYS_WITH_LG_PAGE=16
 [ "$profile" = dev ] ||
   echo "${0##*/}: the first build takes about 40 minutes on 2 cores, and later ones only compile what has changed" >&2
 

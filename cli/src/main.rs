@@ -2,6 +2,8 @@
 
 mod archive;
 mod commands;
+#[cfg(all(feature = "server", target_os = "linux"))]
+mod crc32c;
 #[cfg(feature = "server")]
 mod demo;
 mod json;
@@ -36,7 +38,7 @@ use settings::{Flags, Settings};
 
 /// Nodes allocate many small rows and messages, and often free them on another thread. The allocator has threads of its
 /// own, so that an idle node returns what it has freed after a load.
-#[cfg(holdfast_jemalloc)]
+#[cfg(all(feature = "server", target_os = "linux"))]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 

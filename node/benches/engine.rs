@@ -26,7 +26,7 @@ use holdfast_scheduler::{entry::Command, ids::LogIndex, reply::Reply};
 use uuid::Uuid;
 
 /// The allocator of the released binary.
-#[cfg(holdfast_jemalloc)]
+#[cfg(target_os = "linux")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
