@@ -79,6 +79,9 @@ fn options() -> Options {
     // New data is most likely purged before it is compacted further.
     let (none, lz4) = (DBCompressionType::None, DBCompressionType::Lz4);
     options.set_compression_per_level(&[none, none, lz4, lz4, lz4, lz4, lz4]);
+    // Merges do not rewrite blob files. Entries are purged in their order, so each file becomes garbage as a whole.
+    options.set_enable_blob_files(true);
+    options.set_min_blob_size(32 << 10);
     options.set_prefix_extractor(SliceTransform::create_fixed_prefix(records::PREFIX_BYTES));
     // Files stay open: each purge deletes a range, and opening a file reads and sorts all of its deleted ranges.
     options.set_max_open_files(-1);

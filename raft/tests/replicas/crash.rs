@@ -3,6 +3,7 @@
 //! A crash is a copy of the data folder, taken between two operations or inside a
 //! completion, which a test then truncates or damages.
 
+mod large_entries;
 mod record_headers;
 mod replaced_entries;
 

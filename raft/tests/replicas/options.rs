@@ -77,6 +77,8 @@ fn the_log_has_options_that_stall_no_vote_and_detect_lost_records() {
                 "compression_per_level",
                 "kNoCompression:kNoCompression:kLZ4Compression:kLZ4Compression:kLZ4Compression:kLZ4Compression:kLZ4Compression",
             ),
+            ("enable_blob_files", "true"),
+            ("min_blob_size", "32768"),
             ("filter_policy", "nullptr"),
             ("prefix_extractor", "rocksdb.FixedPrefix.5"),
             ("max_open_files", "-1"),
