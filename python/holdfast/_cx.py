@@ -784,8 +784,8 @@ async def execute(function: Function, workflow: Workflow[Any, Any], local_steps:
         input = function.receive(function.start["input"], signature.input)
     except BadValue as cause:
         return function.end({"unreadable_input": {"why": str(cause)}})
-    arguments = signature.bind(signature.by_name(input))
-    output = await code(Cx(function, local_steps), *arguments.args, **arguments.kwargs)
+    arguments, keywords = signature.bind(signature.by_name(input))
+    output = await code(Cx(function, local_steps), *arguments, **keywords)
     if output is function.last_reply and workflow._output.cls is type(None):
         output = None  # `return request.reply(value)` only ends a function that has no output
     at = place_of_code(code)

@@ -32,7 +32,7 @@ class Emitter:
     def __init__(self, call_host: Callable[[object], Future[Any]]) -> None:
         self._call_host = call_host
         self._lock = threading.Lock()
-        self._queue = deque[_Pieces]()
+        self._queue: deque[_Pieces] = deque()
         self._unsent_bytes = 0
         self._is_sending = False
         self._is_closed = False

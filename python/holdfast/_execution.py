@@ -120,11 +120,16 @@ class Execution:
         self.task = task
         self._thread = self.loop_thread = threading.get_ident()
         self._coroutine = coroutine
-        self.attempt._on_stop.append(partial(_cancel_soon, loop, task))
-        if self.attempt._is_stopped:
-            coroutine.close()
-            raise Stopped
-        return await coroutine
+        cancel = partial(_cancel_soon, loop, task)
+        self.attempt._on_stop.append(cancel)
+        try:
+            if self.attempt._is_stopped:
+                coroutine.close()
+                raise Stopped
+            return await coroutine
+        finally:
+            # The context of the task has the attempt. In a cycle, both would wait for the garbage collector.
+            self.attempt._on_stop.remove(cancel)
 
     @contextmanager
     def _in_attempt(self) -> Iterator[None]:
@@ -168,10 +173,10 @@ class Execution:
     def _call_function(self) -> Any:
         if self._replacement:
             return self._replacement(*(self.attempt.inputs.values() or [None]))
-        arguments = self._signature.bind(self.attempt.inputs, self.attempt)
+        arguments, keywords = self._signature.bind(self.attempt.inputs, self.attempt)
         process = os.getpid()
         try:
-            return self._function(*arguments.args, **arguments.kwargs)
+            return self._function(*arguments, **keywords)
         finally:
             if os.getpid() != process:
                 place = place_of_code(self._function)

@@ -80,22 +80,26 @@ _is_unchecked = ContextVar("holdfast_unchecked", default=False)
 _allows_clocks = ContextVar("holdfast_allows_clocks", default=False)
 
 
-@contextmanager
-def running(function: Function) -> Iterator[None]:
+class running:
     """This thread executes the function."""
-    earlier_profiler = sys.getprofile()
-    earlier_hooks = sys.get_asyncgen_hooks()
-    this_thread.function = function
-    asyncio._set_running_loop(function)
-    sys.set_asyncgen_hooks(finalizer=function.close_generator)
-    if function.findings:
-        sys.setprofile(_on_call)
-    try:
-        yield
-    finally:
+
+    def __init__(self, function: Function) -> None:
+        self._function = function
+
+    def __enter__(self) -> None:
+        function = self._function
+        self._earlier_profiler = sys.getprofile()
+        self._earlier_hooks = sys.get_asyncgen_hooks()
+        this_thread.function = function
+        asyncio._set_running_loop(function)
+        sys.set_asyncgen_hooks(finalizer=function.close_generator)
         if function.findings:
-            sys.setprofile(earlier_profiler)
-        sys.set_asyncgen_hooks(*earlier_hooks)
+            sys.setprofile(_on_call)
+
+    def __exit__(self, *_: object) -> None:
+        if self._function.findings:
+            sys.setprofile(self._earlier_profiler)
+        sys.set_asyncgen_hooks(*self._earlier_hooks)
         asyncio._set_running_loop(None)
         this_thread.function = None
 

@@ -141,14 +141,20 @@ class Signature:
             return {}
         return {self._inputs[0].name: input}
 
-    def bind(self, inputs: dict[str, Any], attempt: Attempt | None = None) -> inspect.BoundArguments:
+    def bind(self, inputs: dict[str, Any], attempt: Attempt | None = None) -> tuple[list[Any], dict[str, Any]]:
+        """Returns the arguments and the keywords of a call. Values behind one that is left out are keywords."""
         values = {**inputs, self._attempt.name: attempt} if self._attempt else inputs
-        arguments = {
-            parameter.name: (values[parameter.name],) if parameter.kind is Parameter.VAR_POSITIONAL else value
-            for parameter in self.parameters
-            if (value := values.get(parameter.name, Parameter.empty)) is not Parameter.empty
-        }
-        return inspect.BoundArguments(self._signature, arguments)  # type: ignore[arg-type,unused-ignore]
+        arguments, keywords = [], {}
+        has_gap = False
+        for parameter in self.parameters:
+            name = parameter.name
+            if name not in values:
+                has_gap = True
+            elif has_gap or parameter.kind is Parameter.KEYWORD_ONLY:
+                keywords[name] = values[name]
+            else:
+                arguments.append(values[name])
+        return arguments, keywords
 
     def _converter_of(self, names: list[str]) -> Converter:
         """An input with a default may have a type that JSON cannot hold, as long as no call passes it."""

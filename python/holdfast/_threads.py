@@ -104,13 +104,12 @@ class Threads:
 
 
 @cache
-def _threads_of(process: int) -> Threads:
+def threads() -> Threads:
     return Threads()
 
 
-def threads() -> Threads:
-    """A fork has none of the threads of its parent."""
-    return _threads_of(os.getpid())
+# A fork has none of the threads of its parent.
+os.register_at_fork(after_in_child=threads.cache_clear)
 
 
 async def in_thread(call: Callable[[], T]) -> T:
@@ -133,12 +132,13 @@ class Helpers:
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
+        self._is_closed = False
         self._on_end: Callable[[], None] | None = None
         self.running: set[int] = set()
 
     def run(self, call: Callable[..., T], *arguments: Any) -> T:
         with self._lock:
-            if self._on_end is not None and not self.running:
+            if self._is_closed and not self.running:
                 is_counted = False  # a task has outlived its attempt
             else:
                 is_counted = True
@@ -155,10 +155,11 @@ class Helpers:
     def after_last(self, on_end: Callable[[], None]) -> None:
         """Calls the function now, or on the thread that ends last."""
         with self._lock:
-            self._on_end = on_end
-            is_over = not self.running
-        if is_over:
-            on_end()
+            self._is_closed = True
+            if self.running:
+                self._on_end = on_end
+                return
+        on_end()
 
 
 def count_threads_of_attempts(loop: asyncio.AbstractEventLoop) -> None:

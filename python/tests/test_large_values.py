@@ -1,6 +1,9 @@
 """Large values take shortcuts, which must not change what a function gets or what is refused."""
 
+import gc
+import threading
 import time
+import weakref
 from dataclasses import dataclass
 from typing import Any, Self
 
@@ -108,3 +111,31 @@ def test_frames_that_exceed_the_pipe_arrive_whole(holdfast: Cluster) -> None:
         return [len(await cx.step(produce, size)) for size in (300_000, 1, 70_000)]
 
     assert output_of(holdfast, measure, produce) == [300_000, 1, 70_000]
+
+
+@pytest.mark.parametrize("kind", ["def", "async def"])
+def test_the_input_of_a_step_is_freed_without_the_garbage_collector(holdfast: Cluster, kind: str) -> None:
+    @dataclass
+    class Document:
+        text: str
+
+    freed = threading.Event()
+
+    def read(document: Document) -> None:
+        weakref.finalize(document, freed.set)
+
+    async def read_async(document: Document) -> None:
+        read(document)
+
+    step = hf.step(read if kind == "def" else read_async)
+
+    @hf.workflow
+    async def process(cx: hf.Cx) -> None:
+        await cx.step(step, Document("large"))
+
+    gc.disable()
+    try:
+        output_of(holdfast, process, step)
+        assert freed.wait(10)
+    finally:
+        gc.enable()
