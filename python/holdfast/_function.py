@@ -140,7 +140,8 @@ class Function(Loop):
             [(kind, event)] = turn["event"].items()
             with _guard.running(self):
                 answer = self._show(kind, event, turn["recorded"])
-                if "ahead" in turn:
+            if "ahead" in turn:
+                with _guard.running(self, is_replayed=True):
                     answer = {"actions": answer, "ahead": self._look_ahead(turn["ahead"])}
         if self.is_over or not turn:
             self._drop()

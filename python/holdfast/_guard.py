@@ -81,10 +81,11 @@ _allows_clocks = ContextVar("holdfast_allows_clocks", default=False)
 
 
 class running:
-    """This thread executes the function."""
+    """This thread executes the function. `is_replayed` says that a worker has executed this part of it before."""
 
-    def __init__(self, function: Function) -> None:
+    def __init__(self, function: Function, *, is_replayed: bool = False) -> None:
         self._function = function
+        self._is_watched = function.findings == "refuse" or (function.findings == "warn" and not is_replayed)
 
     def __enter__(self) -> None:
         function = self._function
@@ -93,11 +94,11 @@ class running:
         this_thread.function = function
         asyncio._set_running_loop(function)
         sys.set_asyncgen_hooks(finalizer=function.close_generator)
-        if function.findings:
+        if self._is_watched:
             sys.setprofile(_on_call)
 
     def __exit__(self, *_: object) -> None:
-        if self._function.findings:
+        if self._is_watched:
             sys.setprofile(self._earlier_profiler)
         sys.set_asyncgen_hooks(*self._earlier_hooks)
         asyncio._set_running_loop(None)

@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+import sys
 from contextlib import suppress
 
 import pytest
@@ -57,6 +58,26 @@ def test_a_guest_that_does_not_ask_for_guesses_gets_none(monkeypatch: pytest.Mon
     functions = change_guesses(monkeypatch, "unchanged")
     assert output_after_crash(counting(10)) == sum(range(10))
     assert frames_in_workers(functions)[1:] == [12]
+
+
+@pytest.mark.parametrize("is_test", [False, True])
+def test_only_a_test_slows_a_replay_down_to_look_for_clocks(is_test: bool) -> None:
+    watched: dict[str, bool] = {}
+
+    @hf.workflow
+    async def note(cx: hf.Cx) -> None:
+        for number in range(3):
+            await cx.step(echo, number)
+            watched.setdefault("replay" if cx.is_replaying else "first time", sys.getprofile() is not None)
+        await cx.step(last)
+        watched.setdefault("after replay", sys.getprofile() is not None)
+
+    with Cluster() as cluster:
+        cluster._guest._is_strict = is_test
+        cluster.serve(note, echo, last)
+        cluster.crash_worker_after(last)
+        cluster.start(note, "run").result()
+    assert watched == {"first time": True, "replay": is_test, "after replay": True}
 
 
 def test_the_usual_operations_are_guessed_right(monkeypatch: pytest.MonkeyPatch) -> None:

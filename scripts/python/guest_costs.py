@@ -1,7 +1,10 @@
-"""Prints how long a replay and a large output take in the test kit of the Python package. `scripts/bench` calls it."""
+"""Prints how long a replay and a large output take in Python. `scripts/bench` calls it."""
 
+import os
 import statistics
+import tempfile
 import time
+import uuid
 from collections.abc import Callable
 
 import holdfast as hf
@@ -12,17 +15,13 @@ STEPS = 5_000
 ROWS = 170_000
 """As JSON, they have 5 MB."""
 
-times_of_attempts: list[float] = []
+GO = hf.Signal[int]("go")
+IS_WAITING = hf.View[bool]("is-waiting")
 
 
 @hf.step
 def echo(number: int) -> int:
     return number
-
-
-@hf.step
-def note_time() -> None:
-    times_of_attempts.append(time.monotonic())
 
 
 @hf.step
@@ -34,7 +33,8 @@ def export() -> list[dict[str, object]]:
 async def long_run(cx: hf.Cx) -> None:
     for number in range(STEPS):
         await cx.step(echo, number)
-    await cx.step(note_time)
+    cx.publish(IS_WAITING, True)
+    await cx.wait(GO)
 
 
 @hf.workflow
@@ -42,14 +42,17 @@ async def count_rows(cx: hf.Cx) -> int:
     return len(await cx.step(export))
 
 
-def time_replay() -> float:
-    """From the crash of a worker in the last step until the next worker repeats that step."""
-    with Cluster() as cluster:
-        cluster.serve(long_run, echo, note_time)
-        cluster.crash_worker_after(note_time)
-        cluster.start(long_run, "run").result()
-    *_, before_crash, after_replay = times_of_attempts
-    return after_replay - before_crash
+def time_replay(client: hf.Client) -> float:
+    """From a signal to the result of a run, with a worker that has not seen this run before."""
+    with hf.Worker(long_run, echo, queue="costs", client=client):
+        run = client.start(long_run, uuid.uuid4().hex)
+        while not run.view(IS_WAITING):
+            time.sleep(0.1)
+    with hf.Worker(long_run, echo, queue="costs", client=client):
+        began = time.monotonic()
+        run.signal(GO, 1)
+        run.result()
+        return time.monotonic() - began
 
 
 def time_large_output() -> float:
@@ -67,5 +70,9 @@ def report(what: str, measure: Callable[[], float]) -> None:
 
 
 if __name__ == "__main__":
-    report(f"replay of {STEPS} steps", time_replay)
-    report("a run whose step returns 5 MB", time_large_output)
+    os.environ["HOLDFAST_FOLDER_IDLE"] = "1s"
+    with tempfile.TemporaryDirectory() as folder:
+        with hf.Client(f"file:{folder}/data") as client:
+            report(f"replay of {STEPS} steps in a worker", lambda: time_replay(client))
+        time.sleep(3)  # until the node has ended
+    report("a run whose step returns 5 MB, in the test kit", time_large_output)
