@@ -9,7 +9,6 @@ import {
   ClientError,
   Fail,
   hasEnded,
-  json,
   PositionGone,
   RequestFailed,
   RequestIdReused,
@@ -38,7 +37,7 @@ import { z } from "zod";
 setLogger(() => {});
 
 const START = new Date("2026-01-01");
-const go = signal("go", json());
+const go = signal("go", z.unknown());
 const numbers = stream<number>("numbers");
 const texts = stream<string>("texts");
 const total = view<number>("total");

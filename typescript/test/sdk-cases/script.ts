@@ -6,7 +6,6 @@ import {
   type BranchOptions,
   type Cx,
   Fail,
-  json,
   log,
   NotYet,
   type OpenWait,
@@ -22,6 +21,7 @@ import {
   WaitTimedOut,
   workflow,
 } from "holdfast";
+import { z } from "zod";
 
 type Policy = { attempts: number | null; delay: number | null; factor: number | null };
 type Rules = { max_in_flight: number | null; enough: number | null; tolerate: number | null; settle: boolean };
@@ -221,7 +221,7 @@ class Interpreter {
 
   #open({ open, ask, timeout, fallible, heartbeat }: Open): string {
     const options = { ask: ask ?? undefined, timeout: seconds(timeout), fallible, heartbeat: seconds(heartbeat) };
-    const wait = this.#cx.openWait(signal(open, json()), options);
+    const wait = this.#cx.openWait(signal(open, z.unknown()), options);
     this.#waits.set(open, { wait, isFallible: fallible });
     return wait.token;
   }
