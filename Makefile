@@ -39,7 +39,7 @@ test: ## runs the tests of all crates and of the Python package; needs no Docker
 quick: ## runs the tests that need no RocksDB: those of the core, the stored formats, the messages, the client library and the manual
 	@scripts/setup python3
 	python3 scripts/python/run_tests.py -- -p holdfast-scheduler -p holdfast-codec -p holdfast-proto -p holdfast -p holdfast-checks --all-features --tests
-wheel: ## builds the two wheels, with the Python package and with the program, in target/package
+wheel: ## builds the two wheels, with the Python package and with the program, in target/package (PGO=no is quicker, with a slower server)
 	@scripts/setup python3/ensurepip:python3-venv strip:binutils
 	scripts/wheel
 npm: ## builds the npm package, with the host and the server, in target/package (Node.js 20.19)
@@ -70,7 +70,7 @@ night: ## runs what is too long for CI, with new seeds (root; ONLY=… selects p
 	@scripts/night $(ONLY)
 
 ## Build
-dist: ## builds the program with profile-guided optimization, and prints its path
+dist: ## builds the optimized program of the Debian package, and prints its path
 	@scripts/dist
 package: wheel ## builds the wheels, and a Debian package of the program that scripts/dist builds, in target/package
 	@scripts/setup dpkg-shlibdeps:dpkg-dev strip:binutils python3

@@ -1,5 +1,7 @@
 # Builds the programs that the wheels and the npm package contain. Other scripts source this file, in the root of the repository.
 # They set `profile` to release or dev first. On Linux, the programs are static, and `is_static` is not empty.
+# With PGO=no, the server is built once, without profile-guided optimization.
+source scripts/guided.sh
 export PATH="$HOME/.cargo/bin:$PATH"
 target=$(mkdir -p "${CARGO_TARGET_DIR:-target}" && cd "${CARGO_TARGET_DIR:-target}" && pwd)
 platform=$(rustc -vV | sed -n 's/^host: //p')
@@ -36,6 +38,15 @@ build_server() {
   # The crate of RocksDB asks for the shared C++ library. In this folder, the linker finds the static one under that name.
   mkdir -p "$libraries"
   [ -z "$is_static" ] || ln -sf "$(c++ -print-file-name=libstdc++.a)" "$libraries/libstdc++.so"
-  build_program holdfast --package holdfast-cli -- -L "$libraries"
+  local build=(build_program holdfast --package holdfast-cli -- -L "$libraries")
+  if [ "${PGO:-}" = no ]; then
+    "${build[@]}"
+  elif find_profdata; then
+    build_guided "$programs/holdfast" "${build[@]}"
+  else
+    "${build[@]}"
+    echo "${0##*/}: warning: this server is slower than it can be, because llvm-profdata is missing;" \
+      "install it with \`rustup component add llvm-tools\`, and build again" >&2
+  fi
   scripts/shipped "$programs/holdfast" >&2
 }
