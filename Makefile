@@ -220,7 +220,8 @@ faults: ## only tests real processes under faults, with nodes that have failpoin
 	scripts/released >/dev/null
 	$(jepsen) run --bin $(bin) --profile $(or $(PROFILE),ci) --seed $(or $(SEED),42) --jobs $(or $(JOBS),$(processors))
 sim: ## simulates the core (SEEDS=0..100000) and whole clusters (CLUSTERS=0..200)
-	@$(ready)
+	@[ "$$(uname)" != Linux ] || scripts/setup faketime
+	$(ready)
 	$(simulated)
 	cargo test --profile sim -p holdfast-jepsen --no-default-features --features sim-cluster --test sim_cluster
 	$(simulator)

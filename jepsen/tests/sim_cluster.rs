@@ -50,6 +50,23 @@ mod simulations {
         }
     }
 
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn a_seed_gives_the_same_trace_on_a_machine_that_is_much_slower() {
+        let folder = tempfile::tempdir().expect("a temporary folder");
+        let usual = trace(3, &folder.path().join("usual"));
+        let file = folder.path().join("slow");
+        let output = Command::new("faketime")
+            .args(["-f", "+0 x10000", env!("CARGO_BIN_EXE_jepsen-sim")])
+            .args(["--seed", "3", "--trace"])
+            .arg(&file)
+            .output()
+            .expect("faketime is installed");
+        assert!(output.status.success(), "{output:?}");
+        let slow = std::fs::read(file).expect("the trace was written");
+        assert!(usual == slow, "the traces differ");
+    }
+
     #[test]
     fn two_seeds_give_different_traces() {
         let folder = tempfile::tempdir().expect("a temporary folder");

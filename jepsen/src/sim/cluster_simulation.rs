@@ -31,6 +31,8 @@ mod node;
 mod plan;
 #[cfg(all(feature = "sim-cluster", holdfast_sim))]
 mod scenarios;
+#[cfg(all(feature = "sim-cluster", holdfast_sim, target_os = "linux"))]
+mod system_clock;
 #[cfg(all(feature = "sim-cluster", holdfast_sim))]
 mod workers;
 #[cfg(all(feature = "sim-cluster", holdfast_sim))]

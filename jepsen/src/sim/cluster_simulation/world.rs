@@ -44,6 +44,8 @@ pub fn run(options: &SeedOptions) -> Result<SeedResult, String> {
     if options.bug == Some(Bug::FolderSyncLies) {
         disk::ignore_folder_syncs();
     }
+    #[cfg(target_os = "linux")]
+    let _clock = super::system_clock::SimulatedClock::start();
     start_trace(options)?;
     let mut rng = Dice::new(options.seed ^ 0x0068_6f6c_6466_6173);
     let scenario = match &options.scenario {
