@@ -30,9 +30,7 @@ use tokio::{
 };
 
 use holdfast_proto::v1::{self, to_worker::Message};
-use holdfast_raft::{
-    Clock, Effects, Freshness, LeaderHint, Position, ProposeError, ReadError, failpoints,
-};
+use holdfast_raft::{Clock, Effects, Freshness, LeaderHint, Position, ProposeError, ReadError};
 use holdfast_scheduler::{
     entry::{Command, LeaderCommand},
     ids::{LimitName, Name, NodeId, SessionId},
@@ -451,19 +449,17 @@ impl LeaderTask {
                         .streams
                         .send(session, Outgoing::Message(beat));
                 }
-                Output::Drive { .. } | Output::Execute { .. } => {
-                    failpoints::reach("grant::before-send");
-                    offers.push(Offer::Output(output));
-                }
                 Output::Reoffer { session, leases } => {
                     let leases = leases.into_iter().map(|lease| vec![lease]);
                     let single = leases.map(|leases| Output::Reoffer { session, leases });
                     offers.extend(single.map(Offer::Output));
                 }
                 // A stop is sent after the offers before it. Otherwise it could overtake the work that it stops.
-                Output::News { .. } | Output::Stop { .. } | Output::ConfirmStop { .. } => {
-                    offers.push(Offer::Output(output));
-                }
+                Output::Drive { .. }
+                | Output::Execute { .. }
+                | Output::News { .. }
+                | Output::Stop { .. }
+                | Output::ConfirmStop { .. } => offers.push(Offer::Output(output)),
                 Output::SessionEnded(session) => {
                     self.partition.drains.forget(session);
                     self.partition.unclaimed_leases.forget(session);

@@ -3,11 +3,13 @@
 use std::{
     cell::RefCell,
     collections::{BTreeMap, VecDeque},
+    path::Path,
     sync::Arc,
 };
 
 use holdfast_codec::wire::offers::{HeldLease, Offers, is_recent_drive};
 use holdfast_proto::v1::to_worker::Message as ToWorker;
+use holdfast_raft::failpoints;
 use holdfast_scheduler::{
     ids::{Fence, RunId, SessionId},
     leader::Output,
@@ -130,6 +132,9 @@ impl LeaderTask {
             let count = offers.len().min(OFFERS_PER_READ);
             let part = offers.drain(..count).collect();
             let messages = self.make_messages(part).await;
+            for _ in messages.iter().filter_map(|(_, message)| lease_of(message)) {
+                drop(failpoints::reach_at("grant::before-send", Path::new(""))); // nothing here can fail
+            }
             send(
                 messages,
                 &self.partition.indexes.read(),
@@ -167,18 +172,25 @@ impl LeaderTask {
     }
 }
 
-/// Sends the messages, except for attempts whose leases have ended since the rows were read.
+/// Sends the messages, except for runs and attempts whose leases have ended since the rows were read.
 ///
-/// A worker forgets a fence when its report is answered, so an attempt that arrived after the answer would run again. No
-/// report is applied, and so none is answered, while the indexes are locked.
+/// A worker forgets a fence when the report or the Advance that ends its lease is answered. An attempt that arrived after
+/// the answer would run again, and so would the steps that are granted with a run. No command is applied, and so none is
+/// answered, while the indexes are locked.
 fn send(messages: Vec<(SessionId, Outgoing)>, indexes: &MemoryIndexes, streams: &Streams) {
     for (session, message) in messages {
-        if let Outgoing::Message(ToWorker::Execute(execute)) = &message
-            && !indexes.is_live(session, Fence::from_wire(execute.fence))
-        {
-            continue;
+        if lease_of(&message).is_none_or(|fence| indexes.is_live(session, fence)) {
+            streams.send(session, message);
         }
-        streams.send(session, message);
+    }
+}
+
+/// The fence of the lease that a message gives to its worker.
+fn lease_of(message: &Outgoing) -> Option<Fence> {
+    match message {
+        Outgoing::DriverLease(_, drive) => Some(Fence::from_wire(drive.fence)),
+        Outgoing::Message(ToWorker::Execute(execute)) => Some(Fence::from_wire(execute.fence)),
+        _ => None,
     }
 }
 

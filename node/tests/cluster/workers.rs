@@ -115,6 +115,60 @@ async fn a_worker_with_the_function_in_memory_gets_new_rows_only_and_the_journal
     assert_eq!(whole.input, first.input);
 }
 
+#[cfg(feature = "chaos")]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_run_is_not_sent_again_with_a_step_that_has_completed_since_the_message_was_made() {
+    let cluster = Cluster::formed(1).await;
+    let mut worker = cluster.worker(1).await;
+    cluster.start("order-1").await;
+    let drive = worker.drive().await;
+    let charges = advance(&drive, 1, vec![], vec![charge(0)]);
+    let charging = worker.advance(charges).await;
+
+    let (is_made, may_send) = hold_back_next_grant();
+    let need = v1::NeedJournal {
+        run: drive.run.clone(),
+        fence: drive.fence,
+    };
+    worker.send(From::NeedJournal(need)).await;
+    let made = tokio::time::timeout(PATIENCE, is_made).await;
+    made.expect("the message is made").unwrap();
+    let results = vec![done(&charging.grants[0])];
+    let waits = advance(&drive, 2, results, vec![wait_for_approval(1)]);
+    let suspended = worker.advance(waits).await;
+    assert_eq!(suspended.outcome(), v1::AdvanceOutcome::Suspended);
+    drop(may_send);
+
+    let mut runs = cluster.runs(cluster.any());
+    runs.signal(approve("order-1")).await.unwrap();
+    let next = worker.drive().await;
+    assert_eq!(next.grants, [], "the step would run twice");
+    assert!(next.fence > drive.fence);
+}
+
+/// Lets the leader wait with the next message that it has made for a lease. The receiver says when it waits, and it
+/// continues when the sender is dropped.
+#[cfg(feature = "chaos")]
+fn hold_back_next_grant() -> (
+    tokio::sync::oneshot::Receiver<()>,
+    std::sync::mpsc::Sender<()>,
+) {
+    let (made, is_made) = tokio::sync::oneshot::channel();
+    let (may_send, released) = std::sync::mpsc::channel();
+    let once = std::sync::Mutex::new(Some((made, released)));
+    holdfast_raft::failpoints::on_reach(std::path::Path::new(""), move |point| {
+        let next = once
+            .lock()
+            .unwrap()
+            .take_if(|_| point == "grant::before-send");
+        if let Some((made, released)) = next {
+            made.send(()).unwrap();
+            tokio::task::block_in_place(|| released.recv().unwrap_err());
+        }
+    });
+    (is_made, may_send)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_that_has_dropped_a_function_gets_the_whole_journal_without_asking() {
     let cluster = Cluster::formed(1).await;
