@@ -110,7 +110,8 @@ impl<M: Machine> Replica<M> {
         self.state.look(query)
     }
 
-    async fn wait_until_fresh(&self, freshness: Freshness) -> Result<(), ReadError> {
+    /// Waits until the rows of this replica are as fresh as a read needs them.
+    pub async fn wait_until_fresh(&self, freshness: Freshness) -> Result<(), ReadError> {
         if let Some(fault @ StorageFault::Diverged { .. }) = self.state.fault() {
             return Err(ReadError::Storage(fault.clone()));
         }

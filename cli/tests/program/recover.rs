@@ -261,6 +261,7 @@ async fn a_node_that_was_recovered_while_the_others_worked_stops_when_they_meet_
     let api = format!("127.0.0.1:{}", test.cluster.ports(cut_off).api);
     let runs = http::text(&api, "/api/v1/runs?stale=true", TIMEOUT).await;
     assert!(runs.unwrap().contains("\"minority\""));
+    assert_refuses_reads_at_a_position(&api).await;
     for other in others {
         assert!(test.cluster.responds_ok(other, "/readyz").await);
         let log = test.cluster.node(other).log_tail(1_000);
@@ -270,6 +271,16 @@ async fn a_node_that_was_recovered_while_the_others_worked_stops_when_they_meet_
     start(&test, "later").await;
     assert_done(&test, "later").await;
     assert_status_names_stopped_node(&test, cut_off).await;
+}
+
+/// The log of a recovered node has larger indexes than that of the others, but lacks their runs.
+async fn assert_refuses_reads_at_a_position(api: &str) {
+    let path = "/api/v1/runs/majority?at_least=1:1.0";
+    let response = http::request(api.parse().unwrap(), "GET", path, b"", TIMEOUT);
+    let response = response.await.unwrap();
+    let problem = String::from_utf8(response.body).unwrap();
+    assert_eq!(response.status, 503, "{problem}");
+    assert!(problem.contains("HF6005"), "{problem}");
 }
 
 /// After a restart, a node that has stopped does not even know its members.

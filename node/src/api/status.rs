@@ -273,6 +273,10 @@ pub fn read(error: &ReadError) -> Status {
         ReadError::Storage(fault @ StorageFault::Diverged { .. }) => {
             with_code(codes::REPLICAS_DIFFER, fault.to_string())
         }
+        // The other nodes continue the cluster, and clients try them after this code.
+        ReadError::Storage(fault @ StorageFault::MajorityWorked { .. }) => {
+            with_retry(codes::NO_LEADER, fault.to_string(), ELECTION_RETRY)
+        }
         ReadError::Storage(fault) => {
             log_unreadable(fault);
             with_code(codes::INVARIANT_BROKEN, UNREADABLE)

@@ -16,7 +16,7 @@ use axum::{
 use serde::{Deserialize, de::DeserializeOwned};
 use utoipa::IntoParams;
 
-use holdfast_proto::{codes, forms};
+use holdfast_proto::forms;
 use holdfast_raft::Freshness;
 use holdfast_scheduler::ids::{PartitionId, RequestId};
 
@@ -26,8 +26,6 @@ use crate::api::status;
 pub use body::{Body, BodyMax, BodyOrNone, Object};
 
 const IDEMPOTENCY_KEY: &str = "idempotency-key";
-/// How long a read waits until this node has reached the requested position.
-const POSITION_WAIT_MAX: Duration = Duration::from_secs(2);
 /// The longest `wait`. Clients that want to wait longer repeat the call.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 
@@ -218,18 +216,10 @@ impl Http {
             let partition = partition.ok_or_else(|| {
                 Problem::field("at_least", format!("there is no partition {group}"))
             })?;
-            let mut applied = partition.replica.applied();
-            let reached = applied.wait_for(|applied| *applied >= index);
-            let reached = tokio::time::timeout(POSITION_WAIT_MAX, reached).await;
-            if !matches!(reached, Ok(Ok(_))) {
-                drop(reached);
-                let applied = *applied.borrow();
-                let message = format!(
-                    "this node is at {group}:{applied} and did not reach {at_least} within {POSITION_WAIT_MAX:?}; retry, or use another node"
-                );
-                let problem = Problem::new(codes::POSITION_NOT_REACHED, message);
-                return Err(problem.with_retry(status::ELECTION_RETRY));
-            }
+            let reached = partition
+                .replica
+                .wait_until_fresh(Freshness::AtLeast(index));
+            reached.await.map_err(|error| status::read(&error))?;
         }
         Ok(Freshness::Stale) // this node has reached the position, so its own rows are fresh enough
     }
