@@ -5,6 +5,7 @@
 //! with the recorded lines that show it.
 
 mod attempts;
+mod clock_rates;
 mod consistency;
 mod effects;
 pub mod evidence;

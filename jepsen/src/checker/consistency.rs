@@ -77,9 +77,10 @@ fn log_position(op: &Op) -> Option<Position> {
 }
 
 /// Whether this is a stale read at a node that was recovered as a cluster of its own. Such a node stops, but still shows
-/// its data if stale data is requested. Its positions are in another log than that of the cluster.
+/// its data if stale data is requested. Its positions are in another log than that of the cluster, so it has to refuse
+/// a read that names a position.
 fn is_read_of_other_log(test: &TestRun<'_>, op: &Op) -> bool {
-    matches!(op.call, Call::Get { stale: true, .. })
+    matches!(op.call, Call::Get { stale: true, at_least, .. } if at_least.is_none())
         && test.fault_windows.iter().any(|window| {
             window.kind == Some(FaultKind::NeedlessRecovery)
                 && window.nodes().next() == Some(&op.node)
@@ -236,7 +237,8 @@ impl<'a> Keys<'a> {
     fn of(test: &TestRun<'a>) -> Self {
         let log_writes = LogWrites::of(test);
         let mut keys = Self::default();
-        for op in &test.recorded.history {
+        let ops = test.recorded.history.iter();
+        for op in ops.filter(|op| !is_read_of_other_log(test, op)) {
             let (by_key, key) = match &op.call {
                 Call::Start { run, .. }
                 | Call::Result { run }

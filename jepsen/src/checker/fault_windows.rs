@@ -24,6 +24,8 @@ pub struct FaultWindow<'a> {
     pub impact: Impact,
     /// Everything that its records name, for example a node and then its replacement.
     pub targets: Vec<&'a str>,
+    /// The note of its first record.
+    pub note: &'a str,
     /// Whether the harness saw it take effect.
     pub is_confirmed: bool,
     pub from: u64,
@@ -44,6 +46,7 @@ impl<'a> FaultWindow<'a> {
             kind,
             impact: Impact::of(kind),
             targets: Vec::new(),
+            note: &record.note,
             is_confirmed: false,
             from: record.t,
             to: u64::MAX,

@@ -6,14 +6,15 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use crate::checker::clock_rates::elapsed_on_leader_ms;
 use crate::checker::excuses;
 use crate::checker::findings::Findings;
 use crate::checker::log::{LogEntry, is_final, new_leader};
 use crate::checker::status;
-use crate::checker::test_run::{MS, TestRun};
+use crate::checker::test_run::TestRun;
 use crate::records::{AppliedCommand, AppliedEntry, FinalRun, Verdict};
 
-/// How far the group clock may differ from real time within an epoch, in addition to 1 % while it
+/// How far the group clock may differ from the clock of its leader, in addition to 1 % while it
 /// is corrected.
 const CLOCK_DRIFT_MAX_MS: u64 = 2_000;
 /// Commands of an entry that a description lists.
@@ -262,8 +263,8 @@ fn check_epochs(group: u32, entries: &BTreeMap<u64, LogEntry<'_>>, findings: &mu
     }
 }
 
-/// S26: the clock of a group never goes back. Within an epoch it runs like real time, unless a
-/// fault makes the group wait. The clock of a single node has no influence on it.
+/// S26: the clock of a group never goes back. Within an epoch it runs like the monotonic clock of the
+/// leader, unless a fault makes the group wait. The wall clock of a single node has no influence on it.
 pub fn s26(test: &TestRun<'_>) -> Verdict {
     let mut findings = Findings::default();
     for (group, entries) in &test.log.groups {
@@ -300,12 +301,12 @@ pub fn s26(test: &TestRun<'_>) -> Verdict {
                 reference = Some((record.in_force, entry.applied_at, clock_ms));
                 continue;
             };
-            let real_ms = entry.applied_at.saturating_sub(t) / MS;
+            let elapsed_ms = elapsed_on_leader_ms(test, *group, t, entry.applied_at);
             let moved_ms = clock_ms.saturating_sub(reference_ms);
-            if moved_ms.abs_diff(real_ms) > CLOCK_DRIFT_MAX_MS + real_ms / 100 {
+            if moved_ms.abs_diff(elapsed_ms) > CLOCK_DRIFT_MAX_MS + elapsed_ms / 100 {
                 findings.violation(|| {
                     format!(
-                        "S26: in epoch {epoch}, the clock of group {group} moved by {moved_ms} ms up to log index {index}, but {real_ms} ms passed"
+                        "S26: in epoch {epoch}, the clock of group {group} moved by {moved_ms} ms up to log index {index}, but {elapsed_ms} ms passed"
                     )
                 });
             }

@@ -125,7 +125,10 @@ impl Clients {
         let t_inv = monotonic_ns();
         let result = api.call(&address, &call, planned.input.as_deref()).await;
         let t_ret = monotonic_ns();
-        if let Some(position) = result.position {
+        // A node that was recovered by mistake answers stale reads with positions that the cluster never reaches.
+        if let Some(position) = result.position
+            && !matches!(call, Call::Get { stale: true, .. })
+        {
             let newest = seen.entry(position.group).or_insert(position);
             *newest = (*newest).max(position);
         }

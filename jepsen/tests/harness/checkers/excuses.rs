@@ -1,6 +1,8 @@
 //! Tests that a fault excuses only what it can explain, and that excused cases do not count as judged.
 
-use holdfast_jepsen::records::{AppliedCommand, Call, Op, Outcome, TapEvent, Verdict, Work};
+use holdfast_jepsen::records::{
+    Answer, AppliedCommand, Call, Op, Outcome, Position, TapEvent, Verdict, Work,
+};
 
 use super::builders::command;
 use super::generator::MS;
@@ -223,6 +225,51 @@ fn only_a_stale_read_at_a_recovered_node_may_have_a_position_of_another_log() {
 }
 
 #[test]
+fn a_recovered_node_may_show_an_old_state_only_to_a_read_that_names_no_position() {
+    let status = |status: &str| Answer::Run {
+        status: status.into(),
+        generation: 1,
+        serial: None,
+    };
+    let shows_old_state = |fault, at_least| {
+        let cluster = SteadyCluster::new().fault(fault, "n3", 10_000..END);
+        let read = |at_least| Call::Get {
+            run: "order".into(),
+            stale: true,
+            at_least,
+        };
+        let started = cluster.request("n1", 5_000, |op| {
+            op.call = Call::Start {
+                run: "order".into(),
+                workflow: "play".into(),
+                serial: 1,
+            };
+            op.answer = Some(Answer::Started {
+                created: true,
+                generation: 1,
+            });
+        });
+        let completed = started.request("n1", 11_000, |op| {
+            op.call = read(None);
+            op.answer = Some(status("COMPLETED"));
+        });
+        completed.request("n3", 12_000, |op| {
+            op.call = read(at_least);
+            op.answer = Some(status("WAITING"));
+            op.position.as_mut().unwrap().index = 1 << 40;
+        })
+    };
+    let position = Position {
+        group: 1,
+        index: 110,
+        slot: 0,
+    };
+    shows_old_state("needless-recovery", None).assert_excuses("S11");
+    shows_old_state("needless-recovery", Some(position)).assert_violates("S11", "is impossible");
+    shows_old_state("kill", None).assert_violates("S11", "is impossible");
+}
+
+#[test]
 fn a_session_may_expire_only_soon_after_a_fault() {
     let expires_at = |at| {
         let cluster = SteadyCluster::new().fault("kill-worker", "w1", 10_000..11_000);
@@ -248,4 +295,31 @@ fn a_group_clock_that_stands_still_is_excused_only_by_a_fault_of_its_leader() {
     during("slow-disk", "n1").assert_excuses("S26");
     during("partition", "n3").assert_violates("S26", "the clock of group 1 moved");
     during("pause-worker", "w1").assert_violates("S26", "the clock of group 1 moved");
+}
+
+#[test]
+fn a_group_clock_may_run_only_as_fast_as_the_monotonic_clock_of_its_leader() {
+    let runs_twice_as_fast = |target, change: &str| {
+        let mut cluster = SteadyCluster::new().fault("clock", target, 10_000..18_000);
+        cluster.recorded.faults[0].note = change.into();
+        cluster.change(200..END + 1, |record| {
+            record.commands[0].kind = "grant".into();
+            record.now += record.now.clamp(10_000, 18_000) - 10_000;
+        })
+    };
+    let all_judged = Verdict::Valid {
+        judged: 600,
+        excused: 0,
+    };
+    assert_eq!(
+        runs_twice_as_fast("n1", "mono_rate=2").verdict("S26"),
+        all_judged
+    );
+    for (target, change) in [
+        ("n1", "mono_rate=1.5"),
+        ("n1", "wall_offset_ms=3600000"),
+        ("n2", "mono_rate=2"),
+    ] {
+        runs_twice_as_fast(target, change).assert_violates("S26", "the clock of group 1 moved");
+    }
 }
