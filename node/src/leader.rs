@@ -123,6 +123,8 @@ pub struct LeaderTask {
     claimed_term: Option<u64>,
     claimed_at: Instant,
     claim_again_at: Option<Instant>,
+    /// When this leader last lost its quorum in the claimed term.
+    quorum_lost_at: Option<Instant>,
     next_tick: Instant,
     /// Whether the replicas differ and no majority agrees. The leader decides nothing in that time.
     is_disputed: bool,
@@ -168,6 +170,7 @@ impl LeaderTask {
             claimed_term: None,
             claimed_at: Instant::now(),
             claim_again_at: None,
+            quorum_lost_at: None,
             next_tick: Instant::now(),
             is_disputed: false,
             open_run_check: OpenRunCheck::default(),

@@ -1,4 +1,5 @@
-//! Transfers the leadership of a group to another node, for operators and before a node shuts down.
+//! Transfers the leadership of a group to another node, for operators, before a node shuts down, and if the leader is
+//! too slow.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -75,5 +76,21 @@ impl<M: Machine> Groups<M> {
             tokio::time::sleep(CHECK_EVERY).await;
         }
         Ok(())
+    }
+}
+
+impl<M: Machine> Replica<M> {
+    /// On the leader: hands leadership to the best follower, if the connected followers are a majority without this
+    /// node. Even if that message is lost, the heartbeats end, so that the followers elect a leader.
+    pub async fn resign(&self) {
+        let consensus = &self.consensus;
+        let is_connected_follower =
+            |node: &&NodeId| **node != consensus.this && consensus.peers.level_of(**node).is_some();
+        let has_majority = |voters: &BTreeSet<NodeId>| {
+            voters.iter().filter(is_connected_follower).count() > voters.len() / 2
+        };
+        if consensus.status().voters.iter().all(has_majority) {
+            maintenance::hand_over(self, TRANSFER_TIMEOUT).await;
+        }
     }
 }

@@ -4,6 +4,7 @@
 //! fault took effect.
 
 mod guards;
+mod slow_leader;
 mod takeover;
 
 use std::sync::{Arc, OnceLock};
@@ -39,6 +40,8 @@ pub const NAMES: &[&str] = &[
     "clock-changes-while-cut-off",
     "takeover-with-a-slow-disk",
     "death-noticed-by-one",
+    "slow-leader",
+    "slow-leader-is-needed",
     "snapshot-of-unsynced-entries",
     "second-snapshot-during-an-install",
     "disk-hangs-during-a-vote",
@@ -116,6 +119,8 @@ impl Scenario {
             "clock-changes-while-cut-off" => clock_changes_while_cut_off(world),
             "takeover-with-a-slow-disk" => play(world, takeover::with_a_slow_disk),
             "death-noticed-by-one" => play(world, takeover::noticed_by_one),
+            "slow-leader" => play(world, slow_leader::is_replaced),
+            "slow-leader-is-needed" => play(world, slow_leader::stays_while_needed),
             "snapshot-of-unsynced-entries" => play(world, guards::snapshot_of_unsynced_entries),
             "second-snapshot-during-an-install" => {
                 play(world, guards::second_snapshot_during_an_install)
