@@ -1,5 +1,4 @@
-//! Transfers the leadership of a group to another node, for operators, before a node shuts down, and if the leader is
-//! too slow.
+//! Transfers the leadership of a group to another node: for operators, before a shutdown, or if the leader is too slow.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
