@@ -186,6 +186,7 @@ fn read_sources(workspace: &Path) -> Result<Files, String> {
         match fs::read(workspace.join(name)) {
             Ok(content) => drop(files.insert(name.into(), content)),
             Err(cause) if cause.kind() == io::ErrorKind::NotFound => {} // deleted, but not committed
+            Err(cause) if cause.kind() == io::ErrorKind::IsADirectory => {} // a link to a folder
             Err(cause) => return Err(format!("cannot read {name}: {cause}")),
         }
     }
@@ -219,4 +220,23 @@ fn text_of(files: &Files, name: &str) -> Result<String, String> {
         .get(Path::new(name))
         .ok_or_else(|| format!("{name} is not in the workspace"))?;
     String::from_utf8(content.clone()).map_err(|cause| format!("{name}: {cause}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sources_are_read_without_links_to_folders() {
+        let workspace = tempfile::tempdir().unwrap();
+        let workspace = workspace.path();
+        fs::create_dir(workspace.join("folder")).unwrap();
+        fs::write(workspace.join("folder/file"), "text").unwrap();
+        std::os::unix::fs::symlink("folder", workspace.join("link")).unwrap();
+        let git = Command::new("git").arg("init").arg(workspace).output();
+        assert!(git.unwrap().status.success());
+
+        let expected = Files::from([("folder/file".into(), b"text".to_vec())]);
+        assert_eq!(read_sources(workspace), Ok(expected));
+    }
 }
