@@ -111,14 +111,6 @@ impl InvariantChecker {
                 child.id
             );
         }
-        // If a child completes and begins to undo its steps in one entry, its final state is written and deleted.
-        for write in entry.writes {
-            if let (Key::Finished(id), None, None) = (&write.key, &write.before, &write.after)
-                && let Some(run) = self.runs.get_mut(id)
-            {
-                run.buffered_signals.clear();
-            }
-        }
         Ok(())
     }
 

@@ -122,11 +122,17 @@ impl InvariantChecker {
         write: &Write,
         entry: &Observation<'_>,
     ) -> Result<(), Violation> {
+        // If a child completes and begins to undo its steps in one entry, its final state is written and deleted.
+        if write.before.is_none() && write.after.is_none() {
+            if let Some(run) = self.runs.get_mut(id) {
+                run.buffered_signals.clear();
+            }
+            return Ok(());
+        }
         let Some(Row::Finished(finished)) = &write.after else {
             let is_replaced = entry.new_generations().any(|(run, _)| run == id);
             require!(
-                write.before.is_none() // a child completed and began to undo its steps in one entry
-                    || is_replaced
+                is_replaced
                     || entry.deletes_run_id(write)
                     || entry.reopened_children().any(|child| child.id == *id),
                 "S2",
