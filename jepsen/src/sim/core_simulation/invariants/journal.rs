@@ -122,23 +122,8 @@ impl InvariantChecker {
         write: &Write,
         entry: &Observation<'_>,
     ) -> Result<(), Violation> {
-        // If a child completes and begins to undo its steps in one entry, its final state is written and deleted.
-        if write.before.is_none() && write.after.is_none() {
-            if let Some(run) = self.runs.get_mut(id) {
-                run.buffered_signals.clear();
-            }
-            return Ok(());
-        }
         let Some(Row::Finished(finished)) = &write.after else {
-            let is_replaced = entry.new_generations().any(|(run, _)| run == id);
-            require!(
-                is_replaced
-                    || entry.deletes_run_id(write)
-                    || entry.reopened_children().any(|child| child.id == *id),
-                "S2",
-                "the final state of run {id} was deleted"
-            );
-            return Ok(());
+            return self.check_deleted_final_state(id, write, entry);
         };
         if let Some(Row::Finished(before)) = &write.before {
             if is_same_end(before, finished) {
@@ -193,6 +178,30 @@ impl InvariantChecker {
                 "run {id} ended as {status:?}, but operation {operation} was not undone"
             );
         }
+        Ok(())
+    }
+
+    fn check_deleted_final_state(
+        &mut self,
+        id: &RunId,
+        write: &Write,
+        entry: &Observation<'_>,
+    ) -> Result<(), Violation> {
+        // If a child completes and begins to undo its steps in one entry, its final state is written and deleted.
+        if write.before.is_none() {
+            if let Some(run) = self.runs.get_mut(id) {
+                run.buffered_signals.clear();
+            }
+            return Ok(());
+        }
+        let is_replaced = entry.new_generations().any(|(run, _)| run == id);
+        require!(
+            is_replaced
+                || entry.deletes_run_id(write)
+                || entry.reopened_children().any(|child| child.id == *id),
+            "S2",
+            "the final state of run {id} was deleted"
+        );
         Ok(())
     }
 
