@@ -1,4 +1,4 @@
-//! Finds out how much time the leader of a group has measured, which is what the group clock follows.
+//! Finds out how much time the leader of a group has measured, which is what the group clock and leases follow.
 
 use std::time::Duration;
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::checker::clock_rates::elapsed_on_leader_ms;
 use crate::checker::evidence::{self, describe_fence, describe_work};
 use crate::checker::findings::Findings;
 use crate::checker::impact::Reach;
@@ -162,6 +163,8 @@ fn check_session_expiries(test: &TestRun<'_>, findings: &mut Findings) {
         let leader = leader.filter(|leader| new_leader(leader.record).is_some());
         if let Some(leader) = leader
             && entry.applied_at < leader.applied_at + term_ms * MS
+            // A term is shorter for a leader whose monotonic clock runs too fast.
+            && elapsed_on_leader_ms(test, entry.record.group, leader.applied_at, entry.applied_at) < term_ms
         {
             let elapsed_ms = entry.applied_at.saturating_sub(leader.applied_at) / MS;
             findings.violation(|| {

@@ -286,6 +286,26 @@ fn a_session_may_expire_only_soon_after_a_fault() {
 }
 
 #[test]
+fn a_session_may_expire_early_only_if_the_monotonic_clock_of_its_leader_is_that_fast() {
+    let expires_early = |target, change: &str| {
+        let mut cluster = SteadyCluster::new().fault("clock", target, 200..8_000);
+        cluster.recorded.faults[0].note = change.into();
+        cluster.change(3_000..3_001, |record| {
+            record.commands.push(AppliedCommand {
+                answer: "ok".into(),
+                session: Some(7),
+                ..command("expire")
+            });
+        })
+    };
+    let verdict = expires_early("n1", "mono_rate=2").verdict("S6");
+    assert!(matches!(verdict, Verdict::Valid { .. }), "{verdict:?}");
+    for (target, change) in [("n1", "mono_rate=1.5"), ("n2", "mono_rate=2")] {
+        expires_early(target, change).assert_violates("S6", "a full lease term");
+    }
+}
+
+#[test]
 fn a_group_clock_that_stands_still_is_excused_only_by_a_fault_of_its_leader() {
     let during = |fault, target| {
         let cluster = SteadyCluster::new().fault(fault, target, 10_000..18_000);
