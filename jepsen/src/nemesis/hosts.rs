@@ -65,6 +65,17 @@ fn signal(pid: u32, signal: Signal) {
     }
 }
 
+/// A fault may pause a worker before its guest is killed, or while it dies. That fault cannot resume the host any more.
+fn has_ended_or_resume(host: u32) -> bool {
+    let Some(stat) = living(host) else {
+        return true;
+    };
+    if stat.state == 'T' {
+        signal(host, Signal::CONT);
+    }
+    false
+}
+
 /// Returns whether the condition came true in time.
 async fn wait_until(condition: impl Fn() -> bool) -> bool {
     let deadline = Instant::now() + REACTION_TIMEOUT;
@@ -95,16 +106,12 @@ pub(crate) async fn kill_half(
     for pair in &pairs {
         match half {
             Half::Host => signal(pair.host, Signal::KILL),
-            Half::Guest => {
-                signal(pair.guest, Signal::KILL);
-                // The fault that may have paused this worker cannot reach its host any more.
-                signal(pair.host, Signal::CONT);
-            }
+            Half::Guest => signal(pair.guest, Signal::KILL),
         }
     }
     let name = worker.name();
     fault.record(&[name], Installed, note);
-    if !wait_until(|| pairs.iter().all(|pair| living(pair.host).is_none())).await {
+    if !wait_until(|| pairs.iter().all(|pair| has_ended_or_resume(pair.host))).await {
         testbed.report_violation(&format!("a host of {name} outlived {}", half.fault()));
     }
     true
