@@ -55,11 +55,17 @@ function jepsen(name: string, args: string[]): Promise<Ended> {
   });
 }
 
+// A paused worker can wake up in an attempt that another one has replaced. The sink refuses its effect, so it throws.
+const REFUSED_ATTEMPT = /a newer attempt at this step has begun.*\n( +at .*\n)+/g;
+
 /** A function that throws is tried again, so its run may still end well. */
 function assertNoWorkflowHasThrown(store: string, workers: number): void {
   const logs = readdirSync(join(store, "latest")).filter((name) => /^w.*\.log$/.test(name));
   assert.equal(logs.length, workers);
-  for (const log of logs) assert.doesNotMatch(readFileSync(join(store, "latest", log), "utf8"), /^\s+at /m);
+  for (const log of logs) {
+    const text = readFileSync(join(store, "latest", log), "utf8");
+    assert.doesNotMatch(text.replace(REFUSED_ATTEMPT, "\n"), /^\s+at /m);
+  }
 }
 
 async function proveValid(name: string, worker: string, args: string[]): Promise<Proof> {
