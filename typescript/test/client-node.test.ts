@@ -163,6 +163,7 @@ describe("with a node", async () => {
     const range = [new Date("2020-01-01"), new Date("2020-02-01")] as const;
     const preview = await schedule.previewBackfill(...range);
     assert.deepEqual([preview.existing, await schedule.backfill(...range)], [[], preview.runs]);
+    await until(async () => (await schedule.previewBackfill(...range)).existing.length === 2);
     assert.equal(await client.run(preview.runs[1] ?? "").result(), "2020-02");
     await schedule.delete();
     await assert.rejects(schedule.describe(), { kind: "not_found" });

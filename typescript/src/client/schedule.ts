@@ -116,7 +116,7 @@ export class Schedule<In = unknown> {
   /**
    * Starts the runs of past times, and returns their IDs. Runs that exist are not started again.
    *
-   * Unless `overlap` is `"allow"`, the runs follow one another, so a later one does not exist yet when this returns.
+   * A run may not exist yet when this returns. Unless `overlap` is `"allow"`, each waits for the end of the one before.
    *
    * @param start The first time.
    * @param end The last time.
