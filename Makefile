@@ -35,21 +35,21 @@ demo: ## runs 30 orders on three nodes, kills the leader and audits the result (
 test: ## runs the tests of all crates and of the Python package; needs no Docker, display or network service (ONLY=… selects Rust tests by name)
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
-	scripts/test $(if $(ONLY),'$(ONLY)')
+	scripts/test/all $(if $(ONLY),'$(ONLY)')
 quick: ## runs the tests that need no RocksDB: those of the core, the stored formats, the messages, the client library and the manual
 	@scripts/setup python3
-	python3 scripts/python/run_tests.py -- -p holdfast-scheduler -p holdfast-codec -p holdfast-proto -p holdfast -p holdfast-checks --all-features --tests
+	python3 scripts/test/run_tests.py -- -p holdfast-scheduler -p holdfast-codec -p holdfast-proto -p holdfast -p holdfast-checks --all-features --tests
 wheel: ## builds the two wheels, with the Python package and with the program, in target/package (PGO=no is quicker, with a slower server)
 	@scripts/setup python3/ensurepip:python3-venv strip:binutils
-	scripts/wheel
+	scripts/pack/wheels
 npm: ## builds the npm package, with the host and the server, in target/package (Node.js 20.19)
 	@scripts/setup python3 strip:binutils
-	scripts/npm
+	scripts/pack/npm
 fix: ## formats the code and applies lints
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
-	scripts/lint-python --fix
-	scripts/lint-typescript --fix
+	scripts/check/python --fix
+	scripts/check/typescript --fix
 	cargo fmt --all
 	cargo clippy --workspace --all-targets --all-features --fix --allow-dirty --allow-staged
 
@@ -74,13 +74,13 @@ dist: ## builds the optimized program of the Debian package, and prints its path
 	@scripts/dist
 package: wheel ## builds the wheels, and a Debian package of the program that scripts/dist builds, in target/package
 	@scripts/setup dpkg-shlibdeps:dpkg-dev strip:binutils python3
-	scripts/package
+	scripts/pack/debian
 book: ## builds the documentation in target/book; installs mdbook first if it is missing
 	@scripts/setup
 	command -v mdbook >/dev/null || cargo install mdbook --version 0.5.4 --locked --no-default-features --features search
 	mdbook build docs
 kubernetes-alerts: ## writes the alerts of deploy/monitoring/alerts.yml to the rules for Kubernetes
-	@scripts/rules >deploy/kubernetes/monitoring/rules.yaml
+	@scripts/pack/kubernetes-alerts >deploy/kubernetes/monitoring/rules.yaml
 bench: wheel ## prints the figures of docs/operate/performance.md; measures Restate as well if PEERS_DIR has restate3.sh
 	@scripts/bench "$${CARGO_TARGET_DIR:-target}/package" $(if $(PEERS_DIR),'$(PEERS_DIR)/restate3.sh')
 
@@ -93,94 +93,94 @@ check-format: ## checks the formatting of all Rust code
 	cargo fmt --all --check
 check-python: ## checks the formatting, the lints and the types of all Python code
 	@scripts/setup python3/ensurepip:python3-venv
-	scripts/lint-python
+	scripts/check/python
 check-typescript: ## checks the formatting, the lints and the types of the TypeScript package (Node.js 20.19)
-	@scripts/lint-typescript
+	@scripts/check/typescript
 check-console: ## checks, tests and builds the web console, and compares console/dist with the committed files (Node.js 20.19)
-	@scripts/console
+	@scripts/test/console
 check-mac: ## checks that the client, the host and the server compile for macOS (needs its target of rustup, or micromamba)
 	@scripts/setup
-	scripts/check-mac
+	scripts/check/mac
 check-no-failpoints: ## checks that the program contains no failpoints
 	@$(ready)
 	$(program)
-	scripts/shipped $(bin)
+	scripts/check/no-failpoints $(bin)
 
 ## Test one part
 test-python: ## runs only the tests of the Python package (ONLY=… selects some by name)
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
-	scripts/pytest $(if $(ONLY),-k '$(ONLY)')
+	scripts/test/python $(if $(ONLY),-k '$(ONLY)')
 test-python-versions: ## runs the tests of the Python package with the oldest and the newest Python (needs both, or micromamba)
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
-	scripts/pythons
+	scripts/test/python-versions
 test-newest-python: ## runs the quick tests of the Python package with the newest Python, as CI does
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
-	VERSIONS=3.15 scripts/pythons -m quick --numprocesses 2
+	VERSIONS=3.15 scripts/test/python-versions -m quick --numprocesses 2
 test-typescript: ## runs the tests of the TypeScript package and of its examples (Node.js 20.19; ONLY=… selects some by name)
 	@scripts/setup python3
 	$(ready)
 	$(program) --bin holdfast-host --example languages
-	scripts/test-typescript $(if $(ONLY),'--test-name-pattern=$(ONLY)')
+	scripts/test/typescript $(if $(ONLY),'--test-name-pattern=$(ONLY)')
 test-newest-node: ## runs the quick tests in TypeScript, `make test-npm` and the larger examples with the newest Node.js (needs it, or micromamba)
 	@scripts/setup python3 strip:binutils pgrep:procps
 	$(ready)
 	$(program) --bin holdfast-host
-	scripts/with-node newest scripts/test-typescript --quick
-	scripts/with-node newest scripts/try-npm $(bin)
-	scripts/with-node newest scripts/try-examples $(bin)
+	scripts/tools/with-node newest scripts/test/typescript --quick
+	scripts/tools/with-node newest scripts/try/npm $(bin)
+	scripts/tools/with-node newest scripts/try/examples $(bin)
 test-node-versions: ## runs all tests in TypeScript and `make test-npm` with the oldest and the newest Node.js (VERSIONS='22 24' with others)
 	@scripts/setup python3 strip:binutils pgrep:procps
 	$(ready)
 	$(program) --bin holdfast-host --example languages
 	for version in $(or $(VERSIONS),oldest newest); do
-	  scripts/with-node $$version scripts/test-typescript
-	  scripts/with-node $$version scripts/try-npm $(bin)
+	  scripts/tools/with-node $$version scripts/test/typescript
+	  scripts/tools/with-node $$version scripts/try/npm $(bin)
 	done
-	scripts/with-node newest cargo test --workspace --all-features --test builds -- --ignored in_typescript
+	scripts/tools/with-node newest cargo test --workspace --all-features --test builds -- --ignored in_typescript
 test-console: ## builds console/dist, compares it with the committed files, and tests the console in Chromium with three nodes
 	@$(ready)
 	$(program) --example checkout --bin holdfast-host
-	scripts/console $(bin)
+	scripts/test/console $(bin)
 test-console-short: ## does the same as `make test-console`, but only with the browser tests that have the tag @short
 	@$(ready)
 	$(program) --example checkout --bin holdfast-host
-	scripts/console $(bin) --grep @short
+	scripts/test/console $(bin) --grep @short
 test-agent-page: ## tests the page of the example agent in Chromium, while its worker is killed
 	@scripts/setup python3/ensurepip:python3-venv chromium
 	$(ready)
-	scripts/pytest -m browser python/examples/agent
+	scripts/test/python -m browser python/examples/agent
 test-releases: ## tests programs, workers, nodes and data of earlier releases together with this one
 	@scripts/setup python3/ensurepip:python3-venv faketime
 	$(ready)
 	cargo build --workspace --all-features --example 'released-*'
-	scripts/pytest -m released python/tests/releases
+	scripts/test/python -m released python/tests/releases
 	cargo test --workspace --all-features --test releases -- --ignored --skip worker_process --test-threads=1
 test-wheels: ## installs wheels without Rust, and tries a new project, and the host in an empty root (root; WHEELS=FOLDER tries these)
 	@scripts/setup python3/ensurepip:python3-venv strip:binutils
 	$(ready)
 	$(if $(WHEELS),,$(program))
-	scripts/try-wheel $(if $(WHEELS),'$(WHEELS)',$(bin))
-	scripts/try-pip-git --without-cargo
+	scripts/try/wheels $(if $(WHEELS),'$(WHEELS)',$(bin))
+	scripts/try/pip-git --without-cargo
 test-npm: ## installs the npm package without Rust, and tries a new project (Node.js 20.19; TARBALL=FILE tries this one)
 	@scripts/setup python3 strip:binutils pgrep:procps
 	$(if $(TARBALL),,$(ready); $(program) --bin holdfast-host)
-	scripts/try-npm $(if $(TARBALL),'$(TARBALL)',$(bin))
+	scripts/try/npm $(if $(TARBALL),'$(TARBALL)',$(bin))
 test-pip-git: ## installs the Python package with pip from a git repository, which builds its host
 	@scripts/setup python3/ensurepip:python3-venv
-	scripts/try-pip-git
+	scripts/try/pip-git
 test-debian-package: ## installs, starts, upgrades and removes the Debian package in a Debian system of its own (root)
 	@scripts/setup debootstrap systemd-nspawn:systemd-container dpkg-shlibdeps:dpkg-dev strip:binutils
 	$(ready)
 	$(program)
-	scripts/try-package $(bin)
+	scripts/try/debian $(bin)
 test-manifests: ## validates the Kubernetes manifests and docker/compose.yaml, with their commands and settings
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
 	$(program)
-	scripts/manifests $(bin)
+	scripts/test/manifests $(bin)
 test-monitoring: ## tests the alerts and the dashboard with Prometheus and three nodes
 	@scripts/setup promtool:prometheus
 	$(ready)
@@ -191,7 +191,7 @@ test-openapi: ## validates docs/openapi.json, and starts a run with a Python cli
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
 	$(program)
-	scripts/openapi $(bin)
+	scripts/test/openapi $(bin)
 test-namespaces: ## tests what needs namespaces: packet rules of the tests under faults, and signals in containers (root)
 	@scripts/setup ip:iproute2 iptables
 	$(ready)
@@ -207,12 +207,12 @@ chaos: ## simulates the core and whole clusters, then tests real processes under
 	( $(simulated); $(simulator); $(simulate) core $(if $(FOR),--seeds 0..50000 --for $(FOR),--seeds 0..2000)
 	  $(simulate_clusters) --scenario all; $(simulate_clusters) --seeds 0..30 )
 	$(jepsen) run --bin $(bin) --profile $(or $(PROFILE),ci) --seed $(or $(SEED),42)
-	scripts/pytest jepsen/python
-	SEED=$(or $(SEED),42) scripts/test-typescript test/faults/under-faults.ts
+	scripts/test/python jepsen/python
+	SEED=$(or $(SEED),42) scripts/test/typescript test/faults/under-faults.ts
 typescript-faults: ## tests workers in TypeScript under faults, for about ten minutes (Node.js 20.19)
 	@$(ready)
 	$(harness) --bin holdfast --bin holdfast-host
-	FAULTS=long SEED=$(or $(SEED),42) scripts/test-typescript test/faults/under-faults.ts
+	FAULTS=long SEED=$(or $(SEED),42) scripts/test/typescript test/faults/under-faults.ts
 faults: ## only tests real processes under faults, with nodes that have failpoints (PROFILE=ci, JOBS=1 at the same time)
 	@scripts/setup ip:iproute2 iptables faketime
 	$(ready)
@@ -251,7 +251,7 @@ fuzz-api: ## sends a node random HTTP requests, and compares its responses with 
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
 	$(program)
-	scripts/fuzz-api $(bin) $(if $(SEED),--seed $(SEED))
+	scripts/test/fuzz-api $(bin) $(if $(SEED),--seed $(SEED))
 
 # Earlier names of targets.
 browser: test-console-short

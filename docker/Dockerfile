@@ -26,7 +26,7 @@ ARG HOLDFAST_REVISION
 RUN exports=$(scripts/rocksdb --optimized) && eval "$exports" \
  && cargo build --profile dist --locked --bin holdfast \
  && mkdir -p /out/data /out/licenses && cp LICENSE-APACHE LICENSE-MIT /out/licenses \
- && python3 scripts/python/notices.py --package holdfast-cli > /out/licenses/THIRD-PARTY-NOTICES \
+ && python3 scripts/pack/notices.py --package holdfast-cli > /out/licenses/THIRD-PARTY-NOTICES \
  && cp target/dist/holdfast /out/holdfast && strip /out/holdfast && rm -rf target
 
 FROM ${RUNTIME}

@@ -1,7 +1,7 @@
 # Builds the programs that the wheels and the npm package contain. Other scripts source this file, in the root of the repository.
 # They set `profile` to release or dev first. On Linux, the programs are static, and `is_static` is not empty.
 # With PGO=no, the server is built once, without profile-guided optimization.
-source scripts/guided.sh
+source scripts/pack/pgo.sh
 export PATH="$HOME/.cargo/bin:$PATH"
 target=$(mkdir -p "${CARGO_TARGET_DIR:-target}" && cd "${CARGO_TARGET_DIR:-target}" && pwd)
 platform=$(rustc -vV | sed -n 's/^host: //p')
@@ -48,5 +48,5 @@ build_server() {
     echo "${0##*/}: warning: this server is slower than it can be, because llvm-profdata is missing;" \
       "install it with \`rustup component add llvm-tools\`, and build again" >&2
   fi
-  scripts/shipped "$programs/holdfast" >&2
+  scripts/check/no-failpoints "$programs/holdfast" >&2
 }

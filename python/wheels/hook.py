@@ -1,6 +1,6 @@
 """Puts a program into a wheel, with its licences. Both wheels use this hook of hatchling.
 
-It builds the program with cargo, unless `scripts/wheel` has set these variables:
+It builds the program with cargo, unless `scripts/pack/wheels` has set these variables:
 
     HOLDFAST_WHEEL_PROGRAM    the path of the program
     HOLDFAST_WHEEL_PLATFORM   the platform tags, if the program is static and so runs on other systems than this one
@@ -89,7 +89,7 @@ def _find_cargo(name: str) -> str:
 def _write_notices(file: Path, arguments: list[str]) -> None:
     environment = {**os.environ, "CARGO": _find_cargo(HOST)}
     with file.open("wb") as notices:
-        script = SOURCES / "scripts/python/notices.py"
+        script = SOURCES / "scripts/pack/notices.py"
         subprocess.run([sys.executable, script, *arguments], stdout=notices, env=environment, check=True)
 
 

@@ -1,6 +1,6 @@
 """Prints the processor time that the Python package needs to write a value, beside the encoding without checks.
 
-PYTHONPATH=python "$(scripts/venv lint-python)/bin/python" scripts/python/value_costs.py
+PYTHONPATH=python "$(scripts/tools/venv lint-python)/bin/python" scripts/python/value_costs.py
 """
 
 import time

@@ -345,7 +345,7 @@ fn with_worker(page: &str, example: &str, command: &str) -> String {
     page.replace(&shown, &format!("$ {command}"))
 }
 
-/// The worker uses the package in the sources, and finds the host on the path; `scripts/try-wheel` tests the wheel.
+/// The worker uses the package in the sources, and finds the host on the path; `scripts/try/wheels` tests the wheel.
 fn in_python(page: &str, example: &str) -> String {
     let command = format!("python3 \"$PYTHONPATH/examples/{example}.py\" &");
     with_worker(page, example, &command)

@@ -180,7 +180,7 @@ fn new_does_not_change_a_folder_that_already_exists() {
     assert_eq!(std::fs::read(&manifest).unwrap(), before);
 }
 
-/// `scripts/try-wheel` types the printed commands, with a real wheel.
+/// `scripts/try/wheels` types the printed commands, with a real wheel.
 #[test]
 fn a_python_project_has_its_own_names_and_its_own_copies_of_the_wheels() {
     let folder = tempfile::tempdir().unwrap();
@@ -212,7 +212,7 @@ fn a_python_project_has_its_own_names_and_its_own_copies_of_the_wheels() {
     }
 }
 
-/// `scripts/try-npm` types the printed commands, with a real tarball.
+/// `scripts/try/npm` types the printed commands, with a real tarball.
 #[test]
 fn a_typescript_project_has_its_own_names_and_its_own_copy_of_the_tarball() {
     let folder = tempfile::tempdir().unwrap();

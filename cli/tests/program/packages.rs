@@ -196,7 +196,7 @@ struct Package(tempfile::TempDir);
 impl Package {
     fn build() -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let mut script = Command::new(root().join("scripts/package"));
+        let mut script = Command::new(root().join("scripts/pack/debian"));
         script.arg(PROGRAM).arg(folder.path());
         script.env("DPKG_DEB_COMPRESSOR_TYPE", "none"); // saves most of the time
         let built = CommandOutput::of(&script.output().unwrap());
@@ -273,7 +273,7 @@ fn a_missing_tool_for_packages_is_named_before_the_program_is_built() {
     let dirname = tools.path().join("dirname");
     std::os::unix::fs::symlink("/usr/bin/dirname", dirname).unwrap();
     let mut script = Command::new("/bin/bash");
-    let script = script.arg(root().join("scripts/package"));
+    let script = script.arg(root().join("scripts/pack/debian"));
     let refused = script.env("PATH", tools.path()).output();
     CommandOutput::of(&refused.unwrap()).exits_with(1, &["dpkg-deb is missing", "apt-get install"]);
 }

@@ -1,6 +1,6 @@
 //! The project in TypeScript.
 //!
-//! The program is `cli/templates/typescript`, which `scripts/try-npm` tests. Holdfast is not in the registry of npm,
+//! The program is `cli/templates/typescript`, which `scripts/try/npm` tests. Holdfast is not in the registry of npm,
 //! where its name may belong to another project, so the project gets a copy of the tarball.
 
 use std::{

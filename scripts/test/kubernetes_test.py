@@ -1,4 +1,4 @@
-"""Tests what kustomize makes of `deploy/kubernetes/`, without Kubernetes. `scripts/manifests` calls it."""
+"""Tests what kustomize makes of `deploy/kubernetes/`, without Kubernetes. `scripts/test/manifests` calls it."""
 
 import re
 import shutil

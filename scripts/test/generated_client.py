@@ -1,4 +1,4 @@
-"""Starts a run with the client that `scripts/openapi` has generated."""
+"""Starts a run with the client that `scripts/test/openapi` has generated."""
 
 import os
 
