@@ -42,10 +42,17 @@ use settings::{Flags, Settings};
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
+/// Between releases, the version itself ends with `-dev`.
+const VERSION: &str = if cfg!(debug_assertions) {
+    concat!(env!("CARGO_PKG_VERSION"), " (not optimized)")
+} else {
+    env!("CARGO_PKG_VERSION")
+};
+
 #[derive(Parser)]
 #[command(
     name = "holdfast",
-    version,
+    version = VERSION,
     about,
     max_term_width = 120,
     disable_help_subcommand = true,

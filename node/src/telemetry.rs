@@ -295,6 +295,7 @@ pub fn log_start(settings: &Settings, api: SocketAddr, peer: SocketAddr, admin: 
     tracing::info!(
         node = settings.node,
         version = env!("CARGO_PKG_VERSION"),
+        optimized = !cfg!(debug_assertions),
         data = %settings.data.display(),
         %api,
         %peer,

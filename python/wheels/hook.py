@@ -9,6 +9,7 @@ It builds the program with cargo, unless `scripts/pack/wheels` has set these var
 import json
 import os
 import platform
+import runpy
 import shutil
 import subprocess
 import sys
@@ -26,8 +27,9 @@ NOTICES = "THIRD-PARTY-NOTICES"
 
 class Extras(MetadataHookInterface):
     def update(self, metadata: dict[str, Any]) -> None:
+        versions = runpy.run_path(str(Path(__file__).with_name("version.py")))
         metadata["optional-dependencies"] = {
-            "server": [f"holdfast-server=={metadata['version']}"],
+            "server": [f"holdfast-server=={versions['SERVER']}"],
             # The adapter overrides private methods, which any minor release may change.
             "pydantic-ai": ["pydantic-ai-slim>=2.82,<2.83"],
         }

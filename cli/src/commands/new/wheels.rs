@@ -10,10 +10,22 @@ use holdfast_proto::folder;
 use super::package_folders;
 use crate::output::Failure;
 
-const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The two packages, as the names of their wheels begin.
 const PACKAGE: &str = "holdfast";
 const SERVER: &str = "holdfast_server";
+/// Ends the version of the server's wheel since release 0.4.0. `python/wheels/version.py` says why.
+const LOCAL_LABEL: &str = "+local";
+
+/// The version of this program as Python spells it.
+fn own_version() -> String {
+    env!("CARGO_PKG_VERSION").replace("-dev", ".dev0")
+}
+
+/// How the names of a wheel of this version and of its record in an environment begin.
+fn stem(package: &str) -> String {
+    let label = if package == SERVER { LOCAL_LABEL } else { "" };
+    format!("{package}-{}{label}", own_version())
+}
 
 #[derive(Debug, PartialEq, Eq)]
 pub struct Wheel {
@@ -61,13 +73,14 @@ impl Environment {
 
 /// Installers record the tags of a wheel, and its URL if they were given its file.
 fn installed_in(packages: &Path, package: &'static str) -> Option<Wheel> {
-    let record = packages.join(format!("{package}-{VERSION}.dist-info"));
+    let stem = stem(package);
+    let record = packages.join(format!("{stem}.dist-info"));
     let about = fs::read_to_string(record.join("WHEEL")).ok()?;
     let tags = about.lines();
     let platforms: Vec<&str> = tags
         .filter_map(|line| line.strip_prefix("Tag: py3-none-"))
         .collect();
-    let file_name = format!("{package}-{VERSION}-py3-none-{}.whl", platforms.join("."));
+    let file_name = format!("{stem}-py3-none-{}.whl", platforms.join("."));
     let path = installed_from(&record).filter(|path| path.is_file());
     Some(Wheel {
         package,
@@ -89,7 +102,7 @@ pub fn named(typed: &Path) -> Result<Vec<Wheel>, Failure> {
     let version = version_of(PACKAGE, &path).filter(|_| path.is_file());
     let Some((version, folder)) = version.zip(path.parent()) else {
         return Err(Failure::usage(format!(
-            "{} is not a wheel of Holdfast; pass the file holdfast-{VERSION}-….whl that `make wheel` builds, without renaming it",
+            "{} is not a wheel of Holdfast; pass the file holdfast-….whl that `make wheel` builds, without renaming it",
             typed.display()
         )));
     };
@@ -99,10 +112,11 @@ pub fn named(typed: &Path) -> Result<Vec<Wheel>, Failure> {
 
 /// The wheels that `make wheel` has built.
 pub fn built() -> Result<Vec<Wheel>, Failure> {
-    let wheel = package_folders().find_map(|folder| find(&folder, PACKAGE, VERSION)?.path);
+    let version = own_version();
+    let wheel = package_folders().find_map(|folder| find(&folder, PACKAGE, &version)?.path);
     named(&wheel.ok_or_else(|| {
         Failure::usage(format!(
-            "found no wheel of Holdfast {VERSION}, which is not on PyPI; build it with `make wheel` in a clone of Holdfast's repository, and pass the printed path with --wheel FILE"
+            "found no wheel of Holdfast {version}, which is not on PyPI; build it with `make wheel` in a clone of Holdfast's repository, and pass the printed path with --wheel FILE"
         ))
     })?)
 }
@@ -125,7 +139,7 @@ fn version_of<'a>(package: &str, path: &'a Path) -> Option<&'a str> {
         .strip_prefix(package)?
         .strip_prefix('-')?
         .split_once('-')?;
-    Some(version)
+    Some(version.trim_end_matches(LOCAL_LABEL))
 }
 
 #[cfg(test)]
@@ -140,11 +154,11 @@ mod tests {
             fs::write(folder.path().join(&name), "").unwrap();
             name
         };
-        let found = || find(folder.path(), PACKAGE, VERSION).map(|wheel| wheel.file_name);
+        let found = || find(folder.path(), PACKAGE, "0.4.0").map(|wheel| wheel.file_name);
         create(PACKAGE, "0.0.1");
-        create(SERVER, VERSION);
+        create(SERVER, "0.4.0");
         assert_eq!(found(), None);
-        let name = create(PACKAGE, VERSION);
+        let name = create(PACKAGE, "0.4.0");
         assert_eq!(found(), Some(name));
     }
 
@@ -152,7 +166,7 @@ mod tests {
     fn an_installed_wheel_has_its_name_even_if_its_file_is_gone() {
         let root = tempfile::tempdir().unwrap();
         let install = |package: &str, file: &str| {
-            let record = format!("lib/python3.11/site-packages/{package}-{VERSION}.dist-info");
+            let record = format!("lib/python3.11/site-packages/{}.dist-info", stem(package));
             let record = root.path().join(record);
             fs::create_dir_all(&record).unwrap();
             fs::write(record.join("WHEEL"), "Tag: py3-none-a\nTag: py3-none-b\n").unwrap();
@@ -169,7 +183,7 @@ mod tests {
         assert_eq!(server.path, None);
         assert_eq!(
             server.file_name,
-            format!("{SERVER}-{VERSION}-py3-none-a.b.whl")
+            format!("{SERVER}-{}+local-py3-none-a.b.whl", own_version())
         );
     }
 }
