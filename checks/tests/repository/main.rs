@@ -7,6 +7,7 @@
 mod architecture;
 mod dependencies;
 mod examples;
+mod features;
 mod files;
 mod links;
 mod released;
