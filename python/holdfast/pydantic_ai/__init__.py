@@ -7,7 +7,7 @@ from importlib.util import find_spec
 
 if find_spec("pydantic_ai") is None:
     raise ModuleNotFoundError(
-        "holdfast.pydantic_ai needs Pydantic AI; install it with: pip install 'holdfast[pydantic-ai]'",
+        "holdfast.pydantic_ai needs Pydantic AI; install it with: pip install 'pydantic-ai-slim>=2.82,<2.83'",
         name="pydantic_ai",
     )
 

@@ -271,4 +271,5 @@ def test_the_package_works_without_pydantic_ai_and_the_adapter_says_what_to_inst
         import holdfast.pydantic_ai
     """)
     assert result.stdout == "imported\n"
-    assert "pip install 'holdfast[pydantic-ai]'" in result.stderr
+    requirement = result.stderr.rpartition("pip install ")[2].strip("'\n")
+    assert f'"pydantic-ai": ["{requirement}"]' in (Path(__file__).parents[2] / "wheels/hook.py").read_text()
