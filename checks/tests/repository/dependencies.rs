@@ -200,57 +200,6 @@ fn a_crate_of_openraft_without_an_exact_version_is_found() {
     assert_eq!(found("openraft", "=0.1.2"), 1);
 }
 
-/// The banned crates in `deny.toml`, each with the crates that may depend on it nevertheless.
-fn bans(deny: &str) -> Vec<(&str, BTreeSet<&str>)> {
-    let lines = deny.lines().map(str::trim);
-    let bans = lines.filter_map(|line| line.strip_prefix("{ name = \"")?.split_once('"'));
-    let bans = bans.map(|(name, rest)| {
-        let wrappers = rest.split_once("wrappers = [");
-        let wrappers = wrappers.and_then(|(_, rest)| rest.split_once(']'));
-        let wrappers = wrappers.map_or("", |(wrappers, _)| wrappers);
-        let wrappers = wrappers.split(['"', ',', ' ']);
-        (name, wrappers.filter(|name| !name.is_empty()).collect())
-    });
-    bans.collect()
-}
-
-/// The crates in `Cargo.lock` that depend on `name`.
-fn dependents<'l>(lock: &'l str, name: &str) -> BTreeSet<&'l str> {
-    let packages = lock.split("[[package]]").skip(1);
-    let dependents = packages.filter(|package| {
-        let dependencies = package.lines().filter_map(|line| line.strip_prefix(" \""));
-        // A version follows if there are several.
-        let mut names = dependencies.filter_map(|line| line.split([' ', '"']).next());
-        names.any(|dependency| dependency == name)
-    });
-    let names = dependents.filter_map(|package| {
-        let mut lines = package.lines();
-        let name = lines.find_map(|line| line.strip_prefix("name = "))?;
-        Some(name.trim_matches('"'))
-    });
-    names.collect()
-}
-
-/// Finds what `cargo deny check bans` refuses, and exceptions that nothing needs.
-fn banned_dependencies(deny: &str, lock: &str) -> Vec<String> {
-    let mut found = Vec::new();
-    for (banned, allowed) in bans(deny) {
-        let dependents = dependents(lock, banned);
-        let refused = dependents.difference(&allowed);
-        found.extend(refused.map(|name| format!("{name} depends on {banned}, which is banned")));
-        let needless = allowed.difference(&dependents);
-        found.extend(needless.map(|name| format!("{name} does not depend on {banned}")));
-    }
-    found
-}
-
-#[test]
-fn banned_crates_are_only_used_where_deny_toml_allows_it() {
-    let deny = read("deny.toml");
-    assert!(bans(&deny).len() > 3, "deny.toml was not understood");
-    assert_none(&banned_dependencies(&deny, &read("Cargo.lock")));
-}
-
 #[test]
 fn crates_have_only_the_dependencies_that_the_architecture_allows() {
     let dependencies = dependencies(&metadata());
@@ -337,19 +286,6 @@ fn openraft_and_rocksdb_are_found_outside_of_raft() {
     assert_eq!(found("raft/src/log/rocks.rs"), 1);
     assert_eq!(found("node/src/api.rs"), 2);
     assert_eq!(found("raft/src/adapter/log.rs"), 0);
-}
-
-#[test]
-fn a_banned_crate_is_found_and_so_is_a_needless_exception() {
-    let lock = "[[package]]\nname = \"a\"\ndependencies = [\n \"chrono 0.4.1\",\n]\n[[package]]\nname = \"b\"\n";
-    let found = |wrappers: &str| {
-        let deny = format!("  {{ name = \"chrono\"{wrappers}, reason = \"x\" }},\n");
-        banned_dependencies(&deny, lock)
-    };
-    assert_eq!(found(""), ["a depends on chrono, which is banned"]);
-    assert!(found(", wrappers = [\"a\"]").is_empty());
-    let needless = ["b does not depend on chrono"];
-    assert_eq!(found(", wrappers = [\"a\", \"b\"]"), needless);
 }
 
 #[test]
