@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// The command `holdfast`, which executes the program of this name in the package of this platform.
+// The command `holdfast`, which executes the program of this name that the package has for this platform.
 
 import { spawn } from "node:child_process";
 import { accessSync, constants } from "node:fs";

@@ -33,7 +33,7 @@ fn asks_a_registry(line: &str) -> bool {
         .filter_map(|rest| rest.split(['`', '#', '&', ';']).next())
         .filter(|command| !OTHER_SOURCES.iter().any(|option| command.contains(option)))
         .flat_map(|command| command.split([' ', '\'', '"']))
-        .any(|word| word.starts_with("holdfast"))
+        .any(|word| word.starts_with("holdfast") && !word.contains("@file:"))
         || line.contains("`holdfast[")
 }
 

@@ -117,7 +117,7 @@ fn find_program() -> PathBuf {
 fn not_executed(program: &Path, cause: &io::Error) -> String {
     if program == Path::new(PROGRAM) && cause.kind() == io::ErrorKind::NotFound {
         return format!(
-            "the program {PROGRAM} is not on the PATH; install it (for Python, the wheel holdfast_server; for TypeScript, the npm package with its optional dependencies), or set {PROGRAM_VARIABLE} to its path"
+            "the program {PROGRAM} is not on the PATH; install it (for Python, the wheel holdfast_server; for TypeScript, the npm package), or set {PROGRAM_VARIABLE} to its path"
         );
     }
     let program = program.display();

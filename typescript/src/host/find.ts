@@ -13,7 +13,7 @@ export interface HostProgram {
   env: NodeJS.ProcessEnv;
 }
 
-/** The paths that the package of a platform exports. */
+/** The paths of the programs for one platform. */
 export interface Programs {
   host: string;
   server: string;
@@ -23,7 +23,7 @@ export interface Programs {
 export function findHost(): HostProgram {
   const env = { ...process.env };
   const packaged = packagedPrograms();
-  // A bundler keeps the code of a platform's package, but not its programs.
+  // A bundler keeps the code of the package, but not its programs.
   const path = env.HOLDFAST_HOST || (packaged && existsSync(packaged.host) ? packaged.host : findOnPath(HOST));
   if (!path) {
     throw new HostError(
@@ -35,30 +35,19 @@ export function findHost(): HostProgram {
   return { path, env };
 }
 
-/** Returns nothing if the package of this platform is not installed. */
+/** Returns nothing if this package has no programs for this platform. */
 export function packagedPrograms(): Programs | undefined {
   try {
     const require = createRequire(import.meta.url);
-    // Tools that collect the files of a deployment only follow literal names.
-    switch (platform()) {
-      case "linux-x64":
-        return require("holdfast-linux-x64");
-      case "linux-arm64":
-        return require("holdfast-linux-arm64");
-      case "darwin-x64":
-        return require("holdfast-darwin-x64");
-      case "darwin-arm64":
-        return require("holdfast-darwin-arm64");
-      default:
-        return undefined;
-    }
+    // `pack.js` writes this file. The path is relative to the built code in dist/.
+    return require("../programs/index.cjs")[platform()];
   } catch {
     return undefined;
   }
 }
 
 export function adviceToInstall(): string {
-  return `install a tarball of Holdfast that was built for ${platform()}, with its optional dependencies`;
+  return `install a tarball of Holdfast that was built for ${platform()}`;
 }
 
 function platform(): string {
