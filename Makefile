@@ -9,13 +9,12 @@ SHELL := /bin/bash
 export PATH := $(HOME)/.cargo/bin:$(PATH)
 # These are separate steps, because a failure inside of "eval $(…)" would not stop the target.
 ready = scripts/setup; exports=$$(scripts/rocksdb); eval "$$exports"
-# The program is not optimized, so it compiles in half the time. `make wheel` and `make dist` build optimized ones.
+# The program is not optimized, so it compiles in half the time. `make dist` builds the optimized one.
 program = scripts/build
 processors = $$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
 bin = "$${CARGO_TARGET_DIR:-target}/debug/holdfast"
-# Cargo chooses the features of dependencies for all targets of a command together. With a small test among them, they are those of
-# `make test`, so the harness is built from what the tests have compiled.
-harness = cargo build --workspace --all-features --bin jepsen --test supervisor
+debug_packages = "$${CARGO_TARGET_DIR:-target}/debug/package"
+harness = $(program) --bin jepsen
 jepsen = "$${CARGO_TARGET_DIR:-target}/debug/jepsen"
 # The simulation of clusters replaces disks, networks and clocks at compile time, so it has a target folder of its own.
 simulated = export CARGO_TARGET_DIR="$${CARGO_TARGET_DIR:-target}/sim" RUSTFLAGS="--cfg holdfast_sim --cfg tokio_unstable"
@@ -32,6 +31,17 @@ demo: ## runs 30 orders on three nodes, kills the leader and audits the result (
 	@$(ready)
 	$(program)
 	$(bin) demo --orders 30 --kill $(or $(KILL),leader) $(if $(STAY),,--exit)
+demo-python: ## creates a project in Python with the build of the demo, and executes its first run (PROJECT=shop-python)
+	@scripts/setup python3/ensurepip:python3-venv strip:binutils
+	$(ready)
+	$(program)
+	exec scripts/first-project python "$${PROJECT:-shop-python}"
+demo-typescript: ## does the same in TypeScript (Node.js 20.19; PROJECT=shop-typescript)
+	@scripts/setup python3 strip:binutils
+	scripts/tools/node-modules typescript
+	$(ready)
+	$(program)
+	exec scripts/first-project typescript "$${PROJECT:-shop-typescript}"
 test: ## runs the tests of all crates and of the Python package; needs no Docker, display or network service (ONLY=… selects Rust tests by name)
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
@@ -39,12 +49,6 @@ test: ## runs the tests of all crates and of the Python package; needs no Docker
 quick: ## runs the tests that need no RocksDB: those of the core, the stored formats, the messages, the client library and the manual
 	@scripts/setup python3
 	python3 scripts/test/run_tests.py -- -p holdfast-scheduler -p holdfast-codec -p holdfast-proto -p holdfast -p holdfast-checks --all-features --tests
-wheel: ## builds the two wheels, with the Python package and with the program, in target/package (PGO=no is quicker, with a slower server)
-	@scripts/setup python3/ensurepip:python3-venv strip:binutils
-	scripts/pack/wheels
-npm: ## builds the npm package, with the host and the server, in target/package (Node.js 20.19)
-	@scripts/setup python3 strip:binutils
-	scripts/pack/npm
 fix: ## formats the code and applies lints
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
@@ -59,7 +63,7 @@ ci: lint ## runs everything that CI runs
 	nice -n 19 $(MAKE) ahead >/dev/null 2>&1 </dev/null &
 	trap "kill -- -$$! 2>/dev/null || true" EXIT
 	set +m
-	$(MAKE) --no-print-directory test test-newest-python test-typescript test-newest-node test-agent-page test-namespaces test-openapi test-manifests test-wheels demo check-no-failpoints test-console-short test-releases chaos
+	$(MAKE) --no-print-directory test test-newest-python test-typescript test-newest-node test-agent-page test-namespaces test-openapi test-manifests test-wheels demo test-console-short test-releases chaos
 # Tests leave the processor idle while they wait. CI uses this time for the builds that `test-releases` and `chaos` need. These
 # targets wait for a build that is not done, and repeat one that has failed, so its errors are shown there.
 ahead:
@@ -69,12 +73,23 @@ ahead:
 night: ## runs what is too long for CI, with new seeds (root; ONLY=… selects parts, SEED=… repeats a night)
 	@scripts/night $(ONLY)
 
-## Build
-dist: ## builds the optimized program of the Debian package, and prints its path
+## Build (PGO=yes gives a faster server, and takes twice as long)
+dist: ## builds the optimized programs of all packages in target/bin
 	@scripts/dist
-package: wheel ## builds the wheels, and a Debian package of the program that scripts/dist builds, in target/package
-	@scripts/setup dpkg-shlibdeps:dpkg-dev strip:binutils python3
+wheel: ## packs them as two wheels, in target/package
+	@scripts/setup python3/ensurepip:python3-venv
+	scripts/pack/wheels
+npm: ## packs them as an npm package, in target/package (Node.js 20.19)
+	@scripts/setup python3
+	scripts/pack/npm
+package: wheel ## packs the wheels and a Debian package, in target/package
+	@scripts/setup dpkg-shlibdeps:dpkg-dev python3
 	scripts/pack/debian
+release: check-dependencies ## packs all packages, tests the packed files, and prints their checksums; publishes nothing (root)
+	@scripts/setup python3/ensurepip:python3-venv dpkg-shlibdeps:dpkg-dev pgrep:procps
+	$(ready)
+	cargo build --workspace --all-features --bin jepsen --example languages
+	scripts/release
 book: ## builds the documentation in target/book; installs mdbook first if it is missing
 	@scripts/setup
 	command -v mdbook >/dev/null || cargo install mdbook --version 0.5.4 --locked --no-default-features --features search
@@ -85,7 +100,7 @@ bench: wheel ## prints the figures of docs/operate/performance.md; measures Rest
 	@scripts/bench "$${CARGO_TARGET_DIR:-target}/package" $(if $(PEERS_DIR),'$(PEERS_DIR)/restate3.sh')
 
 ## Check without running
-lint: check-format check-python check-typescript ## checks formatting and lints; changes no files
+lint: check-format check-python check-typescript check-dependencies ## checks formatting and lints; changes no files
 	@$(ready)
 	cargo clippy --workspace --all-targets --all-features -- -D warnings
 check-format: ## checks the formatting of all Rust code
@@ -96,15 +111,19 @@ check-python: ## checks the formatting, the lints and the types of all Python co
 	scripts/check/python
 check-typescript: ## checks the formatting, the lints and the types of the TypeScript package (Node.js 20.19)
 	@scripts/check/typescript
+check-dependencies: ## checks the licences and the sources of all crates, and that none is banned
+	@scripts/setup
+	scripts/check/dependencies bans licenses sources
+check-advisories: ## checks that no crate has a known vulnerability; downloads the database of RustSec
+	@scripts/setup
+	scripts/check/dependencies advisories
 check-console: ## checks, tests and builds the web console, and compares console/dist with the committed files (Node.js 20.19)
 	@scripts/test/console
 check-mac: ## checks that the client, the host and the server compile for macOS (needs its target of rustup, or micromamba)
 	@scripts/setup
 	scripts/check/mac
-check-no-failpoints: ## checks that the program contains no failpoints
-	@$(ready)
-	$(program)
-	scripts/check/no-failpoints $(bin)
+check-no-failpoints: ## checks that the optimized server contains no failpoints, as each of its builds does
+	@scripts/dist --server
 
 ## Test one part
 test-python: ## runs only the tests of the Python package (ONLY=… selects some by name)
@@ -119,34 +138,34 @@ test-newest-python: ## runs the quick tests of the Python package with the newes
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
 	VERSIONS=3.15 scripts/test/python-versions -m quick --numprocesses 2
-test-typescript: ## runs the tests of the TypeScript package and of its examples (Node.js 20.19; ONLY=… selects some by name)
+test-typescript: ## runs the tests of the TypeScript package and of its examples (Node.js 20.19; ONLY=… selects files and tests by name)
 	@scripts/setup python3
 	$(ready)
-	$(program) --bin holdfast-host --example languages
-	scripts/test/typescript $(if $(ONLY),'--test-name-pattern=$(ONLY)')
+	$(program) --example languages
+	scripts/test/typescript $(if $(ONLY),'--only=$(ONLY)')
 test-newest-node: ## runs the quick tests in TypeScript, `make test-npm` and the larger examples with the newest Node.js (needs it, or micromamba)
 	@scripts/setup python3 strip:binutils pgrep:procps
 	$(ready)
-	$(program) --bin holdfast-host
+	$(program)
 	scripts/tools/with-node newest scripts/test/typescript --quick
-	scripts/tools/with-node newest scripts/try/npm $(bin)
+	scripts/tools/with-node newest $(MAKE) --no-print-directory test-npm
 	scripts/tools/with-node newest scripts/try/examples $(bin)
 test-node-versions: ## runs all tests in TypeScript and `make test-npm` with the oldest and the newest Node.js (VERSIONS='22 24' with others)
 	@scripts/setup python3 strip:binutils pgrep:procps
 	$(ready)
-	$(program) --bin holdfast-host --example languages
+	$(program) --example languages
 	for version in $(or $(VERSIONS),oldest newest); do
 	  scripts/tools/with-node $$version scripts/test/typescript
-	  scripts/tools/with-node $$version scripts/try/npm $(bin)
+	  scripts/tools/with-node $$version $(MAKE) --no-print-directory test-npm
 	done
 	scripts/tools/with-node newest cargo test --workspace --all-features --test builds -- --ignored in_typescript
 test-console: ## builds console/dist, compares it with the committed files, and tests the console in Chromium with three nodes
 	@$(ready)
-	$(program) --example checkout --bin holdfast-host
+	$(program) --example checkout
 	scripts/test/console $(bin)
 test-console-short: ## does the same as `make test-console`, but only with the browser tests that have the tag @short
 	@$(ready)
-	$(program) --example checkout --bin holdfast-host
+	$(program) --example checkout
 	scripts/test/console $(bin) --grep @short
 test-agent-page: ## tests the page of the example agent in Chromium, while its worker is killed
 	@scripts/setup python3/ensurepip:python3-venv chromium
@@ -158,16 +177,15 @@ test-releases: ## tests programs, workers, nodes and data of earlier releases to
 	cargo build --workspace --all-features --example 'released-*'
 	scripts/test/python -m released python/tests/releases
 	cargo test --workspace --all-features --test releases -- --ignored --skip worker_process --test-threads=1
-test-wheels: ## installs wheels without Rust, and tries a new project, and the host in an empty root (root; WHEELS=FOLDER tries these)
-	@scripts/setup python3/ensurepip:python3-venv strip:binutils
-	$(ready)
-	$(if $(WHEELS),,$(program))
-	scripts/try/wheels $(if $(WHEELS),'$(WHEELS)',$(bin))
+test-wheels: ## tries `make demo-python`, and installs its wheels without Rust (WHEELS=FOLDER tries these instead, as root)
+	@scripts/setup python3/ensurepip:python3-venv strip:binutils pgrep:procps
+	$(if $(WHEELS),,$(ready); $(program); scripts/try/first-project python)
+	scripts/try/wheels $(if $(WHEELS),'$(WHEELS)',$(debug_packages))
 	scripts/try/pip-git --without-cargo
-test-npm: ## installs the npm package without Rust, and tries a new project (Node.js 20.19; TARBALL=FILE tries this one)
+test-npm: ## tries `make demo-typescript`, and installs its package with npm and Yarn (TARBALL=FILE tries this one instead)
 	@scripts/setup python3 strip:binutils pgrep:procps
-	$(if $(TARBALL),,$(ready); $(program) --bin holdfast-host)
-	scripts/try/npm $(if $(TARBALL),'$(TARBALL)',$(bin))
+	$(if $(TARBALL),,$(ready); $(program); scripts/try/first-project typescript)
+	scripts/try/npm $(if $(TARBALL),'$(TARBALL)',$(debug_packages)/holdfast-*.tgz)
 test-pip-git: ## installs the Python package with pip from a git repository, which builds its host
 	@scripts/setup python3/ensurepip:python3-venv
 	scripts/try/pip-git
@@ -202,21 +220,18 @@ test-namespaces: ## tests what needs namespaces: packet rules of the tests under
 chaos: ## simulates the core and whole clusters, then tests real processes under faults (PROFILE=ci, night, rest or release)
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
-	$(program)
 	$(harness)
 	( $(simulated); $(simulator); $(simulate) core $(if $(FOR),--seeds 0..50000 --for $(FOR),--seeds 0..2000)
 	  $(simulate_clusters) --scenario all; $(simulate_clusters) --seeds 0..30 )
-	$(jepsen) run --bin $(bin) --profile $(or $(PROFILE),ci) --seed $(or $(SEED),42)
-	scripts/test/python jepsen/python
-	SEED=$(or $(SEED),42) scripts/test/typescript test/faults/under-faults.ts
+	scripts/test/faults
 typescript-faults: ## tests workers in TypeScript under faults, for about ten minutes (Node.js 20.19)
 	@$(ready)
-	$(harness) --bin holdfast --bin holdfast-host
+	$(harness)
 	FAULTS=long SEED=$(or $(SEED),42) scripts/test/typescript test/faults/under-faults.ts
 faults: ## only tests real processes under faults, with nodes that have failpoints (PROFILE=ci, JOBS=1 at the same time)
 	@scripts/setup ip:iproute2 iptables faketime
 	$(ready)
-	$(harness) --bin holdfast
+	$(harness)
 	scripts/released >/dev/null
 	$(jepsen) run --bin $(bin) --profile $(or $(PROFILE),ci) --seed $(or $(SEED),42) --jobs $(or $(JOBS),$(processors))
 sim: ## simulates the core (SEEDS=0..100000) and whole clusters (CLUSTERS=0..200)
@@ -229,14 +244,12 @@ sim: ## simulates the core (SEEDS=0..100000) and whole clusters (CLUSTERS=0..200
 	$(simulate_clusters) --seeds $(or $(CLUSTERS),0..200)
 test-mixed-cluster: ## tests a cluster whose nodes change between this release and the last one, while leaders are killed
 	@$(ready)
-	$(program)
 	$(harness)
 	scripts/released >/dev/null
 	$(jepsen) run --bin $(bin) --workload mix --nemesis mixed-cluster,kill-leader --duration $(or $(FOR),100s) --seed $(or $(SEED),42)
 test-crash-images: ## tests the disk of a node after power cuts and with damaged files (IMAGES=1200)
 	@scripts/setup strace
 	$(ready)
-	$(program)
 	$(harness)
 	$(jepsen) images --bin $(bin) --images $(or $(IMAGES),1200)
 test-planted-bugs: ## plants bugs in a copy of the sources, and checks that the tests find them

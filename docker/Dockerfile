@@ -1,7 +1,7 @@
 # The image of a node. It contains only the binary and its licences, has no shell, and does not run as root. Build it in the root of the repository:
 #   docker build -f docker/Dockerfile -t holdfast .
-# BASE is the image in which the binary is built, and RUNTIME the one in which it runs. Both have to be Debian 12, because the binary
-# needs its glibc and libstdc++. docker/try tests the build with the images that docker/build-base creates.
+# BASE is the image in which the binary is built, and RUNTIME the one in which it runs. The binary is static, so RUNTIME
+# needs no libraries. docker/try tests the build with the images that docker/build-base creates.
 ARG BASE=debian:bookworm
 ARG RUNTIME=gcr.io/distroless/cc-debian12:nonroot
 
@@ -23,11 +23,8 @@ RUN scripts/rocksdb --optimized
 COPY . .
 # The commit, which the metric `holdfast_build_info` shows: --build-arg HOLDFAST_REVISION=$(git rev-parse --short HEAD)
 ARG HOLDFAST_REVISION
-RUN exports=$(scripts/rocksdb --optimized) && eval "$exports" \
- && cargo build --profile dist --locked --bin holdfast \
- && mkdir -p /out/data /out/licenses && cp LICENSE-APACHE LICENSE-MIT /out/licenses \
- && python3 scripts/pack/notices.py --package holdfast-cli > /out/licenses/THIRD-PARTY-NOTICES \
- && cp target/dist/holdfast /out/holdfast && strip /out/holdfast && rm -rf target
+RUN server=$(scripts/dist --server) && archive=$(scripts/pack/image "$server") \
+ && mkdir /out && tar -xzf "$archive" -C /out && rm -rf target
 
 FROM ${RUNTIME}
 COPY --from=build /out/holdfast /holdfast

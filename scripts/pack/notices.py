@@ -69,7 +69,7 @@ def system_libraries() -> str:
     return (
         f"The program is linked statically with {glibc} (LGPL-2.1-or-later), whose source is at\n"
         "https://sourceware.org/glibc, and with runtime libraries of GCC (GPL-3.0-or-later WITH GCC-exception-3.1).\n"
-        "To link it with another glibc, run `make wheel` or `make npm` in the source of Holdfast on a system\n"
+        "To link it with another glibc, run `make dist` in the source of Holdfast on a system\n"
         "that has this one.\n\n"
         f"{licence}"
     )

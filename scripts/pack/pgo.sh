@@ -1,4 +1,4 @@
-# Builds the program `holdfast` with profile-guided optimization. Other scripts source this file, in the root of the repository.
+# Builds the program `holdfast` with profile-guided optimization. scripts/dist sources this file.
 
 # The compiler optimizes code for size if none of these loads executes it.
 training_loads=(
@@ -15,8 +15,9 @@ find_profdata() {
 
 # Executes a command that builds the program twice: with counters, which three nodes, a worker and a client fill under load, and then
 # with their result. The first build is repeated only if the sources or the compiler have changed.
-build_guided() { # PROGRAM COMMAND…
-  local counted=$1.profdata sources=(Cargo.lock Cargo.toml ./*/Cargo.toml ./*/src "$(rustc --print sysroot)/bin/rustc")
+build_with_pgo() { # PROGRAM COMMAND…
+  local counted=$1.profdata sources=(Cargo.lock Cargo.toml "$(rustc --print sysroot)/bin/rustc")
+  sources+=({cli,client,codec,local,node,proto,raft,scheduler}/{Cargo.toml,src})
   if [ ! -f "$counted" ] || [ -n "$(find "${sources[@]}" -newer "$counted" -print -quit)" ]; then
     RUSTFLAGS="${RUSTFLAGS:-} -Cprofile-generate=$1.counts" "${@:2}"
     count_under_load "$1" "$1.counts" "$counted"
