@@ -157,12 +157,14 @@ fn peer_messages() -> Vec<Vec<u8>> {
     };
     let appended = peer::AppendReply {
         result: Some(peer::append_reply::Result::HigherVote(vote())),
+        conflict_hint: None,
         pulse: None,
     };
     let vote_request = peer::VoteRequest {
         vote: Some(vote()),
         last: Some(log_id(5)),
         leadership_transfer: true,
+        transfer_from: Some(vote()),
         pulse: None,
     };
     let vote_reply = peer::VoteReply {

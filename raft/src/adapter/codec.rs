@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_proto::peer as wire;
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderError,
+    AppendEntriesRequest, AppendError, AppendResult, ConflictHint, TransferLeaderError,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
@@ -145,35 +145,50 @@ fn commit_known_to(vote: &CoreVote, commit: Option<CoreLogId>) -> Option<CoreLog
 }
 
 pub(crate) fn appended_to_wire(
-    result: &StreamAppendResult<Types>,
+    result: &AppendResult<Types>,
     pulse: wire::Pulse,
 ) -> wire::AppendReply {
     use wire::append_reply::Result as Outcome;
+    let mut conflict_hint = None;
     let outcome = match result {
         Ok(matching) => Outcome::Matching(wire::Matching {
             id: matching.as_ref().map(log_id_to_wire),
         }),
-        Err(StreamAppendError::Conflict(at)) => Outcome::Conflict(log_id_to_wire(at)),
-        Err(StreamAppendError::HigherVote(vote)) => Outcome::HigherVote(vote_to_wire(vote)),
+        Err(AppendError::Conflict { log_id, hint }) => {
+            conflict_hint = hint.as_ref().map(hint_to_wire);
+            Outcome::Conflict(log_id_to_wire(log_id))
+        }
+        Err(AppendError::HigherVote(vote)) => Outcome::HigherVote(vote_to_wire(vote)),
     };
     wire::AppendReply {
         result: Some(outcome),
+        conflict_hint,
         pulse: Some(pulse),
     }
 }
 
 pub(crate) fn appended_from_wire(
     reply: wire::AppendReply,
-) -> Result<StreamAppendResult<Types>, Malformed> {
+) -> Result<AppendResult<Types>, Malformed> {
     use wire::append_reply::Result as Outcome;
     let outcome = reply.result.ok_or_else(|| invalid("append result"))?;
     Ok(match outcome {
         Outcome::Matching(matching) => Ok(matching.id.map(log_id_from_wire)),
-        Outcome::Conflict(at) => Err(StreamAppendError::Conflict(log_id_from_wire(at))),
-        Outcome::HigherVote(vote) => {
-            Err(StreamAppendError::HigherVote(vote_from_wire(Some(vote))?))
-        }
+        Outcome::Conflict(at) => Err(AppendError::Conflict {
+            log_id: log_id_from_wire(at),
+            hint: reply.conflict_hint.map(hint_from_wire),
+        }),
+        Outcome::HigherVote(vote) => Err(AppendError::HigherVote(vote_from_wire(Some(vote))?)),
     })
+}
+
+fn hint_to_wire(hint: &ConflictHint<Types>) -> wire::ConflictHint {
+    let ids = hint.log_ids.iter().map(log_id_to_wire).collect();
+    wire::ConflictHint { ids }
+}
+
+fn hint_from_wire(hint: wire::ConflictHint) -> ConflictHint<Types> {
+    ConflictHint::new(hint.ids.into_iter().map(log_id_from_wire).collect())
 }
 
 pub(crate) fn vote_request_to_wire(
@@ -183,18 +198,21 @@ pub(crate) fn vote_request_to_wire(
     wire::VoteRequest {
         vote: Some(vote_to_wire(&request.vote)),
         last: request.last_log_id.as_ref().map(log_id_to_wire),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
+        transfer_from: request.leadership_transfer_from.as_ref().map(vote_to_wire),
         pulse: Some(pulse),
     }
 }
 
+/// The caller has to handle the flag `leadership_transfer`, which openraft does not have.
 pub(crate) fn vote_request_from_wire(
     request: wire::VoteRequest,
 ) -> Result<VoteRequest<Types>, Malformed> {
+    let asking = request.transfer_from.map(|vote| vote_from_wire(Some(vote)));
     Ok(VoteRequest {
         vote: vote_from_wire(request.vote)?,
         last_log_id: request.last.map(log_id_from_wire),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer_from: asking.transpose()?,
     })
 }
 
@@ -469,11 +487,20 @@ mod tests {
 
     #[test]
     fn every_append_result_is_converted_without_loss() {
-        let all: [StreamAppendResult<Types>; 4] = [
+        let conflict = |hint| AppendError::Conflict {
+            log_id: id(6, 2, 9),
+            hint,
+        };
+        let all: [AppendResult<Types>; 6] = [
             Ok(None),
             Ok(Some(id(7, 3, 12))),
-            Err(StreamAppendError::Conflict(id(6, 2, 9))),
-            Err(StreamAppendError::HigherVote(vote())),
+            Err(conflict(None)),
+            Err(conflict(Some(ConflictHint::new(Vec::new())))),
+            Err(conflict(Some(ConflictHint::new(vec![
+                id(4, 1, 3),
+                id(5, 2, 7),
+            ])))),
+            Err(AppendError::HigherVote(vote())),
         ];
         for result in all {
             let reply = appended_to_wire(&result, pulse());
@@ -486,7 +513,7 @@ mod tests {
         let request = VoteRequest::<Types> {
             vote: vote(),
             last_log_id: Some(id(6, 2, 9)),
-            leadership_transfer: true,
+            leadership_transfer_from: Some(CoreVote::new_committed(6, 2)),
         };
         assert_eq!(
             vote_request_from_wire(vote_request_to_wire(&request, pulse())).unwrap(),
@@ -501,6 +528,14 @@ mod tests {
             vote_reply_from_wire(vote_reply_to_wire(&reply, pulse())).unwrap(),
             reply
         );
+    }
+
+    #[test]
+    fn only_the_candidate_of_a_transfer_sets_the_flag_that_release_0_3_0_reads() {
+        let mut request = VoteRequest::new(CoreVote::new(8, 1), None);
+        assert!(!vote_request_to_wire(&request, pulse()).leadership_transfer);
+        request.leadership_transfer_from = Some(vote());
+        assert!(vote_request_to_wire(&request, pulse()).leadership_transfer);
     }
 
     #[test]

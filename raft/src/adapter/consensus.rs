@@ -3,10 +3,10 @@
 //! Every write ends with exactly one [`WriteOutcome`], whatever happens to openraft.
 
 mod install;
-mod late_transfer;
 mod lost_entries;
 mod membership;
 mod takeover;
+mod transfer_votes;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -247,9 +247,7 @@ impl Consensus {
         match self.raft.initialize(members).await {
             Ok(()) => Ok(false),
             Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(true),
-            Err(RaftError::APIError(cause @ InitializeError::NotInMembers(_))) => {
-                Err(ChangeError::Refused(cause.to_string()))
-            }
+            Err(RaftError::APIError(cause)) => Err(ChangeError::Refused(cause.to_string())),
             Err(RaftError::Fatal(_)) => Err(ChangeError::Stopped),
         }
     }

@@ -13,8 +13,8 @@ use openraft::base::BoxFuture;
 use openraft::error::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
-    StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RaftNetworkFactory};
 use tokio::sync::watch;
@@ -39,7 +39,7 @@ use crate::types::{GroupId, NodeId};
 const OPEN_STREAM_TIMEOUT: Duration = Duration::from_secs(1);
 
 type Rpc<T> = Result<T, RPCError<Types>>;
-type Appends<'s> = BoxStream<'s, Rpc<StreamAppendResult<Types>>>;
+type Appends<'s> = BoxStream<'s, Rpc<AppendResult<Types>>>;
 
 /// Creates the clients of one group.
 pub(crate) struct Network {
@@ -138,7 +138,7 @@ impl Client {
         &self,
         request: AppendEntriesRequest<Types>,
         timeout: Duration,
-    ) -> Rpc<StreamAppendResult<Types>> {
+    ) -> Rpc<AppendResult<Types>> {
         let (peer, address) = self.connection()?;
         let sent = self.acks.now(request.vote.leader_id.term);
         let beat = codec::append_to_wire(request, self.pulses.own_with_digests());
@@ -198,8 +198,8 @@ impl Client {
 }
 
 /// Whether the node that sent this result follows this leader.
-fn is_acknowledgement(result: &StreamAppendResult<Types>) -> bool {
-    matches!(result, Ok(_) | Err(StreamAppendError::Conflict(_)))
+fn is_acknowledgement(result: &AppendResult<Types>) -> bool {
+    matches!(result, Ok(_) | Err(AppendError::Conflict { .. }))
 }
 
 impl RaftNetworkV2<Types> for Client {
@@ -209,10 +209,8 @@ impl RaftNetworkV2<Types> for Client {
         &mut self,
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> Rpc<AppendEntriesResponse<Types>> {
-        self.heartbeat(request, option.hard_ttl())
-            .await
-            .map(AppendEntriesResponse::from)
+    ) -> Rpc<AppendResult<Types>> {
+        self.heartbeat(request, option.hard_ttl()).await
     }
 
     fn stream_append<'s, S>(

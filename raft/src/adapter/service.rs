@@ -12,7 +12,7 @@ use holdfast_proto::peer as wire;
 
 use crate::adapter::codec::{self, Malformed};
 use crate::adapter::consensus::{Consensus, NoReadIndex};
-use crate::adapter::types::{CoreLogId, Types};
+use crate::adapter::types::Types;
 use crate::failpoints;
 use crate::peer::server::{GroupService, Sender};
 use crate::types::NodeId;
@@ -68,18 +68,17 @@ impl GroupService for Arc<Consensus> {
         beat: wire::AppendRequest,
     ) -> Result<wire::AppendReply, Status> {
         let request = self.receive_append(&from, beat).await?;
-        let previous = request.prev_log_id;
-        let reply = self.raft.append_entries(request).await.map_err(ended)?;
-        let Some(result) = as_stream_result(reply, previous) else {
-            return Err(Status::internal("a conflict without a log id"));
-        };
+        let result = self.raft.append_entries(request).await.map_err(ended)?;
         let pulse = self.pulses.own_with_digests();
         Ok(codec::appended_to_wire(&result, pulse))
     }
 
     async fn vote(&self, request: wire::VoteRequest) -> Result<wire::VoteReply, Status> {
-        let request = self.receive_vote_request(request)?;
-        let request = self.without_late_transfer(request).await;
+        let is_transfer = request.leadership_transfer;
+        let mut request = self.receive_vote_request(request)?;
+        if is_transfer {
+            self.authorize_transfer(&mut request).await;
+        }
         let reply = self.raft.vote(request).await.map_err(ended)?;
         Ok(codec::vote_reply_to_wire(&reply, self.pulses.own()))
     }
@@ -167,18 +166,5 @@ impl Consensus {
         let verified = self.peers.verify_may_vote_with(candidate);
         verified.map_err(Status::unavailable)?;
         Ok(request)
-    }
-}
-
-fn as_stream_result(
-    reply: openraft::raft::AppendEntriesResponse<Types>,
-    previous: Option<CoreLogId>,
-) -> Option<openraft::raft::StreamAppendResult<Types>> {
-    use openraft::raft::{AppendEntriesResponse as Response, StreamAppendError};
-    match reply {
-        Response::Success => Some(Ok(previous)),
-        Response::PartialSuccess(matching) => Some(Ok(matching)),
-        Response::Conflict => Some(Err(StreamAppendError::Conflict(previous?))),
-        Response::HigherVote(vote) => Some(Err(StreamAppendError::HigherVote(vote))),
     }
 }

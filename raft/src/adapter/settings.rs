@@ -127,7 +127,7 @@ impl Profile {
             snapshot_policy: SnapshotPolicy::Never,
             // `groups::maintenance` decides what is purged, not openraft.
             max_in_snapshot_log_to_keep: u64::MAX / 4,
-            backoff: "50ms 100ms ...500ms".into(),
+            backoff: Some("50ms 100ms ...500ms".into()),
             ..Config::default()
         };
         config.validate().map_err(|cause| {

@@ -74,7 +74,9 @@ impl openraft::RaftTypeConfig for Types {
     type Term = u64;
     type LeaderId = openraft::impls::leader_id_adv::LeaderId<u64, u64>;
     type Vote = openraft::impls::Vote<Self::LeaderId>;
-    type Payload = EntryPayload<BatchBytes, u64, Member>;
+    type Membership = CoreMembership;
+    type MembershipEdit = openraft::ChangeMembers<u64, Member>;
+    type Payload = EntryPayload<BatchBytes, CoreMembership>;
     type Entry = openraft::Entry<LeaderId, Self::Payload>;
     type AsyncRuntime = Runtime;
     type Responder<T>
@@ -93,10 +95,10 @@ pub(crate) type CoreLogId = openraft::LogId<LeaderId>;
 pub(crate) type CoreVote = openraft::impls::Vote<LeaderId>;
 pub(crate) type CoreEntry = <Types as openraft::RaftTypeConfig>::Entry;
 pub(crate) type CoreMembership = openraft::Membership<u64, Member>;
-pub(crate) type CoreStoredMembership = openraft::StoredMembership<LeaderId, u64, Member>;
+pub(crate) type CoreStoredMembership = openraft::StoredMembership<LeaderId, CoreMembership>;
 pub(crate) type CoreSnapshot =
-    openraft::Snapshot<LeaderId, u64, Member, crate::state::SnapshotData>;
-pub(crate) type CoreSnapshotMeta = openraft::SnapshotMeta<LeaderId, u64, Member>;
+    openraft::Snapshot<LeaderId, CoreMembership, crate::state::SnapshotData>;
+pub(crate) type CoreSnapshotMeta = openraft::SnapshotMeta<LeaderId, CoreMembership>;
 
 /// Answers one proposal. Dropping it unused answers too, so that every proposal gets an answer.
 pub struct BoxedResponder<T> {
