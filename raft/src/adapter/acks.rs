@@ -1,8 +1,8 @@
 //! Which requests of this leader the other nodes have acknowledged, for leases and linearizable reads.
 //!
-//! An acknowledgement counts for its own request only, never for a later one. openraft matches the responses of a
-//! stream to requests by log id. A leader that was suspended would then mistake an old response for the response to
-//! the empty request that it sends on waking, and believe that it still has a quorum while another node leads.
+//! An acknowledgement counts for its own request only, never for a later one. Otherwise a leader that was suspended would
+//! mistake an old response for the response to the request that it sends on waking, and believe that it still has a quorum
+//! while another node leads.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -103,12 +103,11 @@ pub(crate) fn append_to_wire(
     request: AppendEntriesRequest<Types>,
     pulse: wire::Pulse,
 ) -> wire::AppendRequest {
-    let commit = commit_known_to(&request.vote, request.leader_commit);
     wire::AppendRequest {
         vote: Some(vote_to_wire(&request.vote)),
         prev: request.prev_log_id.as_ref().map(log_id_to_wire),
         entries: request.entries.into_iter().map(entry_to_wire).collect(),
-        leader_commit: commit.as_ref().map(log_id_to_wire),
+        leader_commit: request.leader_commit.as_ref().map(log_id_to_wire),
         pulse: Some(pulse),
     }
 }
@@ -137,9 +136,9 @@ pub(crate) fn append_from_wire(
 
 /// The commit of a request, unless only a later leader can know it.
 ///
-/// A deposed leader learns what its successor has committed. Its streams can still send one request then, and openraft
-/// 0.10.0-alpha.37 puts that commit beside the old vote. A follower that has not seen the new leader yet would apply
-/// entries of the old one that were never committed.
+/// A deposed leader learns what its successor has committed. Nodes of early releases can still send one request then, with
+/// that commit beside the old vote. A follower that has not seen the new leader yet would apply entries of the old one that
+/// were never committed.
 fn commit_known_to(vote: &CoreVote, commit: Option<CoreLogId>) -> Option<CoreLogId> {
     commit.filter(|commit| commit.leader_id <= vote.leader_id)
 }
@@ -467,7 +466,7 @@ mod tests {
     }
 
     #[test]
-    fn a_commit_that_only_a_later_leader_knows_is_neither_sent_nor_accepted_beside_an_older_vote() {
+    fn a_commit_that_only_a_later_leader_knows_is_not_accepted_beside_an_older_vote() {
         for (commit, is_known) in [
             (id(7, 3, 8), true),
             (id(6, 9, 8), true),
@@ -477,9 +476,7 @@ mod tests {
                 leader_commit: Some(commit),
                 ..append(Some(id(6, 2, 9)), &[])
             };
-            let mut frame = append_to_wire(request, pulse());
-            assert_eq!(frame.leader_commit.is_some(), is_known);
-            frame.leader_commit = Some(log_id_to_wire(&commit)); // as a released node sends it
+            let frame = append_to_wire(request, pulse());
             let received = append_from_wire(frame).unwrap().leader_commit;
             assert_eq!(received.is_some(), is_known);
         }

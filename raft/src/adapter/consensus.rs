@@ -2,7 +2,6 @@
 //!
 //! Every write ends with exactly one [`WriteOutcome`], whatever happens to openraft.
 
-mod install;
 mod lost_entries;
 mod membership;
 mod takeover;
@@ -157,8 +156,6 @@ pub(crate) struct Consensus {
     term_at_start: u64,
     /// The newest entry that this node has known as committed. openraft forgets it when the leader changes.
     committed: parking_lot::Mutex<Option<u64>>,
-    /// Held while openraft installs a snapshot.
-    installing: Arc<tokio::sync::Mutex<()>>,
     /// Why this replica has to stop, although its disk works.
     fault: watch::Sender<Option<StorageFault>>,
 }
@@ -219,7 +216,6 @@ impl Consensus {
             running_since: OnceLock::new(),
             term_at_start,
             committed: parking_lot::Mutex::default(),
-            installing: Arc::default(),
             fault: watch::Sender::new(None),
         }))
     }
@@ -279,7 +275,7 @@ impl Consensus {
     pub(crate) async fn read_index(&self) -> Result<u64, NoReadIndex> {
         use openraft::error::LinearizableReadError as Error;
         let began = self.acks.now(0);
-        // This sends a heartbeat at once. openraft's own check that a quorum has answered it is not enough: see `acks`.
+        // This sends a heartbeat at once. The read also waits for the exact count in `acks`.
         let read = self.raft.get_read_log_id(ReadPolicy::ReadIndex);
         let (read, _) = read.await.map_err(|error| match error {
             RaftError::APIError(Error::ForwardToLeader(to)) => {

@@ -222,8 +222,7 @@ impl RaftNetworkV2<Types> for Client {
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
         match self.kind {
-            // Waits for the first request before it opens the stream. openraft holds that request back after an error;
-            // without waiting for it, this node would call a dead node in a tight loop.
+            // Opens the stream only once there is a request, so that an idle leader does not call a dead node.
             Kind::Entries => async move {
                 let Some(first) = requests.next().await else {
                     return Ok(futures::stream::empty().boxed());
@@ -238,7 +237,8 @@ impl RaftNetworkV2<Types> for Client {
                 let Some(request) = requests.next().await else {
                     return Ok(futures::stream::empty().boxed());
                 };
-                // The soft limit would be shorter than a round trip between distant sites.
+                // openraft sends no other heartbeat until this one ends. The soft limit would be shorter than a round trip
+                // between distant sites.
                 let result = self.heartbeat(request, option.hard_ttl()).await?;
                 Ok(futures::stream::iter([Ok(result)]).boxed())
             }

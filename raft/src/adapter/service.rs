@@ -122,7 +122,8 @@ impl GroupService for Arc<Consensus> {
         self.verify_running()?;
         let receiving = self.transfers.receive(self.group, &self.state, frames);
         let (vote, snapshot) = receiving.await?;
-        let reply = self.install_snapshot(vote, snapshot).await.map_err(ended)?;
+        let installing = self.raft.install_full_snapshot(vote, snapshot);
+        let reply = installing.await.map_err(ended)?;
         Ok(wire::SnapshotReply {
             vote: Some(codec::vote_to_wire(&reply.vote)),
         })

@@ -4,9 +4,6 @@ use std::time::Duration;
 
 use openraft::{Config, SnapshotPolicy};
 
-/// More than the timer of openraft sends in a hundred years.
-const NOTIFICATIONS_MAX: u64 = 1 << 42;
-
 /// Timings that do not work together.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
@@ -50,7 +47,7 @@ impl Profile {
                 quorum_probe: ms(1000),
             },
             Self::Wan => Timings {
-                // openraft cancels a heartbeat when the next one is due, and with 150 ms
+                // A heartbeat is cancelled when the next one is due, and with 150 ms
                 // each way a response takes 300 ms.
                 heartbeat: ms(400),
                 election_min: ms(1000),
@@ -65,7 +62,7 @@ impl Profile {
                 heartbeat: ms(heartbeat_ms),
                 election_min: ms(election_min_ms),
                 election_max: ms(election_max_ms),
-                // openraft requires at least twice the lease. The rest leaves room for its clock tick.
+                // openraft requires at least twice the lease. The rest leaves room for the election itself.
                 quorum_probe: ms(election_max_ms.saturating_mul(5) / 2),
             },
         }
@@ -112,16 +109,13 @@ impl Profile {
             enable_pre_vote: Some(true),
             // Followers get an entry while the leader syncs it, not afterwards.
             broadcast_submitted_on_append: Some(true),
-            // A restored leader would keep its term, but has lost what it had in memory.
+            // A leader that restarts would ask for votes at once, without a pre-vote, and so depose its successor.
             enable_leader_restore: Some(false),
             quorum_loss_probe_interval: Some(ms(timings.quorum_probe)),
             max_payload_entries: 256,
             max_append_entries: Some(1024),
             // openraft stops while this channel is full. The proposer refuses commands long before.
             state_machine_channel_size: Some(16_384),
-            // openraft sends to this channel in the task that empties it, so it never continues once the channel is full.
-            // Its timer adds a message several times per heartbeat, also while a disk hangs. Unused room takes no memory.
-            notification_channel_size: Some(NOTIFICATIONS_MAX),
             // Covers the install after the last block. `snapshot_transfer::Transfers` limits the transfer.
             install_snapshot_timeout: 600_000,
             snapshot_policy: SnapshotPolicy::Never,

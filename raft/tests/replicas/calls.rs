@@ -1,4 +1,4 @@
-//! Tests of calls between nodes that are meant for another node or cluster, or for a node that stalls.
+//! Tests of calls between nodes: for another node or cluster, from an earlier release, or to a node that stalls.
 
 use std::time::Duration;
 
@@ -14,17 +14,18 @@ use crate::support::{
     new_id, wait_until, with_timeout,
 };
 
+fn request<T>(message: T, address: Option<&wire::Address>) -> Request<T> {
+    let mut request = Request::new(message);
+    if let Some(address) = address {
+        let bytes = MetadataValue::from_bytes(&address.encode_to_vec());
+        let metadata = request.metadata_mut();
+        metadata.insert_bin("holdfast-peer-bin", bytes);
+    }
+    request
+}
+
 /// Calls every RPC that needs a cluster, with `address` as its metadata. Returns the status of each call.
 async fn call_all(to: &str, address: Option<&wire::Address>) -> Vec<(&'static str, Status)> {
-    fn request<T>(message: T, address: Option<&wire::Address>) -> Request<T> {
-        let mut request = Request::new(message);
-        if let Some(address) = address {
-            let bytes = MetadataValue::from_bytes(&address.encode_to_vec());
-            let metadata = request.metadata_mut();
-            metadata.insert_bin("holdfast-peer-bin", bytes);
-        }
-        request
-    }
     let mut peer = PeerClient::connect(format!("http://{to}")).await.unwrap();
     let mut results = Vec::new();
     macro_rules! call {
@@ -160,4 +161,53 @@ async fn heartbeats_that_were_cancelled_while_a_node_stalled_do_not_close_its_co
     }
     let answer = with_timeout(heartbeat()).await;
     assert_eq!(answer.code(), Code::PermissionDenied, "{answer:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_candidate_of_release_0_3_0_gets_votes_during_a_lease_only_if_the_current_leader_has_asked_it()
+ {
+    let options = NodeOptions {
+        profile: crate::LONG_LEASE,
+        ..NodeOptions::default()
+    };
+    let cluster = Cluster::form_with(1, options).await;
+    // In the term of the leader, only a candidate with a higher id could win.
+    cluster.make_leader(1, 1).await;
+    cluster.propose(1, &add(new_id())).await;
+    let (index, _) = cluster.wait_agreed(1).await;
+    let term = cluster.node(1).status(1).term;
+    let (candidate, voter) = (cluster.node(3).groups(), cluster.node(2));
+    let reservation = candidate.reservation().unwrap();
+    let address = right_address(&reservation, candidate.this(), voter.groups().this());
+    let peer = PeerClient::connect(format!("http://{}", voter.address()));
+    let peer = peer.await.unwrap();
+    let is_granted = async |message: wire::VoteRequest| {
+        let mut peer = peer.clone();
+        let reply = with_timeout(peer.vote(request(message, Some(&address)))).await;
+        reply.unwrap().into_inner().granted
+    };
+    let transfer = |new_term| wire::VoteRequest {
+        vote: Some(wire::Vote {
+            term: new_term,
+            node: 3,
+            committed: false,
+        }),
+        last: Some(wire::LogId {
+            term,
+            node: 1,
+            index,
+        }),
+        leadership_transfer: true,
+        ..wire::VoteRequest::default()
+    };
+    let ordinary = wire::VoteRequest {
+        leadership_transfer: false,
+        ..transfer(term + 1)
+    };
+    assert!(!is_granted(ordinary).await, "no leader has asked");
+    assert!(
+        !is_granted(transfer(term)).await,
+        "an earlier leader has asked"
+    );
+    assert!(is_granted(transfer(term + 1)).await);
 }

@@ -84,7 +84,7 @@ impl Consensus {
         }
     }
 
-    /// Hands leadership to `to`. This leader then writes nothing more, even if the target dies.
+    /// Hands leadership to `to`. This leader then writes nothing more in its term, even if the target dies.
     pub(crate) async fn transfer(&self, to: NodeId) -> Result<(), ChangeError> {
         self.raft
             .trigger()

@@ -1,9 +1,9 @@
-//! Scenarios for the faults of openraft that the adapter guards against.
+//! Scenarios for faults that earlier versions of openraft had.
 //!
-//! `docs/internals/decisions/0075-faults-of-openraft.md` describes each fault and its guard.
+//! `docs/internals/decisions/0075-faults-of-openraft.md` lists them.
 
 use holdfast_raft::platform::sim::disk::End;
-use holdfast_raft::platform::sim::net;
+use holdfast_raft::platform::sim::net::{self, Link};
 use holdfast_raft::platform::sim::{self, Work};
 use holdfast_raft::{NodeId, Status};
 
@@ -16,6 +16,13 @@ use crate::sim::cluster_simulation::world::World;
 
 /// Longer than any scenario waits for something else.
 const HANG_MS: u64 = 20_000;
+
+/// Leaves a scenario time to act between a request and its reply.
+const DISTANT: Link = Link {
+    delay_ms_min: 3,
+    delay_ms_max: 3,
+    ..Link::GOOD
+};
 
 fn hang(world: &World, at: usize, work: Work, for_ms: u64) -> Outcome {
     let process = world.nodes[at].process.as_ref();
@@ -90,8 +97,7 @@ fn send_entries(world: &mut World, from: usize, to: usize, previous: u64, count:
     Ok(())
 }
 
-/// The disk of a single node hangs for twenty minutes while it stores its vote. The timer of openraft
-/// sends 100,000 messages in this time. Afterwards the node has to lead.
+/// The disk of a single node hangs for twenty minutes while it stores its vote. Afterwards the node has to lead.
 pub(super) fn disk_hangs_during_a_vote(world: &mut World) -> Outcome {
     const LONG_HANG_MS: u64 = 20 * 60_000;
     pause_load(world)?;
@@ -117,18 +123,16 @@ pub(super) fn disk_hangs_during_a_vote(world: &mut World) -> Outcome {
 /// The target of a transfer asks for votes, but its request is late. When it arrives, another node
 /// leads, whose follower has no entry of that leader yet. The follower has to stay with its leader.
 pub(super) fn late_transfer(world: &mut World) -> Outcome {
-    // In a long log, a new leader needs several requests to find the end of the follower's.
-    world.run_for(4_000);
     // In the same term, the candidate with the highest id wins.
-    let (old, new, target) = (0, 1, 2);
-    let [old_id, new_id, target_id] = [old, new, target].map(|at| world.nodes[at].id);
+    let (old, other, target) = (0, 1, 2);
+    let [old_id, other_id, target_id] = [old, other, target].map(|at| world.nodes[at].id);
     transfer_leadership(&world.nodes, NodeId(old_id));
     pause_load(world)?;
     ensure(world.leader() == Some(old), "the first node does not lead")?;
     let before = status(world, old)?;
 
     net::set_link(target_id, old_id, Some(CUT));
-    set_both_ways(target_id, new_id, Some(CUT));
+    net::set_link(target_id, other_id, Some(CUT));
     transfer_leadership(&world.nodes, NodeId(target_id));
     let has_new_term = |status: Status| status.term > before.term;
     let is_candidate = world.run_until(100, |world| status(world, target).is_ok_and(has_new_term));
@@ -136,16 +140,30 @@ pub(super) fn late_transfer(world: &mut World) -> Outcome {
     world.run_for(5);
     world.nodes[target].pause(HANG_MS); // so it does not cancel its request
 
-    let follows = |world: &World| {
-        status(world, old).is_ok_and(|status| status.leader == Some(NodeId(new_id)))
+    // Either of the two can win. Its first request would have an entry, so its disk hangs as soon as it has asked for votes.
+    set_both_ways(old_id, other_id, Some(DISTANT));
+    let has_voted = |world: &World, at| status(world, at).is_ok_and(has_new_term);
+    let has_election = world.run_until(1_500, |world| {
+        has_voted(world, old) || has_voted(world, other)
+    });
+    ensure(has_election, "no other node starts an election")?;
+    let (new, voter) = if has_voted(world, other) {
+        (other, old)
+    } else {
+        (old, other)
     };
-    ensure(world.run_until(1_500, follows), "no other node is elected")?;
-    net::set_link(new_id, old_id, Some(CUT));
-    net::set_link(target_id, old_id, None);
+    hang(world, new, Work::WritingLog, 1_000)?;
+    world.run_for(50);
+    send_entries(world, new, voter, before.last_log.unwrap_or(0), 0)?;
+    let new_id = NodeId(world.nodes[new].id);
+    let follows =
+        |world: &World| status(world, voter).is_ok_and(|status| status.leader == Some(new_id));
+    ensure(world.run_until(50, follows), "no other node is elected")?;
+    net::set_link(target_id, world.nodes[voter].id, None);
     // Held packets arrive within 200 ms, and the lease of the new leader lasts 400 ms.
     let has_left = world.run_until(300, |world| !follows(world));
     ensure(!has_left, "L6: a late transfer has deposed a newer leader")?;
-    let after = status(world, old)?;
+    let after = status(world, voter)?;
     let could_win = after.term == before.term + 1 && after.last_log == before.last_log;
     world.has_load = true;
     ensure(could_win, "the request was too old for another reason")
