@@ -131,6 +131,11 @@ impl<M: Machine> Replica<M> {
     pub async fn panic_in_consensus(&self) {
         self.consensus.panic().await;
     }
+
+    /// Panics inside the task in which openraft applies the entries of this group.
+    pub async fn panic_in_state_machine(&self) {
+        self.consensus.panic_in_state_machine().await;
+    }
 }
 
 impl<M: Machine> Groups<M> {

@@ -9,7 +9,10 @@ mod transfer_votes;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -156,6 +159,8 @@ pub(crate) struct Consensus {
     term_at_start: u64,
     /// The newest entry that this node has known as committed. openraft forgets it when the leader changes.
     committed: parking_lot::Mutex<Option<u64>>,
+    /// Whether [`Consensus::shutdown`] was called.
+    is_shut_down: AtomicBool,
     /// Why this replica has to stop, although its disk works.
     fault: watch::Sender<Option<StorageFault>>,
 }
@@ -216,6 +221,7 @@ impl Consensus {
             running_since: OnceLock::new(),
             term_at_start,
             committed: parking_lot::Mutex::default(),
+            is_shut_down: AtomicBool::new(false),
             fault: watch::Sender::new(None),
         }))
     }
@@ -471,10 +477,14 @@ impl Consensus {
 
     /// Waits until openraft has ended. Returns the reason, or `None` after a shutdown.
     pub(crate) async fn ended(&self) -> Option<String> {
-        // These metrics end with openraft. The others say why, but change several times for each entry.
-        let mut metrics = self.raft.server_metrics();
-        while metrics.changed().await.is_ok() {}
+        // This channel ends with openraft. Its metrics do as well, but they change with each entry.
+        let mut votes = self.raft.watch_vote_progress();
+        while votes.changed().await.is_ok() {}
         match self.raft.with_raft_state(|_| ()).await {
+            // openraft reports the end of its state machine like a shutdown.
+            Err(Fatal::Stopped) if !self.is_shut_down.load(Ordering::Acquire) => {
+                Some("the task that applies entries has ended".to_owned())
+            }
             Ok(()) | Err(Fatal::Stopped) => None,
             Err(fatal) => Some(fatal.to_string()),
         }
@@ -523,7 +533,16 @@ impl Consensus {
         drop(panicking.await);
     }
 
+    #[cfg(feature = "testing")]
+    pub(crate) async fn panic_in_state_machine(&self) {
+        let panicking = self
+            .raft
+            .external_state_machine_request(|_| panic!("for a test"));
+        drop(panicking.await);
+    }
+
     pub(crate) async fn shutdown(&self) {
+        self.is_shut_down.store(true, Ordering::Release);
         if let Err(cause) = self.raft.shutdown().await {
             tracing::warn!(group = self.group.0, %cause, "a group did not shut down properly");
         }

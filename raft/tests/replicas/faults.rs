@@ -200,11 +200,34 @@ async fn panic_in_one_group() {
 
 #[tokio::test]
 async fn a_panic_in_one_group_ends_the_process() {
+    assert_aborts("faults::panic_in_one_group").await;
+}
+
+/// Runs in a process of its own. The next test starts it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "started by another test"]
+async fn panic_in_one_state_machine() {
+    let cluster = Cluster::form_of(1, 1, NodeOptions::default()).await;
+    let replica = cluster.node(1).replica(1);
+    replica.panic_in_state_machine().await;
+    // openraft notices it only when it has something to apply.
+    for _ in 0..2 {
+        drop(replica.propose(add(new_id())).await);
+    }
+    tokio::time::sleep(TIMEOUT).await;
+}
+
+#[tokio::test]
+async fn a_panic_in_the_task_that_applies_entries_ends_the_process() {
+    assert_aborts("faults::panic_in_one_state_machine").await;
+}
+
+async fn assert_aborts(test: &str) {
     let folder = tempfile::tempdir().unwrap(); // The process cannot delete its data itself.
     let mut child = Process::new("sh")
         .args(["-c", "ulimit -c 0; exec \"$@\"", "sh"])
         .arg(std::env::current_exe().unwrap())
-        .args(["--exact", "faults::panic_in_one_group", "--ignored"])
+        .args(["--exact", test, "--ignored"])
         .env("TMPDIR", folder.path())
         .stdout(Stdio::null())
         .stderr(Stdio::null())
