@@ -112,7 +112,7 @@ pub struct Status {
     pub purged: Option<u64>,
     /// The last entry that is covered by a snapshot.
     pub snapshot: Option<u64>,
-    /// The sets of voters: two while the membership changes, otherwise one.
+    /// The sets of voters: several while a voter is replaced, otherwise one.
     pub voters: Vec<BTreeSet<NodeId>>,
     /// All members, including those that do not vote.
     pub members: BTreeMap<NodeId, Member>,
@@ -583,7 +583,11 @@ fn members_of(membership: &CoreMembership) -> BTreeMap<NodeId, Member> {
 }
 
 fn voters(metrics: &openraft::RaftMetrics<Types>) -> Vec<BTreeSet<NodeId>> {
-    let sets = metrics.membership_config.membership().get_joint_config();
+    voters_of(metrics.membership_config.membership())
+}
+
+fn voters_of(membership: &CoreMembership) -> Vec<BTreeSet<NodeId>> {
+    let sets = membership.get_joint_config();
     sets.iter()
         .map(|set| set.iter().copied().map(NodeId).collect())
         .collect()

@@ -156,7 +156,7 @@ impl<M: Machine> Groups<M> {
         within: Duration,
     ) -> Result<AddedMember, MemberError> {
         let replica = self.replica(group)?;
-        let status = Self::leader_status(&replica)?;
+        let status = Self::status_for_change(&replica).await?;
         let level = replica.proposer.level();
         let (node, mut member) = self.identify(&new.peer_address, level).await?;
         if let Some(api_address) = &new.api_address {
@@ -349,7 +349,7 @@ impl<M: Machine> Groups<M> {
     /// Returns whether the members were different.
     async fn restore_voters(&self, group: GroupId) -> Result<bool, MemberError> {
         let replica = self.replica(group)?;
-        let status = Self::leader_status(&replica)?;
+        let status = Self::status_for_change(&replica).await?;
         let mut voters: BTreeSet<NodeId> = status.voters.iter().flatten().copied().collect();
         let mut was_restored = false;
         if let [before, _, ..] = status.voters.as_slice() {
@@ -415,6 +415,16 @@ impl<M: Machine> Groups<M> {
         }
         let (group, leader) = (replica.group(), status.leader);
         Err(ChangeError::NotLeader { group, leader }.into())
+    }
+
+    /// Like `leader_status`, with the voters before and after any change that is not committed yet.
+    async fn status_for_change(
+        replica: &Replica<M>,
+    ) -> Result<crate::replica::Status, MemberError> {
+        replica.consensus.wait_for_first_commit().await;
+        let mut status = Self::leader_status(replica)?;
+        status.voters = replica.consensus.changing_voters();
+        Ok(status)
     }
 
     async fn catch_up(
@@ -487,7 +497,7 @@ impl<M: Machine> Groups<M> {
         within: Duration,
     ) -> Result<(), MemberError> {
         let replica = self.replica(group)?;
-        let status = Self::leader_status(&replica)?;
+        let status = Self::status_for_change(&replica).await?;
         let mut voters: BTreeSet<NodeId> = status.voters.iter().flatten().copied().collect();
         let has_others = voters.iter().any(|voter| *voter != node);
         if node == self.settings.node && has_others {

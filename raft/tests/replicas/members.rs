@@ -323,3 +323,23 @@ async fn a_change_of_members_names_a_new_node_that_is_lost_and_does_not_wait_for
     assert!(adding.await.unwrap().is_err());
     groups.remove(GROUP, other).await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_removal_that_is_not_committed_counts_neither_as_done_nor_as_aborted() {
+    let cluster = Cluster::form(1).await;
+    cluster.propose(1, &add(new_id())).await;
+    cluster.wait_agreed(1).await;
+    let leader = cluster.node(cluster.leader(1).await);
+    let removed = NodeId(cluster.follower(1).await);
+    let followers = cluster.nodes.iter().filter(|node| node.id != leader.id);
+    let _held: Vec<_> = followers.map(|node| hold_syncs(node.folder())).collect();
+    let (groups, before) = (leader.groups(), leader.status(1).voters);
+    let remove = || groups.remove_within(GROUP, removed, Duration::from_millis(50));
+    remove().await.unwrap_err();
+    wait_until("the removal is written", || {
+        leader.status(1).voters != before
+    })
+    .await;
+    remove().await.unwrap_err();
+    groups.abort_change(GROUP).await.unwrap_err();
+}

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::{
-    ChangeMembers, Precondition,
+    ChangeMembers, Precondition, RaftMetrics,
     async_runtime::watch::WatchReceiver,
     error::{ChangeMembershipError, ClientWriteError, RaftError},
     raft::ChangeMembershipRequest,
 };
 
-use super::{ChangeError, Consensus};
+use super::{ChangeError, Consensus, voters_of};
 use crate::{
     adapter::types::{Types, our_log_id},
     peer::identity::Member,
@@ -17,12 +17,36 @@ use crate::{
 };
 
 impl Consensus {
+    /// openraft refuses to change the members until a new leader has committed an entry. A leader without a quorum stops
+    /// waiting, and its change is refused.
+    pub(crate) async fn wait_for_first_commit(&self) {
+        let wait = self.raft.wait(Some(self.cut_off_after));
+        let is_ready = |metrics: &RaftMetrics<Types>| {
+            let author = metrics.cluster_committed.map(|id| id.leader_id);
+            !metrics.state.is_leader() || author == Some(metrics.vote.leader_id)
+        };
+        drop(wait.metrics(is_ready, "the first commit").await);
+    }
+
+    /// The sets of voters before and after a change that is in progress, or else the only set. openraft adds or removes a
+    /// single voter without a joint membership, so only the committed membership shows such a change.
+    pub(crate) fn changing_voters(&self) -> Vec<BTreeSet<NodeId>> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let current = voters_of(metrics.membership_config.membership());
+        let committed = voters_of(metrics.committed_membership_config.membership());
+        match (committed.as_slice(), current.as_slice()) {
+            ([before], [after]) if before != after => [committed, current].concat(),
+            _ => current,
+        }
+    }
+
     pub(crate) async fn add_learner(&self, id: NodeId, member: Member) -> Result<(), ChangeError> {
         let added = self.raft.add_learner(id.0, member, false).await;
         added.map(drop).map_err(|cause| self.change_error(cause))
     }
 
-    /// Replaces the voters in one joint step, if the membership is still the one that was logged at `seen`.
+    /// Replaces the voters, if the membership is still the one that was logged at `seen`.
     pub(crate) async fn change_voters(
         &self,
         voters: BTreeSet<NodeId>,
@@ -43,6 +67,7 @@ impl Consensus {
         member: Member,
         seen: Option<LogId>,
     ) -> Result<(), ChangeError> {
+        self.wait_for_first_commit().await;
         let member = ChangeMembers::SetNodes(BTreeMap::from([(id.0, member)]));
         let request =
             ChangeMembershipRequest::new(member, false).with_preconditions([membership_is(seen)]);
