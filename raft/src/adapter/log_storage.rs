@@ -8,9 +8,10 @@ use std::io;
 use std::ops::{Bound, Range, RangeBounds};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use openraft::storage::{IOFlushed, RaftLogStorage};
-use openraft::{LogState, OptionalSend, RaftLogReader};
+use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader};
 use tokio::sync::oneshot;
 
 use crate::adapter::stages::Stages;
@@ -24,6 +25,9 @@ use crate::types::{GroupId, StoredEntry};
 
 /// The size of one read, and so of one message to a follower.
 const READ_BYTES: usize = 1 << 20;
+
+/// openraft holds up to 2,048 entries that wait to be applied, whatever their size. With this limit they take 32 MiB.
+const READ_AHEAD_ENTRY_BYTES_MAX: usize = 16 << 10;
 
 #[derive(Clone)]
 pub struct LogStorage {
@@ -52,6 +56,18 @@ impl LogStorage {
             .map_err(io::Error::other)?
     }
 
+    /// Reads an entry again if `entries_stream` has left out its payload.
+    pub(super) async fn with_payload(&self, entry: CoreEntry) -> io::Result<CoreEntry> {
+        if !matches!(&entry.payload, EntryPayload::Normal(batch) if batch.0.is_empty()) {
+            return Ok(entry);
+        }
+        let id = our_log_id(&entry.log_id);
+        let range = id.index..id.index + 1;
+        let stored = self.read(range.clone()).await?.pop();
+        let stored = stored.filter(|stored| stored.id == id);
+        core_entry(stored.ok_or_else(|| missing(&range))?)
+    }
+
     /// The part of a range that exists. openraft accepts a result without purged entries
     /// and without entries that do not exist yet.
     fn existing(&self, range: &impl RangeBounds<u64>) -> Range<u64> {
@@ -69,6 +85,15 @@ impl LogStorage {
         };
         start.max(state.first)..end.min(after_last)
     }
+}
+
+fn without_large_payload(mut entry: CoreEntry) -> CoreEntry {
+    if let EntryPayload::Normal(batch) = &mut entry.payload
+        && batch.0.len() > READ_AHEAD_ENTRY_BYTES_MAX
+    {
+        batch.0 = Bytes::new();
+    }
+    entry
 }
 
 /// Checks that the entries begin at `from` and follow each other.
@@ -131,7 +156,8 @@ impl RaftLogReader<Types> for LogStorage {
         entries.into_iter().map(core_entry).collect()
     }
 
-    /// Reads in parts, so that a follower that lags far behind does not fill the memory.
+    /// Reads entries to be applied. A follower that lags far behind must not fill the memory, so this reads in parts, and
+    /// leaves out large payloads. The state machine gets them from [`LogStorage::with_payload`].
     async fn entries_stream<RB>(
         &mut self,
         range: RB,
@@ -153,7 +179,11 @@ impl RaftLogReader<Types> for LogStorage {
                 let items: Vec<io::Result<CoreEntry>> = match part {
                     Ok(entries) if !entries.is_empty() => {
                         range.start += entries.len() as u64;
-                        entries.into_iter().map(Ok).collect()
+                        entries
+                            .into_iter()
+                            .map(without_large_payload)
+                            .map(Ok)
+                            .collect()
                     }
                     failed => {
                         let error = failed.err().unwrap_or_else(|| missing(&range));

@@ -13,6 +13,7 @@ use futures::{FutureExt, Stream, StreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
 
+use crate::adapter::log_storage::LogStorage;
 use crate::adapter::snapshot_transfer::Transfers;
 use crate::adapter::stages::Stages;
 use crate::adapter::types::{
@@ -110,6 +111,7 @@ pub struct StateMachine {
     group: GroupId,
     state: Arc<dyn AnyState>,
     log: Arc<dyn LogBackend>,
+    reader: LogStorage,
     stages: Stages,
     transfers: Arc<Transfers>,
     /// Whether this process has built or installed a snapshot. At a start, rows that were applied and not flushed must
@@ -128,6 +130,7 @@ impl StateMachine {
         Self {
             group,
             state,
+            reader: LogStorage::new(group, Arc::clone(&log), stages.clone()),
             log,
             stages,
             transfers,
@@ -185,11 +188,13 @@ impl RaftStateMachine<Types> for StateMachine {
         let mut entries = entries.fuse();
         while let Some(first) = entries.next().await {
             let (entry, responder) = first?;
+            let entry = self.reader.with_payload(entry).await?;
             let mut batch = vec![committed_entry(entry, responder)];
             while batch.len() < ENTRIES_PER_CALL
                 && let Some(Some(next)) = Pin::new(&mut entries).next().now_or_never()
             {
                 let (entry, responder) = next?;
+                let entry = self.reader.with_payload(entry).await?;
                 batch.push(committed_entry(entry, responder));
             }
             self.apply_batch(batch).await?;

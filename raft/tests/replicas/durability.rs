@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::support::delayed_log::DelayedLog;
-use crate::support::{Register, entry, log_id, to_apply};
+use crate::support::{Command, Register, entry, entry_of, log_id, to_apply};
 use futures::StreamExt;
 use holdfast_raft::log::rocks::RocksLog;
 use holdfast_raft::log::{LogBackend, LogOp};
@@ -244,6 +244,34 @@ async fn a_backlog_is_read_in_parts() {
     let indexes: Vec<u64> = indexes.collect().await;
     assert!(indexes.into_iter().eq(3..38));
     log.close();
+}
+
+#[tokio::test]
+async fn a_large_entry_waits_without_its_payload_and_is_applied_with_it() {
+    let (backend, fixture, expected) = (DelayedLog::new(), Fixture::new(), Fixture::new());
+    let large = StoredEntry {
+        payload: entry_of(&[Command::Add {
+            id: 0,
+            padding: 256 << 10,
+        }]),
+        ..entry(1, 0)
+    };
+    submit(&backend, LogOp::Append(vec![large.clone()])).await;
+    backend.sync(1);
+    let log = backend as Arc<dyn LogBackend>;
+    let mut reader = testing::log_storage(GROUP, Arc::clone(&log));
+    let mut waiting: Vec<_> = reader.entries_stream(0..1).await.collect().await;
+    let waiting = waiting.remove(0).unwrap();
+    assert!(
+        waiting.payload.to_string().contains(":0 bytes"),
+        "{waiting}"
+    );
+
+    let mut state_machine = testing::state_machine(GROUP, &fixture.state, log);
+    let entries = futures::stream::iter([Ok((waiting, None))]);
+    state_machine.apply(entries).await.unwrap();
+    expected.state.apply(vec![to_apply(large)]).await.unwrap();
+    assert_eq!(fixture.state.digest(), expected.state.digest());
 }
 
 /// Syncs the operations of a log, sometimes late and several at once. Each seed gives another pattern.
