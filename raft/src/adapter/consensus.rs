@@ -30,6 +30,7 @@ use crate::{
         acks::{Acks, SentAt},
         log_storage::LogStorage,
         network::Network,
+        pending_syncs::PendingSyncs,
         pulse::Pulses,
         settings::{Profile, Timings},
         snapshot_transfer::Transfers,
@@ -144,6 +145,7 @@ pub(crate) struct Consensus {
     acks: Arc<Acks>,
     /// Changes when a follower asks for a read index, so that it gets its entries without delay (`pacing`).
     pub(super) follower_reads: watch::Sender<()>,
+    syncs: PendingSyncs,
     lease: Duration,
     timings: Timings,
     pub(super) log: Arc<dyn LogBackend>,
@@ -194,6 +196,7 @@ impl Consensus {
         let term_at_start = vote.map_or(0, |vote| vote.term);
         let stages = Stages::new(parts.group);
         let log = LogStorage::new(parts.group, Arc::clone(&parts.log), stages.clone());
+        let syncs = log.syncs.clone();
         let state_machine = StateMachine::new(
             parts.group,
             Arc::clone(&parts.state),
@@ -211,6 +214,7 @@ impl Consensus {
             pulses: parts.pulses,
             acks,
             follower_reads,
+            syncs,
             lease: parts.profile.lease(),
             timings: parts.profile.timings(),
             log: parts.log,
@@ -352,6 +356,11 @@ impl Consensus {
         }
         let (term, voters) = (metrics.current_term, voters(&metrics));
         self.acks.time_without_quorum(term, &voters) >= self.cut_off_after
+    }
+
+    /// Whether the log has waited for the disk for a whole lease.
+    pub(super) fn is_disk_hanging(&self) -> bool {
+        self.syncs.is_hanging(self.lease)
     }
 
     /// Whether this node leads, or has led others since it started.

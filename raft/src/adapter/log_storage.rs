@@ -14,6 +14,7 @@ use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader};
 use tokio::sync::oneshot;
 
+use crate::adapter::pending_syncs::PendingSyncs;
 use crate::adapter::stages::Stages;
 use crate::adapter::types::{
     CoreEntry, CoreLogId, CoreVote, Types, core_entry, core_log_id, core_vote, our_log_id,
@@ -34,6 +35,7 @@ pub struct LogStorage {
     group: GroupId,
     backend: Arc<dyn LogBackend>,
     stages: Stages,
+    pub(super) syncs: PendingSyncs,
 }
 
 impl LogStorage {
@@ -42,6 +44,7 @@ impl LogStorage {
             group,
             backend,
             stages,
+            syncs: PendingSyncs::new(group),
         }
     }
 
@@ -217,7 +220,11 @@ impl RaftLogStorage<Types> for LogStorage {
         let (tx, rx) = oneshot::channel();
         let done = Box::new(move |result| drop(tx.send(result)));
         self.backend
-            .submit(self.group, LogOp::Vote(our_vote(vote)), done)
+            .submit(
+                self.group,
+                LogOp::Vote(our_vote(vote)),
+                self.syncs.track(done),
+            )
             .await;
         let saved = rx.await;
         saved.map_err(|_| io::Error::other("the log ended before a vote was durable"))??;
@@ -253,7 +260,7 @@ impl RaftLogStorage<Types> for LogStorage {
             callback.io_completed(result);
         });
         self.backend
-            .submit(self.group, LogOp::Append(entries), done)
+            .submit(self.group, LogOp::Append(entries), self.syncs.track(done))
             .await;
         Ok(())
     }

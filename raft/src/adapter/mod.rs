@@ -8,6 +8,7 @@ pub(crate) mod consensus;
 pub(crate) mod log_storage;
 pub(crate) mod network;
 mod pacing;
+mod pending_syncs;
 pub(crate) mod pulse;
 #[cfg(holdfast_sim)]
 pub(crate) mod runtime;

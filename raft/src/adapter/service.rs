@@ -28,6 +28,11 @@ fn ended(cause: impl std::fmt::Display) -> Status {
     Status::unavailable(format!("the group has ended on this node: {cause}"))
 }
 
+/// The leader backs off, and does not count this node towards its quorum.
+fn disk_hangs() -> Status {
+    Status::unavailable("the disk of this node hangs")
+}
+
 #[async_trait]
 impl GroupService for Arc<Consensus> {
     /// Replies come in the order of the requests.
@@ -36,6 +41,10 @@ impl GroupService for Arc<Consensus> {
         from: Sender,
         frames: BoxStream<'static, wire::AppendRequest>,
     ) -> Replies {
+        // The leader opens another stream whenever replies are missing. Their entries would pile up in memory.
+        if self.is_disk_hanging() {
+            return Box::pin(futures::stream::iter([Err(disk_hangs())]));
+        }
         let receiver = Arc::new((Arc::clone(self), from));
         // The stream ends at a frame that is refused, since the frames after it could leave a gap.
         let requests = frames
@@ -69,6 +78,10 @@ impl GroupService for Arc<Consensus> {
     ) -> Result<wire::AppendReply, Status> {
         let request = self.receive_append(&from, beat).await?;
         let result = self.raft.append_entries(request).await.map_err(ended)?;
+        // openraft has seen the heartbeat, so this node starts no election.
+        if result.is_ok() && self.is_disk_hanging() {
+            return Err(disk_hangs());
+        }
         let pulse = self.pulses.own_with_digests();
         Ok(codec::appended_to_wire(&result, pulse))
     }

@@ -7,7 +7,7 @@ use holdfast_raft::Profile;
 
 use crate::support::{
     TIMEOUT, add,
-    cluster::{Cluster, Node, NodeOptions, RunningNodes},
+    cluster::{Cluster, Node, NodeOptions, RunningNodes, hold_syncs},
     load::Load,
     new_id,
     proxy::Link,
@@ -97,6 +97,23 @@ async fn a_leader_that_loses_the_other_nodes_right_after_its_election_knows_it()
         leader.is_cut_off()
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_has_no_quorum_while_the_disks_of_its_followers_hang() {
+    let cluster = Cluster::form(1).await;
+    cluster.propose(1, &add(new_id())).await;
+    let (id, leader) = cluster.running.leader(1).unwrap();
+    let followers = cluster.nodes.iter().filter(|node| node.id != id);
+    let held: Vec<_> = followers.map(|node| hold_syncs(node.folder())).collect();
+    leader.propose_with(add(new_id()), drop);
+    wait_until("the leader knows that it has no quorum", || {
+        leader.is_cut_off()
+    })
+    .await;
+    drop(held);
+    cluster.propose(1, &add(new_id())).await;
+    cluster.wait_agreed(1).await;
 }
 
 /// Measures how long it takes until a node other than `old_leader` applies a command.

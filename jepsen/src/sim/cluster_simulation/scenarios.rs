@@ -4,6 +4,7 @@
 //! fault took effect.
 
 mod guards;
+mod hanging_disk;
 mod slow_leader;
 mod takeover;
 
@@ -13,7 +14,7 @@ use std::time::Duration;
 use holdfast_node::machine::Engine;
 use holdfast_raft::platform::sim::disk::{self, End};
 use holdfast_raft::platform::sim::net::{self, Link};
-use holdfast_raft::platform::sim::{self, DiskBehaviour};
+use holdfast_raft::platform::sim::{self, DiskBehaviour, Work};
 use holdfast_raft::{GroupId, LogRetention, NodeId, Replica, Status};
 
 use super::checks::{have_converged, is_leader, members};
@@ -42,6 +43,9 @@ pub const NAMES: &[&str] = &[
     "death-noticed-by-one",
     "slow-leader",
     "slow-leader-is-needed",
+    "one-disk-hangs",
+    "two-disks-hang",
+    "disk-hangs-beside-a-bridge",
     "snapshot-of-unsynced-entries",
     "second-snapshot-during-an-install",
     "disk-hangs-during-a-vote",
@@ -68,7 +72,7 @@ impl Scenario {
     pub fn plan(self) -> Plan {
         let mut plan = Plan::without_faults();
         match self.0 {
-            "bridge-of-five" => plan.voters = 5,
+            "bridge-of-five" | "disk-hangs-beside-a-bridge" => plan.voters = 5,
             "completions-late-on-one-node" | "disk-hangs-during-a-vote" => plan.voters = 1,
             "snapshot-of-unsynced-entries" | "second-snapshot-during-an-install" => {
                 plan.keep = LogRetention {
@@ -77,7 +81,10 @@ impl Scenario {
                     every: Duration::from_millis(500),
                 };
             }
-            "takeover-with-a-slow-disk" | "death-noticed-by-one" | "late-transfer" => {
+            "takeover-with-a-slow-disk"
+            | "death-noticed-by-one"
+            | "late-transfer"
+            | "one-disk-hangs" => {
                 plan.keep = LogRetention::default();
             }
             "install-during-membership-change" => {
@@ -121,6 +128,11 @@ impl Scenario {
             "death-noticed-by-one" => play(world, takeover::noticed_by_one),
             "slow-leader" => play(world, slow_leader::is_replaced),
             "slow-leader-is-needed" => play(world, slow_leader::stays_while_needed),
+            "one-disk-hangs" => play(world, hanging_disk::on_one_follower),
+            "two-disks-hang" => play(world, hanging_disk::on_both_followers),
+            "disk-hangs-beside-a-bridge" => {
+                play(world, hanging_disk::in_the_only_quorum_of_the_leader)
+            }
             "snapshot-of-unsynced-entries" => play(world, guards::snapshot_of_unsynced_entries),
             "second-snapshot-during-an-install" => {
                 play(world, guards::second_snapshot_during_an_install)
@@ -194,6 +206,12 @@ fn stop(world: &mut World, at: usize, how: End, for_ms: u64) {
     world.nodes[at].end(how, &mut world.rng);
     world.nodes[at].back_at_ms = Some(sim::now_ms() + for_ms);
     world.nemesis.ends += 1;
+}
+
+fn hang(world: &World, at: usize, work: Work, for_ms: u64) -> Outcome {
+    let process = world.nodes[at].process.as_ref();
+    process.ok_or("a node is down")?.platform.hang(work, for_ms);
+    Ok(())
 }
 
 /// Sets the behaviour of the disk of a node, if its process runs.

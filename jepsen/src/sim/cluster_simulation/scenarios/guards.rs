@@ -8,7 +8,7 @@ use holdfast_raft::platform::sim::{self, Work};
 use holdfast_raft::{NodeId, Status};
 
 use super::{
-    CUT, Outcome, acknowledges, ensure, leader, others, pause_load, replica, set_both_ways,
+    CUT, Outcome, acknowledges, ensure, hang, leader, others, pause_load, replica, set_both_ways,
     set_links, status, stop,
 };
 use crate::sim::cluster_simulation::faults::transfer_leadership;
@@ -23,12 +23,6 @@ const DISTANT: Link = Link {
     delay_ms_max: 3,
     ..Link::GOOD
 };
-
-fn hang(world: &World, at: usize, work: Work, for_ms: u64) -> Outcome {
-    let process = world.nodes[at].process.as_ref();
-    process.ok_or("a node is down")?.platform.hang(work, for_ms);
-    Ok(())
-}
 
 /// A follower receives entries and learns that they are committed, but its disk hangs. The leader
 /// purges them, and sends a snapshot in their place. The follower must not acknowledge it, because
