@@ -73,6 +73,7 @@ async def order(cx: hf.Cx) -> None:
     with suppress(TimeoutError):
         async with asyncio.timeout(0.1):
             await cx.wait(NEVER)
+            expect("a signal", "a timeout")
     expect(await cx.race(cx.step(hang), cx.step(act_async, "quote")), (1, "quote"))
 
     items = ["item 1", "item 2", "item 3"]

@@ -54,9 +54,11 @@ const order = workflow("order", async (cx) => {
 
   cx.publish(stage, "waiting");
   await cx.sleep(100);
-  await cx.wait(never, { timeout: 100 }).catch((error) => {
-    if (!(error instanceof WaitTimedOut)) throw error;
+  const waited = await cx.wait(never, { timeout: 100 }).catch((error) => {
+    if (error instanceof WaitTimedOut) return "timed out";
+    throw error;
   });
+  expect(waited, "timed out");
   expect(await cx.race(cx.step(hang, null), (cx) => cx.step(act, "quote")), "quote");
 
   const items = ["item 1", "item 2", "item 3"];

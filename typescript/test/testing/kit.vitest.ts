@@ -10,7 +10,7 @@ const notify = step("notify", async (address: string, attempt) => {
   return `mail to ${address}`;
 });
 const review = workflow("review", async (cx, address: string) => {
-  await cx.wait(approval, { timeout: "3d" }).catch((error) => expect(error).toBeInstanceOf(WaitTimedOut));
+  expect(await cx.wait(approval, { timeout: "3d" }).catch((error) => error)).toBeInstanceOf(WaitTimedOut);
   return await cx.step(notify, address);
 });
 const clusters: TestCluster[] = [];

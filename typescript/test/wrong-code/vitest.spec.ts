@@ -28,5 +28,5 @@ test("a function blocks", { timeout }, async (t) => {
   const holdfast = await testCluster(t);
   await holdfast.serve({ workflows: [slow], blockedAfter: 100 });
   const run = await holdfast.start(slow, "slow-1");
-  await run.result().catch((error) => expect(String(error)).toMatch("has blocked"));
+  await expect(run.result()).rejects.toThrow("has blocked");
 });
