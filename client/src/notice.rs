@@ -8,9 +8,12 @@
 mod failed_attempt;
 mod lasting_problem;
 
-use std::{fmt, io::Write, path::Path, pin::pin, sync::OnceLock, time::Duration};
+use std::{
+    collections::BTreeSet, fmt, io::Write, path::Path, pin::pin, sync::OnceLock, time::Duration,
+};
 
 use holdfast_proto::{folder::Announcement, v1};
+use parking_lot::Mutex;
 use tokio::time::sleep;
 use tracing::{Level, dispatcher, subscriber::NoSubscriber};
 
@@ -144,6 +147,16 @@ pub(crate) fn warning(text: &str) {
         tracing::warn!("{text}");
     } else {
         print(format_args!("{text}"));
+    }
+}
+
+/// Announces a problem of the program's code once in this process. The text must not depend on a run or a value.
+pub(crate) fn warning_once(text: &str) {
+    static ANNOUNCED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    // A replay drops its events, so it must not use up the one warning.
+    let is_shown = !has_subscriber() || tracing::enabled!(Level::WARN);
+    if is_shown && ANNOUNCED.lock().insert(text.to_owned()) {
+        warning(text);
     }
 }
 

@@ -4,10 +4,12 @@ import asyncio
 from collections.abc import Awaitable, Coroutine, Sequence
 from typing import Any
 
+from ._context import warn_once
 from ._errors import Fail
 from ._function import Function
 from ._inputs import T
 from ._options import BranchOptions
+from ._places import place_of
 
 
 def _failures_max(branches: int, options: BranchOptions) -> int:
@@ -15,15 +17,11 @@ def _failures_max(branches: int, options: BranchOptions) -> int:
     return min(spare, options.get("tolerate", spare if "enough" in options else 0))
 
 
-def check_in_flight(function: Function, options: BranchOptions, count: int) -> None:
-    """Refuses a `max_in_flight` with which none of `count` items or branches could begin.
-
-    Release 0.2.0 has read 0 as 1, and so does a run that has passed this place already.
-    """
-    in_flight_max = options.get("max_in_flight")
-    has_passed = function.recorded > 0
-    if in_flight_max is not None and in_flight_max < 1 and count > 0 and not has_passed:
-        raise ValueError(f"max_in_flight is {in_flight_max}, so nothing could begin; use at least 1")
+def at_least_one(in_flight_max: int, count: int) -> int:
+    """Returns how many of `count` items or branches may be in progress. 0 gets no warning if there are none."""
+    if in_flight_max < 1 and count > 0:
+        warn_once("max_in_flight is %s at %s, which counts as 1; use at least 1", in_flight_max, place_of())
+    return max(in_flight_max, 1)
 
 
 async def run_branches(
@@ -37,10 +35,9 @@ async def run_branches(
     ends = asyncio.Queue[asyncio.Future[T]]()
     enough = options.get("enough", len(branches))
     failures_max = _failures_max(len(branches), options)
-    in_flight_max = max(options.get("max_in_flight", len(branches)), 1)
+    in_flight_max = at_least_one(options.get("max_in_flight", len(branches)), len(branches))
     failed = 0
     try:
-        check_in_flight(loop, options, len(branches))
         while len(ended) < len(branches) and len(ended) - failed < enough and failed <= failures_max:
             has_room = len(begun) - len(ended) < in_flight_max
             if ends.empty() and len(begun) < len(branches) and has_room:

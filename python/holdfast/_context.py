@@ -5,13 +5,17 @@ from __future__ import annotations
 import logging
 import threading
 from contextvars import ContextVar
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from ._attempt import Attempt
     from ._function import Function
 
+_WARNINGS_REMEMBERED_MAX = 1000
+
 log = logging.getLogger("holdfast")
+warn_once = lru_cache(_WARNINGS_REMEMBERED_MAX)(log.warning)
 current_attempt: ContextVar[Attempt | None] = ContextVar("holdfast_attempt", default=None)
 
 

@@ -13,7 +13,7 @@ from typing import Any, Generic, NewType, NoReturn, Unpack, overload
 
 from . import _guard
 from ._attempt import Attempt
-from ._branches import check_in_flight, outputs_of, run_branches
+from ._branches import at_least_one, outputs_of, run_branches
 from ._errors import Dropped, Fail, StepFailed
 from ._function import Function, Operation
 from ._inputs import Found, In, Inputs, Out, Probe, T, Ts, Undo
@@ -245,8 +245,9 @@ class Cx:
         for position, item in enumerate(items):
             packed = step._pack(item if step._needs_several else [item])
             inputs.append(self._function.send_input(f"item [{position}] of step {step.name}", *packed))
-        check_in_flight(self._function, options, len(inputs))
         request = {**options_for_host({**step._options, **options}), "name": step.name, "items": inputs}
+        if "max_in_flight" in request:
+            request["max_in_flight"] = at_least_one(request["max_in_flight"], len(inputs))
         return self._await({"map": request}, step.name, step._output)
 
     @overload

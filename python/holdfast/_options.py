@@ -124,7 +124,7 @@ class BranchOptions(TypedDict, total=False):
     """The options of `Cx.branches`.
 
     Attributes:
-        max_in_flight: How many branches run at the same time. By default, all do.
+        max_in_flight: How many branches run at the same time. By default, all do. 0 counts as 1, with a warning.
         enough: After this many have succeeded, the others are cancelled.
         tolerate: This many may fail. One more failure cancels the others.
     """
@@ -141,7 +141,7 @@ class ItemOptions(MapOptions, BranchOptions, total=False):
         retry: The retry policy of each item.
         timeout: How long one attempt may take.
         limit: The name of a `Limit` that each attempt has to pass, or several names.
-        max_in_flight: How many items run at the same time, 64 by default.
+        max_in_flight: How many items run at the same time, 64 by default. 0 counts as 1, with a warning.
         enough: The map ends after this many items have succeeded. Items that are still running are stopped.
         tolerate: This many items may fail. One more failure ends the map.
     """

@@ -1,6 +1,7 @@
 """What the tests share: a real node, programs as processes of their own, and runs in a test cluster."""
 
 import inspect
+import logging
 import os
 import random
 import signal
@@ -46,6 +47,10 @@ def reason_of(cluster: Cluster, workflow: hf.Workflow[None, Any], *steps: hf.Ste
         output_of(cluster, workflow, *steps)
     assert held.value.kind == "held", held.value
     return held.value.message
+
+
+def warnings_in(caplog: pytest.LogCaptureFixture) -> str:
+    return "\n".join(record.getMessage() for record in caplog.records if record.levelno == logging.WARNING)
 
 
 def encode(value: object, hint: Any = Any, *, has_codec: bool = False) -> str:

@@ -6,7 +6,7 @@ import pytest
 
 import holdfast as hf
 from holdfast.testing import Cluster
-from support import echo, here, output_of, reason_of
+from support import echo, here, output_of, warnings_in
 
 
 def echoes(kind: str, items: list[int], limit: list[int]) -> hf.Workflow[None, list[Any]]:
@@ -29,16 +29,31 @@ def echoes(kind: str, items: list[int], limit: list[int]) -> hf.Workflow[None, l
 
 @pytest.mark.parametrize("limit", [0, -1])
 @pytest.mark.parametrize("kind", ["map", "branches"])
-def test_a_limit_below_1_is_refused_with_its_line(holdfast: Cluster, kind: str, limit: int) -> None:
+def test_a_limit_below_1_gets_one_warning_with_its_line(
+    holdfast: Cluster, kind: str, limit: int, caplog: pytest.LogCaptureFixture
+) -> None:
     workflow = echoes(kind, [1, 2], [limit])
-    reason = reason_of(holdfast, workflow)
-    assert f"max_in_flight is {limit}, so nothing could begin" in reason
-    assert here(workflow) in reason
+    assert output_of(holdfast, workflow) == [1, 2]
+    assert warnings_in(caplog) == f"max_in_flight is {limit} at {here(workflow)}, which counts as 1; use at least 1"
+
+
+def test_branches_with_a_limit_of_0_run_one_at_a_time(holdfast: Cluster) -> None:
+    @hf.workflow
+    async def napping(cx: hf.Cx) -> int:
+        async def nap() -> None:
+            await cx.sleep(86_400)
+
+        began = cx.now()
+        await cx.branches([nap() for _ in range(3)], max_in_flight=0)
+        return (cx.now() - began).days
+
+    assert output_of(holdfast, napping) == 3
 
 
 @pytest.mark.parametrize("kind", ["map", "branches"])
-def test_a_limit_of_0_is_right_for_no_items(holdfast: Cluster, kind: str) -> None:
+def test_a_limit_of_0_is_right_for_no_items(holdfast: Cluster, kind: str, caplog: pytest.LogCaptureFixture) -> None:
     assert output_of(holdfast, echoes(kind, [], [0])) == []
+    assert warnings_in(caplog) == ""
 
 
 @pytest.mark.parametrize("kind", ["map", "branches"])

@@ -70,7 +70,10 @@ export interface StepOptions extends AttemptOptions {
 
 /** The options of {@link Cx.branches}. */
 export interface BranchOptions {
-  /** How many branches or items run at the same time. By default all branches do, and 64 items. */
+  /**
+   * How many branches or items run at the same time. By default all branches do, and 64 items. 0 counts as 1, with a
+   * warning.
+   */
   maxInFlight?: number | undefined;
   /** After this many have succeeded, the others are withdrawn. */
   enough?: number | undefined;

@@ -555,7 +555,7 @@ describe("mistakes in calls", { concurrency: true }, () => {
     [/expected a string/, "ask: wrong", (cx) => cx.wait(signal("a", z.boolean()), { ask: wrong(7) })],
     [/cx.step needs what step/, "cx.step(wrong", (cx) => cx.step(wrong<typeof echo>(() => {}))],
     [/cannot have the option heartbeat/, "cx.map", (cx) => cx.map(echo, [1], wrong({ heartbeat: 5 }))],
-    [/maxInFlight is 0/, "maxInFlight", (cx) => cx.branches([() => 1], { maxInFlight: 0 })],
+    [/maxInFlight is -1/, "maxInFlight", (cx) => cx.branches([() => 1], { maxInFlight: -1 })],
     [/cx.race has got nothing/, "cx.race()", (cx) => cx.race()],
     [/a branch is a function/, "Promise", (cx) => cx.race(wrong<() => 1>(Promise.resolve()))],
     [/not iterable/, "undefined", (cx) => cx.branches(wrong<[]>(undefined))],
@@ -569,4 +569,30 @@ describe("mistakes in calls", { concurrency: true }, () => {
       assert.ok(lineIn(reason).includes(call), reason);
     });
   }
+});
+
+describe("a maxInFlight of 0", () => {
+  const warnings = () => cluster.records.filter(({ message }) => message.startsWith("maxInFlight is 0"));
+
+  test("gets no warning without items", async () => {
+    const before = warnings().length;
+    assert.deepEqual(await cluster.outputOf((cx) => cx.map(echo, [], { maxInFlight: 0 })), []);
+    assert.equal(warnings().length, before);
+  });
+
+  test("lets a map run, with one warning that names its line", async () => {
+    assert.deepEqual(await cluster.outputOf((cx) => cx.map(echo, [1, 2], { maxInFlight: 0 })), [1, 2]);
+    assert.equal(warnings().filter(({ message }) => lineIn(message).includes("cx.map")).length, 1);
+  });
+
+  test("lets branches run one at a time, with one warning that names their line", async () => {
+    const days = await cluster.outputOf(async (cx) => {
+      const nap = (cx: Cx) => cx.sleep("1d");
+      const began = cx.now().getTime();
+      await cx.branches([nap, nap, nap], { maxInFlight: 0 });
+      return Math.floor((cx.now().getTime() - began) / 86_400_000);
+    });
+    assert.equal(days, 3);
+    assert.equal(warnings().filter(({ message }) => lineIn(message).includes("cx.branches")).length, 1);
+  });
 });

@@ -153,11 +153,10 @@ impl<I: Data, O: Data> MapCall<I, O> {
     /// Sets how many items may be in progress at the same time, from 1 to 1,000. The default is 64. A larger number
     /// counts as 1,000.
     ///
-    /// # Panics
-    /// The number is 0, and there are items. The run is then quarantined, and continues with fixed code.
+    /// 0 counts as 1, and the worker logs a warning if there are items.
     #[track_caller]
     pub fn max_in_flight(self, n: u32) -> Self {
-        let n = in_flight::checked(&self.operation.state, n, self.items as usize);
+        let n = in_flight::at_least_one(n, self.items as usize);
         self.change(|map| map.max_in_flight = n.min(IN_FLIGHT_MAX))
     }
 
@@ -322,8 +321,8 @@ mod tests {
     };
 
     #[test]
-    fn a_map_has_no_more_items_in_progress_than_nodes_accept() {
-        for (requested, expected) in [(1, 1), (200, 200), (u32::MAX, IN_FLIGHT_MAX)] {
+    fn a_map_has_at_least_one_item_in_progress_and_no_more_than_nodes_accept() {
+        for (requested, expected) in [(0, 1), (1, 1), (200, 200), (u32::MAX, IN_FLIGHT_MAX)] {
             let no_steps = Box::new(|_: &str, _: Bytes| None);
             let state = WorkflowState::new("album-1".to_owned(), "photos".to_owned(), no_steps);
             let map: MapCall<u32, u32> = MapCall::new(Rc::new(state), "resize", [1, 2, 3]);

@@ -1,6 +1,7 @@
 // Runs the branches of a workflow function a few at a time, until enough have succeeded or too many have failed.
 
 import { Fail, Withdrawn } from "../errors.ts";
+import { warnOnce } from "../log.ts";
 import { type BranchOptions, count, refuseUnknown } from "../options.ts";
 import { deferred } from "../promises.ts";
 import type { Settled } from "./cx.ts";
@@ -18,13 +19,13 @@ export interface Ends<T> {
   ended: Map<number, Settled<T>>;
 }
 
-export function checkRules(rules: BranchOptions, branches: number): void {
+export function checkRules(rules: BranchOptions, branches: number, at: string): void {
   const { maxInFlight, enough, tolerate, ...rest } = rules;
   refuseUnknown("cx.branches", rest);
   count("enough", enough);
   count("tolerate", tolerate);
   if (count("maxInFlight", maxInFlight) === 0 && branches > 0) {
-    throw new TypeError("maxInFlight is 0, so nothing could begin; use at least 1");
+    warnOnce(`maxInFlight is 0 at ${at}, which counts as 1; use at least 1`);
   }
 }
 
@@ -63,7 +64,7 @@ export class Branches<T> {
     try {
       while (ends.size < branches.length && ends.size - failed < enough && failed <= tolerated) {
         const end = this.#unseenEnds.shift();
-        const next = begun - ends.size < maxInFlight ? branches[begun] : undefined;
+        const next = begun - ends.size < Math.max(maxInFlight, 1) ? branches[begun] : undefined;
         if (end) {
           const [position, result] = end;
           if (result.status === "rejected" && !(result.reason instanceof Fail)) throw result.reason;

@@ -8,7 +8,6 @@ import type { StepFailed } from "../errors.ts";
 import type { Outcome } from "../host/protocol.ts";
 import {
   type ChildOptions,
-  count,
   type MapOptions,
   type ReceiveOptions,
   refuseUnknown,
@@ -98,7 +97,7 @@ export function planStep<Out>(
   };
 }
 
-function mapFields(step: AnyStep, items: Iterable<unknown>, options: MapOptions | undefined): object {
+function mapFields(step: AnyStep, items: Iterable<unknown>, options: MapOptions | undefined, at: string): object {
   checkKind(step, "step", "cx.map");
   const { maxInFlight, enough, tolerate, ...stepOptions } = withDefaults(step.options, options);
   for (const option of ["atMostOnce", "heartbeat", "queue"] as const) {
@@ -108,20 +107,25 @@ function mapFields(step: AnyStep, items: Iterable<unknown>, options: MapOptions 
   const inputs = Array.from(items, (item, position) =>
     encodeInput(step, item, `item [${position}] of step ${step.name}`),
   );
-  checkRules({ maxInFlight, enough, tolerate }, inputs.length);
+  checkRules({ maxInFlight, enough, tolerate }, inputs.length, at);
   return {
     name: step.name,
     items: inputs,
-    max_in_flight: count("maxInFlight", maxInFlight),
+    max_in_flight: maxInFlight === 0 ? 1 : maxInFlight,
     enough,
     tolerate,
     ...stepFields(stepOptions),
   };
 }
 
-export function planMap<Out>(step: AnyStep, items: Iterable<unknown>, options: MapOptions | undefined): Plan<Out[]> {
+export function planMap<Out>(
+  step: AnyStep,
+  items: Iterable<unknown>,
+  options: MapOptions | undefined,
+  at: string,
+): Plan<Out[]> {
   return {
-    action: { map: mapFields(step, items, options) },
+    action: { map: mapFields(step, items, options, at) },
     what: step.name,
     read: ({ items = [] }) => items.map(reader<Out>(step.output)),
     failure: (failed) => stepFailure(step.name, failed),
@@ -132,13 +136,14 @@ export function planSettledMap<Out>(
   step: AnyStep,
   items: Iterable<unknown>,
   options: MapOptions | undefined,
+  at: string,
 ): Plan<Settled<Out, StepFailed>[]> {
   const settle = (item: Outcome): Settled<Out, StepFailed> =>
     item.failed
       ? { status: "rejected", reason: stepFailure(step.name, item.failed) }
       : { status: "fulfilled", value: reader<Out>(step.output)(item) };
   return {
-    action: { map: { ...mapFields(step, items, options), settle: true } },
+    action: { map: { ...mapFields(step, items, options, at), settle: true } },
     what: step.name,
     read: ({ items = [] }) => items.map(settle),
     failure: (failed) => stepFailure(step.name, failed),

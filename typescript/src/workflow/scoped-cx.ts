@@ -88,7 +88,8 @@ export class ScopedCx implements Cx {
   };
 
   readonly map = <In, Out>(step: Step<In, Out>, items: Iterable<In>, options?: MapOptions): Operation<Out[]> => {
-    return this.#begin(placeOfCall(this.map), () => plans.planMap(step, items, options));
+    const at = placeOfCall(this.map);
+    return this.#begin(at, () => plans.planMap(step, items, options, at));
   };
 
   readonly mapSettled = <In, Out>(
@@ -96,7 +97,8 @@ export class ScopedCx implements Cx {
     items: Iterable<In>,
     options?: MapOptions,
   ): Operation<Settled<Out, StepFailed>[]> => {
-    return this.#begin(placeOfCall(this.mapSettled), () => plans.planSettledMap(step, items, options));
+    const at = placeOfCall(this.mapSettled);
+    return this.#begin(at, () => plans.planSettledMap(step, items, options, at));
   };
 
   readonly child = <In, Out>(
@@ -294,7 +296,7 @@ export class ScopedCx implements Cx {
     const branches = checked(this.#owner, at, () => {
       refuseOuterCx(this.#owner, this.#scope);
       const branches = list();
-      checkRules(rules, branches.length);
+      checkRules(rules, branches.length, at);
       return branches;
     });
     return branches ? new Branches<T>(this.#owner, this.#scope, at).run(branches, rules) : never();
