@@ -99,6 +99,7 @@ pub mod fuzzing;
 #[doc(hidden)]
 pub mod host;
 mod journal;
+mod marks;
 mod names;
 mod notice;
 mod profile;

@@ -226,7 +226,7 @@ fn if_readable<'de, D: Deserializer<'de>, O: DeserializeOwned>(
     deserializer: D,
 ) -> Result<Option<O>, D::Error> {
     let output: Option<Box<RawValue>> = Option::deserialize(deserializer)?;
-    Ok(output.and_then(|output| serde_json::from_str(output.get()).ok()))
+    Ok(output.and_then(|output| crate::marks::read(output.get().as_bytes()).ok()))
 }
 
 /// The input of a probe, which finds out whether a step took effect. See [`Call::reconcile`](crate::Call::reconcile).

@@ -9,6 +9,7 @@ use super::{run::Run, runs_service};
 use crate::{
     codec::explain,
     error::{ClientError, Fail, RunError},
+    marks,
     names::Data,
     status::Status,
     time::millis,
@@ -145,7 +146,7 @@ pub(super) fn output<O: Data>(run: v1::RunDescription) -> Result<O, RunError> {
     let status = status_of(&run);
     let failure = run.failure.unwrap_or_default();
     match status {
-        Status::Completed => serde_json::from_slice(&run.output)
+        Status::Completed => marks::read(&run.output)
             .map_err(|cause| RunError::BadOutput(explain(&run.output, &cause))),
         Status::Cancelled => Err(RunError::Cancelled),
         Status::Terminated => Err(RunError::Terminated(run.reason)),

@@ -20,6 +20,7 @@ use crate::{
     debug::show_fields,
     digest::Encoded,
     error::ClientError,
+    marks,
     names::{Data, Signal, View},
     status::Status,
 };
@@ -501,7 +502,7 @@ impl<O> Run<O> {
 }
 
 pub(super) fn read_view<T: Data>(name: &str, json: &[u8]) -> Result<T, ClientError> {
-    serde_json::from_slice(json).map_err(|cause| {
+    marks::read(json).map_err(|cause| {
         let message = format!("view {name} is of another type: {}", explain(json, &cause));
         refused("HF3002", message)
     })

@@ -44,6 +44,7 @@ use crate::{
     debug::show_fields,
     digest,
     error::{ClientError, Fail, StepError, StepResult},
+    marks,
     names::{Data, Step, Workflow},
     notice, protocol, shape,
     step_cx::{App, StepCx},
@@ -349,7 +350,7 @@ where
         let f = Arc::clone(&f);
         Box::pin(async move {
             let input: I = state
-                .convert(|| serde_json::from_slice(&input))
+                .convert(|| marks::read(&input))
                 .map_err(|cause| unreadable_input(&state, cause.to_string()))?;
             let protocol = state.protocol();
             let output = f(Cx(Rc::clone(&state)), input).await?;
@@ -390,7 +391,7 @@ where
         StepBody::new(Arc::clone(&name), move |cx: StepCx| {
             let (f, input) = (Arc::clone(&f), input.clone());
             async move {
-                let input: I = serde_json::from_slice(&input).map_err(|cause| {
+                let input: I = marks::read(&input).map_err(|cause| {
                     let cause = cx.hide_cause("its input cannot be read", cause.to_string());
                     StepError::terminal("INPUT_TYPE", cause)
                 })?;

@@ -14,6 +14,7 @@ mod folds;
 mod in_flight;
 mod logs;
 mod maps;
+mod marks;
 mod payloads;
 mod races;
 mod replays;

@@ -9,7 +9,7 @@ use super::{Arrived, Dropped, Inner, WorkflowState};
 use crate::{
     codec, error,
     journal::{self, EventBatch},
-    notice,
+    marks, notice,
 };
 
 /// The number of operations that the function of a cancelled run may start, or await again, before it is dropped. They
@@ -42,7 +42,7 @@ impl WorkflowState {
         of: fmt::Arguments<'_>,
         output: &[u8],
     ) -> Result<O, String> {
-        let read = self.convert(|| serde_json::from_slice(output));
+        let read = self.convert(|| marks::read(output));
         read.map_err(|cause| {
             let is_encoded = codec::is_encoded(output);
             let mut cause = codec::explain(output, &cause);
