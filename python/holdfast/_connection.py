@@ -14,9 +14,10 @@ from ._errors import ClientError, ErrorKind, HostError
 from ._guard import refuse_in_workflow
 from ._pipe import Answer, Pipe, error_frame
 from ._places import describe
+from ._repeats import Marked, as_released, warn_of_repeat
 from ._threads import in_thread, threads
 from ._time import Duration, seconds
-from ._values import BadValue, Converter, send
+from ._values import BadValue, Converter, encode, warn_of_losses
 
 Path = str | os.PathLike[str]
 
@@ -78,7 +79,15 @@ class Connection:
 
     def ask(self, call: object, *, may_take_long: bool = False) -> Any:
         """The timeout of the client does not apply to a call that `may_take_long`."""
-        return self.ask_within(call, None if may_take_long else self.timeout_s, self._no_answer)
+        timeout_s = None if may_take_long else self.timeout_s
+        try:
+            return self.ask_within(call, timeout_s, self._no_answer)
+        except ClientError as refusal:
+            if (released := as_released(call, refusal)) is None:
+                raise
+        answer = self.ask_within(released, timeout_s, self._no_answer)
+        warn_of_repeat()
+        return answer
 
     def ask_within(
         self, call: object, timeout_s: float | None, too_late: Callable[[], Exception] = TimeoutError
@@ -94,7 +103,15 @@ class Connection:
         return answer.result()
 
     async def ask_async(self, call: object, *, may_take_long: bool = False) -> Any:
-        return await self.ask_within_async(call, None if may_take_long else self.timeout_s, self._no_answer)
+        timeout_s = None if may_take_long else self.timeout_s
+        try:
+            return await self.ask_within_async(call, timeout_s, self._no_answer)
+        except ClientError as refusal:
+            if (released := as_released(call, refusal)) is None:
+                raise
+        answer = await self.ask_within_async(released, timeout_s, self._no_answer)
+        warn_of_repeat()
+        return answer
 
     async def ask_within_async(
         self, call: object, timeout_s: float | None, too_late: Callable[[], Exception] = TimeoutError
@@ -120,9 +137,11 @@ class Connection:
     def send(self, what: str, value: object, converter: Converter) -> str:
         pipe = self._open_pipe()
         try:
-            return send(what, value, converter, has_codec=pipe.has_codec if pipe else self.has_codec)
+            encoded = encode(value, converter, has_codec=pipe.has_codec if pipe else self.has_codec)
         except BadValue as cause:
             raise _RefusedValue(what, cause) from None
+        warn_of_losses(what, encoded)
+        return Marked(encoded.text) if encoded.is_new_form else encoded.text
 
     @property
     def is_test(self) -> bool:

@@ -791,7 +791,8 @@ async def execute(function: Function, workflow: Workflow[Any, Any], local_steps:
         output = None  # `return request.reply(value)` only ends a function that has no output
     at = place_of_code(code)
     try:
-        text = function.send_result(f"the output of the function at {at}", output, workflow._output)
+        # The command line, other languages and `client.run(id)` read an output without its type hint.
+        text = function.send_result(f"the output of the function at {at}", output, workflow._output, must_fit=False)
     except ValueError as refusal:
         return function.break_with(str(refusal))
     function.end({"complete": {"output": text}}, at)

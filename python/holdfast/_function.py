@@ -279,21 +279,25 @@ class Function(Loop):
 
     def send_input(self, what: str, value: object, converter: Converter) -> str:
         """Encodes a value that a replay compares with the journal."""
-        text, is_new_form = self._send(what, value, converter)
-        return encode_as_released(value) if is_new_form and not self.has_format("values") else text
+        text, form = self._send(what, value, converter, must_fit=True)
+        return encode_as_released(value) if form and not self.has_format(form) else text
 
-    def send_result(self, what: str, value: object, converter: Converter) -> str:
+    def send_result(self, what: str, value: object, converter: Converter, *, must_fit: bool = True) -> str:
         """Encodes a value that ends the function."""
-        return self._send(what, value, converter)[0]
+        return self._send(what, value, converter, must_fit=must_fit)[0]
 
-    def _send(self, what: str, value: object, converter: Converter) -> tuple[str, bool]:
+    def _send(self, what: str, value: object, converter: Converter, *, must_fit: bool) -> tuple[str, str | None]:
+        """Also returns the name of the format, unless it is that of release 0.2.0."""
         with _guard.unwatched():
             try:
-                encoded = encode(value, converter, has_codec=self._has_codec)
+                encoded = encode(value, converter, has_codec=self._has_codec, must_fit=must_fit)
             except BadValue as refusal:
-                return self._send_refused(f"{what} cannot be recorded: {refusal}", value), False
+                return self._send_refused(f"{what} cannot be recorded: {refusal}", value), None
             warn_of_losses(what, encoded)
-        return encoded.text, encoded.is_new_form
+        if not encoded.is_new_form:
+            return encoded.text, None
+        # Release 0.3.0 has replayed flawed values without counting them among the uses of "values".
+        return encoded.text, "flawed_values" if encoded.flaws else "values"
 
     def _send_refused(self, why: str, value: object) -> str:
         """Release 0.2.0 has sent some values that are refused now. Its runs go on until they send another one."""

@@ -10,6 +10,7 @@ from inspect import Parameter
 from typing import Any
 
 from ._attempt import Attempt
+from ._context import warn_once
 from ._inputs import Found, Inputs, Probe, Undo
 from ._values import BadHint, Converter, converter_for, marks
 from ._values.hints import classes_in, resolve, signature_of, type_parameters, unwrap
@@ -65,6 +66,26 @@ class Signature:
             with suppress(BadHint):
                 if self._is_attempt(position, parameter):
                     return parameter
+        with suppress(BadHint):
+            return self._attempt_of_other_type()
+        return None
+
+    def _attempt_of_other_type(self) -> Parameter | None:
+        """Release 0.2.0 gives the second parameter the attempt whatever its type is. That stays if it is no input."""
+        if len(self.parameters) < 2:
+            return None
+        _, second, *others = self.parameters
+        needs_value = second.default is Parameter.empty or (second.name == "attempt" and second.default is None)
+        needs_others = any(one.default is Parameter.empty for one in others)
+        if second.kind is Parameter.KEYWORD_ONLY or needs_others or not needs_value:
+            return None
+        hint = self._resolve(second.annotation)
+        try:
+            converter_for(hint)
+        except BadHint as cause:
+            warning = "the parameter %s of %s gets the attempt, so give it the type hf.Attempt. It is no input: %s"
+            warn_once(warning, second.name, self._what, str(cause))
+            return second
         return None
 
     def _is_attempt(self, position: int, parameter: Parameter) -> bool:
@@ -119,6 +140,8 @@ class Signature:
             attempt = self._attempt
             is_untyped = attempt is not None and attempt.annotation in (Parameter.empty, Any)
             advice = f"; {attempt.name} gets the attempt, unless it has a type" if attempt and is_untyped else ""
+            if attempt is None and len(inputs) < self._needed == 2:
+                advice = f"; if {self._inputs[1].name} is for the attempt, give it the type hf.Attempt"
             raise TypeError(f"{self._what} has the inputs ({names}), but is called with {len(inputs)}{advice}")
         names_in_call = [parameter.name for parameter in self._inputs[: len(inputs)]]
         return dict(zip(names_in_call, inputs, strict=True)), self._converter_of(names_in_call)

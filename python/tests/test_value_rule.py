@@ -2,7 +2,6 @@
 
 import collections
 import enum
-import logging
 import sys
 import threading
 import uuid
@@ -19,7 +18,7 @@ import typing_extensions
 import holdfast as hf
 from holdfast.testing import Cluster
 from late_annotations import Address
-from support import decode, encode, reason_of
+from support import decode, encode, reason_of, warnings_in
 
 pytestmark = pytest.mark.quick
 
@@ -49,10 +48,6 @@ def through_a_run(cluster: Cluster, hint: Any, value: Any) -> Any:
 
 def arrives(hint: Any, value: Any) -> Any:
     return decode(encode(value, hint), hint)
-
-
-def warnings_in(caplog: pytest.LogCaptureFixture) -> str:
-    return "\n".join(record.getMessage() for record in caplog.records if record.levelno == logging.WARNING)
 
 
 @dataclass
@@ -178,10 +173,6 @@ def test_a_field_with_an_alias_for_one_direction_arrives(model: type[Aliased], h
     assert through_a_run(holdfast, list[model], [value]) == [value]  # type: ignore[valid-type]
 
 
-class Excluding(pydantic.BaseModel):
-    cents: int = pydantic.Field(0, exclude=True)
-
-
 class InEuros(pydantic.BaseModel):
     cents: Annotated[int, pydantic.AfterValidator(lambda euros: euros * 100)]
 
@@ -194,7 +185,7 @@ class Doubling:
         self.cents *= 2
 
 
-@pytest.mark.parametrize("value", [Excluding(cents=500), InEuros(cents=5), Doubling(250)])
+@pytest.mark.parametrize("value", [InEuros(cents=5), Doubling(250)])
 def test_a_value_that_its_class_would_change_is_refused_and_its_step_is_not_repeated(
     value: Any, holdfast: Cluster
 ) -> None:

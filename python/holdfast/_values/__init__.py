@@ -8,11 +8,10 @@ warning.
 same one.
 """
 
-import logging
 import re
-from functools import lru_cache
 from typing import Any
 
+from .._context import warn_once
 from .build import OWN_CLASS, converter_for
 from .check import Encoded, decode, encode, read_exactly
 from .converter import Converter
@@ -38,9 +37,6 @@ __all__ = [
     "warn_of_losses",
 ]
 
-_WARNINGS_REMEMBERED_MAX = 1000
-_warn_once = lru_cache(_WARNINGS_REMEMBERED_MAX)(logging.getLogger("holdfast").warning)
-
 
 def sender_for(what: str, hint: Any) -> Converter:
     """For values whose receiver may be another program, with a type of its own."""
@@ -49,7 +45,7 @@ def sender_for(what: str, hint: Any) -> Converter:
     try:
         return converter_for(hint)
     except BadHint as cause:
-        _warn_once("%s is not checked, and is read as plain JSON: %s", what, str(cause))
+        warn_once("%s is not checked, and is read as plain JSON: %s", what, str(cause))
         return OWN_CLASS
 
 
@@ -61,6 +57,7 @@ def send(what: str, value: object, converter: Converter, *, has_codec: bool) -> 
 
 
 def warn_of_losses(what: str, encoded: Encoded) -> None:
-    for loss in encoded.losses:
-        warning = f"{what} loses something on its way: {loss}"
-        _warn_once("%s", re.sub(r"\[\d+\]", "[…]", warning))  # once for all items of a list
+    warnings = [f"{what} loses something on its way: {loss}" for loss in encoded.losses]
+    warnings += [f"{what} is sent, although {flaw}" for flaw in encoded.flaws]
+    for warning in warnings:
+        warn_once("%s", re.sub(r"\[\d+\]", "[…]", warning))  # once for all items of a list

@@ -248,7 +248,7 @@ class _OwnClass(Untyped):
             return to_plain(value, writing)
         with suppress(BadHint):
             return self._write_checked(value, converter_for(cls), writing)
-        return to_plain(value, Writing(writing.has_codec))
+        return to_plain(value, Writing(writing.has_codec, flaws=writing.flaws))
 
     def _write_dictionary(self, value: dict[Any, Any], writing: Writing) -> dict[str, Any]:
         plain = {}
@@ -265,7 +265,7 @@ class _OwnClass(Untyped):
         own = Writing(writing.has_codec)
         plain = converter.write(value, own)
         if own.needs_check:
-            encode(value, converter, has_codec=writing.has_codec)
+            writing.flaws += encode(value, converter, has_codec=writing.has_codec, must_fit=False).flaws
         writing.is_new_form |= own.is_new_form
         return plain
 

@@ -17,31 +17,49 @@ class Encoded(NamedTuple):
     is_new_form: bool
     """Release 0.2.0 writes another text."""
     losses: Sequence[BadValue]
+    flaws: Sequence[BadValue]
+    """What may be meant, and so gets only a warning. Unlike a loss, release 0.3.0 refuses it."""
 
 
-def encode(value: object, converter: Converter, *, has_codec: bool = False) -> Encoded:
-    """Raises `BadValue` if the value would change on its way to a receiver with this converter."""
+def encode(value: object, converter: Converter, *, has_codec: bool = False, must_fit: bool = True) -> Encoded:
+    """Raises `BadValue` if the value would change on its way to a receiver with this converter.
+
+    Without `must_fit`, receivers may use another type, so a value that the converter cannot read has only a flaw.
+    """
     writing = Writing(has_codec)
     try:
         text = to_text(converter.write(value, writing))
-        losses = _check(value, text, converter) if writing.needs_check else ()
+        losses = _check(value, text, converter, writing.flaws, must_fit=must_fit) if writing.needs_check else ()
     except RecursionError:
         raise BadValue(TOO_DEEP) from None
-    return Encoded(text, writing.is_new_form, losses)
+    return Encoded(text, writing.is_new_form, losses, writing.flaws[:_LOSSES_MAX])
 
 
-def _check(value: object, text: str, converter: Converter) -> list[BadValue]:
+def _read_back(text: str, converter: Converter) -> Any:
     try:
-        arrived = decode(text, converter)
+        return decode(text, converter)
     except (BadValue, RecursionError):
         raise
     except Exception as cause:
         raise BadValue(f"cannot be read again, because its class raises {type(cause).__name__}") from cause
+
+
+def _check(value: object, text: str, converter: Converter, flaws: list[BadValue], *, must_fit: bool) -> list[BadValue]:
+    """Returns the losses of a value, and adds its flaws to the list."""
+    try:
+        arrived = _read_back(text, converter)
+    except BadValue as misfit:
+        if must_fit:
+            raise
+        flaws.append(misfit)
+        return []
     losses: dict[str, BadValue] = {}
     for difference in differences(value, arrived):
-        if not difference.is_loss:
+        if difference.is_excluded:
+            flaws.append(difference.as_error())
+        elif not difference.is_loss:
             raise difference.as_error()
-        if len(losses) < _LOSSES_MAX:
+        elif len(losses) < _LOSSES_MAX:
             losses.setdefault(difference.why, difference.as_error())
     return list(losses.values())
 

@@ -21,6 +21,8 @@ class Difference(NamedTuple):
     why: str
     is_loss: bool
     """The value only loses what its type does not name. That may be meant."""
+    is_excluded: bool = False
+    """The class has asked for it with `exclude=True`."""
 
     def as_error(self) -> BadValue:
         return BadValue(self.why, self.path)
@@ -119,6 +121,10 @@ def _of_fields(sent: Any, got: Any, path: str) -> Iterator[Difference]:
         for difference in differences(*parts, path + step_to(name), named):
             if name in assigned:
                 yield Difference(path + step_to(name), "is left out, because JSON cannot hold it", is_loss=True)
+                break
+            if name in model_fields and model_fields[name].exclude and not difference.is_loss:
+                why = "has exclude=True, and arrives with its default"
+                yield Difference(path + step_to(name), why, is_loss=False, is_excluded=True)
                 break
             yield difference._replace(why=_CHANGED_IN_CLASS) if difference.why == _CHANGED else difference
     if _is_model(got):

@@ -16,6 +16,8 @@ from .hints import BadHint, classes_in, is_alias, unwrap
 from .plain import Writing, dump_with, dumps, is_secret
 from .scalars import with_zone
 
+_MASK = "**********"
+
 
 def is_model(cls: object) -> bool:
     return isinstance(cls, type) and hasattr(cls, "model_fields")
@@ -139,9 +141,21 @@ def _secret_field(hint: Any, seen: set[type]) -> str | None:
         return None
     for name, info in hint.model_fields.items():
         path = _secret_field(info.annotation, seen | {hint}) if info.is_required() and not info.exclude else None
-        if path is not None:
+        if path is not None and not _has_serializer(hint, name):
             return f".{name}{path}"
     return None
+
+
+def _has_serializer(model: Any, name: str) -> bool:
+    """Whether code of the program may decide how this field is written."""
+    decorators = model.__pydantic_decorators__
+    if decorators.model_serializers or model.model_config.get("json_encoders"):
+        return True
+    if any({name, "*"} & set(one.info.fields) for one in decorators.field_serializers.values()):
+        return True
+    pydantic = importlib.import_module("pydantic")
+    serializers = pydantic.PlainSerializer, pydantic.WrapSerializer
+    return any(isinstance(one, serializers) for one in model.model_fields[name].metadata)
 
 
 def reveal_secrets(model: Any, plain: Any, writing: Writing) -> Any:
@@ -161,7 +175,7 @@ class _Revealing:
         if cls in (str, int, float, bool) or value is None:
             return plain
         if is_secret(value):
-            return self._writing.reveal(value)
+            return self._amend_secret(value, plain)
         if _is_root_model(cls):
             return self.amend(value.root, plain, fields_of(cls)[0].classes)
         if isinstance(plain, dict) and (is_model(cls) or dataclasses.is_dataclass(cls)):
@@ -173,11 +187,25 @@ class _Revealing:
             return {key: self._amend_part(key, item, plain[key], named) for key, item in pairs}
         return plain
 
+    def _amend_secret(self, secret: Any, plain: Any) -> Any:
+        """A serializer of the model may have written the secret on purpose, or have encrypted it."""
+        is_masked = plain != "" and plain in (_MASK, str(secret))
+        if self._writing.has_codec or is_masked:
+            return self._writing.reveal(secret)
+        why = "is a secret, which the cluster stores as its model writes it; give clients and workers a codec"
+        self._writing.flaws.append(BadValue(why))
+        return plain
+
     def _amend_part(self, key: str | int, value: Any, plain: Any, named: list[type]) -> Any:
+        flaws = self._writing.flaws
+        earlier_flaws = len(flaws)
         try:
-            return self.amend(value, plain, named)
+            amended = self.amend(value, plain, named)
         except BadValue as error:
             raise error._within(key) from None
+        for flaw in flaws[earlier_flaws:]:
+            flaw._within(key)
+        return amended
 
     def _amend_record(self, value: Any, plain: dict[str, Any], named: list[type]) -> dict[str, Any]:
         for field in fields_of(type(value)):

@@ -49,6 +49,8 @@ class Writing:
     """The text differs from the one that release 0.2.0 writes."""
     zones: int = 0
     """The number of times so far that have their zones with them."""
+    flaws: list[BadValue] = dataclasses.field(default_factory=list)
+    """See `Encoded.flaws`."""
 
     def reveal(self, secret: Any) -> Any:
         """Returns the content of a `SecretStr` of pydantic, or of one of its relatives."""
