@@ -9,6 +9,7 @@
 use std::{
     collections::BTreeSet,
     path::{Path, PathBuf},
+    process::Command,
 };
 
 use serde_json::Value;
@@ -31,6 +32,13 @@ const PAGES: &[(&str, Parser)] = &[
 
 fn read(path: &Path) -> String {
     std::fs::read_to_string(path).unwrap_or_else(|cause| panic!("{}: {cause}", path.display()))
+}
+
+fn read_compressed(path: &Path) -> String {
+    let output = Command::new("gzip").arg("-dc").arg(path).output().unwrap();
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{errors}");
+    String::from_utf8(output.stdout).unwrap()
 }
 
 /// Returns the routes with their parameters and responses, the fields of schemas with their types,
@@ -192,7 +200,8 @@ const PRINTABLE: &str = r"^[^\\x00-\\x1F\\x7F-\\x9F]{1,200}$";
 /// Returns the released facts of a file that are not true any more.
 fn lost_in(file: &str, facts: Parser, released: &Path, corrected: &Facts) -> Vec<String> {
     let widen = |text: String, pattern| text.replace(pattern, PRINTABLE);
-    let released = facts(&NARROW_PATTERNS.into_iter().fold(read(released), widen));
+    let released = read_compressed(released);
+    let released = facts(&NARROW_PATTERNS.into_iter().fold(released, widen));
     assert!(
         released.len() > 5,
         "{file} was not understood: {released:?}"
@@ -213,12 +222,12 @@ fn released_interfaces_still_work() {
         let interface = release.join("interface");
         for (page, facts) in PAGES {
             let file = format!("docs/{page}");
-            let released = interface.join(Path::new(page).file_name().unwrap());
+            let released = interface.join(format!("{}.gz", page.trim_start_matches("reference/")));
             broken.extend(lost_in(&file, *facts, &released, &corrected));
         }
         let messages = interface.join("proto-v1");
         for name in names_in(&messages) {
-            let file = format!("proto/v1/{name}");
+            let file = format!("proto/v1/{}", name.trim_end_matches(".gz"));
             broken.extend(lost_in(
                 &file,
                 proto_facts,
@@ -265,7 +274,7 @@ fn every_released_program_is_compiled_unless_an_earlier_release_has_the_same() {
 #[test]
 fn this_version_is_not_that_of_a_release() {
     for release in releases() {
-        let exports = read(&release.join("expected/exports.json"));
+        let exports = read_compressed(&release.join("expected/exports.json.gz"));
         let exports: Value = serde_json::from_str(&exports).unwrap();
         let export = exports.as_object().unwrap().values().next().unwrap();
         assert_ne!(

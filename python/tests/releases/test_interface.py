@@ -1,5 +1,6 @@
 """The package keeps the public names and the signatures of every release."""
 
+import gzip
 from typing import Any, TypedDict, Unpack
 
 import pytest
@@ -9,7 +10,8 @@ from released import RELEASES, corrected, folder_of
 
 @pytest.mark.parametrize("release", RELEASES)
 def test_the_names_and_signatures_of_a_release_stay(release: str) -> None:
-    released = set((folder_of(release) / "interface/python.txt").read_text().splitlines())
+    with gzip.open(folder_of(release) / "interface/python.txt.gz", "rt") as file:
+        released = set(file.read().splitlines())
     assert "Cx.step takes the keyword retry" in released
     assert broken_facts(released - corrected(release), facts_of_package()) == []
 

@@ -28,11 +28,11 @@ WORKERS = [
 TESTS_OF_PROTOCOL = ["tests/test_operations.py", "tests/test_client.py", "examples"]
 
 REPLAY = """
-import json, sys
+import gzip, json, sys
 import office
 from holdfast.testing import replay
 
-with open(sys.argv[1]) as file:
+with gzip.open(sys.argv[1]) as file:
     runs = {id: run for id, run in json.load(file).items() if id.startswith(("python-", "child-"))}
 for id, run in runs.items():
     try:
@@ -48,7 +48,7 @@ def test_the_tests_of_the_examples_and_of_the_template_of_a_release_pass(release
 
 
 def test_the_journals_that_a_release_has_written_fit_its_code_for_a_value_of_every_type(release: str) -> None:
-    exports = folder_of(release) / "expected/exports.json"
+    exports = folder_of(release) / "expected/exports.json.gz"
     replayed = subprocess.run(
         [sys.executable, "-c", REPLAY, str(exports)],
         env=environment_with(TODAY, folder_of(release) / "python"),
