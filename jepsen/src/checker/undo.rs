@@ -61,14 +61,6 @@ fn kept_steps_of_children<'a>(
         Some((timeline, final_status(timeline)?))
     };
     let mut kept = Vec::new();
-    // Nodes of the last release leave the steps of a completed child.
-    if test
-        .fault_windows
-        .iter()
-        .any(|window| window.fault == "mixed-cluster")
-    {
-        return kept;
-    }
     for ((parent, generation), final_run) in &runs {
         let status = final_status_of(parent, *generation).map(|(_, (status, _))| status);
         if !matches!(status, Some("FAILED" | "CANCELLED" | "TIMED_OUT")) {

@@ -82,7 +82,7 @@ impl Audience {
         *self.stop.borrow()
     }
 
-    /// While a member has an earlier release, requests are refused. Only after that, the cluster looks for their run.
+    /// Below the feature level of release 0.3.0, requests are refused. Only after that, the cluster looks for their run.
     async fn wait_for_feature_level(&self) {
         let request = v1::SendRequest {
             run_id: "no-counter".to_owned(),

@@ -1,6 +1,6 @@
 //! Nodes return to an earlier release and back, one at a time, while the load continues.
 //!
-//! Members can return only until all of them run the current program, because the feature level of the data rises then.
+//! If the current program has a new feature level, it begins once all members run this program, and none can return then.
 //! So one node runs the released program until the faults are over.
 
 use std::path::{Path, PathBuf};
