@@ -100,7 +100,7 @@ pub const RELEASE_0_1_1: FeatureLevel = FeatureLevel(4);
 /// - runs remember since when a step fails and which step has let them fail, and those that are retrying have an index;
 /// - runs keep the failed attempts of their steps, and the generation before a restart.
 pub const RELEASE_0_2_0: FeatureLevel = FeatureLevel(5);
-/// The level of release 0.3.0, which is in development. From this level on:
+/// The level of release 0.3.0. From this level on:
 /// - a run is quarantined as soon as only workers are left whose code does not fit its journal, and a run that moves to
 ///   another version forgets these workers;
 /// - a run that ends has warnings about the signals that it has not read;

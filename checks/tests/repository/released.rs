@@ -3,8 +3,7 @@
 //! `released/` has the interfaces of each release. This test turns an interface into a list of
 //! facts, such as a route, a field with its type and number, or a flag with its default. Every
 //! released fact must still be true. If a release had a mistake, its `corrected.txt` has the facts
-//! that were corrected. `cli/tests/releases/` checks released programs and data, and
-//! `python/tests/releases/` the Python package.
+//! that were corrected. `released/README.md` lists the tests of programs, data and nodes.
 
 use std::{
     collections::BTreeSet,
@@ -253,21 +252,6 @@ fn the_list_names_every_release() {
     listed.sort();
     let folders: Vec<_> = folders.iter().map(|name| released.join(name)).collect();
     assert_eq!(folders, listed);
-}
-
-#[test]
-fn every_released_program_is_compiled_unless_an_earlier_release_has_the_same() {
-    let manifest = read(&root().join("released/Cargo.toml"));
-    let mut seen = BTreeSet::new();
-    for release in releases() {
-        let number = release.file_name().unwrap().to_str().unwrap();
-        for name in names_in(&release.join("client")) {
-            let path = format!("\"{number}/client/{name}");
-            let code = read(&release.join("client").join(&name));
-            let is_new = seen.insert((name, code));
-            assert_eq!(manifest.contains(&path), is_new, "{path}");
-        }
-    }
 }
 
 /// Release 0.1.1 prints the version 0.1.0. Since then, a message can name a release by its version.

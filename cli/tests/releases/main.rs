@@ -1,10 +1,10 @@
-//! What users have from a release works with the current build: programs, data, and nodes in the same cluster.
+//! Nodes of a release work in one cluster with the current build, and their backups are restored.
 //!
-//! `make test-releases` runs these tests.
+//! `scripts/test/releases` runs these tests. Those in `requests_and_streams`, and those with `lower_level` in their
+//! names, need a build of an older release, so it runs them only with `--night`.
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
-mod released;
 mod requests_and_streams;
 #[path = "../support/mod.rs"]
 mod support;

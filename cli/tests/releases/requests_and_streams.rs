@@ -6,9 +6,8 @@ use holdfast::{Cx, Fail, Request, Signal, Status, Step, StepCx, Stream, View, Wo
 use holdfast_local::cluster::{Process, ProcessSpec};
 
 use crate::{
-    released::build_released,
     support::{ClusterOptions, CommandOutput, TIMEOUT, TestCluster, record, worker_client},
-    upgrade::{make_leader, replace_program},
+    upgrade::{build_released, make_leader, replace_program},
 };
 
 /// The last release without requests and streams.
@@ -96,7 +95,7 @@ fn assert_refused(test: &TestCluster) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released program: make test-releases"]
+#[ignore = "needs the released program: scripts/test/releases --night"]
 async fn requests_and_streams_are_refused_while_an_old_node_is_a_member_and_begin_after_the_upgrade()
  {
     let released = build_released(&[RELEASE]);
@@ -143,7 +142,7 @@ async fn requests_and_streams_are_refused_while_an_old_node_is_a_member_and_begi
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released program: make test-releases"]
+#[ignore = "needs the released program: scripts/test/releases --night"]
 async fn an_old_worker_never_gets_a_run_whose_journal_has_requests_or_streams() {
     let office = build_released(&[RELEASE, "office"]);
     let test = TestCluster::one_node().await;

@@ -2,22 +2,45 @@
 //!
 //! This needs the released program, which takes minutes to build: `make test-releases` builds it and runs the test.
 
-use std::{path::Path, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+    time::Duration,
+};
 
 use holdfast::wire::ClusterStatusRequest;
 use holdfast_local::cluster::{Process, ProcessSpec, free_port};
 
-use crate::{
-    released::build_released,
-    support::{
-        ClusterOptions, TIMEOUT, TestCluster, call_args,
-        chains::{self, Load},
-        worker_client,
-    },
+use crate::support::{
+    ClusterOptions, CommandOutput, TIMEOUT, TestCluster, call_args,
+    chains::{self, Load},
+    worker_client,
 };
 
 const CURRENT: &str = env!("CARGO_BIN_EXE_holdfast");
 const ORDERS: &str = "24";
+/// The newest release whose feature level is below that of this build. Only an upgrade from it raises the level.
+const LOWER_LEVEL: &str = "0.2.0";
+
+/// Runs `scripts/released`, which returns a program of a release. The first call on a machine builds it.
+pub fn build_released(args: &[&str]) -> PathBuf {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/released");
+    let build = Command::new(script)
+        .args(args)
+        .stderr(Stdio::inherit())
+        .output();
+    let output = CommandOutput::of(&build.unwrap());
+    PathBuf::from(output.exits_with(0, &[]).stdout.trim())
+}
+
+/// How `holdfast cluster status` begins to describe a node with this program.
+fn shown_release(program: &Path) -> String {
+    let output = CommandOutput::of(&Command::new(program).arg("--version").output().unwrap());
+    format!(
+        "release {}",
+        output.stdout.split_whitespace().nth(1).unwrap()
+    )
+}
 
 #[test]
 #[ignore = "a worker process of the other tests"]
@@ -137,15 +160,26 @@ async fn check_refusal(test: &TestCluster, released: &Path) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the released program: make test-releases"]
 async fn a_cluster_is_upgraded_node_by_node_under_load_and_can_go_back_until_the_level_rises() {
-    let (released, current) = (build_released(&[]), Path::new(CURRENT));
+    Box::pin(upgrade_under_load(&build_released(&[]))).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released program: scripts/test/releases --night"]
+async fn an_upgrade_from_a_lower_level_raises_it_and_the_release_then_refuses_the_data() {
+    assert!(Box::pin(upgrade_under_load(&build_released(&[LOWER_LEVEL]))).await);
+}
+
+/// Returns whether the feature level has risen.
+async fn upgrade_under_load(released: &Path) -> bool {
+    let current = Path::new(CURRENT);
     let test = TestCluster::start(ClusterOptions {
-        program: &released,
+        program: released,
         ..ClusterOptions::default()
     })
     .await;
     test.wait_newest_level().await;
     let _worker = test.worker("chain"); // A current worker connects to released nodes.
-    let _shop = start_released_shop(&test, &released);
+    let _shop = start_released_shop(&test, released);
     test.wait_served("chain", 1).await;
     test.wait_served("order", 1).await;
     let load = Load::start(&test);
@@ -163,13 +197,15 @@ async fn a_cluster_is_upgraded_node_by_node_under_load_and_can_go_back_until_the
             &format!(", feature level {new_level}\n"),
             &format!(", feature level {old_level}\n"),
             &old_level_in_use,
+            &shown_release(released),
+            &shown_release(current),
         ],
     )
     .await;
     for id in [1, 2, 1, 3, 2] {
         kill_as_leader(&test, id).await;
     }
-    replace_program(&test, 1, &released).await;
+    replace_program(&test, 1, released).await;
     for id in test.cluster.ids() {
         wait_shown(&test, &[&old_level_in_use]).await;
         if id == 3 {
@@ -180,7 +216,7 @@ async fn a_cluster_is_upgraded_node_by_node_under_load_and_can_go_back_until_the
     }
     let held = [&old_level_in_use, "feature level held by node 1, "];
     wait_shown(&test, &held).await;
-    for program in [released.as_path(), current] {
+    for program in [released, current] {
         replace_program(&test, 2, program).await;
     }
     wait_shown(&test, &held).await;
@@ -188,6 +224,13 @@ async fn a_cluster_is_upgraded_node_by_node_under_load_and_can_go_back_until_the
         .exits_with(0, &[]);
     wait_shown(&test, &[&format!("feature level {new_level} in use")]).await;
     kill_as_leader(&test, 1).await;
+    // The next release has no new level until something that is stored changes. Until then, a node can always go back.
+    let has_risen = new_level > old_level;
+    if !has_risen {
+        replace_program(&test, 3, released).await;
+        kill_as_leader(&test, 3).await;
+        replace_program(&test, 3, current).await;
+    }
 
     assert!(orders.unwrap().wait().unwrap().success());
     load.stop_and_check(&test).await;
@@ -195,9 +238,8 @@ async fn a_cluster_is_upgraded_node_by_node_under_load_and_can_go_back_until_the
     let audit = ["demo", "audit", "--orders", ORDERS, "--ledger", &ledger];
     test.call_args(&audit)
         .exits_with(0, &["0 lost", "0 duplicates"]);
-    // The next release has no new level until something that is stored changes.
-    if new_level > old_level {
-        check_refusal(&test, &released).await;
+    if has_risen {
+        check_refusal(&test, released).await;
     }
     for id in test.cluster.ids() {
         let disputed = metric(&test, id, "holdfast_replica_digest_disputed").await;
@@ -205,14 +247,24 @@ async fn a_cluster_is_upgraded_node_by_node_under_load_and_can_go_back_until_the
         let log = std::fs::read_to_string(test.cluster.node(id).log_path()).unwrap();
         assert!(!log.contains("HF6002"), "node {id} differs from the others");
     }
+    has_risen
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the released program: make test-releases"]
 async fn a_backup_of_the_newest_release_is_restored_with_all_its_runs() {
-    let released = build_released(&[]);
+    Box::pin(restore_backup_of(&build_released(&[]))).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released program: scripts/test/releases --night"]
+async fn a_backup_of_a_lower_level_is_restored_with_all_its_runs() {
+    Box::pin(restore_backup_of(&build_released(&[LOWER_LEVEL]))).await;
+}
+
+async fn restore_backup_of(released: &Path) {
     let old = TestCluster::start(ClusterOptions {
-        program: &released,
+        program: released,
         nodes: 1,
         ..ClusterOptions::default()
     })

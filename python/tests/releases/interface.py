@@ -14,11 +14,12 @@ from collections.abc import Iterator
 from typing import Any, Unpack, get_args, get_origin
 
 import holdfast
+import holdfast.pydantic_ai
 import holdfast.testing
 
-TESTING = ["Cluster", "crash_everywhere", "replay"]
 # Programs get objects of these classes from the package, and do not create them.
 NOT_CREATED = {"Attempt", "Batch", "Codec", "Cx", "OpenWait", "Run", "Schedule"}
+NOT_CREATED |= {"AsyncBatch", "AsyncRun", "AsyncSchedule", "AsyncSentRequest", "Received", "SentRequest"}
 # They take one function, however they declare it.
 DECORATORS = {"step", "workflow"}
 SPECIAL_METHODS = {"__aenter__", "__aexit__", "__await__", "__enter__", "__exit__"}
@@ -27,7 +28,8 @@ NEEDS = " needs the argument "
 
 def facts_of_package() -> set[str]:
     public = {name: getattr(holdfast, name) for name in holdfast.__all__}
-    public |= {f"testing.{name}": getattr(holdfast.testing, name) for name in TESTING}
+    for prefix, module in {"testing": holdfast.testing, "pydantic_ai": holdfast.pydantic_ai}.items():
+        public |= {f"{prefix}.{name}": getattr(module, name) for name in module.__all__}
     return {fact for name, value in public.items() for fact in facts_of(name, value)}
 
 

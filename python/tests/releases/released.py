@@ -1,20 +1,31 @@
-"""The releases that have a Python package, and processes that run their programs."""
+"""The releases, and processes that run their programs. `scripts/test/releases` sets the variables that these need."""
 
 import os
 import subprocess
 import sys
 from pathlib import Path
+from typing import Any, Literal
+
+import pytest
 
 ROOT = Path(__file__).parents[3]
-TODAY = ROOT / "python"
-TESTS_WITHIN_S = 300
+WITHIN_S = 600
 
-_LISTED = [line.split()[0] for line in (ROOT / "released/list").read_text().splitlines()]
-RELEASES = [release for release in _LISTED if (ROOT / "released" / release / "python").exists()]
+ALL_RELEASES = [line.split()[0] for line in (ROOT / "released/list").read_text().splitlines()]
 
 
 def folder_of(release: str) -> Path:
     return ROOT / "released" / release
+
+
+def releases_with(path: str) -> list[str]:
+    return [release for release in ALL_RELEASES if (folder_of(release) / path).exists()]
+
+
+def to_build(releases: list[str]) -> list[Any]:
+    """The releases as parameters of a test that needs their builds."""
+    newest, older = pytest.mark.builds_newest, pytest.mark.builds_older
+    return [pytest.param(release, marks=newest if release == ALL_RELEASES[-1] else older) for release in releases]
 
 
 def corrected(release: str) -> set[str]:
@@ -23,26 +34,31 @@ def corrected(release: str) -> set[str]:
     return set(file.read_text().splitlines()) if file.exists() else set()
 
 
-def package_of(release: str) -> Path:
-    """The folder with the package of a release and its tests. This needs a clone with the commit of the release."""
-    script = [str(ROOT / "scripts/released"), release, "python"]
-    return Path(subprocess.run(script, stdout=subprocess.PIPE, text=True, check=True).stdout.strip())
+def built(release: str, program: str) -> str:
+    """A program with the code of the release itself. The first call on a machine builds it."""
+    script = [str(ROOT / "scripts/released"), release, program]
+    return subprocess.run(script, stdout=subprocess.PIPE, text=True, check=True).stdout.strip()
 
 
-def environment_with(*folders: Path) -> dict[str, str]:
-    return os.environ | {"PYTHONPATH": os.pathsep.join(map(str, folders))}
+def stage_of(release: str, packages: Literal["today", "own"]) -> Path:
+    """The folder in which `released/stage` has put the programs of a release, with today's packages or its own."""
+    return Path(os.environ["STAGES"], release, packages)
 
 
-def run_tests(package: Path, folder: Path, *arguments: str) -> None:
-    """Runs the tests in a folder with this package, and without the settings of this repository."""
-    options = ["--quiet", "-c", os.devnull, f"--rootdir={folder}", "-p", "holdfast._pytest", "-p", "no:cacheprovider"]
-    tested = subprocess.run(
-        [sys.executable, "-m", "pytest", *options, *arguments],
-        cwd=folder,
-        env=environment_with(package),
-        capture_output=True,
-        text=True,
-        timeout=TESTS_WITHIN_S,
-        check=False,
+def execute(command: list[str | Path], folder: Path = ROOT, /, **variables: str) -> str:
+    """Returns what a command prints, which has to succeed."""
+    environment = os.environ | variables
+    done = subprocess.run(
+        command, cwd=folder, env=environment, capture_output=True, text=True, timeout=WITHIN_S, check=False
     )
-    assert tested.returncode == 0, tested.stdout + tested.stderr
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+def run_tests(release: str, stage: Path, *arguments: str, **variables: str) -> None:
+    """Runs tests of a release with the package of a stage, and without the settings of this repository."""
+    folder = stage / "python"
+    options = ["--quiet", "-c", os.devnull, f"--rootdir={folder}", "-p", "holdfast._pytest", "-p", "no:cacheprovider"]
+    options += ["-o", "pythonpath=tests examples", "-m", "not browser"]
+    options += [f"--deselect={line}" for line in corrected(release) if ".py::test_" in line]
+    execute([sys.executable, "-m", "pytest", *options, *arguments], folder, PYTHONPATH=str(folder), **variables)

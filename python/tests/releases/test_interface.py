@@ -5,10 +5,10 @@ from typing import Any, TypedDict, Unpack
 
 import pytest
 from interface import broken_facts, facts_of, facts_of_package
-from released import RELEASES, corrected, folder_of
+from released import corrected, folder_of, releases_with
 
 
-@pytest.mark.parametrize("release", RELEASES)
+@pytest.mark.parametrize("release", releases_with("python"))
 def test_the_names_and_signatures_of_a_release_stay(release: str) -> None:
     with gzip.open(folder_of(release) / "interface/python.txt.gz", "rt") as file:
         released = set(file.read().splitlines())

@@ -4,16 +4,18 @@ The tests with the mark `released` take long or need the commits of the releases
 them.
 """
 
-import subprocess
+import os
 import sys
+from collections.abc import Iterable
+from pathlib import Path
 from typing import Any
 
 import pytest
-from released import RELEASES, TODAY, corrected, environment_with, folder_of, package_of, run_tests
+from released import execute, folder_of, releases_with, run_tests, stage_of
 
-from support import PATIENCE_S, Node
+from support import PACKAGE, PATIENCE_S, Node
 
-pytestmark = pytest.mark.parametrize("release", RELEASES)
+pytestmark = pytest.mark.parametrize("release", releases_with("python"))
 
 # A program, its workflow, an input, a signal that it waits for, and the output.
 WORKERS = [
@@ -23,9 +25,12 @@ WORKERS = [
     ("payments.py", "pay", "order-7", None, "order-7 is paid"),
     ("shop.py", "purchase", "7", True, {"number": "receipt-7"}),
     ("bench.py", "bench-steps", 4, None, 6),
+    ("telemetry.py", "quote", "desk", None, 120),
 ]
+# The tests of a release run these programs, and those in the folders `agent` and `guides`.
+TESTED = {"webshop.py": "tests/test_webshop.py"}
 # The tests of a release that use every call of the protocol. The others are about the package itself.
-TESTS_OF_PROTOCOL = ["tests/test_operations.py", "tests/test_client.py", "examples"]
+TESTS_OF_PROTOCOL = [f"tests/test_{name}.py" for name in ("operations", "client", "requests", "streams")]
 
 REPLAY = """
 import gzip, json, sys
@@ -43,27 +48,28 @@ print(len(runs) - 2 * len(office.CASES), "other run")
 """
 
 
+def existing(stage: Path, files: Iterable[str]) -> list[str]:
+    """Older releases have fewer tests."""
+    return [file for file in files if (stage / "python" / file).exists()]
+
+
+@pytest.mark.released
 def test_the_tests_of_the_examples_and_of_the_template_of_a_release_pass(release: str) -> None:
-    run_tests(TODAY, folder_of(release) / "python/examples")
+    stage = stage_of(release, "today")
+    run_tests(release, stage, "examples", *existing(stage, TESTED.values()))
 
 
 def test_the_journals_that_a_release_has_written_fit_its_code_for_a_value_of_every_type(release: str) -> None:
     exports = folder_of(release) / "expected/exports.json.gz"
-    replayed = subprocess.run(
-        [sys.executable, "-c", REPLAY, str(exports)],
-        env=environment_with(TODAY, folder_of(release) / "python"),
-        capture_output=True,
-        text=True,
-        timeout=5 * PATIENCE_S,
-        check=False,
-    )
-    assert replayed.stdout == "1 other run\n", replayed.stdout + replayed.stderr
+    path = f"{PACKAGE}{os.pathsep}{folder_of(release) / 'python'}"
+    assert execute([sys.executable, "-c", REPLAY, exports], PYTHONPATH=path) == "1 other run\n"
 
 
 @pytest.mark.released
 def test_the_examples_and_the_template_of_a_release_run_unchanged(release: str, node: Node) -> None:
-    examples = folder_of(release) / "python/examples"
-    programs = {str(file.relative_to(examples)) for file in examples.rglob("*.py") if not file.name.startswith("test_")}
+    examples = stage_of(release, "today") / "python/examples"
+    files = [*examples.glob("*.py"), *examples.glob("template/*.py")]
+    programs = {str(file.relative_to(examples)) for file in files if not file.name.startswith("test_")} - set(TESTED)
     assert programs <= {program for program, *_ in WORKERS}, "add the new programs to WORKERS"
     outputs: dict[str, Any] = {}
     for program, workflow, input, approval, output in (row for row in WORKERS if row[0] in programs):
@@ -79,6 +85,6 @@ def test_the_examples_and_the_template_of_a_release_run_unchanged(release: str, 
 
 @pytest.mark.released
 def test_the_package_of_a_release_passes_its_tests_of_the_protocol_with_todays_host(release: str) -> None:
-    package = package_of(release)
-    wrong = [f"--deselect={line}" for line in corrected(release) if ".py::test_" in line]
-    run_tests(package, package, "-o", "pythonpath=tests examples", *wrong, *TESTS_OF_PROTOCOL)
+    stage = stage_of(release, "own")
+    tests = [*existing(stage, TESTS_OF_PROTOCOL), "examples", "--ignore=examples/agent", "--ignore=examples/guides"]
+    run_tests(release, stage, *tests, HOLDFAST_HOST=os.environ["TODAYS_HOST"])

@@ -1,0 +1,69 @@
+//! Makes a module of each Rust program of each release, so that all of them are compiled and linked at once.
+//!
+//! The function `main` of a program is private. So its module is a copy of its file, with one more function at the end.
+
+use std::{collections::BTreeMap, env, error::Error, fmt::Write, fs, path::Path};
+
+const ENTRY: &str =
+    "pub fn run_main() -> std::process::ExitCode { std::process::Termination::report(main()) }";
+
+fn main() -> Result<(), Box<dyn Error>> {
+    let out = env::var("OUT_DIR")?;
+    let (mut declarations, mut table) = (String::new(), String::new());
+    let mut modules_by_code = BTreeMap::new();
+    for program in programs()? {
+        let has_main = program.source.contains("fn main(");
+        let code = program.code();
+        if !modules_by_code.contains_key(&code) {
+            let module = format!("release_{}", program.name.replace(['.', '/', '-'], "_"));
+            let entry = if has_main { ENTRY } else { "" };
+            let copy = format!("{out}/{module}.rs");
+            fs::write(&copy, format!("{}\n{entry}\n", program.source))?;
+            writeln!(declarations, "#[path = {copy:?}] mod {module};")?;
+            modules_by_code.insert(code.clone(), module);
+        }
+        if has_main {
+            let module = &modules_by_code[&code];
+            writeln!(table, "({:?}, {module}::run_main),", program.name)?;
+        }
+    }
+    let table = format!("const PROGRAMS: &[(&str, fn() -> ExitCode)] = &[\n{table}];\n");
+    Ok(fs::write(
+        format!("{out}/programs.rs"),
+        declarations + &table,
+    )?)
+}
+
+struct Program {
+    /// Such as `0.2.0/order`.
+    name: String,
+    source: String,
+}
+
+impl Program {
+    /// The lines that are not comments. Programs with the same ones share a module.
+    fn code(&self) -> Vec<String> {
+        let lines = self.source.lines();
+        let code = lines.filter(|line| !line.trim_start().starts_with("//"));
+        code.map(str::to_owned).collect()
+    }
+}
+
+fn programs() -> Result<Vec<Program>, Box<dyn Error>> {
+    println!("cargo::rerun-if-changed=list");
+    let list = fs::read_to_string("list")?;
+    let mut programs = Vec::new();
+    for release in list.lines().filter_map(|line| line.split(' ').next()) {
+        println!("cargo::rerun-if-changed={release}/client");
+        for entry in fs::read_dir(Path::new(release).join("client"))? {
+            let path = entry?.path();
+            let stem = path.file_stem().unwrap_or_default();
+            programs.push(Program {
+                name: format!("{release}/{}", stem.display()),
+                source: fs::read_to_string(&path)?,
+            });
+        }
+    }
+    programs.sort_by(|one, other| one.name.cmp(&other.name));
+    Ok(programs)
+}

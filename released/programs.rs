@@ -1,0 +1,25 @@
+//! The Rust programs of all releases, with today's client. `RELEASED_PROGRAM=0.2.0/order` chooses the one to run.
+
+#![allow(
+    dead_code,
+    clippy::all,
+    clippy::pedantic,
+    reason = "programs of releases never change, and those without `main` are only compiled"
+)]
+
+use std::process::ExitCode;
+
+include!(concat!(env!("OUT_DIR"), "/programs.rs"));
+
+#[expect(clippy::print_stderr, reason = "it explains its usage")]
+fn main() -> ExitCode {
+    let chosen = std::env::var("RELEASED_PROGRAM").unwrap_or_default();
+    if let Some((_, run)) = PROGRAMS.iter().find(|(name, _)| *name == chosen) {
+        return run();
+    }
+    eprintln!("set RELEASED_PROGRAM to one of these:");
+    for (name, _) in PROGRAMS {
+        eprintln!("{name}");
+    }
+    ExitCode::from(2)
+}

@@ -1,0 +1,67 @@
+// The package keeps the exported names, the options and the types of every release.
+
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, test } from "node:test";
+import { brokenFacts, factsOfPackage } from "./interface.ts";
+import { assertKeepsTypes, RELEASES } from "./released.ts";
+
+const PACKAGE = join(import.meta.dirname, "../..");
+const folder = mkdtempSync(join(tmpdir(), "holdfast-interface-"));
+after(() => rmSync(folder, { recursive: true }));
+
+test("the names, options and types of every release stay", () => {
+  const options = ["--project", "tsconfig.build.json", "--outDir", folder];
+  execFileSync(join(PACKAGE, "node_modules/.bin/tsc"), options, { cwd: PACKAGE, encoding: "utf8" });
+  for (const release of RELEASES) assertKeepsTypes(release, folder);
+});
+
+const INDEX = 'export { Run, start } from "./run.ts";';
+const RUN = `
+  type Duration = number | string;
+  interface StartOptions { timeout?: Duration; priority?: number }
+  export declare class Run extends Error { id: string; result(wait?: boolean): string }
+  export declare function start(id: string | number, options?: StartOptions): Run;
+`;
+
+function factsWith(part: string, replacement: string): Set<string> {
+  assert.ok((INDEX + RUN).includes(part));
+  const types = mkdtempSync(join(folder, "sample-"));
+  for (const [name, text] of Object.entries({ index: INDEX, run: RUN, testing: "" })) {
+    writeFileSync(join(types, `${name}.d.ts`), text.replace(part, replacement));
+  }
+  return factsOfPackage(types);
+}
+
+const brokenBy = (part: string, replacement: string) => brokenFacts(factsWith("", ""), factsWith(part, replacement));
+
+test("types may accept more, results may have more, and options may move into a base", () => {
+  assert.deepEqual(brokenBy("number | string", "string | number | Date"), []);
+  assert.deepEqual(brokenBy("priority?: number", "priority?: number | string; at?: Date"), []);
+  assert.deepEqual(brokenBy("wait?: boolean", "waits?: boolean | number, signal?: AbortSignal"), []);
+  assert.deepEqual(brokenBy("id: string;", "id: string; generation: number;"), []);
+  const moved = "Base { timeout?: Duration } interface StartOptions extends Base {";
+  assert.deepEqual(brokenBy("StartOptions { timeout?: Duration;", moved), []);
+});
+
+test("a name, an option or a type that is lost or narrowed is found", () => {
+  const changes = [
+    ["Run, start", "Run", "holdfast exports start"],
+    ["Run, start", "type Run, start", "holdfast exports the value Run"],
+    ["number | string", "number", "Duration may be string"],
+    ["priority?: number", "", "StartOptions.priority may be number"],
+    ["priority?:", "priority:", "StartOptions works without priority"],
+    ["string | number", "string", "start(number): Run"],
+    ["wait?:", "wait:", "Run.result(): string"],
+    ["): string", "): string | null", "Run.result(boolean): string"],
+    ["id: string;", "id?: string;", "Run has id: string;"],
+    [" extends Error", "", "Run extends Error"],
+  ] as const;
+  for (const [part, replacement, fact] of changes) {
+    assert.ok(brokenBy(part, replacement).includes(`no longer true: ${fact}`), fact);
+  }
+  assert.deepEqual(brokenBy("priority?: number", "priority?: number; at: Date"), ["new: StartOptions needs at"]);
+});
