@@ -126,11 +126,15 @@ impl Project {
     }
 }
 
-/// The folders with built packages: in the target folder that contains this binary, and in that of its source.
+/// The folders with built packages: in the target folder that contains this binary, and in that of its source. The
+/// unoptimized ones of `make demo-python` and `make demo-typescript` come last.
 fn package_folders() -> impl Iterator<Item = PathBuf> {
     let binary = std::env::current_exe().ok();
-    let beside = binary.and_then(|binary| Some(binary.parent()?.with_file_name("package")));
-    beside.into_iter().chain([PACKAGES_OF_SOURCE.into()])
+    let folder = binary.as_deref().and_then(Path::parent);
+    let optimized = folder.map(|folder| folder.with_file_name("package"));
+    let unoptimized = folder.map(|folder| folder.join("package"));
+    let folders = [optimized, Some(PACKAGES_OF_SOURCE.into()), unoptimized];
+    folders.into_iter().flatten()
 }
 
 /// The step that starts a run on the folder of a project. `holdfast` is what has to be typed for this program.
