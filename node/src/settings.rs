@@ -389,7 +389,8 @@ impl Settings {
 }
 
 /// A worker stops its steps before its lease term ends: by one election lease and this time.
-pub const STOP_MARGIN_ABOVE_LEASE: Duration = Duration::from_millis(500);
+pub const STOP_MARGIN_ABOVE_LEASE: Duration =
+    Duration::from_millis(holdfast_scheduler::leader::clock_rate::TERM_MARGIN_MS);
 
 #[cfg(test)]
 mod tests;

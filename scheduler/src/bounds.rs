@@ -23,7 +23,7 @@ pub const SAVED_BYTES_MAX: usize = 16 * 1024;
 pub const COMMANDS_PER_ENTRY_MAX: usize = 512;
 /// Further steps stay scheduled until the leader grants them.
 pub const GRANTS_PER_COMMAND_MAX: usize = 128;
-/// A worker stops an attempt at its timeout. The leader ends the lease this much later.
+/// A worker stops an attempt at its timeout. The leader ends the lease at least this much later.
 pub const LEASE_AFTER_TIMEOUT: Millis = Millis(5_000);
 /// A driver splits a longer list of operations into several Advances.
 pub const OPERATIONS_PER_ADVANCE_MAX: usize = 128;

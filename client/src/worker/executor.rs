@@ -46,7 +46,7 @@ use crate::{
     time::millis,
 };
 
-/// Nodes end the lease of an attempt this long after its timeout.
+/// Nodes end the lease of an attempt at least this long after its timeout.
 const LEASE_AFTER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The partition and the fence of an attempt.

@@ -4,8 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::clock_rate::attempt_wait_ms;
 use crate::{
-    bounds,
     entry::Work,
     ids::{Fence, RunId, SessionId},
     values::run::LiveLease,
@@ -45,9 +45,8 @@ struct WatchedLease {
 impl WatchedLease {
     /// Counts the timeout from now on.
     fn restart_timeout(&mut self, mono: u64) {
-        let timeout = self.lease.timeout;
-        let end = timeout.map(|timeout| mono.saturating_add(timeout.0));
-        self.timeout_end = end.map(|end| end.saturating_add(bounds::LEASE_AFTER_TIMEOUT.0));
+        let wait_ms = self.lease.timeout.map(attempt_wait_ms);
+        self.timeout_end = wait_ms.map(|wait_ms| mono.saturating_add(wait_ms));
     }
 
     /// When the lease expires if this is the last sign of life.

@@ -7,6 +7,7 @@
 //! `mono` is the monotonic clock of this process in milliseconds, and `now` is the group clock.
 
 mod abilities;
+pub mod clock_rate;
 mod effects;
 mod heartbeats;
 mod leader_view;

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::clock_rate::session_wait_ms;
 use crate::ids::{Name, SessionId};
 
 /// A new leader distributes the earliest expiry of sessions over this share of a lease term.
@@ -227,7 +228,9 @@ impl Sessions {
     /// When the next session expires without a further heartbeat.
     pub(super) fn next_expiry(&self, term_ms: u64) -> Option<u64> {
         let states = self.0.values().filter(|state| !state.expiry_proposed);
-        states.map(|state| state.last_heartbeat + term_ms + 1).min()
+        states
+            .map(|state| state.last_heartbeat + session_wait_ms(term_ms) + 1)
+            .min()
     }
 
     /// Returns the sessions that sent no heartbeat for a whole lease term. Each is returned once,
@@ -235,7 +238,7 @@ impl Sessions {
     pub(super) fn take_expired(&mut self, mono: u64, term_ms: u64) -> Vec<SessionId> {
         let mut expired = Vec::new();
         for (session, state) in &mut self.0 {
-            if !state.expiry_proposed && mono > state.last_heartbeat + term_ms {
+            if !state.expiry_proposed && mono > state.last_heartbeat + session_wait_ms(term_ms) {
                 state.expiry_proposed = true;
                 expired.push(*session);
             }

@@ -262,8 +262,8 @@ fn a_new_leader_waits_for_the_longest_lease_term_that_a_worker_may_rely_on() {
     core.set_min_term(8_000);
     core.set_min_term(6_000);
     step(&mut core, Input::BecameLeader(Epoch(1)), 100_000);
-    assert_eq!(step(&mut core, Input::Tick, 108_000), []);
-    let outputs = step(&mut core, Input::Tick, 108_001);
+    assert_eq!(step(&mut core, Input::Tick, 108_250), []);
+    let outputs = step(&mut core, Input::Tick, 108_251);
     assert!(session_expiry(&outputs).is_some(), "{outputs:?}");
 }
 
@@ -500,11 +500,38 @@ fn leader_with_attempt(timeout: Option<Millis>, heartbeat: Option<Millis>) -> Le
 }
 
 #[test]
+fn a_leader_whose_clock_is_a_tenth_too_fast_expires_no_session_before_its_steps_have_stopped() {
+    for term_ms in [5_000, 6_000, 60_000, 3_600_000] {
+        let mut core = LeaderCore::new(TIMES);
+        core.set_min_term(term_ms);
+        step(&mut core, Input::Effects(vec![attached()]), 0);
+        step(&mut core, Input::BecameLeader(Epoch(1)), 0);
+        let stopped_at = (term_ms - 500) * 11 / 10;
+        let outputs = step(&mut core, Input::Tick, stopped_at);
+        assert_eq!(session_expiry(&outputs), None, "{term_ms}");
+        let outputs = step(&mut core, Input::Tick, stopped_at.max(term_ms) + 1);
+        assert!(session_expiry(&outputs).is_some(), "{term_ms}");
+    }
+}
+
+#[test]
+fn a_leader_whose_clock_is_a_tenth_too_fast_expires_no_attempt_before_it_has_stopped() {
+    for timeout_ms in [30_000, 3_600_000] {
+        let mut core = leader_with_attempt(Some(Millis(timeout_ms)), None);
+        let stopped_at = 1_000 + (timeout_ms + 4_000) * 11 / 10;
+        let outputs = step(&mut core, Input::Tick, stopped_at - 1);
+        assert_eq!(expired_leases(&outputs), []);
+        let outputs = step(&mut core, Input::Tick, stopped_at);
+        assert_eq!(expired_leases(&outputs), [Fence::from_wire(9)]);
+    }
+}
+
+#[test]
 fn an_attempt_is_expired_five_seconds_after_its_timeout() {
-    let mut core = leader_with_attempt(Some(Millis(30_000)), None);
-    let outputs = step(&mut core, Input::Tick, 35_999);
+    let mut core = leader_with_attempt(Some(Millis(3_000)), None);
+    let outputs = step(&mut core, Input::Tick, 8_999);
     assert_eq!(expired_leases(&outputs), []);
-    let outputs = step(&mut core, Input::Tick, 36_000);
+    let outputs = step(&mut core, Input::Tick, 9_000);
     assert_eq!(expired_leases(&outputs), [Fence::from_wire(9)]);
     let outputs = step(&mut core, Input::Tick, 99_000);
     assert_eq!(expired_leases(&outputs), [], "proposed once");
@@ -519,7 +546,7 @@ fn a_lease_that_has_ended_does_not_expire() {
         fence: Fence::from_wire(9),
     };
     step(&mut core, Input::Effects(vec![ended]), 2_000);
-    let outputs = step(&mut core, Input::Tick, 36_000);
+    let outputs = step(&mut core, Input::Tick, 99_000);
     assert_eq!(expired_leases(&outputs), []);
 }
 
@@ -541,11 +568,11 @@ fn an_attempt_is_expired_one_second_after_its_heartbeat_is_due() {
 fn heartbeats_do_not_extend_the_timeout_of_an_attempt() {
     for heartbeat in [None, Some(Millis(2_000))] {
         let mut core = leader_with_attempt(Some(Millis(30_000)), heartbeat);
-        for mono in (2_000..36_000).step_by(1_000) {
+        for mono in (2_000..38_400).step_by(1_000) {
             let alive = Input::AttemptAlive(Fence::from_wire(9));
             assert_eq!(expired_leases(&step(&mut core, alive, mono)), []);
         }
-        let outputs = step(&mut core, Input::Tick, 36_000);
+        let outputs = step(&mut core, Input::Tick, 38_400);
         assert_eq!(expired_leases(&outputs), [Fence::from_wire(9)]);
     }
 }
