@@ -219,6 +219,20 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="HoldfastClockWrong", alertstate="firing", group="1", severity="warning"}', value: 1 }
 
+  - name: when the clock of a node runs too fast or too slowly, an alert fires, but not at a tolerated rate
+    interval: 30s
+    input_series:
+      - { series: 'holdfast_node_clock_rate_ratio{instance="n1"}', values: "1.11x6" }
+      - { series: 'holdfast_node_clock_rate_ratio{instance="n2"}', values: "0.9x6" }
+      - { series: 'holdfast_node_clock_rate_ratio{instance="n3"}', values: "1.1x6" }
+      - { series: 'holdfast_node_clock_rate_ratio{instance="n4"}', values: "0.909x6" }
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="HoldfastClockRateWrong", alertstate="firing"}'
+        eval_time: 2m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="HoldfastClockRateWrong", alertstate="firing", instance="n1", severity="warning"}', value: 1 }
+          - { labels: 'ALERTS{alertname="HoldfastClockRateWrong", alertstate="firing", instance="n2", severity="warning"}', value: 1 }
+
   - name: when all runs of a workflow fail, an alert fires also after an election, but not if some complete
     interval: 1m
     input_series:

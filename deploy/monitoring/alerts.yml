@@ -44,6 +44,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The clock of partition {{ $labels.group }}, which timers follow, differs by {{ $value | humanizeDuration }} from the clocks of most nodes"
+      - alert: HoldfastClockRateWrong
+        expr: holdfast_node_clock_rate_ratio > 1.1 or holdfast_node_clock_rate_ratio < 0.909
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The monotonic clock of {{ $labels.instance }} runs at {{ $value | humanizePercentage }} of the rate of the other nodes"
       - alert: HoldfastFollowerLags
         expr: |
           max by (group, node) (

@@ -15,6 +15,8 @@ pub mod backup;
 pub mod chaos;
 pub mod clock;
 #[cfg(not(holdfast_sim))]
+pub mod clock_rate;
+#[cfg(not(holdfast_sim))]
 pub mod console;
 pub mod contact;
 #[cfg(not(holdfast_sim))]

@@ -63,7 +63,7 @@ use crate::{
     },
     backup::{jobs::Backups, schedule},
     clock::{SystemClock, SystemEntropy},
-    counters,
+    clock_rate, counters,
     disk::{self, Disk},
     events::Events,
     gauges::KnownLabels,
@@ -436,6 +436,7 @@ impl Node {
             Arc::clone(&self.api),
             stopped.clone(),
         ));
+        self.spawn(clock_rate::follow(Arc::clone(&self.api), stopped.clone()));
         self.spawn(telemetry::upkeep(stopped.clone()));
         self.spawn(counters::follow(
             Arc::clone(&self.partitions),
@@ -516,6 +517,7 @@ fn new_api(
         partitions,
         disk: Arc::new(Disk::new(&settings.data, settings.disk)),
         clock: Arc::clone(clock),
+        clock_rate: Mutex::default(),
         lease: settings.lease,
         worker_memory: WorkerMemory::default(),
         places: WaitingPlaces::new(system::connections_allowed()),

@@ -45,6 +45,7 @@ use crate::error::StorageFault;
 use crate::log::rocks::{RocksLog, abort_on_failure};
 use crate::log::{Durability, LogBackend};
 use crate::machine::Machine;
+use crate::peer::clocks::{self, ClockReading};
 use crate::peer::connections::Peers;
 use crate::peer::identity::{Identity, Member, NodeRef, Reservation};
 use crate::peer::server::{GroupService, Registry, Service};
@@ -285,6 +286,11 @@ impl<M: Machine> Groups<M> {
     /// Holds the feature level of all groups, or lets it rise again. It rises only when no member holds it.
     pub fn hold_level(&self, is_held: bool) {
         self.peers.hold_level(is_held);
+    }
+
+    /// Asks the other nodes for their clocks, and leaves out those that do not answer.
+    pub async fn read_clocks(&self) -> BTreeMap<NodeId, ClockReading> {
+        clocks::read_all(&self.peers, self.environment.clock.as_ref()).await
     }
 
     /// The nodes that hold the feature level, as far as they are up.

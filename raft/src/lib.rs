@@ -44,6 +44,7 @@ pub use groups::{
 };
 pub use holdfast_proto::peer::DiskSpace;
 pub use machine::{Applied, Encoded, Fault, IndexChanges, Machine};
+pub use peer::clocks::ClockReading;
 pub use peer::identity::{Member, NodeRef, Recovery, Reservation};
 pub use recovery::{StoppedGroup, StoppedNode, skipped_indexes};
 pub use replica::{ChangeError, Freshness, LeaderHint, Replica, StateCopy, Status};

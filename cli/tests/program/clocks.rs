@@ -1,4 +1,4 @@
-//! The clocks of most nodes jump ahead, as after a power failure.
+//! The clocks of most nodes jump ahead, as after a power failure, or the clock of one node runs too fast.
 
 use std::{
     fs,
@@ -10,7 +10,7 @@ use holdfast::Status;
 use crate::support::{
     TIMEOUT, TestCluster,
     chains::{self, CHAIN},
-    worker_client,
+    restart_with, worker_client,
 };
 
 const HOUR: Duration = Duration::from_hours(1);
@@ -94,4 +94,45 @@ async fn clocks_that_jump_ahead_delete_nothing_and_start_nothing_before_an_opera
     .await;
     assert!(backups().contains(&first), "{first:?}: {:?}", backups());
     assert_eq!(done.result_within(TIMEOUT).await.unwrap(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_clock_that_runs_too_fast_is_in_the_status_the_log_and_the_metrics_until_it_is_fixed() {
+    let test = TestCluster::new().await;
+    let clock = test.folder().join("clock");
+    fs::write(&clock, "mono_rate=2").unwrap();
+    restart_with(
+        &test.cluster,
+        2,
+        "HOLDFAST_CHAOS_CLOCK",
+        clock.to_str().unwrap(),
+    );
+    let is_reported_by = |endpoint: &String| {
+        let status = test.call(&format!("cluster status --endpoints {endpoint}"));
+        status
+            .stdout
+            .contains("the monotonic clock of node 2 counts")
+    };
+    test.wait_until("all nodes report the rate", async |test| {
+        test.endpoints().iter().all(is_reported_by).then_some(())
+    })
+    .await;
+    for id in test.cluster.ids() {
+        let log = test.cluster.node(id).log_tail(1_000);
+        assert_eq!(log.contains("runs at another rate"), id == 2, "{log}");
+        let page = test.cluster.text(id, "/metrics").await.unwrap();
+        let mut lines = page.lines();
+        let rate = lines.find_map(|line| line.strip_prefix("holdfast_node_clock_rate_ratio "));
+        let rate: f64 = rate.unwrap().parse().unwrap();
+        assert_eq!((0.909..=1.1).contains(&rate), id != 2, "node {id}: {rate}");
+    }
+
+    fs::write(&clock, "").unwrap();
+    test.wait_until("the warning ends", async |test| {
+        let log = test.cluster.node(2).log_tail(1_000);
+        log.contains("no longer measures a wrong rate")
+            .then_some(())
+    })
+    .await;
+    assert!(!test.endpoints().iter().any(is_reported_by));
 }

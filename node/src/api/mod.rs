@@ -57,6 +57,7 @@ use holdfast_scheduler::{
 
 use crate::{
     backup::jobs::Backups,
+    clock_rate::ClockRate,
     disk::Disk,
     events::Events,
     machine::{Engine, SnapshotRows},
@@ -81,6 +82,7 @@ pub struct Api {
     pub access: Arc<Access>,
     pub disk: Arc<Disk>,
     pub clock: Arc<dyn Clock>,
+    pub clock_rate: parking_lot::Mutex<ClockRate>,
     pub lease: LeaseSettings,
     pub worker_memory: WorkerMemory,
     pub places: WaitingPlaces,

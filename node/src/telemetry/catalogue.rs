@@ -206,6 +206,10 @@ pub static SECTIONS: [(&str, &[Metric]); 6] = [
                 "1 if a time service has kept the clock of this node right for a minute, as its kernel says",
             ),
             gauge(
+                "holdfast_node_clock_rate_ratio",
+                "rate of the monotonic clock of this node, divided by that of most other nodes. It is 1 if no difference can be measured, and [has to be](../operate/configure.md#clock-rates) between 0.909 and 1.1",
+            ),
+            gauge(
                 "holdfast_node_clock_offset_seconds",
                 "by `node`: difference between the wall clock of that node and the one of this node",
             ),

@@ -69,6 +69,10 @@ pub fn of(status: &v1::ClusterStatusReply) -> Vec<ClusterWarning> {
         Vec::from_iter(cluster_clock(status)),
     );
     add(WarningKind::NodeClock, wrong_clocks(status));
+    add(
+        WarningKind::NodeClock,
+        status.nodes.iter().filter_map(wrong_clock_rate).collect(),
+    );
     add(WarningKind::NoWorker, Vec::from_iter(no_worker(status)));
     add(WarningKind::LevelHeld, Vec::from_iter(level_hold(status)));
     add(WarningKind::NoBackup, Vec::from_iter(no_backup(status)));
@@ -195,6 +199,14 @@ fn wrong_clocks(status: &v1::ClusterStatusReply) -> Vec<String> {
         format!("the clock of node {id} shows {own}, and that of the cluster, which timers follow, shows {cluster}; check the time service of the node")
     });
     messages.collect()
+}
+
+fn wrong_clock_rate(node: &v1::NodeInfo) -> Option<String> {
+    let (id, permille) = (node.node, node.wrong_clock_rate_permille?);
+    Some(format!(
+        "the monotonic clock of node {id} counts {permille} ms in a second of the other nodes, so timers may be wrong and \
+         attempts of a step may overlap; check the clock source and the time service of its machine"
+    ))
 }
 
 fn no_worker(status: &v1::ClusterStatusReply) -> Option<String> {

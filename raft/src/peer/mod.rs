@@ -3,6 +3,7 @@
 pub mod identity;
 
 pub(crate) mod append_stream;
+pub(crate) mod clocks;
 pub(crate) mod connections;
 pub(crate) mod credentials;
 pub(crate) mod inbound;

@@ -100,6 +100,7 @@ impl ClusterApi {
             last_backup_unix_ms: last_backup
                 .map(|last| last.map_or(0, |backup| backup.made_unix_ms)),
             wall_clock_unix_ms: self.0.clock.wall_ms(),
+            wrong_clock_rate_permille: self.0.clock_rate.lock().wrong_permille(),
             ..v1::ClusterStatusReply::default()
         };
         let own = reply.nodes.iter_mut().find(|node| node.node == this);
@@ -109,6 +110,7 @@ impl ClusterApi {
             own.disk_free_percent = Some(reply.disk_free_percent);
             own.disk_mark = reply.disk_mark;
             own.wall_clock_unix_ms = reply.wall_clock_unix_ms;
+            own.wrong_clock_rate_permille = reply.wrong_clock_rate_permille;
         }
         summarize_quorums(&mut reply);
         Ok(reply)
@@ -229,6 +231,7 @@ impl ClusterApi {
                 node.disk_free_percent = Some(status.disk_free_percent);
                 node.disk_mark = status.disk_mark;
                 node.wall_clock_unix_ms = status.wall_clock_unix_ms;
+                node.wrong_clock_rate_permille = status.wrong_clock_rate_permille;
             }
         }
         for group in &mut reply.groups {
