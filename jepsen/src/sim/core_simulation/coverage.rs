@@ -85,6 +85,7 @@ milestones! {
 
     StartedOnTime "a run started by a schedule", TimeOverlapped "a time left out because of an open run",
     TimeMissed "a time of a schedule missed", TimeSuperseded "a time left out for a newer one",
+    RequestTookScheduledId "a request that starts a run with an ID of a schedule",
 
     ChildStarted "a child run started", ChildRefused "a child run refused",
     ChildrenEnd "a run that ends its children",

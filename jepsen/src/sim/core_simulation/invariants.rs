@@ -229,7 +229,7 @@ pub struct InvariantChecker {
     runs: BTreeMap<RunId, ObservedRun>,
     /// The rows of all open runs.
     open_runs: BTreeMap<RunId, Arc<Run>>,
-    /// The open runs that schedules have started.
+    /// The open runs that have IDs of schedules, whoever has started them.
     open_scheduled_runs: BTreeSet<RunId>,
     /// For each serial key the open run that has had a lease.
     working_runs: BTreeMap<SerialKey, RunId>,
@@ -251,7 +251,7 @@ pub struct InvariantChecker {
     outputs_of_runs: BTreeSet<(RunId, Bytes)>,
     requests: requests::ObservedRequests,
     streams: BTreeMap<RunId, streams::ObservedStreams>,
-    /// The situations that only the models of requests and streams recognize, until they are counted.
+    /// The situations that only the models of requests, streams and schedules recognize, until they are counted.
     pub reached: Vec<Milestone>,
 }
 
@@ -366,12 +366,12 @@ impl InvariantChecker {
         self.check_requests(entry)?;
         self.check_streams(entry)?;
         self.check_deleted_ids(entry)?;
-        self.check_schedules(entry)?;
         self.check_turns(entry)?;
         self.check_order(entry)?;
         self.check_payloads(entry)?;
         self.new_leases = entry.writes.iter().flat_map(leases::new_leases).collect();
         self.check_replies(entry)?;
+        self.check_schedules(entry)?;
         if entry.has_injected_panic {
             check_savepoint(entry)?;
         }

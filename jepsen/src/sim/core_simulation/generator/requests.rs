@@ -22,7 +22,7 @@ impl Generator {
         let request = match (self.dice.below(20), earlier) {
             (0..3, Some(earlier)) => earlier,
             (3..5, Some(earlier)) => SendRequest {
-                start: self.start_of_request(&earlier.run),
+                start: Some(self.start_of_request(&earlier.run)),
                 ..earlier
             },
             (5, Some(earlier)) if self.dice.chance(50) => SendRequest {
@@ -65,9 +65,19 @@ impl Generator {
         let start = self.dice.chance(30).then(|| self.start_of_request(&run));
         let name = self.request_name();
         SendRequest {
-            start: start.flatten(),
+            start,
             ..self.request_to(&run, name)
         }
+    }
+
+    pub(super) fn request_with_start(&mut self, run: &RunId) -> ClientCommand {
+        let name = self.request_name();
+        let request = SendRequest {
+            start: Some(self.start_of_request(run)),
+            ..self.request_to(run, name)
+        };
+        remember(&mut self.sent_requests, request.clone());
+        ClientCommand::SendRequest(request)
     }
 
     /// A new request without a start. Its input is its ID.
@@ -88,15 +98,13 @@ impl Generator {
         }
     }
 
-    /// The invariants expect that only a schedule starts the runs with a slash in their ID.
-    fn start_of_request(&mut self, run: &RunId) -> Option<Box<Start>> {
-        let start = Start {
+    fn start_of_request(&mut self, run: &RunId) -> Box<Start> {
+        Box::new(Start {
             run: run.clone(),
             signal: None,
             request: None,
             ..self.start()
-        };
-        (!run.as_str().contains('/')).then(|| Box::new(start))
+        })
     }
 
     fn request_name(&mut self) -> Name {

@@ -69,6 +69,17 @@ impl Generator {
         }))
     }
 
+    /// The ID of a run that a schedule has started last, or may start soon.
+    pub(super) fn scheduled_run(&mut self) -> Option<RunId> {
+        let schedule = name(self.dice.pick_text(&SCHEDULES));
+        let schedule = self.group().rows().schedule(&schedule).ok()??;
+        let mut times = vec![time_after(self.now)];
+        times.extend(schedule.newest.map(|run| run.time));
+        times.extend(schedule.waiting.first());
+        times.extend(schedule.requested.first());
+        Some(schedule.run_id(*self.dice.pick(&times)))
+    }
+
     /// An idempotency key for some of the changes, which an earlier one may have had. The dice do not decide which, so
     /// that fewer seeds change their meaning.
     pub(super) fn sometimes_repeated_request(&self) -> Option<RequestId> {

@@ -13,6 +13,7 @@ use holdfast_scheduler::{
 use super::{super::violation::Violation, Generator};
 
 const ENTRIES: u32 = 120;
+const REQUESTS_TO_SCHEDULED_RUNS: u32 = 30;
 const HOUR_MS: u64 = 3_600_000;
 
 impl Generator {
@@ -34,6 +35,22 @@ impl Generator {
                 let flood = self.flood_of_batches();
                 floods_streams = !self.apply_flood(flood)?;
             }
+            self.add_entry()?;
+        }
+        if self.swarm.has_schedules() {
+            self.add_requests_to_scheduled_runs()?;
+        }
+        Ok(())
+    }
+
+    /// Lets callers and schedules compete for the same run IDs, which other requests hardly ever do.
+    fn add_requests_to_scheduled_runs(&mut self) -> Result<(), Violation> {
+        for _ in 0..REQUESTS_TO_SCHEDULED_RUNS {
+            let run = self.scheduled_run();
+            let request = run.map(|run| self.request_with_start(&run));
+            let mut commands = Vec::from_iter(request.map(Command::Client));
+            commands.push(self.schedule_command());
+            self.apply_commands(commands)?;
             self.add_entry()?;
         }
         Ok(())

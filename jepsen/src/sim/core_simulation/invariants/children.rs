@@ -56,7 +56,7 @@ impl Observation<'_> {
     }
 
     /// The id may have further generations by the end of the entry.
-    fn deletes_id(&self, id: &RunId) -> bool {
+    pub(super) fn deletes_id(&self, id: &RunId) -> bool {
         self.writes.iter().any(|write| {
             let is_collected = matches!(&write.before, Some(Row::Finished(earlier)) if self.may_collect_id(earlier));
             matches!(&write.key, Key::Finished(of) if of == id) && (is_collected || self.deletes_run_id(write))

@@ -30,6 +30,7 @@ impl InvariantChecker {
         let commands = entry.commands().iter().zip(&entry.applied.replies);
         for (number, (command, reply)) in commands.enumerate() {
             self.observe_children(entry, number)?;
+            self.check_scheduled_start(entry, number)?;
             match command {
                 Command::Leader(command) => {
                     let is_void = *epoch != self.epoch;
@@ -274,7 +275,7 @@ impl InvariantChecker {
             return Ok(());
         };
         if *created {
-            self.check_new_generation(start, *generation, is_first)?;
+            self.check_new_generation(&start.run, start.if_ended, *generation, is_first)?;
             let run = ObservedRun::new(start.digest, start.workflow.clone(), *generation);
             self.runs.insert(start.run.clone(), run);
         } else if start.request.is_some() {
@@ -332,13 +333,13 @@ impl InvariantChecker {
         Ok(())
     }
 
-    fn check_new_generation(
+    pub(super) fn check_new_generation(
         &self,
-        start: &Start,
+        id: &RunId,
+        if_ended: IfEnded,
         generation: Generation,
         is_first: bool,
     ) -> Result<(), Violation> {
-        let id = &start.run;
         let run = self.runs.get(id);
         let last = run.map_or(Generation(0), |run| run.generation);
         require!(
@@ -347,7 +348,7 @@ impl InvariantChecker {
             "generation {generation} of run {id} comes after generation {last}"
         );
         let did_nothing = run.is_some_and(|run| run.next_seq <= 1);
-        let is_requested = [IfEnded::NewGeneration, IfEnded::RetryFailed].contains(&start.if_ended);
+        let is_requested = [IfEnded::NewGeneration, IfEnded::RetryFailed].contains(&if_ended);
         require!(
             last.0 == 0 || did_nothing || is_requested,
             "S3",

@@ -242,8 +242,7 @@ pub(super) fn check_source(
     Ok(())
 }
 
-/// Runs end only as their functions, people or their time say. An attached child may end with its parent, and the run of
-/// a schedule before the next one.
+/// Runs end only as their functions, people, their schedules or their time say. An attached child may end with its parent.
 pub(super) fn check_cause(run: &ObservedRun, finished: &FinishedRun) -> Result<(), Violation> {
     let (id, end) = (&finished.id, &finished.end);
     let has_cause = match end {
@@ -253,7 +252,6 @@ pub(super) fn check_cause(run: &ObservedRun, finished: &FinishedRun) -> Result<(
             let parent = finished.parent_run.as_ref();
             run.requested_ends.contains(&end.status())
                 || parent.is_some_and(|parent| !parent.detached)
-                || id.as_str().contains('/')
         }
         End::TimedOut(_) => {
             let timeout = finished.timeout;

@@ -3,29 +3,95 @@
 use std::iter::successors;
 
 use holdfast_scheduler::{
-    entry::Overlap,
+    entry::{ClientCommand, IfEnded, Overlap},
+    ids::{Generation, RunId},
+    reply::{Reply, Status},
     rows::{Key, Row},
     time::Timestamp,
-    values::schedule::{PastTime, Schedule, ScheduleState},
+    values::{
+        run::Run,
+        schedule::{PastTime, Schedule, ScheduleState, schedule_of},
+    },
 };
 
 use super::{
     super::violation::{Violation, require},
-    InvariantChecker, Observation, ObservedRun,
+    InvariantChecker, Milestone, Observation, ObservedRun,
 };
 
+impl Observation<'_> {
+    /// The run that this command has created, if it has an ID of a schedule. The commands of schedules do not name their
+    /// runs, but runs are written in the order of the commands.
+    fn scheduled_run_created_by(&self, command: usize) -> Option<&Run> {
+        let creates_one = |command: &usize| {
+            matches!(
+                self.applied.replies[*command],
+                Reply::Started { created: true, .. }
+            ) && self
+                .run_to_start(*command)
+                .is_none_or(|id| schedule_of(id).is_some())
+        };
+        if !creates_one(&command) {
+            return None;
+        }
+        let mut created = self.writes.iter().filter_map(|write| {
+            let (None, Some(Row::Run(run))) = (&write.before, &write.after) else {
+                return None;
+            };
+            schedule_of(&run.id).map(|_| &**run)
+        });
+        created.nth((0..command).filter(creates_one).count())
+    }
+
+    /// The run that a client wants to start with this command.
+    fn run_to_start(&self, command: usize) -> Option<&RunId> {
+        match self.commands()[command].of_client()? {
+            ClientCommand::Start(start) => Some(&start.run),
+            ClientCommand::SendRequest(send) => Some(&send.run),
+            ClientCommand::RestartRun(restart) => Some(&restart.run),
+            _ => None,
+        }
+    }
+}
+
 impl InvariantChecker {
-    /// Follows the runs of schedules. No command contains their starts, but their ids have a slash,
-    /// which no other run id has here.
+    /// A schedule starts a run by the same rules as a client, which may have used the ID before.
+    pub(super) fn check_scheduled_start(
+        &mut self,
+        entry: &Observation<'_>,
+        command: usize,
+    ) -> Result<(), Violation> {
+        let Some(run) = entry.scheduled_run_created_by(command) else {
+            return Ok(());
+        };
+        if let Some(ClientCommand::SendRequest(_)) = entry.commands()[command].of_client() {
+            self.reached.push(Milestone::RequestTookScheduledId);
+        }
+        if entry.run_to_start(command).is_some() {
+            return Ok(()); // It is checked with its reply, like any other start of a client.
+        }
+        if run.generation == Generation(1) && entry.deletes_id(&run.id) {
+            self.runs.remove(&run.id);
+        }
+        self.check_new_generation(&run.id, IfEnded::ReturnResult, run.generation, command == 0)?;
+        let observed = ObservedRun::new(run.digest, run.workflow.clone(), run.generation);
+        self.runs.insert(run.id.clone(), observed);
+        Ok(())
+    }
+
+    /// A schedule may cancel only its newest run, and only if its policy says so.
+    fn allow_cancel(&mut self, schedule: &Schedule) {
+        if let Some(newest) = schedule.newest
+            && schedule.spec.overlap == Overlap::Cancel
+        {
+            self.request_end(&schedule.run_id(newest.time), Status::Cancelled);
+        }
+    }
+
     pub(super) fn check_schedules(&mut self, entry: &Observation<'_>) -> Result<(), Violation> {
         for write in entry.writes {
             match (&write.key, &write.before, &write.after) {
-                (Key::Run(id), before, Some(Row::Run(run))) if id.as_str().contains('/') => {
-                    if before.is_none() {
-                        let (digest, workflow) = (run.digest, run.workflow.clone());
-                        let observed = ObservedRun::new(digest, workflow, run.generation);
-                        self.runs.insert(id.clone(), observed);
-                    }
+                (Key::Run(id), _, Some(_)) if schedule_of(id).is_some() => {
                     self.open_scheduled_runs.insert(id.clone());
                 }
                 (Key::Run(id), _, None) => {
@@ -34,6 +100,7 @@ impl InvariantChecker {
                 // A command writes its runs before its schedule.
                 (Key::Schedule(_), Some(Row::Schedule(before)), Some(Row::Schedule(after))) => {
                     check_passed_times(before, after, self.now)?;
+                    self.allow_cancel(before);
                     let Some(newest) = after.newest.filter(|_| after.newest != before.newest)
                     else {
                         continue;
