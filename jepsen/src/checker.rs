@@ -5,7 +5,7 @@
 //! with the recorded lines that show it.
 
 mod attempts;
-mod clock_rates;
+pub(crate) mod clock_rates;
 mod consistency;
 mod effects;
 pub mod evidence;

@@ -1,11 +1,12 @@
 //! Checks that no attempt outlives its step, and that attempts never overlap (S5c).
 //!
 //! After a step completed, no attempt at it has an effect. This holds at any sink, unless the
-//! worker of the attempt was frozen. If the end of an attempt was not recorded, its process was
-//! killed, and only the beginning of the attempt counts.
+//! worker of the attempt was frozen, or a leader whose clock was too fast has expired its lease. If the
+//! end of an attempt was not recorded, its process was killed, and only the beginning of the attempt counts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::checker::clock_rates::was_leader_too_fast;
 use crate::checker::evidence::{self, describe_fence, describe_work};
 use crate::checker::findings::Findings;
 use crate::checker::log;
@@ -72,13 +73,29 @@ fn was_frozen(test: &TestRun<'_>, worker: &str, from: u64, to: u64) -> bool {
     windows.any(|window| freezes(window.fault) && window.hits(worker) && window.overlaps(from, to))
 }
 
+/// Whether this lease was expired by a leader whose clock ran faster than is tolerated.
+fn may_have_expired_early(test: &TestRun<'_>, run: &str, fence: u64) -> bool {
+    let Some(lease) = test.leases.get(&(run, fence)) else {
+        return false;
+    };
+    lease.ended.is_some_and(|ended| {
+        let mut commands = ended.record.commands.iter();
+        let (from, to) = (lease.granted.applied_at, ended.applied_at);
+        commands.any(|command| command.kind == "expire")
+            && was_leader_too_fast(test, ended.record.group, from, to)
+    })
+}
+
 pub fn s5c(test: &TestRun<'_>) -> Verdict {
     let mut findings = Findings::default();
     for ((run, step), attempts) in attempts(test) {
         let is_frozen = |attempt: &Attempt<'_>| {
             was_frozen(test, &attempt.began.worker, attempt.from, attempt.to)
         };
-        if attempts.iter().any(is_frozen) {
+        let may_outlive_lease = |attempt: &Attempt<'_>| {
+            is_frozen(attempt) || may_have_expired_early(test, run, attempt.began.fence)
+        };
+        if attempts.iter().any(may_outlive_lease) {
             findings.excused();
         } else {
             findings.checked();
@@ -89,7 +106,7 @@ pub fn s5c(test: &TestRun<'_>) -> Verdict {
             if let Some(earlier) = last_to_end
                 && attempt.from < earlier.to
                 && attempt.began.fence != earlier.began.fence
-                && !is_frozen(earlier)
+                && !may_outlive_lease(earlier)
                 && !is_frozen(attempt)
             {
                 let headline = format!(
@@ -128,7 +145,9 @@ fn check_late_calls(test: &TestRun<'_>, findings: &mut Findings) {
         let Some(completion) = completions.get(&(lease.work, lease.generation)) else {
             continue;
         };
-        if was_frozen(test, &effect.worker, lease.granted.applied_at, effect.t) {
+        if was_frozen(test, &effect.worker, lease.granted.applied_at, effect.t)
+            || may_have_expired_early(test, &effect.run, effect.fence)
+        {
             findings.excused();
             continue;
         }

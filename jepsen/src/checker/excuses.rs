@@ -151,7 +151,9 @@ pub fn of_timers(test: &TestRun<'_>, group: u32) -> Spans {
     let windows = test.fault_windows.iter();
     let of_clocks = windows.filter(|window| {
         let leader = test.log.leader_at(group, window.from);
-        window.kind == Some(FaultKind::Clock) && leader.is_some_and(|l| window.hits_node(l.node))
+        window.kind == Some(FaultKind::Clock)
+            && window.impact.impairs_nodes()
+            && leader.is_some_and(|l| window.hits_node(l.node))
     });
     let of_group = of_group(test, group);
     let of_clocks = of_clocks.map(FaultWindow::span);

@@ -1,5 +1,6 @@
 //! Pairs the beginning of each fault with its end, and finds out when its nodes had recovered.
 
+use crate::checker::clock_rates::is_tolerated;
 use crate::checker::impact::Impact;
 use crate::checker::log::Log;
 use crate::checker::recorded::Records;
@@ -24,8 +25,8 @@ pub struct FaultWindow<'a> {
     pub impact: Impact,
     /// Everything that its records name, for example a node and then its replacement.
     pub targets: Vec<&'a str>,
-    /// The note of its first record.
-    pub note: &'a str,
+    /// The rate that it gave to the monotonic clock of its node.
+    pub clock_rate: Option<f64>,
     /// Whether the harness saw it take effect.
     pub is_confirmed: bool,
     pub from: u64,
@@ -40,13 +41,21 @@ pub struct FaultWindow<'a> {
 impl<'a> FaultWindow<'a> {
     fn beginning_with(record: &'a Fault) -> Self {
         let kind = record.fault.parse().ok();
+        // The note of the fault `clock` is the line that it has written to the control file of the node.
+        let clock_rate = record.note.strip_prefix("mono_rate=");
+        let clock_rate = clock_rate.and_then(|rate| rate.parse().ok());
+        let impact = if clock_rate.is_some_and(is_tolerated) {
+            Impact::NONE
+        } else {
+            Impact::of(kind)
+        };
         Self {
             id: record.id,
             fault: &record.fault,
             kind,
-            impact: Impact::of(kind),
+            impact,
             targets: Vec::new(),
-            note: &record.note,
+            clock_rate,
             is_confirmed: false,
             from: record.t,
             to: u64::MAX,

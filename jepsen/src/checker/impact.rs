@@ -40,6 +40,11 @@ pub struct Impact {
 }
 
 impl Impact {
+    pub const NONE: Self = Self {
+        reach: Reach::Nothing,
+        process: Process::Lives,
+    };
+
     /// `None` stands for a name that this release does not know, which may have done anything.
     pub fn of(kind: Option<FaultKind>) -> Self {
         let (reach, process) = kind.map_or((Reach::Cluster, Process::MayEnd), impact_of);

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::checker::clock_rates::elapsed_on_leader_ms;
+use crate::checker::clock_rates::{elapsed_on_leader_ms, was_leader_too_fast};
 use crate::checker::evidence::{self, describe_fence, describe_work};
 use crate::checker::findings::Findings;
 use crate::checker::impact::Reach;
@@ -153,7 +153,12 @@ fn check_session_expiries(test: &TestRun<'_>, findings: &mut Findings) {
         if detached.contains(&session) {
             continue;
         }
-        findings.checked();
+        let term_began_at = entry.applied_at.saturating_sub(term_ms * MS);
+        if was_leader_too_fast(test, entry.record.group, term_began_at, entry.applied_at) {
+            findings.excused();
+        } else {
+            findings.checked();
+        }
         let expired = || {
             let (time, index) = (test.time(entry.applied_at), entry.record.index);
             format!("S6: session {session} expired at {time} (log index {index})")
@@ -163,7 +168,7 @@ fn check_session_expiries(test: &TestRun<'_>, findings: &mut Findings) {
         let leader = leader.filter(|leader| new_leader(leader.record).is_some());
         if let Some(leader) = leader
             && entry.applied_at < leader.applied_at + term_ms * MS
-            // A term is shorter for a leader whose monotonic clock runs too fast.
+            // A fast clock explains only the time that it has gained, whether its rate is tolerated or not.
             && elapsed_on_leader_ms(test, entry.record.group, leader.applied_at, entry.applied_at) < term_ms
         {
             let elapsed_ms = entry.applied_at.saturating_sub(leader.applied_at) / MS;

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use crate::checker::clock_rates::elapsed_on_leader_ms;
+use crate::checker::clock_rates::{elapsed_on_leader_ms, is_tolerated, rates_of_leader};
 use crate::checker::excuses;
 use crate::checker::findings::Findings;
 use crate::checker::log::{LogEntry, is_final, new_leader};
@@ -292,7 +292,12 @@ pub fn s26(test: &TestRun<'_>) -> Verdict {
                 findings.excused();
                 continue;
             }
-            findings.checked();
+            let mut rates = rates_of_leader(test, *group, entry.applied_at, entry.applied_at);
+            if !moves_clock || rates.all(is_tolerated) {
+                findings.checked();
+            } else {
+                findings.excused();
+            }
             if !moves_clock {
                 continue;
             }

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::checker::clock_rates::{elapsed_on_leader_ms, was_leader_too_fast};
 use crate::checker::findings::Findings;
 use crate::checker::log::EventKind;
 use crate::checker::spans::{Spans, Timing, Wait};
@@ -123,7 +124,9 @@ impl Timer<'_> {
         // A new epoch may begin with a clock that is ahead of the last one.
         let has_steady_clock = set.record.in_force == fired.record.in_force
             && !excuses.early.overlaps(set.applied_at, fired.applied_at);
-        if has_steady_clock && took_ms + COMMIT_MAX_MS < delay_ms - slew_ms {
+        let measured_ms =
+            elapsed_on_leader_ms(test, timeline.group, set.applied_at, fired.applied_at);
+        if has_steady_clock && took_ms.max(measured_ms) + COMMIT_MAX_MS < delay_ms - slew_ms {
             let problem =
                 format!("was set for {delay_ms} ms but fired after {took_ms} ms of real time");
             findings.violation(|| self.describe(test, &problem));
@@ -139,10 +142,16 @@ impl Timer<'_> {
             until: fired.applied_at,
             limit_ns: (delay_ms + slew_ms + LATE_MAX_MS) * MS,
         };
+        let was_too_fast =
+            was_leader_too_fast(test, timeline.group, set.applied_at, fired.applied_at);
         let timing = if was_paused {
             Timing::Excused
         } else {
             excuses.late.judge(wait, &test.recorded.setup)
+        };
+        let timing = match timing {
+            Timing::InTime if was_too_fast => Timing::Excused,
+            timing => timing,
         };
         findings.timed(timing, || {
             let problem = format!("was set for {delay_ms} ms but fired only after {took_ms} ms");

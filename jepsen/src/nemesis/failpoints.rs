@@ -31,6 +31,10 @@ const CLOCK_CHANGES: [&str; 7] = [
     "mono_rate=1.5",
     "mono_rate=0.5",
 ];
+/// The limits of what the guarantees tolerate. Only a fast clock ends leases early, so it is chosen more often.
+const TOLERATED_RATES: [&str; 3] = ["mono_rate=1.1", "mono_rate=1.1", "mono_rate=0.91"];
+/// Longer than a lease term.
+const TOLERATED_RATE_TIME_MS: (u64, u64) = (6_000, 12_000);
 
 pub(super) async fn kill_at_failpoint(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
     let failpoint = random_failpoint(&testbed.failpoints, dice);
@@ -88,6 +92,9 @@ fn random_failpoint<'a>(failpoints: &'a [String], dice: &mut Dice) -> &'a str {
 }
 
 pub(super) async fn change_clock(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
+    if dice.chance(35) {
+        return set_tolerated_rate(testbed, fault, dice).await;
+    }
     let members = testbed.members();
     let member = dice.pick(&members);
     let Some(_reservation) = reserve(testbed, fault, member) else {
@@ -96,6 +103,23 @@ pub(super) async fn change_clock(testbed: &Arc<Testbed>, fault: &Injection, dice
     let change = *dice.pick(&CLOCK_CHANGES);
     let time = Duration::from_millis(dice.between(CLOCK_TIME_MS.0, CLOCK_TIME_MS.1));
     change_clocks(testbed, fault, &[Arc::clone(member)], change, time).await;
+}
+
+/// Changes the rate of a leader's clock, because leases and timers follow no other one.
+async fn set_tolerated_rate(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
+    let Some((member, _, _reservation)) = reserve_node(testbed, dice, fault, 100).await else {
+        return;
+    };
+    let change = *dice.pick(&TOLERATED_RATES);
+    let time_ms = dice.between(TOLERATED_RATE_TIME_MS.0, TOLERATED_RATE_TIME_MS.1);
+    change_clocks(
+        testbed,
+        fault,
+        &[member],
+        change,
+        Duration::from_millis(time_ms),
+    )
+    .await;
 }
 
 /// Sets the clocks of most nodes hours ahead, as after a power failure. The group clock has to ignore them, however long
@@ -139,6 +163,21 @@ async fn change_clocks(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::checker::clock_rates::is_tolerated;
+
+    #[test]
+    fn faults_set_rates_that_are_tolerated_and_rates_that_are_not() {
+        let tolerated = |changes: &[&str]| -> Vec<bool> {
+            let rates = changes
+                .iter()
+                .filter_map(|line| line.strip_prefix("mono_rate="));
+            rates
+                .map(|rate| is_tolerated(rate.parse().unwrap()))
+                .collect()
+        };
+        assert_eq!(tolerated(&TOLERATED_RATES), [true; 3]);
+        assert_eq!(tolerated(&CLOCK_CHANGES), [false; 2]);
+    }
 
     #[test]
     fn rare_failpoints_are_chosen_less_often() {

@@ -286,26 +286,6 @@ fn a_session_may_expire_only_soon_after_a_fault() {
 }
 
 #[test]
-fn a_session_may_expire_early_only_if_the_monotonic_clock_of_its_leader_is_that_fast() {
-    let expires_early = |target, change: &str| {
-        let mut cluster = SteadyCluster::new().fault("clock", target, 200..8_000);
-        cluster.recorded.faults[0].note = change.into();
-        cluster.change(3_000..3_001, |record| {
-            record.commands.push(AppliedCommand {
-                answer: "ok".into(),
-                session: Some(7),
-                ..command("expire")
-            });
-        })
-    };
-    let verdict = expires_early("n1", "mono_rate=2").verdict("S6");
-    assert!(matches!(verdict, Verdict::Valid { .. }), "{verdict:?}");
-    for (target, change) in [("n1", "mono_rate=1.5"), ("n2", "mono_rate=2")] {
-        expires_early(target, change).assert_violates("S6", "a full lease term");
-    }
-}
-
-#[test]
 fn a_group_clock_that_stands_still_is_excused_only_by_a_fault_of_its_leader() {
     let during = |fault, target| {
         let cluster = SteadyCluster::new().fault(fault, target, 10_000..18_000);
@@ -315,31 +295,4 @@ fn a_group_clock_that_stands_still_is_excused_only_by_a_fault_of_its_leader() {
     during("slow-disk", "n1").assert_excuses("S26");
     during("partition", "n3").assert_violates("S26", "the clock of group 1 moved");
     during("pause-worker", "w1").assert_violates("S26", "the clock of group 1 moved");
-}
-
-#[test]
-fn a_group_clock_may_run_only_as_fast_as_the_monotonic_clock_of_its_leader() {
-    let runs_twice_as_fast = |target, change: &str| {
-        let mut cluster = SteadyCluster::new().fault("clock", target, 10_000..18_000);
-        cluster.recorded.faults[0].note = change.into();
-        cluster.change(200..END + 1, |record| {
-            record.commands[0].kind = "grant".into();
-            record.now += record.now.clamp(10_000, 18_000) - 10_000;
-        })
-    };
-    let all_judged = Verdict::Valid {
-        judged: 600,
-        excused: 0,
-    };
-    assert_eq!(
-        runs_twice_as_fast("n1", "mono_rate=2").verdict("S26"),
-        all_judged
-    );
-    for (target, change) in [
-        ("n1", "mono_rate=1.5"),
-        ("n1", "wall_offset_ms=3600000"),
-        ("n2", "mono_rate=2"),
-    ] {
-        runs_twice_as_fast(target, change).assert_violates("S26", "the clock of group 1 moved");
-    }
 }

@@ -1,6 +1,7 @@
 //! Tests that the checkers accept correct test runs and find every violation.
 
 mod builders;
+mod clock_rates;
 mod completeness;
 mod excuses;
 mod fault_windows;
