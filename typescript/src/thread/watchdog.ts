@@ -130,6 +130,8 @@ export class Watchdog {
     const why = `the workflow function of run ${turn?.run} ${blocked}`;
     if (!this.supervision) {
       writeError(why);
+      // The function may return after all. The host keeps the first answer, so the test fails as a worker would.
+      if (turn) this.#answerCrashed(turn.id, `it ${blocked}`);
       return;
     }
     this.#blamed = { run: turn?.run, message: `it ${blocked}` };
@@ -140,7 +142,11 @@ export class Watchdog {
   /** The answers quarantine the run, which would otherwise end one worker after the other. */
   #answerIfBlamed({ id, run }: OpenTurn): void {
     if (!this.#blamed || this.#blamed.run !== run) return;
-    this.#outlets.send(JSON.stringify({ id, error: { kind: "crashed", message: this.#blamed.message } }));
+    this.#answerCrashed(id, this.#blamed.message);
+  }
+
+  #answerCrashed(id: number, message: string): void {
+    this.#outlets.send(JSON.stringify({ id, error: { kind: "crashed", message } }));
   }
 
   #checkEventLoop(): void {
