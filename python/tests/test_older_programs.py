@@ -55,7 +55,7 @@ def test_a_forgotten_input_is_not_replaced_by_the_attempt(holdfast: Cluster) -> 
 class User(pydantic.BaseModel):
     name: str
     role: str = "guest"
-    password_hash: str = pydantic.Field("", exclude=True)
+    password_hash: str = pydantic.Field(default="", exclude=True)
 
 
 def test_an_excluded_field_is_left_out(holdfast: Cluster, caplog: Log) -> None:
@@ -77,17 +77,18 @@ def test_an_excluded_field_is_left_out(holdfast: Cluster, caplog: Log) -> None:
 
 
 def test_a_run_that_both_earlier_releases_have_driven_replays_its_inputs() -> None:
-    """This test plays the host. Release 0.2.0 has sent the first input, and 0.3.0 the second."""
+    """This test plays the host. Release 0.2.0 has sent a refused and a flawed input, and 0.3.0 the last one."""
     inputs = []
 
     async def main(function: Function) -> None:
+        inputs.append(function.send_input("the input", "no user", converter_for(User)))
         for user in (User(name="Ada", password_hash="x1"), User(name="Zoe")):
             inputs.append(function.send_input("the input", user, converter_for(User)))
 
     start = {"run": "run", "workflow": "load", "is_check": False}
     function = Function(start, main, findings=None, has_codec=False)  # type: ignore[abstract]
     function.turn({"now_ms": 0, "recorded": 3, "values": {"cx.format.values": ["0"]}, "event": {"start": {}}})
-    assert ["$unset" in input for input in inputs] == [False, True]
+    assert ["$unset" in input for input in inputs] == [False, False, True]
 
 
 class Decorated(pydantic.BaseModel):
@@ -164,6 +165,7 @@ def test_a_start_an_answer_and_a_signal_can_be_repeated_with_marks(value: Any, h
     run = holdfast.start(COLLECT, "run", released)
     holdfast.advance(1)
     [question] = holdfast.waits()
+    assert question.token
     for sent in (released, value):
         assert warnings_in(caplog) == ""
         holdfast.start(COLLECT, "run", sent)

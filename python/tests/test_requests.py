@@ -253,8 +253,9 @@ def test_a_function_without_an_output_may_end_by_returning_its_reply(holdfast: C
     entity = holdfast.entity(once, "run")
     assert (entity.request(DO, "same"), entity.result()) == ("same", None)
     entity.send_request(DO, "different")
-    with pytest.raises(hf.ClientError, match="not of type NoneType"):
+    with pytest.raises(hf.BadValue, match="not of type NoneType"):
         entity.result()
+    assert holdfast.run("run").result() == "other"
 
 
 def test_the_idempotency_key_of_a_handle_is_the_id_of_its_request(holdfast: Cluster, run: hf.Run[int]) -> None:
