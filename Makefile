@@ -75,7 +75,8 @@ night: ## runs what is too long for CI, with new seeds (root; ONLY=… selects p
 
 ## Build (PGO=yes gives a faster server, and takes twice as long)
 dist: ## builds the optimized programs of all packages in target/bin
-	@scripts/dist
+	@echo 'dist: this builds the server; `make check-console` builds the web console' >&2
+	scripts/dist
 wheel: ## packs them as two wheels, in target/package
 	@scripts/setup python3/ensurepip:python3-venv
 	scripts/pack/wheels

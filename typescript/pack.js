@@ -6,7 +6,16 @@
 // because Yarn asks a registry even for a bundled one, and anyone can own its name there.
 
 import { spawnSync } from "node:child_process";
-import { copyFileSync, cpSync, linkSync, mkdirSync, readdirSync, readFileSync, realpathSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  cpSync,
+  linkSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  writeFileSync,
+} from "node:fs";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 
@@ -40,7 +49,8 @@ function writeThisPlatform() {
 
 function copyOtherPlatforms(other) {
   const { version } = readManifest(other);
-  if (version !== manifest.version) throw new Error(`the other package has the version ${version}, and not ${manifest.version}`);
+  if (version !== manifest.version)
+    throw new Error(`the other package has the version ${version}, and not ${manifest.version}`);
   const platforms = readdirSync(join(other, "programs")).filter((name) => ![PLATFORM, "index.cjs"].includes(name));
   for (const name of platforms) cpSync(join(other, "programs", name), join(out, "programs", name), { recursive: true });
   return platforms;

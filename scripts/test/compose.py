@@ -1,4 +1,4 @@
-"""Checks that the services of `docker/compose.yaml` fit each other and the program. `scripts/test/manifests` calls it."""
+"""Checks that the services of `docker/compose.yaml` fit each other and the program, for `scripts/test/manifests`."""
 
 import ipaddress
 import json
