@@ -59,10 +59,11 @@ def steps_for(name: str, case: Case) -> list[hf.Step[Any, Any]]:
     @hf.step(name=f"hold-{name}")
     def hold(value: Value, attempt: hf.Attempt) -> Value:
         expect(case, "the input of an open step", value)
+        saved = attempt.saved(Value)  # this also tells `save` the type
         if not is_open():
             attempt.save(case.value)
             raise hf.NotYet(YEARS)
-        expect(case, "the saved value", attempt.saved(Value))
+        expect(case, "the saved value", saved)
         return value
 
     @hf.step(name=f"undo-{name}")

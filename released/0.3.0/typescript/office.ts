@@ -4,7 +4,20 @@
 
 import assert from "node:assert/strict";
 import { inspect, isDeepStrictEqual } from "node:util";
-import { type Cx, Fail, NotYet, request, type Schema, signal, step, stream, undo, view, workflow } from "holdfast";
+import {
+  type Cx,
+  Fail,
+  NotYet,
+  request,
+  type Schema,
+  signal,
+  step,
+  stream,
+  undo,
+  view,
+  workflow,
+  yesOrNo,
+} from "holdfast";
 import { client, isBeginning, PATIENTLY, play, until, untilPolling, YEARS } from "./phase.ts";
 import { CASES, type Case } from "./values.ts";
 
@@ -85,7 +98,7 @@ function carrierFor(name: string, { value, schema: schemaIfAny }: Case) {
   return { workflows: [carry, child], steps: [echo, hold, takeBack], begin, finish };
 }
 
-const go = signal<boolean>("go");
+const go = signal("go", yesOrNo);
 const drawn = view<string>("drawn");
 const double = step("double", (number: number) => 2 * number);
 const refuse = step("refuse", (): void => {

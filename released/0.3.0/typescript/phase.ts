@@ -10,7 +10,7 @@ export const PATIENTLY = { timeout: "90s", unlessHeld: true } as const;
 export const client = new Client();
 
 export async function untilPolling(run: Run): Promise<void> {
-  await until(async () => (await run.describe()).steps.some((step) => step.state === "polling"));
+  await until(async () => (await run.describe()).open.some((step) => step.state === "polling"));
 }
 
 /** Executes the tasks of this phase beside a worker, which then dies in the middle of its work. */
