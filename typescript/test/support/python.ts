@@ -10,7 +10,7 @@ const PACKAGE = fileURLToPath(new URL("../../../python", import.meta.url));
 /** Starts the program, and returns a function that stops it gracefully. It is killed at the end of the test. */
 export function startPython(owner: Owner, file: URL, env: NodeJS.ProcessEnv): () => Promise<unknown> {
   const child = spawn("python3", [fileURLToPath(file)], {
-    env: { ...process.env, PYTHONPATH: PACKAGE, PYTHONDONTWRITEBYTECODE: "1", ...env },
+    env: { ...process.env, PYTHONPATH: PACKAGE, ...env },
     stdio: ["ignore", "ignore", "inherit"],
   });
   const ended = once(child, "exit");
