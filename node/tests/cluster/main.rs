@@ -2,7 +2,6 @@
 
 #![expect(clippy::unwrap_used, reason = "tests")]
 
-#[path = "../harness/mod.rs"]
 mod harness;
 
 mod access;
@@ -10,11 +9,13 @@ mod backups;
 mod children;
 mod deploys;
 mod failover;
+mod http;
 mod large_values;
 mod members;
 mod node;
 mod partitions;
 mod parts;
+mod promises;
 mod remote_steps;
 mod requests;
 mod run_order;

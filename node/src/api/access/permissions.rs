@@ -352,7 +352,7 @@ mod tests {
         methods.collect()
     }
 
-    /// The routes of the OpenAPI document, which is compared with the code in `node/tests/http/openapi.rs`.
+    /// The routes of the OpenAPI document, which is compared with the code in `node/tests/cluster/http/openapi.rs`.
     fn http_routes() -> BTreeSet<String> {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/openapi.json");
         let document = std::fs::read_to_string(path).unwrap();

@@ -1,14 +1,9 @@
 //! Tests the HTTP/JSON API against one cluster of three nodes in this process, and its OpenAPI document.
 
-#![expect(clippy::unwrap_used, reason = "tests")]
-
 mod cluster;
 mod documentation;
 mod events;
 mod filters;
-#[expect(dead_code, reason = "shared with the other tests")]
-#[path = "../harness/mod.rs"]
-mod harness;
 mod history;
 mod openapi;
 mod replies;
@@ -21,9 +16,10 @@ mod worker;
 
 use std::time::Duration;
 
-use harness::{Cluster, Worker, cart::Carts, hello};
 use reqwest::{Client, Method, RequestBuilder, StatusCode};
 use serde_json::{Value, json};
+
+use crate::harness::{self, Cluster, Worker, cart::Carts, hello};
 
 /// A cluster with a worker, and a client for its HTTP API.
 struct TestApi {

@@ -1,10 +1,6 @@
 //! Tests of the guarantees while a follower lags, the leader is lost, clocks jump or replicas differ.
 //!
 //! `jepsen selftest --tests` plants bugs that these tests must catch. They are listed in `jepsen/planted/node.toml`.
-#![expect(clippy::unwrap_used, reason = "tests")]
-
-#[expect(dead_code, reason = "shared with the other tests")]
-mod harness;
 
 use std::{
     path::Path,
@@ -17,7 +13,6 @@ use std::{
 
 use bytes::Bytes;
 use futures::future::join_all;
-use harness::{Cluster, PATIENCE, Worker, approve, get, hello, http_get, start};
 use holdfast_codec::{keys, rows as stored};
 use holdfast_node::{group_clock::GroupClock, settings::Overrides};
 use holdfast_proto::v1::{self, to_worker::Message as To};
@@ -30,6 +25,8 @@ use holdfast_scheduler::{
 };
 use tonic::Code;
 use tonic_types::StatusExt;
+
+use crate::harness::{Cluster, PATIENCE, Worker, approve, get, hello, http_get, start};
 
 const HOUR_MS: u64 = 3_600_000;
 
