@@ -148,6 +148,7 @@ pub(crate) struct Consensus {
     syncs: PendingSyncs,
     lease: Duration,
     timings: Timings,
+    #[cfg(holdfast_sim)]
     pub(super) log: Arc<dyn LogBackend>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) state: Arc<dyn AnyState>,
@@ -217,6 +218,7 @@ impl Consensus {
             syncs,
             lease: parts.profile.lease(),
             timings: parts.profile.timings(),
+            #[cfg(holdfast_sim)]
             log: parts.log,
             peers: parts.peers,
             state: parts.state,
