@@ -1,5 +1,6 @@
 """The releases, and processes that run their programs. `scripts/test/releases` sets the variables that these need."""
 
+import json
 import os
 import subprocess
 import sys
@@ -7,6 +8,8 @@ from pathlib import Path
 from typing import Any, Literal
 
 import pytest
+
+from support import Node, until
 
 ROOT = Path(__file__).parents[3]
 WITHIN_S = 600
@@ -53,6 +56,14 @@ def execute(command: list[str | Path], folder: Path = ROOT, /, **variables: str)
     )
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout
+
+
+def wait_until_served(node: Node, workflow: str) -> None:
+    def served() -> set[str]:
+        workers = json.loads(node.command("worker", "list", "-o", "json").stdout)
+        return {one["name"] for worker in workers for one in worker["workflows"]}
+
+    until(lambda: workflow in served())
 
 
 def run_tests(release: str, stage: Path, *arguments: str, **variables: str) -> None:

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from released import execute, folder_of, releases_with, run_tests, stage_of
+from released import execute, folder_of, releases_with, run_tests, stage_of, wait_until_served
 
 from support import PACKAGE, PATIENCE_S, Node
 
@@ -73,7 +73,8 @@ def test_the_examples_and_the_template_of_a_release_run_unchanged(release: str, 
     assert programs <= {program for program, *_ in WORKERS}, "add the new programs to WORKERS"
     outputs: dict[str, Any] = {}
     for program, workflow, input, approval, output in (row for row in WORKERS if row[0] in programs):
-        node.serve(examples / program)
+        node.start(examples / program)
+        wait_until_served(node, workflow)
         run = node.run(workflow, workflow, input)
         if approval is not None:
             run.signal("approval", approval)

@@ -9,9 +9,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 import pytest
-from released import ALL_RELEASES, ROOT, built, execute, folder_of, releases_with, to_build
+from released import ALL_RELEASES, ROOT, built, execute, folder_of, releases_with, to_build, wait_until_served
 
-from support import Node, Process, until
+from support import Node, Process
 
 pytestmark = pytest.mark.released
 
@@ -56,7 +56,7 @@ def with_todays_client(release: str, name: str) -> list[str]:
 def serving(node: Node, program: list[str], workflow: str) -> Iterator[None]:
     worker = Process(program, node.folder / f"{len(node.processes)}.log", HOLDFAST_ENDPOINTS=node.address)
     node.processes.append(worker)
-    until(lambda: workflow in node.command("worker", "list", "-o", "json").stdout)
+    wait_until_served(node, workflow)
     yield
     worker.kill()
 
