@@ -131,7 +131,7 @@ fn log_change(before: Rate, rate: Rate) {
             "the monotonic clock of this node runs at another rate than the clocks of the other nodes, so timers may be wrong and attempts of a step may overlap; check the clock source and the time service of this machine"
         ),
         (false, true) => {
-            tracing::info!("this node no longer measures a wrong rate of its monotonic clock")
+            tracing::info!("this node no longer measures a wrong rate of its monotonic clock");
         }
         _ => {}
     }

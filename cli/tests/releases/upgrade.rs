@@ -234,20 +234,28 @@ async fn upgrade_under_load(released: &Path) -> bool {
 
     assert!(orders.unwrap().wait().unwrap().success());
     load.stop_and_check(&test).await;
-    let ledger = ledger_path(&test);
-    let audit = ["demo", "audit", "--orders", ORDERS, "--ledger", &ledger];
-    test.call_args(&audit)
-        .exits_with(0, &["0 lost", "0 duplicates"]);
+    audit_orders(&test);
     if has_risen {
         check_refusal(&test, released).await;
     }
+    check_replicas_agree(&test).await;
+    has_risen
+}
+
+fn audit_orders(test: &TestCluster) {
+    let ledger = ledger_path(test);
+    let audit = ["demo", "audit", "--orders", ORDERS, "--ledger", &ledger];
+    test.call_args(&audit)
+        .exits_with(0, &["0 lost", "0 duplicates"]);
+}
+
+async fn check_replicas_agree(test: &TestCluster) {
     for id in test.cluster.ids() {
-        let disputed = metric(&test, id, "holdfast_replica_digest_disputed").await;
+        let disputed = metric(test, id, "holdfast_replica_digest_disputed").await;
         assert_eq!(disputed, Some(0.0), "node {id}");
         let log = std::fs::read_to_string(test.cluster.node(id).log_path()).unwrap();
         assert!(!log.contains("HF6002"), "node {id} differs from the others");
     }
-    has_risen
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -31,7 +31,7 @@ fn a_node_warns_only_if_its_rate_differs_by_more_than_a_tenth() {
     }
     for permille in [500, 905, 1_105, 2_000] {
         let rounds = warnings(2, |round, _| reading(round, permille));
-        assert_eq!(rounds, Vec::from_iter(6..30), "{permille}");
+        assert_eq!(rounds, (6..30).collect::<Vec<_>>(), "{permille}");
     }
 }
 
@@ -83,5 +83,5 @@ fn one_slow_answer_does_not_interrupt_a_warning() {
         }
         reading
     });
-    assert_eq!(rounds, Vec::from_iter(6..30));
+    assert_eq!(rounds, (6..30).collect::<Vec<_>>());
 }
