@@ -280,7 +280,7 @@ impl Executor {
             attempt.is_emitting_rest = true;
         }
         let failure = emitter.finish().await?;
-        // After a lost lease, the node ignores the outcome anyway.
+        // A success stays one after a lost lease, or its effect would be repeated, or not undone.
         let is_refusal = !matches!(failure, StepError::Stopped);
         (is_refusal && matches!(outcome, Kind::Done(_))).then_some(failure)
     }
