@@ -110,7 +110,8 @@ fn every_command_line_in_the_docs_is_valid() {
             in_blocks += usize::from(is_in_block);
             in_text += usize::from(!is_in_block);
             if let Err(error) = Cli::try_parse_from(words(&command.replace('…', ""))) {
-                let is_allowed = !is_in_block && is_about_arguments(error.kind());
+                let is_allowed = error.kind() == ErrorKind::DisplayVersion
+                    || (!is_in_block && is_about_arguments(error.kind()));
                 assert!(is_allowed, "{}:{line}: {command}\n{error}", page.display());
             }
         }
