@@ -221,7 +221,7 @@ async fn a_client_that_stays_connected_is_named_once_its_certificate_is_about_to
     ];
     test.wait_until("the metric counts the client", async |test| {
         for client in &clients {
-            client.topology().await.unwrap();
+            client.topology().await.ok()?; // it tries once, and gives the handshake only 500 ms
         }
         let page = test.cluster.text(1, "/metrics").await.ok()?;
         let name = "holdfast_client_certificates_expiring_total ";
