@@ -58,13 +58,19 @@ fix: ## formats the code and applies lints
 	cargo clippy --workspace --all-targets --all-features --fix --allow-dirty --allow-staged
 
 ## Everything
-ci: lint ## runs everything that CI runs
+ci_parts = test test-newest-python test-typescript test-newest-node test-agent-page test-namespaces test-openapi test-manifests \
+  test-wheels test-console-short test-releases sim-short faults
+ci: lint demo ## runs everything that CI runs
 	@set -m
 	nice -n 19 $(MAKE) ahead >/dev/null 2>&1 </dev/null &
 	trap "kill -- -$$! 2>/dev/null || true" EXIT
 	set +m
-	$(MAKE) --no-print-directory test test-newest-python test-typescript test-newest-node test-agent-page test-namespaces test-openapi test-manifests test-wheels demo test-console-short test-releases chaos
-# Tests leave the processor idle while they wait. CI uses this time for the builds that `test-releases` and `chaos` need. These
+	for part in $(ci_parts); do
+	  SECONDS=0
+	  $(MAKE) --no-print-directory $$part JOBS=1
+	  echo "ci: make $$part took $$SECONDS s"
+	done
+# Tests leave the processor idle while they wait. CI uses this time for the builds that `test-releases` and `sim-short` need. These
 # targets wait for a build that is not done, and repeat one that has failed, so its errors are shown there.
 ahead:
 	@$(ready)
@@ -87,7 +93,7 @@ package: wheel ## packs the wheels and a Debian package, in target/package
 	@scripts/setup dpkg-shlibdeps:dpkg-dev python3
 	scripts/pack/debian
 release: check-dependencies ## packs all packages, tests the packed files, and prints their checksums; publishes nothing (root)
-	@scripts/setup python3/ensurepip:python3-venv dpkg-shlibdeps:dpkg-dev pgrep:procps
+	@scripts/setup python3/ensurepip:python3-venv dpkg-shlibdeps:dpkg-dev pgrep:procps ip:iproute2 iptables
 	$(ready)
 	cargo build --workspace --all-features --bin jepsen --example languages
 	scripts/release
@@ -127,6 +133,10 @@ check-no-failpoints: ## checks that the optimized server contains no failpoints,
 	@scripts/dist --server
 
 ## Test one part
+test-long: ## runs the Rust tests that `make test` leaves out, because they compile a project or play a campaign of faults
+	@scripts/setup python3
+	$(ready)
+	scripts/test/all --long
 test-python: ## runs only the tests of the Python package (ONLY=… selects some by name)
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
@@ -144,13 +154,13 @@ test-typescript: ## runs the tests of the TypeScript package and of its examples
 	$(ready)
 	$(program) --example languages
 	scripts/test/typescript $(if $(ONLY),'--only=$(ONLY)')
-test-newest-node: ## runs the quick tests in TypeScript, `make test-npm` and the larger examples with the newest Node.js (needs it, or micromamba)
+test-newest-node: ## runs the quick tests in TypeScript, `make test-npm` and the examples agent and mcp with the newest Node.js (needs it, or micromamba)
 	@scripts/setup python3 strip:binutils pgrep:procps
 	$(ready)
 	$(program)
 	scripts/tools/with-node newest scripts/test/typescript --quick
 	scripts/tools/with-node newest $(MAKE) --no-print-directory test-npm
-	scripts/tools/with-node newest scripts/try/examples $(bin)
+	scripts/tools/with-node newest scripts/try/examples $(bin) agent mcp
 test-node-versions: ## runs all tests in TypeScript and `make test-npm` with the oldest and the newest Node.js (VERSIONS='22 24' with others)
 	@scripts/setup python3 strip:binutils pgrep:procps
 	$(ready)
@@ -159,6 +169,7 @@ test-node-versions: ## runs all tests in TypeScript and `make test-npm` with the
 	  scripts/tools/with-node $$version scripts/test/typescript
 	  scripts/tools/with-node $$version $(MAKE) --no-print-directory test-npm
 	done
+	scripts/tools/with-node newest scripts/try/examples $(bin)
 	scripts/tools/with-node newest cargo test --workspace --all-features --test builds -- --ignored in_typescript
 test-console: ## builds console/dist, compares it with the committed files, and tests the console in Chromium with three nodes
 	@$(ready)
@@ -175,9 +186,11 @@ test-agent-page: ## tests the page of the example agent in Chromium, while its w
 test-releases: ## tests programs, workers, nodes and data of earlier releases together with this one
 	@scripts/setup python3/ensurepip:python3-venv faketime
 	$(ready)
-	cargo build --workspace --all-features --example 'released-*'
-	scripts/test/python -m released python/tests/releases
-	cargo test --workspace --all-features --test releases -- --ignored --skip worker_process --test-threads=1
+	scripts/test/releases
+test-older-releases: ## runs the tests that need a build of an older release than the last one
+	@scripts/setup python3/ensurepip:python3-venv faketime
+	$(ready)
+	scripts/test/releases --night
 test-wheels: ## tries `make demo-python`, and installs its wheels without Rust (WHEELS=FOLDER tries these instead, as root)
 	@scripts/setup python3/ensurepip:python3-venv strip:binutils pgrep:procps
 	$(if $(WHEELS),,$(ready); $(program); scripts/try/first-project python)
@@ -218,18 +231,23 @@ test-namespaces: ## tests what needs namespaces: packet rules of the tests under
 	cargo test --workspace --all-features --test program -- --ignored first_process --test-threads=1
 
 ## Test under faults
-chaos: ## simulates the core and whole clusters, then tests real processes under faults (PROFILE=ci, night, rest or release)
+chaos: sim-short ## simulates the core and whole clusters, then tests real processes under faults (PROFILE=ci, night, rest or release)
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
 	$(harness)
-	( $(simulated); $(simulator); $(simulate) core $(if $(FOR),--seeds 0..50000 --for $(FOR),--seeds 0..2000)
-	  $(simulate_clusters) --scenario all; $(simulate_clusters) --seeds 0..30 )
 	scripts/test/faults
+sim-short: ## simulates 2,000 seeds of the core, all scenarios, and 30 seeds of clusters
+	@$(ready)
+	$(simulated)
+	$(simulator)
+	$(simulate) core $(if $(FOR),--seeds 0..50000 --for $(FOR),--seeds 0..2000)
+	$(simulate_clusters) --scenario all
+	$(simulate_clusters) --seeds 0..30
 typescript-faults: ## tests workers in TypeScript under faults, for about ten minutes (Node.js 20.19)
 	@$(ready)
 	$(harness)
 	FAULTS=long SEED=$(or $(SEED),42) scripts/test/typescript test/faults/under-faults.ts
-faults: ## only tests real processes under faults, with nodes that have failpoints (PROFILE=ci, JOBS=1 at the same time)
+faults: ## only tests real processes with workers in Rust under faults (PROFILE=ci, JOBS=1 at the same time)
 	@scripts/setup ip:iproute2 iptables faketime
 	$(ready)
 	$(harness)

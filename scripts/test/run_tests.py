@@ -1,6 +1,8 @@
 """Builds Rust tests, and runs each in a process of its own: several at a time, and with a time limit.
 
-    run_tests.py [TEXT…] -- ARGUMENTS OF CARGO BUILD…
+    run_tests.py [--long | TEXT…] -- ARGUMENTS OF CARGO BUILD…
+
+Texts select the tests that have one of them in their names. Without any, all tests run except the long ones.
 
 `cargo test` runs the tests of a program in one process, where they would share failpoints, metrics and open files.
 It never stops one that hangs, either. cargo-nextest would do both, but a new user would have to compile it first.
@@ -25,6 +27,14 @@ COMPILER_TIME_LIMIT_S = 1200
 SLOW_S = 30
 PROGRESS_EVERY_S = 30
 POLL_EVERY_S = 0.005
+# These tests let cargo check a project with all its dependencies.
+COMPILING = (
+    "cli/builds new::a_new_project_builds",
+    "cli/builds new::the_lints_of_a_new_project",
+    "cli/builds new::the_tests_of_a_new_project",
+)
+# `make test-long` runs them, and the tests that play whole campaigns of faults.
+LONG = (*COMPILING, "cli/program jepsen_prove::", "cli/program jepsen_run::")
 
 
 @dataclass(frozen=True)
@@ -46,7 +56,7 @@ class Test:
 
     @property
     def slots(self) -> int:
-        if str(self).startswith("cli/builds new::"):
+        if str(self).startswith(COMPILING):
             return SLOTS  # its compiler would slow down the clusters of other tests too much
         if "jepsen_prove" in self.name:
             return 2  # it starts three nodes and four workers, and kills them again and again
@@ -149,13 +159,20 @@ def run(tests: list[Test]) -> list[Test]:
     return failed
 
 
+def is_selected(test: Test, texts: list[str]) -> bool:
+    is_long = str(test).startswith(LONG)
+    if texts == ["--long"]:
+        return is_long
+    return any(text in str(test) for text in texts) if texts else not is_long
+
+
 def main(arguments: list[str]) -> int:
     if "--" not in arguments:
-        sys.exit("usage: run_tests.py [TEXT…] -- ARGUMENTS OF CARGO BUILD…")
+        sys.exit("usage: run_tests.py [--long | TEXT…] -- ARGUMENTS OF CARGO BUILD…")
     split = arguments.index("--")
     texts = arguments[:split]
     tests = [test for program in build(arguments[split + 1 :]) for test in tests_of(program)]
-    tests = [test for test in tests if not texts or any(text in str(test) for text in texts)]
+    tests = [test for test in tests if is_selected(test, texts)]
     if not tests:
         sys.exit(f"no test has one of these texts in its name: {', '.join(texts)}")
     began = time.monotonic()
