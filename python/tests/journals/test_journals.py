@@ -30,9 +30,9 @@ NAMES = [workflow.name for workflow in constructs.CONSTRUCTS]
 @pytest.mark.skipif(not os.environ.get("UPDATE"), reason="it writes the files that the other tests read")
 @pytest.mark.parametrize("release", ["0.2.0", "today"])
 def test_the_journals_are_recorded(release: str, node: Node) -> None:
-    from released import package_of
+    from released import built
 
-    package = PACKAGE if release == "today" else package_of(release)
+    package = PACKAGE if release == "today" else Path(built(release, "sources"), "python")
     node.serve(FOLDER / "constructs.py", PYTHONPATH=str(package))
     inputs = dict.fromkeys(NAMES, "null") | ({} if release == "today" else {"values": "19.90"})
     exports = {}
