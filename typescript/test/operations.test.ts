@@ -24,6 +24,7 @@ import {
   Withdrawn,
   workflow,
 } from "holdfast";
+import { testCluster } from "holdfast/testing";
 import { z } from "zod";
 import { echo, refuse, SharedCluster } from "./support/shared-cluster.ts";
 
@@ -530,12 +531,15 @@ describe("durations", () => {
     assert.deepEqual(slept, [1500, 1, 0, 250, 1100, 5_400_000, 129_600_000, 1_209_600_000, 259_200_000, 60_000]);
   });
 
-  test("an infinite duration never ends", async () => {
+  // It has its own cluster, whose clock could later jump to these timers although they have lost their race.
+  test("an infinite duration never ends", async (t) => {
     const forever = Number.POSITIVE_INFINITY;
-    const output = await cluster.outputOf((cx) =>
+    const racing = workflow("racing", (cx) =>
       cx.race(cx.sleep(forever), cx.wait(go, { timeout: forever }), (cx) => valueAfter(cx, "30d", "a month")),
     );
-    assert.equal(output, "a month");
+    const own = await testCluster(t);
+    await own.serve({ workflows: [racing] });
+    assert.equal(await (await own.start(racing, "racing-1")).result(), "a month");
   });
 });
 
