@@ -352,6 +352,8 @@ impl Run {
             args: vec![OsString::from("part")],
         };
         let holdfast = self.bin.clone().unwrap_or_else(holdfast_beside);
+        // Faults start this program again, in the folder of a node.
+        let holdfast = std::path::absolute(holdfast).map_err(|cause| cause.to_string())?;
         let mut options = Options::new(holdfast, child, workload);
         options.store.clone_from(&self.store);
         options.nodes = self.nodes.max(1);
