@@ -39,8 +39,11 @@ pub(crate) const ACCEPTS_WIDE_NAMES: u32 = 4;
 /// From this version on, functions receive requests, and steps and functions emit to streams.
 pub(crate) const REQUESTS_AND_STREAMS: u32 = 6;
 
+/// From this version on, workers serve entities, functions send requests, and steps have named keys.
+pub(crate) const ENTITIES: u32 = 7;
+
 /// The versions that this SDK supports. The node chooses one of them for each work stream.
-pub(crate) const SUPPORTED: RangeInclusive<u32> = FIRST..=REQUESTS_AND_STREAMS;
+pub(crate) const SUPPORTED: RangeInclusive<u32> = FIRST..=ENTITIES;
 
 /// The version that each partition uses.
 #[derive(Debug, Default)]

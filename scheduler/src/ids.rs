@@ -67,6 +67,8 @@ impl Protocol {
     pub const CONFIRMS_STOPS: Self = Self(5);
     /// Since this protocol, workflows receive requests, and steps and workflows emit to streams.
     pub const REQUESTS_AND_STREAMS: Self = Self(6);
+    /// Since this protocol, workers serve entities, workflows send requests, and steps have named keys.
+    pub const ENTITIES: Self = Self(7);
 }
 
 impl Version {

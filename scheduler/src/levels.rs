@@ -113,5 +113,10 @@ pub const RELEASE_0_2_0: FeatureLevel = FeatureLevel(5);
 /// - a run whose ID only looks like that of a child is not deleted with the supposed parent;
 /// - workflows receive requests and reply to them (`SendRequest`), and runs have streams (`Emit`).
 pub const RELEASE_0_3_0: FeatureLevel = FeatureLevel(6);
+/// The level of release 0.4.0. From this level on:
+/// - runs can be entities, which have a stored state and handle requests (`commands::entities`);
+/// - workflows send requests, which nodes deliver (`OutgoingRequest`);
+/// - the idempotency key of a step can follow from a name (`KeyName`).
+pub const RELEASE_0_4_0: FeatureLevel = FeatureLevel(7);
 /// The newest level that this release supports.
-pub const NEWEST: FeatureLevel = RELEASE_0_3_0;
+pub const NEWEST: FeatureLevel = RELEASE_0_4_0;

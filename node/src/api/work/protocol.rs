@@ -16,12 +16,14 @@ pub(super) const SAVES_VALUES: Protocol = Protocol(3);
 /// Since this protocol, workers replay journals without a lease.
 pub const REPLAYS: Protocol = SAVES_VALUES;
 /// The protocols that this node speaks.
-pub const PROTOCOLS: RangeInclusive<Protocol> = Protocol::FIRST..=Protocol::REQUESTS_AND_STREAMS;
+pub const PROTOCOLS: RangeInclusive<Protocol> = Protocol::FIRST..=Protocol::ENTITIES;
 
 /// The newest protocol that both sides speak, if any. A newer protocol is used only once all nodes
 /// support it, because older nodes cannot store everything that such a worker sends.
 pub(super) fn agree_on_protocol(hello: &v1::Hello, level: FeatureLevel) -> Option<Protocol> {
-    let newest = if level >= levels::RELEASE_0_3_0 {
+    let newest = if level >= levels::RELEASE_0_4_0 {
+        Protocol::ENTITIES
+    } else if level >= levels::RELEASE_0_3_0 {
         Protocol::REQUESTS_AND_STREAMS
     } else if level >= levels::RELEASE_0_2_0 {
         Protocol::WITHDRAWS_DROPPED
@@ -83,6 +85,6 @@ mod tests {
 
     #[test]
     fn a_worker_without_a_common_protocol_gets_none() {
-        assert_eq!(agreed_protocol(7, 8, levels::NEWEST), None);
+        assert_eq!(agreed_protocol(8, 9, levels::NEWEST), None);
     }
 }
