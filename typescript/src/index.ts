@@ -9,6 +9,15 @@
 
 export * from "./client/index.ts";
 export {
+  type AnyEntity,
+  type Entity,
+  type EntityDefinition,
+  type EntitySettings,
+  entity,
+  type Handler,
+  type HandlerCode,
+} from "./definitions/entity.ts";
+export {
   type RequestType,
   request,
   type Signal,
@@ -49,6 +58,7 @@ export type {
   BranchOptions,
   ChildOptions,
   DetachOptions,
+  FoldOptions,
   Limit,
   MapOptions,
   ReceiveOptions,
@@ -74,6 +84,10 @@ export type {
   Branch,
   CallOptions,
   Cx,
+  CxRequestOptions,
+  CxSendOptions,
+  DeliveryOptions,
+  HandlerCx,
   InputAnd,
   Mark,
   OpenWait,

@@ -105,10 +105,16 @@ export interface WaitOptions extends ReceiveOptions {
   heartbeat?: Duration | undefined;
 }
 
+/** The options of {@link Cx.fold}. */
+export interface FoldOptions {
+  /** Whether the function begins again on the current version of its workflow. By default a run keeps its version. */
+  upgrade?: boolean | undefined;
+}
+
 /** The options of {@link Cx.detach}. */
 export interface DetachOptions {
   /** The ID of the child run. By default it is derived from that of this run. */
-  id?: string | undefined;
+  id?: string | number | bigint | undefined;
   /** How long the child run may take. */
   timeout?: Duration | undefined;
 }

@@ -4,8 +4,11 @@
 
 import {
   type Attempt,
+  type Client,
   type Cx,
+  entity,
   Found,
+  type Handler,
   json,
   probe,
   request,
@@ -244,3 +247,83 @@ export async function requests(cx: Cx): Promise<void> {
   const computed = await cx.receive([add, rename].filter(Boolean));
   if (computed.is(rename)) typeOf(computed.input).is<string>();
 }
+
+const account = entity("account", {
+  state: () => ({ cents: 0 }),
+  handlers: {
+    async pay(cx, state, order: Order) {
+      typeOf(state).is<{ cents: number }>();
+      typeOf(cx.requestId).is<string>();
+      cx.send(cx.runId, account.handlers.close, undefined, { delay: "1d" });
+      // @ts-expect-error "'string' is not assignable to parameter of type 'number'"
+      cx.send(cx.runId, account.handlers.deposit, order.id);
+      await cx.request("bob", account.handlers.deposit, order.cents);
+      return state.cents;
+    },
+    async forward(cx, _state, cents: number): Promise<number> {
+      return await cx.request("bob", account.handlers.deposit, cents, { undo: account.handlers.forward });
+    },
+    deposit: (_cx, state, cents: number) => state.cents + cents,
+    async close(cx) {
+      cx.send(cx.runId, account.handlers.close);
+    },
+  },
+});
+typeOf(account.handlers.pay).is<Handler<Order, number>>();
+typeOf(account.handlers.close).is<Handler<void, void>>();
+
+const diary = entity("diary", {
+  schema: z.object({
+    days: z.array(z.date()),
+    mood: z.enum(["good", "bad"]),
+    last: z.date().nullable(),
+    note: z.string().optional(),
+  }),
+  state: () => ({ days: [], mood: "good", last: null }),
+  inputs: { add: z.date() },
+  replies: { last: z.date().nullable() },
+  handlers: {
+    async add(cx, state, day) {
+      typeOf(day).is<Date>();
+      cx.send(cx.runId, diary.handlers.add, day);
+      state.mood = "bad";
+      state.note = "rain";
+      return state.days.push(day);
+    },
+    last: (_cx, state) => state.last,
+    has: (_cx, state, count: number) => state.days.length >= count,
+  },
+});
+typeOf(diary.handlers.add).is<Handler<Date, number>>();
+typeOf(diary.handlers.last).is<Handler<void, Date | null>>();
+typeOf(diary.handlers.has).is<Handler<number, boolean>>();
+
+export async function callEntities(client: Client, cx: Cx): Promise<void> {
+  const { pay, deposit } = account.handlers;
+  typeOf(await client.entity(account, 7n).request(deposit, 1, { id: 7 })).is<number>();
+  typeOf(await client.entity(account, "ada").state()).is<{ cents: number }>();
+  typeOf(await client.entity(entity("other", { state: () => ({ on: false }) }), "a").state()).is<{ on: boolean }>();
+  typeOf(cx.folded({ initial: { cents: 0 } })).is<{ cents: number }>();
+  // @ts-expect-error "'number' is not assignable to parameter of type 'Order'"
+  await client.entity(account, "ada").request(pay, 1);
+  // @ts-expect-error "Expected 3-4 arguments"
+  await cx.request("ada", deposit);
+  // @ts-expect-error "undoHasToAccept"
+  await cx.request("ada", deposit, 1, { undo: pay });
+  // @ts-expect-error "'steal' does not exist"
+  cx.send("ada", account.handlers.steal);
+}
+
+const empty = () => ({});
+// @ts-expect-error ".since is a Date"
+entity("wrong", { state: () => ({ since: new Date() }), handlers: { get: () => 1 } });
+// @ts-expect-error "inputs.set is a Date"
+entity("wrong", { state: empty, handlers: { set: (_cx, _state, _day: Date) => 1 } });
+// @ts-expect-error "replies.get is a Date"
+entity("wrong", { state: empty, handlers: { get: async (cx) => cx.now() } });
+// @ts-expect-error "'string' is not assignable to type 'number'"
+entity("wrong", { state: empty, inputs: { set: z.string() }, handlers: { set: (_cx, _state, to: number) => to } });
+// @ts-expect-error "'string' is not assignable to type 'number"
+entity("wrong", { state: empty, replies: { get: z.number() }, handlers: { get: (cx) => cx.runId } });
+// @ts-expect-error "'cents' is missing"
+entity("wrong", { state: empty, schema: z.object({ cents: z.number() }), handlers: { get: () => 1 } });

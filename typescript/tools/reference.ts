@@ -28,7 +28,19 @@ const TOPICS: [title: string, files: RegExp][] = [
 ];
 
 /** These names come first in their topics. Functions follow, and then all others in alphabetical order. */
-const FIRST = ["workflow", "step", "Cx", "Attempt", "serve", "Client", "Run", "Fail", "testCluster", "TestCluster"];
+const FIRST = [
+  "workflow",
+  "step",
+  "entity",
+  "Cx",
+  "Attempt",
+  "serve",
+  "Client",
+  "Run",
+  "Fail",
+  "testCluster",
+  "TestCluster",
+];
 
 interface Doc {
   text: string;

@@ -1,12 +1,15 @@
 // `Client`: starts runs, finds them, answers their questions, and manages schedules.
 
+import type { AnyEntity, Entity } from "../definitions/entity.ts";
 import { checkKind, type Signal } from "../definitions/names.ts";
 import type { AnyWorkflow, Workflow } from "../definitions/workflow.ts";
 import { ms } from "../duration.ts";
+import { type Id, idOf, optionalIdOf } from "../ids.ts";
 import { encode } from "../values/index.ts";
 import type { InputAnd } from "../workflow/cx.ts";
 import { Batch } from "./batch.ts";
 import { type ClientOptions, CONNECTION, Connection } from "./connection.ts";
+import { EntityRun, type EntityRunOptions } from "./entity.ts";
 import {
   checkString,
   type EntityOptions,
@@ -85,7 +88,7 @@ export class Client implements AsyncDisposable {
    */
   async start<In, Out, T = unknown>(
     workflow: Workflow<In, Out>,
-    id: string,
+    id: string | number | bigint,
     ...[input, options = {}]: InputAnd<In, StartOptions<T>>
   ): Promise<Run<Out>> {
     checkKind(workflow, "workflow", "client.start");
@@ -96,8 +99,8 @@ export class Client implements AsyncDisposable {
       ...startFields(workflow, id, input, { ...others, ifEnded }),
       at_ms: timeField(at),
       signal: withSignal && signalFields(withSignal[0], withSignal[1]),
-      signal_id: signalId,
-      request,
+      signal_id: optionalIdOf("signalId", signalId),
+      request: optionalIdOf("the option request", request),
     };
     return new Run(this.#connection, await this.#connection.ask({ start }), { workflow });
   }
@@ -110,14 +113,26 @@ export class Client implements AsyncDisposable {
    * await new Client().run("order-7", { request: "event-1138" }).signal(signal<boolean>("approval"), true);
    * ```
    */
-  run(id: string, options?: HandleOptions): Run;
+  run(id: string | number | bigint, options?: HandleOptions): Run;
   /** Returns a handle for a run that exists. The workflow gives the output its type. This calls no node. */
-  run<Out>(workflow: Workflow<never, Out>, id: string, options?: HandleOptions): Run<Out>;
+  run<Out>(workflow: Workflow<never, Out>, id: string | number | bigint, options?: HandleOptions): Run<Out>;
   run(...given: HandleArguments): Run {
     const { workflow, name, request } = readHandle("client.run", "the ID of a run", given);
     return new Run(this.#connection, name, { workflow, request });
   }
 
+  /**
+   * Returns a handle for the entity with an ID. Its first request begins it. This calls no node.
+   *
+   * @param entity What {@link entity} has returned.
+   * @param id Its ID, such as `"account-ada"`. All entities and runs share one set of IDs.
+   * @param options They apply if a request begins the entity.
+   */
+  entity<State>(
+    entity: Entity<State, unknown>,
+    id: string | number | bigint,
+    options?: EntityRunOptions,
+  ): EntityRun<State>;
   /**
    * Returns a handle for a run that each request starts unless it is open, in one commit. This calls no node.
    *
@@ -135,10 +150,17 @@ export class Client implements AsyncDisposable {
    */
   entity<In, Out>(
     workflow: Workflow<In, Out>,
-    id: string,
-    ...[input, options = {}]: InputAnd<In, EntityOptions>
-  ): Run<Out> {
+    id: string | number | bigint,
+    ...rest: InputAnd<In, EntityOptions>
+  ): Run<Out>;
+  entity(workflow: AnyWorkflow | Entity<unknown, unknown>, givenId: Id, ...rest: unknown[]): Run {
+    const id = idOf("the ID of a run", givenId);
+    if (workflow?.kind === "entity") {
+      if (rest.length > 1) throw new TypeError("an entity has no input; write client.entity(entity, id, options)");
+      return new EntityRun(this.#connection, id, workflow as AnyEntity, rest[0] ?? {});
+    }
     checkKind(workflow, "workflow", "client.entity");
+    const [input, options = {}] = rest as [unknown, EntityOptions?];
     const start = startFields(workflow, id, input, { ...options, ifEnded: options.ifEnded ?? "new_generation" });
     return new Run(this.#connection, id, { workflow, start });
   }
@@ -298,16 +320,17 @@ export class Client implements AsyncDisposable {
   }
 }
 
-type HandleArguments = [first: AnyWorkflow | string, second?: string | HandleOptions, third?: HandleOptions];
+type HandleArguments = [first: AnyWorkflow | Id, second?: Id | HandleOptions, third?: HandleOptions];
 
 /** Reads `(name, options)` or `(workflow, name, options)`. */
 function readHandle(caller: string, what: string, given: HandleArguments) {
   const hasWorkflow = typeof given[0] === "object";
   const workflow = hasWorkflow ? (given[0] as AnyWorkflow) : undefined;
-  const [name, options = {}] = given.slice(hasWorkflow ? 1 : 0) as [string, HandleOptions?];
+  const [name, options = {}] = given.slice(hasWorkflow ? 1 : 0) as [Id, HandleOptions?];
   if (hasWorkflow) checkKind(workflow, "workflow", caller);
   if (options !== null && typeof options === "object" && "kind" in options) {
     throw new TypeError(`${caller} takes the workflow as its first argument`);
   }
-  return { workflow, name: checkString(what, name), request: only(caller, options, "request").request };
+  const { request } = only(caller, options, "request");
+  return { workflow, name: idOf(what, name), request: optionalIdOf("the option request", request) };
 }

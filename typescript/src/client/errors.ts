@@ -134,10 +134,11 @@ export class RequestFailed extends Fail {
 }
 
 /**
- * The workflow has refused the request.
+ * The handler or the workflow has refused the request.
  *
- * The code and the message are those that it has passed to {@link Received.refuse}. The code is `INPUT_TYPE` if it cannot
- * read the input, and `REPLY_TYPE` or `REPLY_TOO_LARGE` if its reply cannot be recorded.
+ * The code and the message are those of the handler's {@link Fail}, or those passed to {@link Received.refuse}. The code
+ * is `INPUT_TYPE` if the input cannot be read, and `REPLY_TYPE` or `REPLY_TOO_LARGE` if the reply cannot be recorded. An
+ * entity also refuses with `NO_HANDLER`, `HANDLER_BUG`, `CANCELLED`, `STATE_TYPE`, `STATE_TOO_LARGE` and `SENDS_TOO_LARGE`.
  */
 export class RequestRefused extends RequestFailed {
   static {

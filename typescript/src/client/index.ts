@@ -5,6 +5,7 @@ export { Changes, type RestartOptions } from "./changes.ts";
 export { type AnswerOptions, Client, type RejectOptions, type ResolveOptions } from "./client.ts";
 export type { Bytes, Codec } from "./codec.ts";
 export type { ClientOptions } from "./connection.ts";
+export { EntityRun, type EntityRunOptions } from "./entity.ts";
 export {
   ClientError,
   type ErrorKind,

@@ -1,8 +1,10 @@
 // The options of starts and lists, and their format for the host.
 
+import type { AnyEntity } from "../definitions/entity.ts";
 import { checkKind, type Signal } from "../definitions/names.ts";
 import type { AnyWorkflow } from "../definitions/workflow.ts";
 import { type Duration, epochMs, ms } from "../duration.ts";
+import { type Id, idOf } from "../ids.ts";
 import { count, refuseUnknown } from "../options.ts";
 import { encode, encodeInput } from "../values/index.ts";
 import type { Status } from "./status.ts";
@@ -32,7 +34,7 @@ export interface RunSettings {
   priority?: number | undefined;
 }
 
-/** The options of {@link Client.entity}. */
+/** The options of {@link Client.entity} for a workflow. */
 export interface EntityOptions extends RunSettings {
   /**
    * What happens if the run has ended. The default is `"return_result"` for {@link Client.start}, and
@@ -50,15 +52,15 @@ export interface StartOptions<T = unknown> extends EntityOptions {
   /** A signal and its value, which the run gets whether it is new or not. */
   withSignal?: readonly [signal: Signal<T>, value: NoInfer<T>] | undefined;
   /** An ID for that signal. The run gets signals with the same ID only once. */
-  signalId?: string | undefined;
+  signalId?: string | number | bigint | undefined;
   /** An idempotency key. You need it to repeat a start with `"new_generation"` or `"retry_failed"` safely. */
-  request?: string | undefined;
+  request?: string | number | bigint | undefined;
 }
 
 /** The options of {@link Client.run} and {@link Client.schedule}. */
 export interface HandleOptions {
   /** An idempotency key. A change that is repeated with the same one has no further effect. */
-  request?: string | undefined;
+  request?: string | number | bigint | undefined;
 }
 
 /** What {@link Client.runs} and {@link Client.batch} select. A run has to match all filters. */
@@ -67,8 +69,8 @@ export interface RunFilter {
   limit?: number | undefined;
   /** Its status, or several of which it has one. */
   status?: Status | readonly Status[] | undefined;
-  /** Its workflow, or the name of it. */
-  workflow?: AnyWorkflow | string | undefined;
+  /** Its workflow or entity, or the name of it. */
+  workflow?: AnyWorkflow | AnyEntity | string | undefined;
   /** The version of its workflow. */
   version?: number | undefined;
   /** The ID of the run that has started it. */
@@ -143,13 +145,13 @@ export function runFields(what: string, settings: RunSettings): object {
 }
 
 /** @internal */
-export function startFields(workflow: AnyWorkflow, id: string, input: unknown, options: EntityOptions): object {
+export function startFields(workflow: AnyWorkflow | AnyEntity, id: Id, input: unknown, options: EntityOptions) {
   const { ifEnded, traceparent, ...settings } = options;
   return {
     ...runFields("a start", settings),
     workflow: workflow.name,
-    id: checkString("the ID of a run", id),
-    input: encodeInput(workflow, input),
+    id: idOf("the ID of a run", id),
+    input: workflow.kind === "entity" ? "null" : encodeInput(workflow, input),
     if_ended: ifEnded,
     traceparent,
   };
@@ -167,7 +169,8 @@ export function filterFields(filter: RunFilter, defaultLimit: number): object {
   const { limit, status, workflow, version, parent, attributes, retrying, step, code, cause, text, ...others } = filter;
   const { startedAfter, startedBefore, endedAfter, endedBefore, ...rest } = others;
   refuseUnknown("a filter of runs", rest);
-  if (typeof workflow !== "string" && workflow !== undefined) checkKind(workflow, "workflow", "the filter workflow");
+  if (typeof workflow !== "string" && workflow !== undefined && workflow?.kind !== "entity")
+    checkKind(workflow, "workflow", "the filter workflow");
   return {
     limit: limit === Number.POSITIVE_INFINITY ? Number.MAX_SAFE_INTEGER : (count("limit", limit) ?? defaultLimit),
     status: typeof status === "string" ? [status] : status,

@@ -11,11 +11,11 @@ import { type RequestStatus, readRequestStatus } from "./results/requests.ts";
 /** The options of {@link Run.sendRequest}. */
 export interface SendOptions {
   /**
-   * The ID of the request. A repeat with the same ID within 24 hours is not handled again, and gets the first outcome.
-   * The default is the idempotency key that was passed to {@link Client.run}, or else a random ID. In a step, use
-   * {@link Attempt.idempotencyKey}.
+   * The ID of the request. A repeat with the same ID is not handled again, and gets the first outcome. A workflow
+   * remembers IDs for 24 hours, and an entity for 30 days by default. An integer stands for its digits. The default is
+   * the idempotency key that was passed to {@link Client.run}, or else a random ID.
    */
-  id?: string | undefined;
+  id?: string | number | bigint | undefined;
 }
 
 /** The options of {@link SentRequest.result}. */

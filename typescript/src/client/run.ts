@@ -2,10 +2,12 @@
 
 import { randomUUID } from "node:crypto";
 import { refuseInWorkflow } from "../context.ts";
+import { checkReceiver } from "../definitions/entity.ts";
 import { checkKind, type RequestType, type Stream, type View } from "../definitions/names.ts";
 import type { Step } from "../definitions/step.ts";
 import type { AnyWorkflow } from "../definitions/workflow.ts";
 import { type Duration, ms } from "../duration.ts";
+import { type Id, idOf } from "../ids.ts";
 import { count } from "../options.ts";
 import { decode, encode } from "../values/index.ts";
 import type { InputAnd } from "../workflow/cx.ts";
@@ -60,7 +62,7 @@ interface RunFields {
   /** The idempotency key of changes. */
   request?: string | undefined;
   /** The start that each request to an entity carries. */
-  start?: object;
+  start?: { workflow: string };
 }
 
 /**
@@ -208,9 +210,9 @@ export class Run<Out = unknown> extends Changes<Status> {
   }
 
   /**
-   * Sends a request to the workflow function, waits for its reply, and returns it. The input has up to 256 KiB.
+   * Sends a request to the entity or the workflow, waits for its reply, and returns it. The input has up to 256 KiB.
    *
-   * @throws {RequestRefused} The workflow has refused the request.
+   * @throws {RequestRefused} The handler or the workflow has refused the request.
    * @throws {RequestPending} The timeout has passed. The request may still be handled.
    * @throws {RequestWithdrawn} The request with this ID was withdrawn.
    * @throws {RequestNotReceived} The run has ended before its function received the request.
@@ -255,19 +257,18 @@ export class Run<Out = unknown> extends Changes<Status> {
    *
    * @param id The ID of the request. Its reply is plain JSON.
    */
-  sentRequest(id: string): SentRequest;
+  sentRequest(id: string | number | bigint): SentRequest;
   /**
    * Returns a handle for a request that was sent before, and gives its reply a type. This calls no node.
    *
    * @param request The name and the types of the request.
    * @param id The ID of the request.
    */
-  sentRequest<Reply>(request: RequestType<unknown, Reply>, id: string): SentRequest<Reply>;
-  sentRequest(first: RequestType | string, second?: string): SentRequest {
-    if (second === undefined)
-      return new SentRequest(this.#connection, this.id, checkString(REQUEST_ID, first as string));
+  sentRequest<Reply>(request: RequestType<unknown, Reply>, id: string | number | bigint): SentRequest<Reply>;
+  sentRequest(first: RequestType | Id, second?: Id): SentRequest {
+    if (second === undefined) return new SentRequest(this.#connection, this.id, idOf(REQUEST_ID, first as Id));
     checkKind(first, "request", "run.sentRequest(request, id)");
-    return new SentRequest(this.#connection, this.id, checkString(REQUEST_ID, second), first as RequestType);
+    return new SentRequest(this.#connection, this.id, idOf(REQUEST_ID, second), first as RequestType);
   }
 
   /** Returns the effects that `restart` would repeat, and changes nothing. */
@@ -323,12 +324,13 @@ export class Run<Out = unknown> extends Changes<Status> {
     return await this.#ask({ fail_step: { ...decisionFields("failStep", step, options), failure } });
   }
 
-  #prepare<Reply>(request: RequestType<unknown, Reply>, input: unknown, id: string | undefined): SentRequest<Reply> {
+  #prepare<Reply>(request: RequestType<unknown, Reply>, input: unknown, id: Id | undefined): SentRequest<Reply> {
     // The guard of workflows would otherwise blame the random ID.
     refuseInWorkflow("a client");
     checkKind(request, "request", "sending a request");
     const { start, request: key } = this.#fields;
-    return new SentRequest(this.#connection, this.id, checkString(REQUEST_ID, id ?? key ?? randomUUID()), request, {
+    checkReceiver(request, start?.workflow);
+    return new SentRequest(this.#connection, this.id, idOf(REQUEST_ID, id ?? key ?? randomUUID()), request, {
       name: request.name,
       input: encode(`the input of request ${request.name}`, input, request.input),
       to: start ? { start } : { run: { id: this.id } },

@@ -74,6 +74,8 @@ export interface Start {
   folded: string | null;
   is_check: boolean;
   schedule_zone: string | null;
+  /** A `state` of `null` is the initial one. Without a request, the function only checks the state. */
+  entity?: { state: string | null; request: { name: string; id: string } | null } | null;
 }
 
 export interface Outcome {

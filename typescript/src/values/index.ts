@@ -6,6 +6,7 @@ export { decode, encode } from "./payloads.ts";
 export { BadValue } from "./problems.ts";
 export { checkSchema, json, type Schema, type SchemaResult } from "./schema.ts";
 export { shapeOf } from "./shape.ts";
+export { checkState, decodeState, encodeState } from "./state.ts";
 export type {
   Arriving,
   IfJson,

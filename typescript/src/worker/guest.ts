@@ -6,13 +6,14 @@ import * as guard from "../guard/index.ts";
 import type { Pipe } from "../host/pipe.ts";
 import type { Action, GuessedTurn, Start, StepCall, Turn } from "../host/protocol.ts";
 import { report } from "../log.ts";
+import { traceOf } from "../places.ts";
 import { setImmediate } from "../real.ts";
 import { execute } from "../step/execute.ts";
 import { RunningAttempt } from "../step/running-attempt.ts";
 import { type Surroundings, WorkflowFunction } from "../workflow/function.ts";
 import type { Registry } from "./registry.ts";
 
-/** A worker looks for clocks and random numbers in this many runs of each workflow. */
+/** A worker looks for clocks and random numbers in this many runs of each workflow, and requests to each handler. */
 const WATCHED_RUNS = 20;
 
 export class Guest {
@@ -60,10 +61,11 @@ export class Guest {
     });
   }
 
-  #answerTurn(id: number, { broken }: WorkflowFunction, actions: Action[], ahead?: GuessedTurn[]): void {
+  #answerTurn(id: number, { broken, thrown }: WorkflowFunction, actions: Action[], ahead?: GuessedTurn[]): void {
     const answerBroken = (message: string) => {
+      const traceback = traceOf(thrown, { withMessages: !this.pipe.options.hasCodec }) || undefined;
       // A wrong guess may be the cause, so the host replays the function without guesses.
-      this.pipe.answer(id, ahead?.length ? { answer: null } : { error: { kind: "crashed", message } });
+      this.pipe.answer(id, ahead?.length ? { answer: null } : { error: { kind: "crashed", message, traceback } });
     };
     try {
       if (broken) answerBroken(broken);
@@ -92,10 +94,11 @@ export class Guest {
     this.pipe.notify({ broken: { function: number, message: why } });
   }
 
-  #findingsFor({ workflow, is_check }: Start): Surroundings["findings"] {
+  #findingsFor({ workflow, is_check, entity }: Start): Surroundings["findings"] {
     if (this.#isStrict || is_check) return "refuse";
-    const runs = (this.#runs.get(workflow) ?? 0) + 1;
-    this.#runs.set(workflow, runs);
+    const name = entity?.request ? `${workflow} ${entity.request.name}` : workflow;
+    const runs = (this.#runs.get(name) ?? 0) + 1;
+    this.#runs.set(name, runs);
     return runs <= WATCHED_RUNS ? "warn" : undefined;
   }
 

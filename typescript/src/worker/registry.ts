@@ -1,5 +1,6 @@
 // `Registry`: the code and the options of one worker, checked and described for the host.
 
+import type { AnyEntity } from "../definitions/entity.ts";
 import type { AnyStep } from "../definitions/step.ts";
 import type { AnyWorkflow } from "../definitions/workflow.ts";
 import { type Duration, ms } from "../duration.ts";
@@ -14,8 +15,8 @@ export type Definitions<Definition> = readonly Definition[] | Readonly<Record<st
 
 /** The code of a worker. */
 export interface WorkerCode {
-  /** The workflows that it executes. It may have several versions of one. */
-  workflows?: Definitions<AnyWorkflow> | undefined;
+  /** The workflows and entities that it executes. It may have several versions of one. */
+  workflows?: Definitions<AnyWorkflow> | readonly (AnyWorkflow | AnyEntity)[] | undefined;
   /** The steps that it executes, with their undos and probes. */
   steps?: Definitions<AnyStep> | undefined;
 }
@@ -46,7 +47,7 @@ export class Registry {
   readonly steps = new Map<string, AnyStep>();
   readonly hook: AttemptHook | undefined;
   readonly blockedAfterMs: number;
-  readonly #workflows = new Map<string, AnyWorkflow>();
+  readonly #workflows = new Map<string, AnyWorkflow | AnyEntity>();
   readonly #fields: object;
 
   /** Throws `TypeError` for a wrong option or definition. */
@@ -73,11 +74,7 @@ export class Registry {
     this.blockedAfterMs = ms(blockedAfter) ?? BLOCKED_AFTER_MS;
     this.#fields = {
       queue,
-      workflows: [...this.#workflows.values()].map(({ name, version, input }) => ({
-        name,
-        version,
-        input: shapeOf(input),
-      })),
+      workflows: [...this.#workflows.values()].map(describeWorkflow),
       steps: Object.fromEntries([...this.steps].map(([name, { output }]) => [name, shapeOf(output)])),
       limits: Object.fromEntries(Object.entries(limits).map(([name, limit]) => [name, limitFields(name, limit)])),
       name,
@@ -87,7 +84,7 @@ export class Registry {
     };
   }
 
-  workflow(name: string, version: number): AnyWorkflow | undefined {
+  workflow(name: string, version: number): AnyWorkflow | AnyEntity | undefined {
     return this.#workflows.get(keyOf(name, version));
   }
 
@@ -97,16 +94,28 @@ export class Registry {
   }
 }
 
+function describeWorkflow(definition: AnyWorkflow | AnyEntity): object {
+  const { name, version } = definition;
+  if (definition.kind === "workflow") return { name, version, input: shapeOf(definition.input) };
+  const entity = {
+    handlers: Object.keys(definition.handlers),
+    idle_timeout_ms: ms(definition.settings.idleTimeout),
+    remember_ids_ms: ms(definition.settings.rememberIds),
+  };
+  return { name, version, input: {}, entity };
+}
+
 function keyOf(name: string, version: number): string {
   return `${name} ${version}`;
 }
 
-function listOf<Definition extends AnyStep | AnyWorkflow>(
+function listOf<Definition extends AnyStep | AnyWorkflow | AnyEntity>(
   definitions: Definitions<Definition> | undefined,
   kind: Definition["kind"],
 ): Definition[] {
+  const kinds: unknown[] = kind === "workflow" ? [kind, "entity"] : [kind];
   const hasCode = (value: unknown): value is Definition =>
-    (value as Definition | undefined)?.kind === kind && (value as Definition).code !== undefined;
+    kinds.includes((value as Definition | undefined)?.kind) && (value as Definition).code !== undefined;
   if (definitions === undefined) return [];
   if (hasCode(definitions)) throw new TypeError(`the option ${kind}s needs a list, as in [${definitions.name}]`);
   if (!(Symbol.iterator in definitions)) return Object.values(definitions).filter(hasCode);
@@ -116,7 +125,7 @@ function listOf<Definition extends AnyStep | AnyWorkflow>(
   return list;
 }
 
-function add<Definition extends AnyStep | AnyWorkflow>(
+function add<Definition extends AnyStep | AnyWorkflow | AnyEntity>(
   all: Map<string, Definition>,
   key: string,
   definition: Definition,
@@ -124,7 +133,8 @@ function add<Definition extends AnyStep | AnyWorkflow>(
   const known = all.get(key) ?? definition;
   if (known.code !== definition.code) {
     const places = `at ${known.place} and at ${definition.place}`;
-    throw new TypeError(`two ${known.kind}s have the name ${known.name}, ${places}; give one another name or version`);
+    const kinds = known.kind === "step" ? "steps" : "workflows";
+    throw new TypeError(`two ${kinds} have the name ${known.name}, ${places}; give one another name or version`);
   }
   all.set(key, definition);
 }

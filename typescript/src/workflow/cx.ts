@@ -1,15 +1,17 @@
 // `Cx`: the operations of a workflow function.
 
+import type { AnyEntity } from "../definitions/entity.ts";
 import type { RequestType, Signal, Stream, View } from "../definitions/names.ts";
 import type { Step } from "../definitions/step.ts";
 import type { Found, Probe, Undo } from "../definitions/undo.ts";
-import type { Workflow } from "../definitions/workflow.ts";
+import type { AnyWorkflow, Workflow } from "../definitions/workflow.ts";
 import type { Duration } from "../duration.ts";
 import type { Fail, StepFailed } from "../errors.ts";
 import type {
   BranchOptions,
   ChildOptions,
   DetachOptions,
+  FoldOptions,
   MapOptions,
   ReceiveOptions,
   StepOptions,
@@ -58,6 +60,45 @@ export interface CallOptions<In, Out> extends StepOptions {
   undo?: Step<Undo<In, Out>, unknown> | undefined;
   /** A step that looks for the effect if the worker dies during an attempt. See {@link probe}. */
   reconcile?: Step<Probe<In>, Found<Out>> | undefined;
+  /**
+   * Names the idempotency key after your own data, such as the number of a bill. The same run ID, step and name give the
+   * same key in any order, also after a restore from a backup. After its undo, the step gets a new key.
+   */
+  keyName?: string | number | bigint | undefined;
+}
+
+/** The options that {@link Cx.request} and {@link Cx.send} have in common. */
+export interface DeliveryOptions {
+  /** Derives the ID of the request from your own data, as {@link CallOptions.keyName} does for the key of a step. */
+  keyName?: string | number | bigint | undefined;
+  /** What is started, without an input, unless the run is open. A {@link Handler} starts its entity without this. */
+  start?: AnyWorkflow | AnyEntity | undefined;
+}
+
+/** The options of {@link Cx.request}. */
+export interface CxRequestOptions<UndoIn = unknown> extends DeliveryOptions {
+  /**
+   * How long the request may wait in the queue before it is withdrawn. One that was received keeps its real outcome. The
+   * default is 60 seconds in a handler, and no limit in a workflow.
+   */
+  timeout?: Duration | undefined;
+  /** A request to the same run that reverses this one. It gets the same input, and is sent only if this one got a reply. */
+  undo?: RequestType<UndoIn, unknown> | undefined;
+}
+
+/** Accepts nothing if an undo cannot take the input of its request. */
+type IfUndoFits<In, UndoIn> = [In] extends [UndoIn] ? unknown : { undoHasToAccept: In };
+
+/** The options of {@link Cx.send}. */
+export interface CxSendOptions extends DeliveryOptions {
+  /** The request is sent after this time. */
+  delay?: Duration | undefined;
+}
+
+/** The {@link Cx} of a handler. It must not call {@link Cx.fold} or {@link Cx.receive}. */
+export interface HandlerCx extends Cx {
+  /** The ID of the request that is being handled. */
+  readonly requestId: string;
 }
 
 /** The options of {@link Cx.run}. */
@@ -111,6 +152,9 @@ type OnlyOf<Type> = Type extends RequestType<infer In, infer Reply> ? Only<In, R
 export interface Cx {
   /** The ID of this run. */
   readonly runId: string;
+
+  /** The ID of the request that a handler is handling. It is `undefined` in a workflow. */
+  readonly requestId: string | undefined;
 
   /** Whether the function is being replayed. Use it for metrics and spans, never to decide what the run does. */
   readonly isReplaying: boolean;
@@ -256,13 +300,58 @@ export interface Cx {
   ): Operation<ReceivedOf<Types>>;
 
   /**
+   * Sends a request to an entity or to another run, and returns its reply. It is handled once, and the waiting occupies
+   * no worker.
+   *
+   * @param run The ID of the entity or the run.
+   * @param request A handler of the entity, or a request that the run receives.
+   * @throws {StepFailed} It has the code of the refusal. Other codes are `TIMED_OUT` if the request was withdrawn and is
+   *   not handled, `NOT_FOUND`, `RUN_ENDED`, `UNANSWERED` and `REFUSED`.
+   * @example
+   * ```ts
+   * const seats = entity("seats", {
+   *   state: () => ({ taken: 0 }),
+   *   handlers: {
+   *     take: (_cx, state, count: number) => (state.taken += count),
+   *     release: (_cx, state, count: number) => (state.taken -= count),
+   *   },
+   * });
+   * const book = workflow("book", async (cx, flight: string) => {
+   *   await cx.request(flight, seats.handlers.take, 2, { undo: seats.handlers.release, timeout: "1m" });
+   * });
+   * ```
+   */
+  request<In, Reply, UndoIn = unknown>(
+    run: string | number | bigint,
+    request: RequestType<In, Reply>,
+    ...rest: InputAnd<In, CxRequestOptions<UndoIn> & NoInfer<IfUndoFits<In, UndoIn>>>
+  ): Operation<Reply>;
+
+  /**
+   * Sends a request without waiting for its reply. If it is refused, this run gets a warning.
+   *
+   * Requests to the same run keep their order. Those of a handler leave only if it returns, and may go to its own entity.
+   *
+   * @param run The ID of the entity or the run.
+   * @param request A handler of the entity, or a request that the run receives.
+   */
+  send<In>(
+    run: string | number | bigint,
+    request: RequestType<In, unknown>,
+    ...rest: InputAnd<In, CxSendOptions>
+  ): void;
+
+  /** Ends the entity and deletes its state once this handler has returned. A later request begins with the initial state. */
+  endEntity(): void;
+
+  /**
    * Sends a signal to another run. It arrives exactly once, even if this worker crashes.
    *
    * @param run The ID of the other run.
    * @throws {StepFailed} The code is `NOT_FOUND` if there is no such run, `RUN_ENDED` if it has ended, and `REFUSED` if
    *   the value is too large or the run waits for another type.
    */
-  signal<T>(run: string, signal: Signal<T>, ...value: OptionalIfVoid<T>): Operation<void>;
+  signal<T>(run: string | number | bigint, signal: Signal<T>, ...value: OptionalIfVoid<T>): Operation<void>;
 
   /** Sleeps for any length of time, even years, without using a worker. */
   sleep(duration: Duration): Operation<void>;
@@ -357,7 +446,7 @@ export interface Cx {
    * });
    * ```
    */
-  fold<T>(state: T & IfJson<T, "state">): Promise<never>;
+  fold<T>(state: T & IfJson<T, "state">, options?: FoldOptions): Promise<never>;
 
   /**
    * Folds with a state that is not plain JSON. Pass the same schema to {@link Cx.folded}.
@@ -365,13 +454,29 @@ export interface Cx {
    * @param state What {@link Cx.folded} returns when the function starts again.
    * @param schema Checks and reads the state.
    */
-  fold<T>(state: NoInfer<T>, schema: Schema<T>): Promise<never>;
+  fold<T>(state: NoInfer<T>, schema: Schema<T>, options?: FoldOptions): Promise<never>;
 
-  /** Returns the state of the last {@link Cx.fold}, or `undefined` if the run has not folded. */
+  /**
+   * Returns the state of the last {@link Cx.fold}, or `undefined` if the run has not folded.
+   *
+   * Nothing checks its fields. For an object, pass an initial state or a schema, so that a renamed field is noticed.
+   */
   folded<T = unknown>(this: IfJson<T, "state">): T | undefined;
 
   /**
+   * Returns the state of the last {@link Cx.fold}, or a copy of `initial` if the run has not folded.
+   *
+   * The initial state says which fields exist, as {@link EntitySettings.state} does. A stored field that it lacks stays in
+   * the state, but the run gets a warning, and `holdfast deploy check` names the field.
+   *
+   * @throws {BadValue} A field has another JSON type than in the initial state.
+   */
+  folded<T>(options: { initial: T } & IfJson<T, "initial">): T;
+
+  /**
    * Reads the state of the last {@link Cx.fold} with a schema, or returns `undefined` if the run has not folded.
+   *
+   * If the schema leaves out a stored field, the run gets a warning, and `holdfast deploy check` names the field.
    *
    * @throws {BadValue} The state does not match the schema.
    */

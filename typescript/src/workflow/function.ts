@@ -1,6 +1,7 @@
 // `WorkflowFunction`: one execution of a workflow function. In each turn it gets an event, and answers with its actions.
 
 import { context } from "../context.ts";
+import type { AnyEntity } from "../definitions/entity.ts";
 import type { AnyStep } from "../definitions/step.ts";
 import type { AnyWorkflow } from "../definitions/workflow.ts";
 import { Cancelled, Fail, Withdrawn } from "../errors.ts";
@@ -11,7 +12,8 @@ import { report, warnOnce } from "../log.ts";
 import { currentPlace, describe, textOf } from "../places.ts";
 import { setImmediate } from "../real.ts";
 import type { HostThread } from "../thread/host-thread.ts";
-import { BadValue, decodeInput, encodeOutput } from "../values/index.ts";
+import { BadValue } from "../values/index.ts";
+import { type Invocation, prepare } from "./invocation.ts";
 import { LookAhead } from "./look-ahead.ts";
 import type { OpenOperation } from "./operation.ts";
 import { Scope } from "./scope.ts";
@@ -21,10 +23,12 @@ import { ScopedCx } from "./scoped-cx.ts";
 const ACTIONS_MAX = 100_000;
 /** The watchdog does not see a loop over branches, because each of them lets the event loop run. */
 const SLICES_MAX = 3 * ACTIONS_MAX;
+/** The actions that have effects outside of the run. */
+const WORK = ["step", "map", "child", "request"];
 
 /** What a function needs to know of its worker. */
 export interface Surroundings {
-  workflow: AnyWorkflow;
+  workflow: AnyWorkflow | AnyEntity;
   /** The steps that the worker has registered. */
   localSteps: ReadonlyMap<string, AnyStep>;
   /** What happens if the function reads a clock or a random number. */
@@ -62,6 +66,8 @@ export class WorkflowFunction {
   isSilent = false;
   isOver = false;
   broken: string | undefined;
+  /** The error that has broken the function, if it was one. */
+  thrown: unknown;
   /** The recorded values and tokens that the function has not requested yet, by name, with the next one last. */
   #values = new Map<string, (string | null)[]>();
   #actions: Action[] = [];
@@ -147,17 +153,11 @@ export class WorkflowFunction {
 
   async #execute(): Promise<void> {
     const { workflow } = this.surroundings;
-    let input: unknown;
     try {
-      input = decodeInput(workflow, this.start.input);
-    } catch (error) {
-      if (error instanceof BadValue) this.end({ unreadable_input: { why: textOf(error.message) } }, workflow.place);
-      else this.breakWith(describe(error), error);
-      return;
-    }
-    try {
-      const output = await workflow.code?.(new ScopedCx(this, this.root), input as never);
-      if (this.#mayEnd()) this.#complete(output);
+      const invocation = prepare(workflow, this.start);
+      if ("end" in invocation) return this.end(invocation.end, workflow.place);
+      const output = await invocation.call(new ScopedCx(this, this.root));
+      if (this.#mayEnd()) this.#complete(invocation, output);
     } catch (error) {
       if (this.#mayEnd()) this.#fail(error);
     }
@@ -168,12 +168,11 @@ export class WorkflowFunction {
     return !this.isOver;
   }
 
-  #complete(output: unknown): void {
-    const { workflow } = this.surroundings;
-    const { place } = workflow;
+  #complete(invocation: Invocation, output: unknown): void {
+    const { place } = this.surroundings.workflow;
     this.#warnOfOpenWork();
     try {
-      this.end({ complete: { output: encodeOutput(workflow, output) } }, place);
+      this.end(invocation.finish(output), place);
     } catch (error) {
       this.breakWith(error instanceof BadValue ? `${error.message} (${place})` : describe(error));
     }
@@ -181,7 +180,7 @@ export class WorkflowFunction {
 
   /** The usual cause is a missing `await`, as in `forEach` with an async callback. */
   #warnOfOpenWork(): void {
-    const work = [...this.open.values()].find(({ action }) => "step" in action || "map" in action || "child" in action);
+    const work = [...this.open.values()].find(({ action }) => WORK.some((kind) => kind in action));
     if (!work || this.isSilent) return;
     const what = `${work.what} at ${work.at}, which may not run or finish`;
     warnOnce(`workflow ${this.start.workflow} has returned without awaiting ${what}; await it, or withdraw it`);
@@ -295,10 +294,15 @@ export class WorkflowFunction {
 
   /** Adds an action that becomes an entry of the journal, and returns its number. */
   request(action: object, at: string): number {
+    this.recorded -= 1;
+    return this.addAction(action, at);
+  }
+
+  /** Adds an action without counting it as an entry of the journal, and returns its number. */
+  addAction(action: object, at: string): number {
     if (this.#actions.length >= ACTIONS_MAX) {
       this.refuse(`${ACTIONS_MAX} operations without awaiting any`, "await one in each round of its loop");
     }
-    this.recorded -= 1;
     this.#lastOp += 1;
     this.#lastPlace = at;
     this.#actions.push({ op: this.#lastOp, at, do: action });
@@ -337,6 +341,7 @@ export class WorkflowFunction {
     if (this.isOver) return;
     this.isOver = true;
     this.broken = why.toWellFormed();
+    this.thrown = error;
     // A guessed event may be wrong. If it is not, the function throws again in the replay without guesses.
     if (error !== undefined && !this.lookAhead.isGuessing) {
       report("error", `the workflow function of run ${this.start.run} has thrown`, { error });

@@ -59,7 +59,8 @@ function hasEventOfHost(action: Action): boolean {
 }
 
 function nameInJournal(action: object): string {
-  const { step, map, wait, child } = action as Record<string, Record<string, string> | undefined>;
+  const { step, map, wait, child, request, send } = action as Record<string, Record<string, string> | undefined>;
+  if (request || send) return `request.${(request ?? send)?.name}`;
   if (child) return `child.${child.workflow}`;
   return step?.name ?? map?.name ?? wait?.signal ?? `cx.${"sleep_until" in action ? "sleep" : Object.keys(action)[0]}`;
 }

@@ -6,6 +6,7 @@ import type { AnyWorkflow } from "../definitions/workflow.ts";
 import { ms } from "../duration.ts";
 import type { StepFailed } from "../errors.ts";
 import type { Outcome } from "../host/protocol.ts";
+import { type Id, idOf, keyNameOf, optionalIdOf } from "../ids.ts";
 import {
   type ChildOptions,
   type MapOptions,
@@ -42,6 +43,7 @@ const REQUEST_TYPES_MAX = 16;
 export interface AnyCallOptions extends StepOptions {
   undo?: AnyStep | undefined;
   reconcile?: AnyStep | undefined;
+  keyName?: Id | undefined;
 }
 
 /** The types of a definition are those of the values that its schema returns. */
@@ -63,7 +65,7 @@ export function planStep<Out>(
 ): Plan<Out> {
   checkKind(step, "step", "cx.step");
   const { name } = step;
-  const { undo, reconcile, ...stepOptions } = withDefaults(step.options, options);
+  const { undo, reconcile, keyName, ...stepOptions } = withDefaults(step.options, options);
   if (undo) checkKind(undo, "step", "the option undo");
   if (reconcile) checkKind(reconcile, "step", "the option reconcile");
   const isInline = kind === "inline";
@@ -82,6 +84,7 @@ export function planStep<Out>(
     output: isElsewhere ? shapeOf(step.output) : undefined,
     undo: undo?.name,
     reconcile: reconcile?.name,
+    key_name: keyNameOf(keyName),
     ...stepFields(stepOptions),
   };
   return {
@@ -165,7 +168,7 @@ export function planChild<Out>(
   const fields = {
     workflow: workflow.name,
     input: text,
-    id,
+    id: optionalIdOf("the ID of a child run", id),
     timeout_ms: ms(timeout),
     retry: retryFields(retry),
     detached,
@@ -238,10 +241,10 @@ export function planReceive<T>(
   };
 }
 
-export function planSignal(run: string, signal: Signal, value: unknown): Plan<void> {
+export function planSignal(run: Id, signal: Signal, value: unknown): Plan<void> {
   checkKind(signal, "signal", "cx.signal");
   const text = encode(`the signal ${signal.name}`, value, signal.schema, { sortKeys: true });
-  return plain("cx.signal", { signal: { run, name: signal.name, value: text } });
+  return plain("cx.signal", { signal: { run: idOf("the ID of a run", run), name: signal.name, value: text } });
 }
 
 export function planAddUndo(undo: AnyStep, input: unknown): Plan<void> {

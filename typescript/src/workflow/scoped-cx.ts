@@ -8,22 +8,29 @@ import type { Workflow } from "../definitions/workflow.ts";
 import { type Duration, epochMs, ms } from "../duration.ts";
 import type { StepFailed } from "../errors.ts";
 import { unchecked } from "../guard/index.ts";
-import type {
-  BranchOptions,
-  ChildOptions,
-  DetachOptions,
-  MapOptions,
-  ReceiveOptions,
-  WaitOptions,
+import type { Id } from "../ids.ts";
+import {
+  type BranchOptions,
+  type ChildOptions,
+  type DetachOptions,
+  type FoldOptions,
+  type MapOptions,
+  type ReceiveOptions,
+  refuseUnknown,
+  type WaitOptions,
 } from "../options.ts";
 import { placeOfCall, textOf } from "../places.ts";
 import { never } from "../promises.ts";
 import type { Attempt } from "../step/attempt.ts";
-import { BadValue, decode, encode, type Schema } from "../values/index.ts";
+import { readLike, readWithSchema } from "../values/fields.ts";
+import { BadValue, encode, type Schema } from "../values/index.ts";
+import { parse } from "../values/parse.ts";
 import { Branches, type Competitor, checkRules, type Ends, outputsOf, settledOf } from "./branches.ts";
 import type {
   Branch,
   Cx,
+  CxRequestOptions,
+  CxSendOptions,
   Mark,
   OpenWait,
   Operation,
@@ -36,6 +43,7 @@ import type {
 import type { WorkflowFunction } from "./function.ts";
 import { begin, checked, type Plan, refuseOuterCx } from "./operation.ts";
 import * as plans from "./plans.ts";
+import { planRequest, sendAction } from "./requests.ts";
 import type { Scope } from "./scope.ts";
 
 const TIME_IN_RUN_ID = /\/((\d{4}-\d\d-\d\d)T\d\d:\d\d:\d\d(?:\.\d{3})?[+-]\d\d:\d\d)$/;
@@ -43,11 +51,13 @@ const TIME_IN_RUN_ID = /\/((\d{4}-\d\d-\d\d)T\d\d:\d\d:\d\d(?:\.\d{3})?[+-]\d\d:
 /** Its operations are arrow functions, so that they also work in `async ({ step, sleep }) => …`. */
 export class ScopedCx implements Cx {
   readonly runId: string;
+  readonly requestId: string | undefined;
   readonly #owner: WorkflowFunction;
   readonly #scope: Scope;
 
   constructor(owner: WorkflowFunction, scope: Scope) {
     this.runId = owner.start.run;
+    this.requestId = owner.start.entity?.request?.id;
     this.#owner = owner;
     this.#scope = scope;
   }
@@ -144,7 +154,34 @@ export class ScopedCx implements Cx {
     return this.#begin(placeOfCall(this.receive), () => plans.planReceive(this.#owner, list, options));
   };
 
-  readonly signal = <T>(run: string, signal: Signal<T>, value?: unknown): Operation<void> => {
+  readonly request = <In, Reply>(
+    run: Id,
+    type: RequestType<In, Reply>,
+    input?: unknown,
+    options: CxRequestOptions = {},
+  ): Operation<Reply> => {
+    return this.#begin(placeOfCall(this.request), () => planRequest(run, type, input, options));
+  };
+
+  readonly send = (run: Id, type: RequestType, input?: unknown, options: CxSendOptions = {}): void => {
+    const owner = this.#owner;
+    const at = placeOfCall(this.send);
+    const action = checked(owner, at, () => sendAction(run, type, input, options));
+    if (!action || this.#scope.withdrawn) return;
+    // What a handler sends is a part of its commit.
+    if (owner.start.entity) owner.addAction(action, at);
+    else owner.lookAhead.note(owner.request(action, at), action);
+  };
+
+  readonly endEntity = (): void => {
+    const at = placeOfCall(this.endEntity);
+    checked(this.#owner, at, () => {
+      if (!this.#owner.start.entity) throw new TypeError("cx.endEntity is for handlers; a workflow ends by returning");
+      if (!this.#scope.withdrawn) this.#owner.addAction({ end_entity: {} }, at);
+    });
+  };
+
+  readonly signal = <T>(run: Id, signal: Signal<T>, value?: unknown): Operation<void> => {
     return this.#begin(placeOfCall(this.signal), () => plans.planSignal(run, signal, value));
   };
 
@@ -206,18 +243,30 @@ export class ScopedCx implements Cx {
     return owner.patches.get(change) === true;
   };
 
-  readonly fold = <T>(state: T, schema?: Schema<T>): Promise<never> => {
+  readonly fold = <T>(state: T, second?: Schema<T> | FoldOptions, third?: FoldOptions): Promise<never> => {
     const at = placeOfCall(this.fold);
     checked(this.#owner, at, () => {
-      if (!this.#scope.withdrawn)
-        this.#owner.end({ fold: { state: encode("the state of a fold", state, schema) } }, at);
+      if (this.#scope.withdrawn) return;
+      const [schema, options] = !second || "~standard" in second ? [second, third] : [undefined, second];
+      const { upgrade, ...rest } = options ?? {};
+      refuseUnknown("cx.fold", rest);
+      const text = encode("the state of a fold", state, schema);
+      this.#owner.end({ fold: { state: text, upgrade: upgrade || undefined } }, at);
     });
     return never();
   };
 
-  readonly folded = <T>(schema?: Schema<T>): T | undefined => {
-    const text = this.#owner.start.folded;
-    return text === null ? undefined : decode(text, schema);
+  readonly folded = <T>(type?: Schema<T> | { initial: T }): T => {
+    const text = this.#owner.start.folded ?? null;
+    const hasInitial = type !== undefined && !("~standard" in type);
+    if (hasInitial && !("initial" in type)) throw new TypeError("cx.folded takes a schema, or { initial: … }");
+    if (text === null) return (hasInitial ? structuredClone(type.initial) : undefined) as T;
+    const { state, unread } = hasInitial ? readLike(parse(text), type.initial) : readWithSchema(parse(text), type);
+    if (unread.length > 0) {
+      const at = placeOfCall(this.folded);
+      if (this.#owner.admits(at)) this.#owner.addAction({ unread_fields: { fields: unread } }, at);
+    }
+    return state as T;
   };
 
   readonly publish = <T>(view: View<T>, value: T): void => {

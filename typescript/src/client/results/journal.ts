@@ -11,6 +11,8 @@ export type IntentKind =
   | "wait"
   | "receive"
   | "reply"
+  | "handle"
+  | "commit"
   | "emit"
   | "record"
   | "publish"
