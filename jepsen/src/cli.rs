@@ -1,5 +1,6 @@
 //! The commands of `jepsen`, one file each, and what they share: exit codes, output and the form of times.
 
+mod bank;
 pub mod check;
 mod doctor;
 pub mod fuzz;
@@ -14,6 +15,7 @@ pub mod selftest;
 mod summary;
 mod verdict;
 
+pub use self::bank::Bank;
 pub use self::doctor::Doctor;
 pub use self::list::List;
 pub use self::part::{PartArgs, SinkArgs};

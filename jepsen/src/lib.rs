@@ -5,6 +5,8 @@
 //! cannot hide itself from the harness.
 
 #[cfg(feature = "run")]
+pub mod bank;
+#[cfg(feature = "run")]
 pub mod checker;
 pub mod clock;
 // The simulated machine of `raft` makes its choices with the same code. Most builds of this crate leave out `raft`.

@@ -20,7 +20,7 @@ pub use self::generator::{Generator, PlannedCall};
 pub use self::node_client::NodeClient;
 pub use self::program::{Action, Attempt, Certainty, Program, SIGNALS, StepAction};
 pub use self::worker::{WorkerConfig, run_worker, run_worker_herd};
-pub use self::workload::{PROVE, WORKLOADS, Workload};
+pub use self::workload::{BANK, PROVE, WORKLOADS, Workload};
 
 pub(crate) use self::api_client::{CALL_TIMEOUT, serial_in_output, status_name};
 pub(crate) use self::audience::Audience;

@@ -48,6 +48,7 @@ impl Sim {
 enum Command {
     Run(Box<cli::Run>),
     Prove(Box<cli::Prove>),
+    Bank(Box<cli::Bank>),
     List(cli::List),
     Doctor(cli::Doctor),
     #[command(hide = true)]
@@ -96,6 +97,7 @@ fn main() -> ExitCode {
         Command::Selftest(args) => return cli::selftest::run(&args, &runtime),
         Command::Run(run) => runtime.block_on(run.run()),
         Command::Prove(prove) => runtime.block_on(prove.run()),
+        Command::Bank(bank) => runtime.block_on(bank.run()),
         Command::List(list) => list.run(),
         Command::Doctor(doctor) => doctor.run(),
         Command::Part(part) => runtime.block_on(part.run()),

@@ -42,10 +42,13 @@ use tokio::task::JoinSet;
 use self::hosts::kill_random_half;
 pub(crate) use self::hosts::{Half, kill_half, repair_half};
 use self::interrupted_batch::interrupt;
+pub(crate) use self::membership::remove_contents;
 pub(crate) use self::mixed_cluster::{complete_upgrade, first_program};
 use self::network::{Direction, cut_off};
+pub(crate) use self::operator::recover;
 use self::operator::remove_while_down;
 pub(crate) use self::process::restore_settings;
+pub(crate) use self::restore::holdfast;
 use self::rolled_back_worker::connect_old_worker;
 pub(crate) use self::spreading::{keep_leaders, verify_that_leaders_spread};
 use crate::dice::Dice;
@@ -227,6 +230,12 @@ impl FaultKind {
                 | Self::SlowNet
                 | Self::Reset
         )
+    }
+
+    /// Whether the bank can have it. Its restores need the same members with the same settings all the time.
+    pub fn suits_bank(self) -> bool {
+        let is_kill = matches!(self, Self::KillQuick | Self::KillAll | Self::Majority);
+        is_kill || CHAOS.contains(&self) || self.is_link_fault() || self.needs_hosts()
     }
 
     /// Whether packets get lost on their way, if the network has real packets.

@@ -19,9 +19,12 @@ mod testbed;
 
 pub use self::children::{CHILD_ROLE_VARIABLE, ChildCommand, ChildRole};
 pub use self::conduct::{FinishedTestRun, conduct, conduct_in};
+pub(crate) use self::conduct::{setup_of, write_setup};
+pub(crate) use self::heal::{repair_everything, resume_waiting_runs};
 pub use self::injection::Injection;
 pub(crate) use self::list_order::ListOrder;
 pub use self::member::{Leader, Member};
 pub use self::options::{FaultSchedule, Options, ProgressFn, Requirement};
 pub use self::prove::{ProofOptions, prove};
+pub(crate) use self::testbed::system_error;
 pub use self::testbed::{Reservation, SetupError, Testbed};

@@ -4,10 +4,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use holdfast_jepsen::bank::BOOKS;
 use holdfast_jepsen::checker::Report;
 use holdfast_jepsen::checker::recorded::Records;
 use holdfast_jepsen::report;
 
+use super::bank::print_audit;
 use super::{HARNESS_FAILED, print_error, print_line, print_results};
 
 #[derive(Debug, clap::Args)]
@@ -16,8 +18,11 @@ pub struct CheckArgs {
     pub store: PathBuf,
 }
 
-/// Runs the checkers and writes `results.json`.
+/// Runs the checkers and writes `results.json`, or audits the books of a bank.
 pub fn check(args: &CheckArgs) -> ExitCode {
+    if args.store.join(BOOKS).exists() {
+        return ExitCode::from(print_audit(&args.store));
+    }
     print_verdict(&args.store, report::check(&args.store))
 }
 

@@ -387,6 +387,14 @@ pub const PROVE: &Workload = &Workload {
     programs: PROGRAMS,
 };
 
+/// The workload of `jepsen bank`, which makes all calls itself.
+pub const BANK: &Workload = &Workload {
+    name: "bank",
+    description: "accounts that pay each other and an outside bank",
+    calls: CALLS,
+    programs: PROGRAMS,
+};
+
 impl Workload {
     pub fn by_name(name: &str) -> Option<&'static Self> {
         WORKLOADS.iter().find(|workload| workload.name == name)

@@ -317,7 +317,7 @@ pub(super) async fn becomes_ready(member: &Member, timeout: Duration) -> bool {
 }
 
 /// Removes everything in a folder. The folder itself may be a mount point, and stays.
-pub(super) fn remove_contents(folder: &Path) -> io::Result<()> {
+pub(crate) fn remove_contents(folder: &Path) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
         if path.is_dir() {

@@ -186,7 +186,7 @@ pub(super) async fn recover_needlessly(testbed: &Arc<Testbed>, fault: &Injection
 }
 
 /// Calls `holdfast recover` for a stopped node, and names the addresses at which the others accept connections.
-async fn recover(testbed: &Testbed, member: &Member) -> Result<(), String> {
+pub(crate) async fn recover(testbed: &Testbed, member: &Member) -> Result<(), String> {
     let data = member.data.display().to_string();
     let peers: Vec<String> = testbed.members().iter().map(|other| other.peer()).collect();
     let mut args = vec!["recover", "--data", &data, "--accept-loss"];

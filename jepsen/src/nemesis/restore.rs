@@ -63,7 +63,7 @@ pub(super) async fn drill(testbed: &Arc<Testbed>, fault: &Injection) {
 }
 
 /// Executes `holdfast` and returns what it printed.
-pub(super) async fn holdfast(
+pub(crate) async fn holdfast(
     testbed: &Testbed,
     args: &[&str],
     within: Duration,

@@ -211,7 +211,7 @@ async fn sleep_unless(interrupted: &mut watch::Receiver<bool>, time: Duration) {
     }
 }
 
-pub(super) fn setup_of(options: &Options) -> Setup {
+pub(crate) fn setup_of(options: &Options) -> Setup {
     let faults = options.faults.iter();
     let requirements = options.requirements.iter();
     let mut node_env = options.node_env.iter();
@@ -252,7 +252,7 @@ fn version_of(options: &Options) -> String {
 }
 
 /// Writes `setup.json`, and `repro.sh` with the command that repeats the test run.
-pub(super) fn write_setup(store: &RunStore, setup: &Setup) -> Result<(), SetupError> {
+pub(crate) fn write_setup(store: &RunStore, setup: &Setup) -> Result<(), SetupError> {
     let write = || -> io::Result<()> {
         store.write(SETUP, &serde_json::to_string_pretty(setup)?)?;
         let script = format!(

@@ -26,7 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const ATTEMPTS_PER_NODE: usize = 3 * OPS_PER_NODE_MIN;
 
 /// Removes all faults, starts what is not running, and waits until every node is ready. Returns what went wrong.
-pub(super) async fn repair_everything(testbed: &Arc<Testbed>) -> Vec<String> {
+pub(crate) async fn repair_everything(testbed: &Arc<Testbed>) -> Vec<String> {
     let mut errors = Vec::new();
     if let Err(cause) = testbed.network.clear_all().await {
         errors.push(format!("the network could not be repaired: {cause}"));
@@ -165,7 +165,7 @@ async fn runs_waiting_for_person(testbed: &Testbed) -> Option<(Vec<String>, Node
 }
 
 /// `round` distinguishes the requests from those that were made before for the same runs.
-async fn resume_waiting_runs(testbed: &Testbed, round: &str) {
+pub(crate) async fn resume_waiting_runs(testbed: &Testbed, round: &str) {
     let Some((runs, leader)) = runs_waiting_for_person(testbed).await else {
         return;
     };

@@ -47,7 +47,7 @@ pub enum SetupError {
     NotReady(String),
 }
 
-pub(super) fn system_error(what: &str) -> impl FnOnce(io::Error) -> SetupError {
+pub(crate) fn system_error(what: &str) -> impl FnOnce(io::Error) -> SetupError {
     let what = what.to_string();
     move |cause| SetupError::System { what, cause }
 }

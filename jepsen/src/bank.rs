@@ -1,0 +1,20 @@
+//! The bank: accounts pay each other and an outside bank, while nodes fail and operators deploy, cancel and restore.
+//!
+//! A restore replaces the log on which the checkers of `jepsen run` rely. So the bank shares their testbed and their
+//! faults, but has an audit of its own, which knows only what the callers and the outside bank have seen.
+
+mod audit;
+mod callers;
+mod conduct;
+mod losses;
+mod operator;
+mod outside;
+mod records;
+
+pub use self::audit::{Audit, audit};
+pub use self::conduct::{BankOptions, conduct};
+pub use self::operator::OperatorAction;
+pub use self::records::{BOOKS, Books, PaymentKind};
+
+/// The name of the accounts' entity, or of their workflow if they are loops.
+const ACCOUNT: &str = "account";

@@ -1,0 +1,143 @@
+//! `jepsen bank`: makes payments under faults and under the actions of operators, and audits the money.
+
+use std::ffi::OsString;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use clap::{ValueEnum, value_parser};
+use holdfast_jepsen::bank::{
+    BOOKS, BankOptions, Books, OperatorAction, PaymentKind, audit, conduct,
+};
+use holdfast_jepsen::load::BANK;
+use holdfast_jepsen::nemesis::FaultKind;
+use holdfast_jepsen::run::{ChildCommand, Options};
+
+use super::run::{holdfast_beside, quote, watch_interrupts, with_causes};
+use super::{BAD_ARGUMENTS, HARNESS_FAILED, UNKNOWN, parse_time, print_error, print_line};
+
+/// Let accounts pay each other and an outside bank under faults, deploys and restores, and audit the money
+#[derive(clap::Args)]
+pub struct Bank {
+    /// Command that starts a worker of the bank; by default the one in Rust
+    #[arg(long, value_name = "COMMAND")]
+    worker_cmd: Option<String>,
+    /// Faults of processes and links, separated by commas, or none, or chaos
+    #[arg(long, default_value = "kill-leader,kill-worker,partition")]
+    nemesis: String,
+    /// Average time between two faults of a kind
+    #[arg(long, default_value = "8s", value_parser = parse_time)]
+    nemesis_interval: Duration,
+    /// What operators do, separated by commas; nothing if the option has no value
+    #[arg(long, value_enum, value_delimiter = ',', num_args = 0.., default_values_t = OperatorAction::value_variants().to_vec())]
+    operator: Vec<OperatorAction>,
+    /// Kinds of payments, separated by commas; express is left out without deploys
+    #[arg(long, value_enum, value_delimiter = ',', default_values_t = PaymentKind::value_variants().to_vec())]
+    payments: Vec<PaymentKind>,
+    /// Time with faults; it grows until each fault, action and kind of payment has occurred
+    #[arg(long, default_value = "30s", value_parser = parse_time)]
+    duration: Duration,
+    /// Number of accounts
+    #[arg(long, default_value_t = 6, value_parser = value_parser!(u16).range(2..))]
+    accounts: u16,
+    /// Number of partitions
+    #[arg(long, default_value_t = 1, value_parser = value_parser!(u32).range(1..))]
+    partitions: u32,
+    /// Seed of all random choices
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
+    /// The `holdfast` binary; by default the one next to this program
+    #[arg(long)]
+    bin: Option<PathBuf>,
+    /// Folder for the results
+    #[arg(long, default_value = "store")]
+    store: PathBuf,
+}
+
+impl Bank {
+    /// Makes the test run and prints its audit. Returns the exit code.
+    pub async fn run(self) -> u8 {
+        let options = match self.options() {
+            Ok(options) => options,
+            Err(message) => {
+                print_error(&message);
+                return BAD_ARGUMENTS;
+            }
+        };
+        let interrupted = match watch_interrupts(print_error) {
+            Ok(interrupted) => interrupted,
+            Err(cause) => {
+                print_error(&format!("cannot handle signals: {cause}"));
+                return HARNESS_FAILED;
+            }
+        };
+        match conduct(options, interrupted).await {
+            Ok(store) => print_audit(store.folder()),
+            Err(cause) => {
+                print_error(&format!("nothing was judged: {}", with_causes(&cause)));
+                UNKNOWN
+            }
+        }
+    }
+
+    fn options(self) -> Result<BankOptions, String> {
+        let faults = FaultKind::parse_list(&self.nemesis)?;
+        if let Some(kind) = faults.iter().find(|kind| !kind.suits_bank()) {
+            let name = kind.name();
+            return Err(format!(
+                "the bank has no fault {name}; use faults of processes and links, or --operator"
+            ));
+        }
+        let mut kinds = self.payments;
+        if !self.operator.contains(&OperatorAction::Deploy) {
+            kinds.retain(|kind| *kind != PaymentKind::Express);
+        }
+        if kinds.is_empty() {
+            return Err("express payments need --operator deploy".to_owned());
+        }
+        let program = std::env::current_exe()
+            .map_err(|cause| format!("cannot find this program: {cause}"))?;
+        let own_worker = format!("{} bank-worker", quote(&program.to_string_lossy()));
+        let child = ChildCommand {
+            program,
+            args: vec![OsString::from("part")],
+        };
+        let words: Vec<String> = std::env::args().skip(1).map(|word| quote(&word)).collect();
+        let test = Options {
+            store: self.store,
+            partitions: self.partitions,
+            faults,
+            fault_interval: self.nemesis_interval,
+            duration: self.duration,
+            seed: self.seed,
+            command: format!("jepsen {}", words.join(" ")),
+            on_progress: Arc::new(print_error),
+            ..Options::new(self.bin.unwrap_or_else(holdfast_beside), child, BANK)
+        };
+        Ok(BankOptions {
+            test,
+            worker_command: self.worker_cmd.unwrap_or(own_worker),
+            accounts: self.accounts,
+            kinds,
+            actions: self.operator,
+        })
+    }
+}
+
+/// Audits the books in a folder, and prints the result. Returns the exit code.
+pub(super) fn print_audit(folder: &Path) -> u8 {
+    let path = folder.join(BOOKS);
+    let read = || -> io::Result<Books> { Ok(serde_json::from_slice(&std::fs::read(&path)?)?) };
+    match read() {
+        Ok(books) => {
+            let audit = audit(&books);
+            print_line(&format!("{audit}\nrecords: {}", folder.display()));
+            audit.overall().exit_code()
+        }
+        Err(cause) => {
+            print_error(&format!("{} cannot be read: {cause}", path.display()));
+            UNKNOWN
+        }
+    }
+}
