@@ -4,13 +4,14 @@ A *workflow* is an async function that survives crashes. It calls *steps*, which
 signals. Holdfast records the result of each step. If a worker dies, another one continues exactly where it stopped.
 """
 
-from ._async_client import AsyncBatch, AsyncClient, AsyncRun, AsyncSchedule
+from ._async_client import AsyncBatch, AsyncClient, AsyncEntity, AsyncRun, AsyncSchedule
 from ._async_requests import AsyncSentRequest
 from ._attempt import Attempt
-from ._client import Batch, Client, Run, Schedule
+from ._client import Batch, Client, Entity, Run, Schedule
 from ._connection import Codec
 from ._context import is_replaying
 from ._cx import Cx, Mark, Op, OpenWait
+from ._entities import EntityOptions, Handler, entity, handler
 from ._errors import (
     Cancelled,
     ChildFailed,
@@ -36,6 +37,7 @@ from ._errors import (
     WaitFailed,
     WaitTimedOut,
 )
+from ._ids import Id
 from ._inputs import Found, Inputs, Probe, Undo
 from ._names import Request, Signal, Stream, View
 from ._options import (
@@ -95,6 +97,7 @@ from ._workflows import Workflow, workflow
 __all__ = [
     "AsyncBatch",
     "AsyncClient",
+    "AsyncEntity",
     "AsyncRun",
     "AsyncSchedule",
     "AsyncSentRequest",
@@ -113,6 +116,8 @@ __all__ = [
     "Cx",
     "DetachOptions",
     "Duration",
+    "Entity",
+    "EntityOptions",
     "ErrorKind",
     "ExistingRun",
     "Explanation",
@@ -121,7 +126,9 @@ __all__ = [
     "Failure",
     "Found",
     "GivenAnswer",
+    "Handler",
     "HostError",
+    "Id",
     "Inputs",
     "Intent",
     "ItemCounts",
@@ -188,6 +195,8 @@ __all__ = [
     "Worker",
     "WorkerOptions",
     "Workflow",
+    "entity",
+    "handler",
     "is_replaying",
     "serve",
     "step",

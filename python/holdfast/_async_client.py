@@ -9,11 +9,14 @@ from collections.abc import Generator
 from datetime import datetime
 from typing import Any, Generic, Literal, Self, Unpack, overload
 
-from ._async_requests import AsyncRequestMethods
+from ._async_requests import AsyncRequestMethods, AsyncSentRequest
 from ._async_streams import AsyncStreamMethods
 from ._connection import Codec, Connection, Path
+from ._entities import EntityType, Handler, State, entity_type_of
+from ._errors import ClientError, ErrorKind
+from ._ids import Id, id_text
 from ._inputs import In, Out, T
-from ._names import Readable, Signal
+from ._names import Readable, Request, Signal
 from ._options import RunFilter, ScheduleChanges, StartOptions, filter_for_host, options_for_host
 from ._results import (
     BackfillPreview,
@@ -83,14 +86,14 @@ class AsyncClient:
     async def start(
         self,
         workflow: Workflow[In, Out],
-        id: str,
+        id: Id,
         input: In = None,  # type: ignore[assignment]
         *,
         at: datetime | None = None,
         if_ended: IfEnded = "return_result",
         signal: tuple[Signal[T], T] | None = None,
-        signal_id: str | None = None,
-        request: str | None = None,
+        signal_id: Id | None = None,
+        request: Id | None = None,
         traceparent: str | None = None,
         **options: Unpack[StartOptions],
     ) -> AsyncRun[Out]:
@@ -120,17 +123,17 @@ class AsyncClient:
             "at_ms": ms(at),
             "if_ended": if_ended,
             "signal": signal and _signal_fields(self._connection, *signal),
-            "signal_id": signal_id,
-            "request": request,
+            "signal_id": id_text(signal_id),
+            "request": id_text(request),
             "traceparent": traceparent,
         }
         return AsyncRun(self._connection, await self._connection.ask_async({"start": start}), workflow)
 
     @overload
-    def run(self, id: str, workflow: Workflow[Any, Out], *, request: str | None = None) -> AsyncRun[Out]: ...
+    def run(self, id: Id, workflow: Workflow[Any, Out], *, request: Id | None = None) -> AsyncRun[Out]: ...
     @overload
-    def run(self, id: str, *, request: str | None = None) -> AsyncRun[Any]: ...
-    def run(self, id: str, workflow: Workflow[Any, Any] | None = None, *, request: str | None = None) -> AsyncRun[Any]:
+    def run(self, id: Id, *, request: Id | None = None) -> AsyncRun[Any]: ...
+    def run(self, id: Id, workflow: Workflow[Any, Any] | None = None, *, request: Id | None = None) -> AsyncRun[Any]:
         """Returns a handle for a run that exists. This calls no node.
 
         Args:
@@ -145,26 +148,42 @@ class AsyncClient:
         """
         return AsyncRun(self._connection, id, workflow, request)
 
+    @overload
+    def entity(
+        self, workflow: type[State], id: Id, *, traceparent: str | None = None, **options: Unpack[StartOptions]
+    ) -> AsyncEntity[State]: ...
+    @overload
     def entity(
         self,
         workflow: Workflow[In, Out],
-        id: str,
-        input: In = None,  # type: ignore[assignment]
+        id: Id,
+        input: In = ...,
         *,
         if_ended: IfEnded = "new_generation",
         traceparent: str | None = None,
         **options: Unpack[StartOptions],
-    ) -> AsyncRun[Out]:
-        """Returns a handle for a run that each request starts unless it is open, in one commit. This calls no node.
+    ) -> AsyncRun[Out]: ...
+    def entity(
+        self,
+        workflow: type[Any] | Workflow[Any, Any],
+        id: Id,
+        input: Any = None,
+        *,
+        if_ended: IfEnded = "new_generation",
+        traceparent: str | None = None,
+        **options: Unpack[StartOptions],
+    ) -> AsyncRun[Any]:
+        """Returns a handle for an entity or a run that each request starts unless it is open. This calls no node.
 
-        Only `Run.request` and `Run.send_request` start the run. Its other methods need a run that exists.
+        Only `request` and `send_request` start it. The other methods of a `Run` need a run that exists.
 
         Args:
-            workflow: The workflow.
-            id: The ID of the run, such as "cart-7".
-            input: The input of the workflow, of up to 256 KiB. It is ignored while the run is open.
-            if_ended: What happens if the run has ended, as for `Client.start`. By default it starts again. If it does
-                not, the request raises `RequestNotReceived`, or `ClientError` with "reject".
+            workflow: A class with the decorator `@entity`, for which the handle is an `Entity`, or a workflow that
+                calls `Cx.receive`.
+            id: The ID of the run, such as "cart-7". Entities of different classes need different IDs.
+            input: Only for a workflow: its input, of up to 256 KiB. It is ignored while the run is open.
+            if_ended: Only for a workflow: what happens if the run has ended, as for `Client.start`. By default it
+                starts again. If it does not, the request raises `RequestNotReceived`, or `ClientError` with "reject".
             traceparent: The header `traceparent` of the call that causes the start. A new run joins its trace.
             **options: See `StartOptions`.
 
@@ -173,11 +192,20 @@ class AsyncClient:
 
         Example:
             ```python
-            entity = client.entity(cart, "cart-9", attributes={"user": "ada"})
-            print(await entity.request(ADD, "tea"), await entity.status())
+            account = client.entity(Account, "account-ada", attributes={"user": "ada"})
+            print(await account.request(Account.deposit, 10), await account.state())
             ```
         """
+        entity = entity_type_of(workflow)
+        if entity and (input is not None or if_ended != "new_generation"):
+            raise TypeError(f"each request starts entity {entity.name} if needed, so it takes no input and no if_ended")
+        if entity:
+            workflow = Workflow(entity.name)
+        elif isinstance(workflow, type):
+            raise TypeError(f"the class {workflow.__name__} needs the decorator @entity")
         start = {**self._start_fields(workflow, id, input, options), "if_ended": if_ended, "traceparent": traceparent}
+        if entity:
+            return AsyncEntity(self._connection, id, entity, start)
         return AsyncRun(self._connection, id, workflow, start=start)
 
     async def runs(self, limit: int = 1000, **filters: Unpack[RunFilter]) -> list[RunSummary]:
@@ -195,7 +223,7 @@ class AsyncClient:
         """
         return list(map(RunSummary, await self._connection.ask_async({"runs": filter_for_host(limit, filters)})))
 
-    def batch(self, id: str, limit: int = 10_000, **filters: Unpack[RunFilter]) -> AsyncBatch:
+    def batch(self, id: Id, limit: int = 10_000, **filters: Unpack[RunFilter]) -> AsyncBatch:
         """Returns a handle for one change of all runs that match the filters. This calls no node.
 
         Args:
@@ -210,9 +238,9 @@ class AsyncClient:
                 await batch.cancel("the product is sold out")
             ```
         """
-        return AsyncBatch(self._connection, {"id": id, "filter": filter_for_host(limit, filters)})
+        return AsyncBatch(self._connection, {"id": id_text(id), "filter": filter_for_host(limit, filters)})
 
-    async def waits(self, run: str | None = None) -> list[Question]:
+    async def waits(self, run: Id | None = None) -> list[Question]:
         """Lists the open questions with their tokens.
 
         Args:
@@ -224,7 +252,7 @@ class AsyncClient:
                 await client.approve(question.token, by="ada")
             ```
         """
-        return list(map(Question, await self._connection.ask_async({"waits": {"run": run}})))
+        return list(map(Question, await self._connection.ask_async({"waits": {"run": id_text(run)}})))
 
     async def resolve(
         self, token: str, value: object, *, by: str | None = None, signal: Signal[Any] | None = None
@@ -330,7 +358,7 @@ class AsyncClient:
         return self.schedule(created, workflow)
 
     def schedule(
-        self, name: str, workflow: Workflow[Any, Any] | None = None, *, request: str | None = None
+        self, name: str, workflow: Workflow[Any, Any] | None = None, *, request: Id | None = None
     ) -> AsyncSchedule:
         """Returns a handle for a schedule that exists. This calls no node.
 
@@ -356,10 +384,12 @@ class AsyncClient:
         await self.aclose()
 
     def _start_fields(
-        self, workflow: Workflow[Any, Any], id: str, input: object, options: StartOptions
+        self, workflow: Workflow[Any, Any], id: Id, input: object, options: StartOptions
     ) -> dict[str, Any]:
+        if entity_type_of(workflow):
+            raise TypeError("an entity begins with its first request, so call client.entity(…).request(…)")
         text = self._connection.send(f"the input of workflow {workflow.name}", input, workflow._input)
-        return {**options_for_host(options), "workflow": workflow.name, "id": id, "input": text}
+        return {**options_for_host(options), "workflow": workflow.name, "id": id_text(id), "input": text}
 
     async def _answer(self, token: str, answer: object, by: str | None) -> None:
         await self._connection.ask_async({"answer": {"token": token, "answer": answer, "by": by}})
@@ -499,16 +529,16 @@ class AsyncRun(_AsyncChanges[Status], AsyncStreamMethods, AsyncRequestMethods, G
     def __init__(
         self,
         connection: Connection,
-        id: str,
+        id: Id,
         workflow: Workflow[Any, Out] | None,
-        request: str | None = None,
+        request: Id | None = None,
         start: dict[str, Any] | None = None,
     ) -> None:
-        self.id = id
+        self.id: str = id_text(id)
         self._start = start
         self._connection = connection
         self._workflow = workflow
-        self._request = request
+        self._request = id_text(request)
 
     def __repr__(self) -> str:
         return f"{type(self).__name__}({self.id!r})"
@@ -652,6 +682,95 @@ class AsyncRun(_AsyncChanges[Status], AsyncStreamMethods, AsyncRequestMethods, G
         return {"run": {"id": self.id, "request": self._request, "call": call}}
 
 
+class AsyncEntity(AsyncRun[None], Generic[State]):
+    """One entity, which `AsyncClient.entity` returns for a class.
+
+    `cancel` refuses the request in progress after its undos, and the entity goes on. After `terminate`, the entity
+    keeps its state, and rejects requests until `restart`.
+    """
+
+    def __init__(self, connection: Connection, id: Id, entity: EntityType, start: dict[str, Any]) -> None:
+        super().__init__(connection, id, None, start=start)
+        self._entity = entity
+
+    @overload  # type: ignore[override]  # it takes only the handlers of this entity
+    async def request(
+        self,
+        request: Handler[State, In | None, T] | Request[In | None, T],
+        *,
+        id: Id | None = None,
+        timeout: Duration | None = 30,
+    ) -> T: ...
+    @overload
+    async def request(
+        self,
+        request: Handler[State, In, T] | Request[In, T],
+        input: In,
+        *,
+        id: Id | None = None,
+        timeout: Duration | None = 30,
+    ) -> T: ...
+    async def request(
+        self,
+        request: Handler[State, Any, T] | Request[Any, T],
+        input: Any = None,
+        *,
+        id: Id | None = None,
+        timeout: Duration | None = 30,
+    ) -> T:
+        """Sends a request to a handler, waits for its reply, and returns it. The first request starts the entity.
+
+        Args:
+            request: The handler, or a `Request` with its name and types.
+            input: Its input, of up to 256 KiB.
+            id: The ID of the request, by default a random one. A repeat with the same ID is not handled again, and
+                gets the first outcome. The option `remember_ids` of the entity says for how long.
+            timeout: How long to wait for the reply. None means no limit. The request itself is not affected.
+
+        Raises:
+            RequestRefused: The request was refused, and the state is as before.
+            RequestPending: The timeout has passed. The request may still be handled. `Run.request` lists the other
+                exceptions.
+        """
+        return await super().request(request, input, id=id, timeout=timeout)
+
+    @overload  # type: ignore[override]  # it takes only the handlers of this entity
+    async def send_request(
+        self, request: Handler[State, In | None, T] | Request[In | None, T], *, id: Id | None = None
+    ) -> AsyncSentRequest[T]: ...
+    @overload
+    async def send_request(
+        self, request: Handler[State, In, T] | Request[In, T], input: In, *, id: Id | None = None
+    ) -> AsyncSentRequest[T]: ...
+    async def send_request(
+        self, request: Handler[State, Any, T] | Request[Any, T], input: Any = None, *, id: Id | None = None
+    ) -> AsyncSentRequest[T]:
+        """Sends a request to a handler, and returns a handle for it once the cluster has stored it.
+
+        Args:
+            request: The handler, or a `Request` with its name and types.
+            input: Its input, of up to 256 KiB.
+            id: The ID of the request, as for `Entity.request`.
+        """
+        return await super().send_request(request, input, id=id)
+
+    async def state(self) -> State:
+        """Returns the state after the last finished request, or the initial one if there is none. It needs no worker.
+
+        Raises:
+            BadValue: The stored state does not fit the class, even after its `migrate`. Fields that a newer version has
+                added are ignored, but a renamed field is not shown with its default.
+        """
+        try:
+            text = (await self._ask({"state": {}}))["state"]
+        except ClientError as error:
+            if error.kind is not ErrorKind.NOT_FOUND:
+                raise
+            text = None
+        state: State = self._entity.state.load_for_client(text)
+        return state
+
+
 # Nodes demand a reason for what cannot be taken back.
 _NO_REASON = "a program has requested it"
 
@@ -664,12 +783,12 @@ class AsyncSchedule:
     """
 
     def __init__(
-        self, connection: Connection, name: str, workflow: Workflow[Any, Any] | None, request: str | None
+        self, connection: Connection, name: str, workflow: Workflow[Any, Any] | None, request: Id | None
     ) -> None:
         self.name = name
         self._connection = connection
         self._workflow = workflow
-        self._request = request
+        self._request = id_text(request)
 
     def __repr__(self) -> str:
         return f"{type(self).__name__}({self.name!r})"

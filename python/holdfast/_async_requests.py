@@ -10,7 +10,9 @@ import uuid
 from typing import Any, Generic, overload
 
 from ._connection import Connection
+from ._entities import Handler, check_kind
 from ._errors import RequestFailed, RequestPending
+from ._ids import Id, id_text
 from ._inputs import In, Out, T
 from ._names import Request
 from ._results import RequestStatus
@@ -26,10 +28,10 @@ class AsyncRequestMethods:
 
     async def request(
         self,
-        request: Request[In, T],
+        request: Request[In, T] | Handler[Any, In, T],
         input: In = None,  # type: ignore[assignment]
         *,
-        id: str | None = None,
+        id: Id | None = None,
         timeout: Duration | None = 30,
     ) -> T:
         """Sends a request to the workflow function, waits for its reply, and returns it.
@@ -39,7 +41,7 @@ class AsyncRequestMethods:
             input: Its input, of up to 256 KiB.
             id: The ID of the request. A repeat with the same ID within 24 hours is not handled again, and gets the
                 first outcome. The default is the idempotency key that was passed to `Client.run`, or else a random ID.
-                In a step, use `Attempt.idempotency_key`.
+                A workflow sends requests with `Cx.request`.
             timeout: How long to wait for the reply. None means no limit. The request itself is not affected.
 
         Raises:
@@ -66,10 +68,10 @@ class AsyncRequestMethods:
 
     async def send_request(
         self,
-        request: Request[In, T],
+        request: Request[In, T] | Handler[Any, In, T],
         input: In = None,  # type: ignore[assignment]
         *,
-        id: str | None = None,
+        id: Id | None = None,
     ) -> AsyncSentRequest[T]:
         """Sends a request, and returns a handle for it once the cluster has stored it. It does not wait for the reply.
 
@@ -98,27 +100,30 @@ class AsyncRequestMethods:
         return sent
 
     @overload
-    def sent_request(self, id: str, request: Request[Any, T]) -> AsyncSentRequest[T]: ...
+    def sent_request(self, id: Id, request: Request[Any, T] | Handler[Any, Any, T]) -> AsyncSentRequest[T]: ...
     @overload
-    def sent_request(self, id: str) -> AsyncSentRequest[Any]: ...
-    def sent_request(self, id: str, request: Request[Any, Any] | None = None) -> AsyncSentRequest[Any]:
+    def sent_request(self, id: Id) -> AsyncSentRequest[Any]: ...
+    def sent_request(
+        self, id: Id, request: Request[Any, Any] | Handler[Any, Any, Any] | None = None
+    ) -> AsyncSentRequest[Any]:
         """Returns a handle for a request that was sent before, also by another program. This calls no node.
 
         Args:
             id: The ID of the request.
             request: Gives the reply its type. Without it, the reply is plain JSON.
         """
-        return AsyncSentRequest(self._connection, self.id, id, request)
+        return AsyncSentRequest(self._connection, self.id, id_text(id), request)
 
-    def _prepare(self, request: Request[Any, T], input: object, id: str | None) -> AsyncSentRequest[T]:
-        if not isinstance(request, Request):
-            raise TypeError('a request needs an object of the class Request, such as hf.Request[Item, int]("add")')
+    def _prepare(
+        self, request: Request[Any, T] | Handler[Any, Any, T], input: object, id: Id | None
+    ) -> AsyncSentRequest[T]:
+        check_kind(request, self._start["workflow"] if self._start else None)
         fields = {
             "name": request.name,
             "input": self._connection.send(f"the input of request {request.name}", input, request._input_sender),
             "to": {"start": self._start} if self._start else {"run": {"id": self.id}},
         }
-        id = (self._request or str(uuid.uuid4())) if id is None else id
+        id = (self._request or str(uuid.uuid4())) if id is None else id_text(id)
         return AsyncSentRequest(self._connection, self.id, id, request, fields)
 
 
@@ -135,7 +140,7 @@ class AsyncSentRequest(Generic[Out]):
         connection: Connection,
         run_id: str,
         id: str,
-        kind: Request[Any, Out] | None,
+        kind: Request[Any, Out] | Handler[Any, Any, Out] | None,
         fields: dict[str, Any] | None = None,
     ) -> None:
         self.id = id

@@ -14,8 +14,10 @@ from typing import Any, Generic, NewType, NoReturn, Unpack, overload
 from . import _guard
 from ._attempt import Attempt
 from ._branches import at_least_one, outputs_of, run_branches
+from ._entities import Handler, check_kind
 from ._errors import Dropped, Fail, StepFailed
 from ._function import Function, Operation
+from ._ids import Id, id_text
 from ._inputs import Found, In, Inputs, Out, Probe, T, Ts, Undo
 from ._names import Readable, Request, Signal, Stream, View
 from ._options import (
@@ -31,9 +33,10 @@ from ._places import place_of, place_of_code
 from ._receive import Receive, Received, by_name
 from ._steps import Step
 from ._time import EPOCH, Duration, ms
-from ._values import OWN_CLASS, BadValue, Converter, converter_for
+from ._values import OWN_CLASS, BadValue, Converter, converter_for, loads
 from ._values.marks import in_zone
 from ._values.records import Record
+from ._values.unread import unread_fields
 from ._workflows import Workflow
 
 Op = Coroutine[Any, Any, T]
@@ -57,12 +60,12 @@ class OpenWait(Operation[T], Generic[T]):
 
 
 class Cx:
-    """What a workflow function can do. The function is replayed after a crash, so all I/O belongs in steps.
+    """What a workflow function or a handler can do. It is replayed after a crash, so all I/O belongs in steps.
 
     After the run was cancelled or has timed out, each operation raises `Cancelled`.
 
     Attributes:
-        run_id: The ID of this run.
+        run_id: The ID of this run, or of this entity.
     """
 
     def __init__(self, function: Function, local_steps: Container[str]) -> None:
@@ -80,6 +83,7 @@ class Cx:
         *,
         undo: Step[Undo[Any, Any], None] | None = None,
         reconcile: Step[Probe[Any], Found[Out]] | None = None,
+        key_name: Id | None = None,
         **options: Unpack[StepOptions],
     ) -> Op[Out]: ...
     @overload
@@ -90,6 +94,7 @@ class Cx:
         *,
         undo: Step[Undo[In, Any], None] | None = None,
         reconcile: Step[Probe[In], Found[Out]] | None = None,
+        key_name: Id | None = None,
         **options: Unpack[StepOptions],
     ) -> Op[Out]: ...
     @overload
@@ -100,6 +105,7 @@ class Cx:
         *more_inputs: *Ts,
         undo: Step[Undo[Any, Any], None] | None = None,
         reconcile: Step[Probe[Any], Found[Out]] | None = None,
+        key_name: Id | None = None,
         **options: Unpack[StepOptions],
     ) -> Op[Out]: ...
     def step(  # type: ignore[misc]  # mypy does not see that `*Any` accepts `*Ts`
@@ -109,6 +115,7 @@ class Cx:
         *more_inputs: Any,
         undo: Step[Any, Any] | None = None,
         reconcile: Step[Any, Any] | None = None,
+        key_name: Id | None = None,
         **options: Unpack[StepOptions],
     ) -> Op[Out]:
         """Runs a step, records its output, and returns it.
@@ -120,6 +127,8 @@ class Cx:
             undo: A step that reverses the effect if the run fails, is cancelled or times out. It gets an `Undo`.
             reconcile: A step that looks for the effect if the worker dies during an attempt. It gets a `Probe`, and
                 returns a `Found`.
+            key_name: A name from your data, such as the number of a bill. The same run ID, step and name give the same
+                idempotency key, also if the steps run in another order after a restore. After an undo, the key is new.
             **options: These replace the options of the decorator; see `StepOptions`.
 
         Raises:
@@ -136,8 +145,8 @@ class Cx:
         if not isinstance(step, Step):
             raise TypeError("cx.step needs a function with the decorator @step; for other functions use cx.run")
         all_options = {**step._options, **options}
-        if all_options or undo or reconcile:
-            all_options |= {"undo": undo, "reconcile": reconcile}
+        if all_options or undo or reconcile or key_name is not None:
+            all_options |= {"undo": undo, "reconcile": reconcile, "key_name": key_name}
         request = self._step_request(step, () if input is _NO_INPUT else (input, *more_inputs), all_options)
         if "queue" in request or step.name not in self._local_steps:
             request["output"] = step._output.shape()
@@ -420,7 +429,167 @@ class Cx:
 
         return receive()
 
-    def signal(self, run: str, signal: Signal[T] | str, value: T) -> Op[None]:
+    @overload
+    def request(
+        self,
+        id: Id,
+        kind: Handler[Any, In | None, T] | Request[In | None, T],
+        *,
+        timeout: Duration | None = None,
+        undo: Handler[Any, In | None, Any] | Request[In | None, Any] | None = None,
+        key_name: Id | None = None,
+        start: Workflow[Any, Any] | None = None,
+    ) -> Op[T]: ...
+    @overload
+    def request(
+        self,
+        id: Id,
+        kind: Handler[Any, In, T] | Request[In, T],
+        input: In,
+        *,
+        timeout: Duration | None = None,
+        undo: Handler[Any, In, Any] | Request[In, Any] | None = None,
+        key_name: Id | None = None,
+        start: Workflow[Any, Any] | None = None,
+    ) -> Op[T]: ...
+    def request(
+        self,
+        id: Id,
+        kind: Handler[Any, Any, T] | Request[Any, T],
+        input: Any = None,
+        *,
+        timeout: Duration | None = None,
+        undo: Handler[Any, Any, Any] | Request[Any, Any] | None = None,
+        key_name: Id | None = None,
+        start: Workflow[Any, Any] | None = None,
+    ) -> Op[T]:
+        """Sends a request to an entity or to another run, and returns the reply. It needs no worker while it waits.
+
+        At its timeout, at a cancellation or after a lost race, the request is withdrawn. If it was received before,
+        its real outcome counts, and so does its undo.
+
+        Args:
+            id: The ID of the entity or the run.
+            kind: A handler, whose entity is started if needed, or a `Request` for a run that calls `Cx.receive`.
+            input: Its input, of up to 256 KiB.
+            timeout: How long the request may wait in the queue. In a handler, the default is 60 seconds, which ends a
+                deadlock of two entities. In a workflow, there is no limit by default.
+            undo: Another request to the same entity, which reverses this one and gets the same input. It is sent like
+                the undo of a step, but only if this request has got a reply.
+            key_name: A name from your data, from which the ID of the request is made, as for `Cx.step`.
+            start: For a `Request`, the workflow that is started without an input unless the run is open.
+
+        Raises:
+            StepFailed: The request was refused, with the code of the refusal. After `TIMED_OUT` it is withdrawn and
+                was not handled. The other codes are `NOT_FOUND`, `RUN_ENDED`, `UNANSWERED` and `REFUSED`.
+
+        Example:
+            ```python
+            @hf.workflow
+            async def give_bonus(cx: hf.Cx) -> int:
+                return await cx.request("account-ada", Account.deposit, 10, undo=Account.withdraw)
+            ```
+        """
+        fields = self._request_fields(id, kind, input, start, {"timeout": timeout, "key_name": key_name})
+        if undo is not None:
+            check_kind(undo, fields.get("workflow"))
+            # An undo that refuses its input would show only when it is needed.
+            self._function.send_result(f"the input of undo {undo.name}", input, undo._input_sender)
+            fields["undo"] = undo.name
+        return self._await({"request": fields}, f"request {kind.name}", kind._reply_reader)
+
+    @overload
+    def send(
+        self,
+        id: Id,
+        kind: Handler[Any, In | None, Any] | Request[In | None, Any],
+        *,
+        delay: Duration | None = None,
+        key_name: Id | None = None,
+        start: Workflow[Any, Any] | None = None,
+    ) -> None: ...
+    @overload
+    def send(
+        self,
+        id: Id,
+        kind: Handler[Any, In, Any] | Request[In, Any],
+        input: In,
+        *,
+        delay: Duration | None = None,
+        key_name: Id | None = None,
+        start: Workflow[Any, Any] | None = None,
+    ) -> None: ...
+    def send(
+        self,
+        id: Id,
+        kind: Handler[Any, Any, Any] | Request[Any, Any],
+        input: Any = None,
+        *,
+        delay: Duration | None = None,
+        key_name: Id | None = None,
+        start: Workflow[Any, Any] | None = None,
+    ) -> None:
+        """Sends a request without waiting for its reply. If it is refused, the sender gets a warning.
+
+        Requests of one sender to one target keep their order. Those of a handler leave together with its reply, so a
+        handler that fails sends nothing.
+
+        Args:
+            id: The ID of the entity or the run. With `cx.run_id`, an entity sends a request to itself.
+            kind: A handler, whose entity is started if needed, or a `Request` for a run that calls `Cx.receive`.
+            input: Its input, of up to 256 KiB.
+            delay: The request is delivered after this time.
+            key_name: A name from your data, from which the ID of the request is made, as for `Cx.step`.
+            start: For a `Request`, the workflow that is started without an input unless the run is open.
+
+        Example:
+            ```python
+            @hf.workflow
+            async def promise_bonus(cx: hf.Cx) -> None:
+                cx.send("account-ada", Account.deposit, 10, delay=timedelta(days=30))
+            ```
+        """
+        fields = self._request_fields(id, kind, input, start, {"delay": delay, "key_name": key_name})
+        self._function.send(fields, place_of())
+
+    def _request_fields(
+        self,
+        id: Id,
+        kind: Handler[Any, Any, Any] | Request[Any, Any],
+        input: object,
+        start: Workflow[Any, Any] | None,
+        options: Mapping[str, Any],
+    ) -> dict[str, Any]:
+        check_kind(kind, start.name if start else None)
+        text = self._function.send_result(f"the input of request {kind.name}", input, kind._input_sender)
+        fields = {**options_for_host(options), "run": id_text(id), "name": kind.name, "input": text}
+        if started := kind._entity if isinstance(kind, Handler) else start:
+            fields["workflow"] = started.name
+        return fields
+
+    @property
+    def request_id(self) -> str:
+        """The ID of the request that this handler executes. In a workflow function, it raises `RuntimeError`."""
+        self._require_handler("cx.request_id", "a received request has its own `id`")
+        id: str = self._function.start["entity"]["request"]["id"]
+        return id
+
+    def end_entity(self) -> None:
+        """Deletes the state of this entity once the handler has returned. A later request begins with a new state.
+
+        The handler continues. If it fails, the entity stays.
+
+        Raises:
+            RuntimeError: The caller is a workflow function.
+        """
+        self._require_handler("cx.end_entity", "a workflow ends when its function returns")
+        self._function.notify({"end_entity": {}}, place_of())
+
+    def _require_handler(self, what: str, advice: str) -> None:
+        if not self._function.is_handler:
+            raise RuntimeError(f"{what} is only for the handlers of an entity; {advice}")
+
+    def signal(self, run: Id, signal: Signal[T] | str, value: T) -> Op[None]:
         """Sends a signal to another run. It arrives exactly once, even if this worker crashes.
 
         Args:
@@ -441,7 +610,7 @@ class Cx:
         """
         named = Signal[Any](signal) if isinstance(signal, str) else signal
         text = self._function.send_input(f"the signal {named.name}", value, named._sender)
-        return self._await({"signal": {"run": run, "name": named.name, "value": text}}, "cx.signal")
+        return self._await({"signal": {"run": id_text(run), "name": named.name, "value": text}}, "cx.signal")
 
     def sleep(self, duration: Duration) -> Op[None]:
         """Sleeps for any length of time, even years, without using a worker. `asyncio.sleep` does the same.
@@ -587,11 +756,12 @@ class Cx:
             self._patches[change] = self._function.may_record(name) and self._function.record(name, lambda: True)
         return self._patches[change]
 
-    def fold(self, state: object) -> NoReturn:
+    def fold(self, state: object, *, upgrade: bool = False) -> NoReturn:
         """Discards the journal and starts the function again, so that a loop can run for years. It never returns.
 
         Args:
             state: The value that `Cx.folded` returns when the function starts again.
+            upgrade: Whether the run continues with the current version of its workflow, which has to read the state.
 
         Example:
             ```python
@@ -605,11 +775,15 @@ class Cx:
             ```
         """
         text = self._function.send_result("the state of a fold", state, self._state_of_fold)
-        self._function.end({"fold": {"state": text}}, place_of())
+        fields = {"state": text, "upgrade": True} if upgrade else {"state": text}
+        self._function.end({"fold": fields}, place_of())
         raise Dropped
 
     def folded(self, kind: type[T]) -> T | None:
         """Returns the state of the last `Cx.fold`, or None if the run has not folded.
+
+        If the stored state has fields that the type does not read, the run gets a warning, and `holdfast deploy check`
+        names them. The next fold would lose them.
 
         Args:
             kind: The type of the state. The next fold writes its state for this type.
@@ -619,7 +793,14 @@ class Cx:
         """
         self._state_of_fold = converter_for(kind)
         text = self._function.start["folded"]
-        return None if text is None else self._function.receive(text, self._state_of_fold)
+        if text is None:
+            return None
+        state: T = self._function.receive(text, self._state_of_fold)
+        with _guard.unwatched():
+            unread = unread_fields(loads(text), state, self._state_of_fold)
+        if unread:
+            self._function.notify({"unread_fields": {"fields": unread}}, place_of())
+        return state
 
     def publish(self, view: View[T], value: T) -> None:
         """Publishes a value that clients read with `Run.view`, even while no worker runs.

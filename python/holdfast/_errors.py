@@ -12,7 +12,7 @@ class Fail(Exception):
     """Raise this to fail a step without a retry, or to fail a run.
 
     If a step raises it, the workflow gets `StepFailed`. If the workflow function raises it or does not catch it, the
-    run undoes its steps and ends as failed.
+    run undoes its steps and ends as failed. A handler of an entity undoes its steps and refuses its request.
 
     Attributes:
         code: A short name of the cause for programs, such as `CARD_DECLINED`.
@@ -37,7 +37,7 @@ class Fail(Exception):
 
 
 class StepFailed(Fail):
-    """A step has failed, and is not retried any more.
+    """A step has failed and is not retried any more, or a request of `Cx.request` has got no reply.
 
     Attributes:
         step: The name of the step.
@@ -90,10 +90,13 @@ class RequestFailed(Fail):
 
 
 class RequestRefused(RequestFailed):
-    """The workflow has refused the request.
+    """The workflow or the entity has refused the request.
 
     The code and the message are those that it has passed to `Received.refuse`. The code is `INPUT_TYPE` if it cannot
     read the input, and `REPLY_TYPE` or `REPLY_TOO_LARGE` if its reply cannot be recorded.
+
+    An entity refuses with the `Fail` of its handler, and keeps its state. Its further codes are `HANDLER_BUG`,
+    `NO_HANDLER`, `STATE_TYPE`, `STATE_TOO_LARGE`, `SENDS_TOO_LARGE` and `CANCELLED`.
     """
 
 

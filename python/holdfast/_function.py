@@ -6,7 +6,7 @@ import json
 import threading
 from collections import Counter, defaultdict, deque
 from collections.abc import AsyncGenerator, Callable, Coroutine
-from contextlib import suppress
+from contextlib import AbstractContextManager, nullcontext, suppress
 from itertools import count
 from typing import Any, Generic, Literal, NoReturn
 
@@ -15,7 +15,7 @@ from ._context import log, this_thread
 from ._errors import Cancelled, ChildFailed, Dropped, Fail, StepFailed, WaitFailed, WaitTimedOut, leaves_of
 from ._inputs import T
 from ._loop import Future, Loop
-from ._places import describe, place_of, place_of_coroutine, text_of
+from ._places import describe, place_of, place_of_coroutine, text_of, traceback_of
 from ._time import ms
 from ._values import BadValue, Converter, decode, dumps, encode, encode_as_released, read_exactly, warn_of_losses
 
@@ -86,7 +86,13 @@ def _name_in_journal(kind: str, fields: dict[str, Any]) -> str:
         return str(fields["signal"])
     if kind == "child":
         return f"child.{fields['workflow']}"
+    if kind in ("request", "send"):
+        return f"request.{fields['name']}"
     return "cx.sleep" if kind == "sleep_until" else f"cx.{kind}"
+
+
+def watching_to_read(text: str) -> AbstractContextManager[None]:
+    return _guard.watching_first_calls() if len(text) > _WATCHED_CHARACTERS_MAX else nullcontext()
 
 
 class Function(Loop):
@@ -102,6 +108,7 @@ class Function(Loop):
         self.start = start
         self.run_id: str = start["run"]
         self.workflow: str = start["workflow"]
+        self.is_handler = start.get("entity") is not None
         self.findings = findings
         self.in_turn = threading.Lock()
         self.open: dict[int, Operation[Any]] = {}
@@ -120,8 +127,10 @@ class Function(Loop):
         self.is_silent = False
         self.is_over = False
         self.broken: str | None = None
+        self.traceback: str | None = None
+        """That of the exception which has broken a handler."""
         self._main = main
-        self._has_codec = has_codec
+        self.has_codec = has_codec
         self._ops = count(1)
         self._requests: list[Request] = []
         self._cancelled: str | None = None
@@ -242,6 +251,19 @@ class Function(Loop):
         self._requests.append({"op": op, "at": at, "do": action})
         return op
 
+    def notify(self, action: object, at: str) -> None:
+        """Adds a request that has neither an outcome nor an entry in the journal."""
+        self.request(action, at)
+        self.recorded += 1
+
+    def send(self, fields: dict[str, Any], at: str) -> None:
+        """Adds the action `send`. That of a handler is not in the journal before the handler has ended."""
+        if self.is_handler:
+            return self.notify({"send": fields}, at)
+        op = self.request({"send": fields}, at)
+        if self.recorded > 0:
+            self.replayed[_name_in_journal("send", fields)].append(op)
+
     def withdraw(self, op: int, at: str) -> None:
         if self._requests and "withdraw" in self._requests[-1]["do"]:
             self._requests[-1]["do"]["withdraw"]["ops"].append(op)
@@ -266,7 +288,7 @@ class Function(Loop):
         Call it only where the two differ. A run of 0.2.0 changes sides once it has replayed its journal, which then
         records how many calls came before. A worker of 0.2.0 does not fit such a journal, and leaves the run to others.
         """
-        if name in self._formats:
+        if name in self._formats or self.is_handler:
             return True
         earlier_uses = self._format_uses[name]
         self._format_uses[name] += 1
@@ -283,14 +305,14 @@ class Function(Loop):
         return encode_as_released(value) if form and not self.has_format(form) else text
 
     def send_result(self, what: str, value: object, converter: Converter, *, must_fit: bool = True) -> str:
-        """Encodes a value that ends the function."""
+        """Encodes a value that no replay compares with a journal of release 0.2.0, such as the output."""
         return self._send(what, value, converter, must_fit=must_fit)[0]
 
     def _send(self, what: str, value: object, converter: Converter, *, must_fit: bool) -> tuple[str, str | None]:
         """Also returns the name of the format, unless it is that of release 0.2.0."""
         with _guard.unwatched():
             try:
-                encoded = encode(value, converter, has_codec=self._has_codec, must_fit=must_fit)
+                encoded = encode(value, converter, has_codec=self.has_codec, must_fit=must_fit)
             except BadValue as refusal:
                 return self._send_refused(f"{what} cannot be recorded: {refusal}", value), None
             warn_of_losses(what, encoded)
@@ -314,20 +336,15 @@ class Function(Loop):
     def send_value(self, what: str, value: object, converter: Converter) -> str:
         """Encodes a view, a reply or a piece, which a replay does not compare. Raises `BadValue`."""
         with _guard.unwatched():
-            encoded = encode(value, converter, has_codec=self._has_codec)
+            encoded = encode(value, converter, has_codec=self.has_codec)
             warn_of_losses(what, encoded)
         return encoded.text
 
     def receive(self, text: str, converter: Converter) -> Any:
-        if len(text) > _WATCHED_CHARACTERS_MAX:
-            with _guard.watching_first_calls():
-                return self._receive(text, converter)
-        return self._receive(text, converter)
-
-    def _receive(self, text: str, converter: Converter) -> Any:
-        value, has_more_digits = read_exactly(text, converter)
-        if has_more_digits and not self.has_format("values"):
-            return decode(text, converter, keeps_digits=False)
+        with watching_to_read(text):
+            value, has_more_digits = read_exactly(text, converter)
+            if has_more_digits and not self.has_format("values"):
+                return decode(text, converter, keeps_digits=False)
         return value
 
     def end(self, action: object, at: str = "") -> None:
@@ -340,7 +357,10 @@ class Function(Loop):
         if not self.is_over:
             self.broken = why
             if error and not self.guesses:  # after a right guess it raises again, in the replay without guesses
-                log.error("the workflow function of run %s has raised", self.run_id, exc_info=error)
+                code = "a handler" if self.is_handler else "the workflow function"
+                log.error("%s of run %s has raised", code, self.run_id, exc_info=error)
+            if error and self.is_handler:
+                self.traceback = traceback_of(error, with_messages=not self.has_codec)
         self.is_over = True
 
     def refuse(self, what: str, advice: str = "move it into a step") -> NoReturn:

@@ -14,6 +14,7 @@ from ._cx import execute
 from ._errors import Dropped
 from ._execution import Execution, start_in_loop
 from ._function import Findings, Function
+from ._handling import handle
 from ._pipe import Pipe
 from ._places import describe
 from ._registry import Registry
@@ -21,7 +22,7 @@ from ._threads import threads
 from ._watchdog import Turn, Watchdog
 
 WATCHED_RUNS = 20
-"""A worker looks for clocks and random numbers in this many runs of each workflow."""
+"""A worker looks for clocks and random numbers in this many runs of each workflow, and requests to each handler."""
 
 
 class Guest:
@@ -34,7 +35,7 @@ class Guest:
         self.find_replacement: Callable[[str], Callable[..., Any] | None] = lambda _: None
         """Lets a test replace a step."""
         self._is_strict = is_strict
-        self._runs = Counter[str]()
+        self._runs = Counter[tuple[str, str | None]]()
         self._functions: dict[int, Function] = {}
         self._unstarted = defaultdict[asyncio.AbstractEventLoop, list[Execution]](list)
         pipe.after_frames = self._start_async_steps
@@ -77,13 +78,18 @@ class Guest:
 
     def _create_function(self, start: dict[str, Any]) -> Function:
         registry, name = self.registries[start["worker"]], start["workflow"]
-        self._runs[name] += 1
+        request = (start.get("entity") or {}).get("request")
+        code = name, request["name"] if request else None
+        self._runs[code] += 1
         findings: Findings = None
         if self._is_strict or start["is_check"]:
             findings = "refuse"
-        elif self._runs[name] <= WATCHED_RUNS:
+        elif self._runs[code] <= WATCHED_RUNS:
             findings = "warn"
-        main = partial(execute, workflow=registry.workflows[name, start["version"]], local_steps=registry.steps)
+        if entity := registry.entities.get((name, start["version"])):
+            main = partial(handle, entity=entity, local_steps=registry.steps)
+        else:
+            main = partial(execute, workflow=registry.workflows[name, start["version"]], local_steps=registry.steps)
         return Function(start, main, findings=findings, has_codec=self.pipe.has_codec)  # type: ignore[abstract]
 
     def _drop(self, number: int) -> None:

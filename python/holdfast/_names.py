@@ -82,7 +82,7 @@ class View(Readable[T]):
     """
 
 
-class Request(Named, Generic[In, T]):
+class Request(Named, Generic[In, Out]):
     """The name of a request, and the types of its input and of its reply.
 
     A client sends it with `Run.request`, and the workflow gets it from `Cx.receive`. A request without an input has the

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, Literal, TypedDict
 
+from ._ids import Id, id_text
 from ._time import Duration, ms
 
 Attributes = Mapping[str, str | int | bool]
@@ -173,7 +174,7 @@ class DetachOptions(TypedDict, total=False):
         timeout: How long the child run may take.
     """
 
-    id: str | None
+    id: Id | None
     timeout: Duration | None
 
 
@@ -276,7 +277,7 @@ class RunFilter(TypedDict, total=False):
     ended_before: datetime
 
 
-_DURATIONS = {"timeout", "heartbeat", "every", "catch_up", "jitter"}
+_DURATIONS = {"timeout", "heartbeat", "every", "catch_up", "jitter", "delay"}
 
 
 def options_for_host(options: Mapping[str, Any]) -> dict[str, Any]:
@@ -287,6 +288,10 @@ def options_for_host(options: Mapping[str, Any]) -> dict[str, Any]:
             request[f"{name}_ms"] = ms(value)
         elif name == "limit":
             request["limits"] = [value] if isinstance(value, str) else list(value)
+        elif name == "key_name" and value == "":
+            raise ValueError("key_name is empty; take it from your data, such as the number of a bill")
+        elif name in ("id", "key_name") and value is not None:
+            request[name] = id_text(value)
         elif isinstance(value, Retry):
             request[name] = value._request()
         elif isinstance(value, Mapping):

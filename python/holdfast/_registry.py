@@ -7,6 +7,7 @@ from types import ModuleType
 from typing import Any, Literal, TypedDict
 
 from ._context import log
+from ._entities import EntityType, entity_type_of
 from ._execution import AttemptHook
 from ._guard import may_vary
 from ._options import Limit
@@ -15,8 +16,8 @@ from ._time import Duration, ms, seconds
 from ._values import Converter
 from ._workflows import Workflow
 
-Code = Workflow[Any, Any] | Step[Any, Any] | ModuleType | object
-"""A module stands for all workflows and steps in it, and another object for its methods that are steps."""
+Code = Workflow[Any, Any] | Step[Any, Any] | type | ModuleType | object
+"""A module stands for all workflows, entities and steps in it, and another object for its methods that are steps."""
 
 BLOCKED_AFTER_S = 10
 
@@ -54,6 +55,7 @@ class Registry:
         if unknown := options.keys() - WorkerOptions.__annotations__.keys():
             raise TypeError(f"a worker has no option {min(unknown)}")
         self.workflows: dict[tuple[str, int], Workflow[Any, Any]] = {}
+        self.entities: dict[tuple[str, int], EntityType] = {}
         self.steps: dict[str, Step[Any, Any]] = {}
         self.hook = options.get("around_attempt")
         self.blocked_after_s = seconds(options.get("blocked_after", BLOCKED_AFTER_S))
@@ -66,7 +68,9 @@ class Registry:
             self._add(part)
         for workflow in self.workflows.values():
             self._check_types(f"workflow {workflow.name}", workflow._input, workflow._output)
-            _warn_of_varying_defaults(workflow)
+            _warn_of_varying_defaults(f"the input of workflow {workflow.name}", workflow._input)
+        for entity in self.entities.values():
+            self._check_entity(entity)
         for step in self.steps.values():
             assert step._signature, "only steps with code were added"
             self._check_types(f"step {step.name}", step._signature.input, step._output)
@@ -75,8 +79,14 @@ class Registry:
 
     def _add(self, part: Code) -> None:
         found = [one for one in _members_of(part) if isinstance(one, Step | Workflow) and one.function]
-        if not found:
-            raise TypeError(f"{part!r} has no code with the decorator @workflow or @step")
+        entities = [entity for entity in map(entity_type_of, _members_of(part)) if entity and entity.handlers]
+        if not (found or entities):
+            raise TypeError(
+                f"{part!r} has no code with the decorator @workflow or @step, and no @entity with a @handler"
+            )
+        for entity in entities:
+            if self.entities.setdefault((entity.name, entity.version), entity) is not entity:
+                raise ValueError(f"two classes have the name of entity {entity.name}; give one another name or version")
         for one in found:
             if isinstance(one, Workflow):
                 known: Step[Any, Any] | Workflow[Any, Any] = self.workflows.setdefault((one.name, one.version), one)
@@ -86,6 +96,15 @@ class Registry:
                 known = self.steps.setdefault(one.name, one)
             if known.function != one.function:
                 raise ValueError(f"two functions have the name of {one!r}; give one another name or version")
+
+    def _check_entity(self, entity: EntityType) -> None:
+        if (entity.name, entity.version) in self.workflows:
+            raise ValueError(f"a workflow has the name of entity {entity.name}; give one another name or version")
+        entity.state.check()
+        _warn_of_varying_defaults(f"the state of entity {entity.name}", entity.state.converter)
+        for handler in entity.handlers.values():
+            self._check_types(handler._what, handler._input_sender, handler._reply_reader)
+            _warn_of_varying_defaults(f"the input of {handler._what}", handler._input_sender)
 
     def _check_types(self, what: str, input: Converter, output: Converter) -> None:
         if self._has_codec:
@@ -100,14 +119,15 @@ class Registry:
     def describe(self, number: int, version: str) -> dict[str, Any]:
         """Returns the fields of the call `serve`."""
         options = self._options
+        workflows = [
+            {"name": workflow.name, "version": workflow.version, "input": workflow._input.shape()}
+            for workflow in self.workflows.values()
+        ]
         return {
             "worker": number,
             "sdk": f"python/{version}",
             "queue": self._queue,
-            "workflows": [
-                {"name": workflow.name, "version": workflow.version, "input": workflow._input.shape()}
-                for workflow in self.workflows.values()
-            ],
+            "workflows": workflows + [entity.describe() for entity in self.entities.values()],
             "steps": {name: step._output.shape() for name, step in self.steps.items()},
             "limits": {name: limit._request() for name, limit in options.get("limits", {}).items()},
             "name": options.get("name"),
@@ -118,7 +138,7 @@ class Registry:
 
 
 def _members_of(part: Code) -> Iterator[object]:
-    if isinstance(part, Step | Workflow):
+    if isinstance(part, Step | Workflow) or entity_type_of(part):
         yield part
     elif isinstance(part, ModuleType):
         yield from vars(part).values()
@@ -129,16 +149,16 @@ def _members_of(part: Code) -> Iterator[object]:
         yield from (getattr(part, name) for name, value in attributes.items() if isinstance(value, Step))
 
 
-def _warn_of_varying_defaults(workflow: Workflow[Any, Any]) -> None:
+def _warn_of_varying_defaults(what: str, converter: Converter) -> None:
     """A start from another language may lack such a field. Each replay would then create another value for it."""
-    factories = {field: create for part in workflow._input.walk() for field, create in part.default_factories()}
+    factories = {field: create for part in converter.walk() for field, create in part.default_factories()}
     for field, create in factories.items():
         with suppress(Exception):  # it may need something that only a run has
             if create not in (list, dict, set, tuple) and may_vary(create):
                 log.warning(
-                    "the input of workflow %s has the field %s, whose default is another one in each replay of a run "
+                    "%s has the field %s, whose default is another one in each replay of a run "
                     "that was started without it; remove the default, or use cx.uuid() or cx.now() in the workflow",
-                    workflow.name,
+                    what,
                     field,
                 )
 

@@ -50,7 +50,9 @@ class Turn:
 
     def failure(self, why: str) -> Frame:
         """The answer if the function is broken. If a wrong guess may be the cause, the host replays it without any."""
-        return {"answer": None} if self.function.guesses else error_frame("crashed", why)
+        if self.function.guesses:
+            return {"answer": None}
+        return error_frame("crashed", why, traceback=self.function.traceback or "")
 
     def count_check(self, frame: FrameType) -> bool:
         """Returns False if the time does not count, because Holdfast converts a value, which may be large."""

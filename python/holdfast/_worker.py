@@ -35,7 +35,7 @@ class Worker:
     warning, and the worker keeps trying. At the end of the block, the worker finishes its steps.
 
     Args:
-        *code: Workflows and steps, modules that have them, or objects with methods that are steps.
+        *code: Workflows, entities and steps, modules that have them, or objects with methods that are steps.
         queue: The name of the queue that the worker serves.
         client: The client whose addresses, API key and codec the worker uses. The default is `Client()`.
         **options: See `WorkerOptions`.
@@ -212,7 +212,7 @@ def serve(
     It then finishes its steps. A second signal stops them. Call it under `if __name__ == "__main__":`.
 
     Args:
-        *code: Workflows and steps, modules that have them, or objects with methods that are steps.
+        *code: Workflows, entities and steps, modules that have them, or objects with methods that are steps.
         queue: The name of the queue that the worker serves.
         client: The client whose addresses, API key and codec the worker uses. The default is `Client()`.
         **options: See `WorkerOptions`.

@@ -46,6 +46,7 @@ def test_each_method_that_the_parity_tables_name_exists_in_python() -> None:
 
 def test_a_type_checker_knows_steps_answers_and_results_and_refuses_wrong_ones(tmp_path: Path) -> None:
     (program := tmp_path / "program.py").write_text("""
+from dataclasses import dataclass
 from typing import assert_type
 import holdfast as hf
 from shop import APPROVAL, STAGE, Order, Receipt, charge, fetch_order, notify, purchase, refund
@@ -90,6 +91,46 @@ async def caller(run: hf.Run[None], async_run: hf.AsyncRun[None], order: Order) 
     assert_type([batch.pieces async for batch in async_run.read(WORDS)], list[list[str]])
     assert_type(list(run.watch(STAGE)), list[str])
     run.request(ADD, 1)  # wrong
+
+@hf.entity(version=2)
+@dataclass
+class Till:
+    cents: int = 0
+    @hf.handler
+    async def sell(self, cx: hf.Cx, order: Order) -> Receipt:
+        assert_type(await self.add(cx, 1), int)
+        await self.add(cx, "1")  # wrong
+        return 1  # wrong
+    @hf.handler(name="plus")
+    async def add(self, cx: hf.Cx, cents: int) -> int: return cents
+    @hf.handler
+    async def tip(self, cx: hf.Cx, cents: int = 1) -> int: return cents
+    @hf.handler
+    async def close(self, cx: hf.Cx) -> str: return ""
+
+@hf.entity
+@dataclass
+class Door:
+    @hf.handler
+    async def close(self, cx: hf.Cx) -> str: return ""
+
+async def with_handlers(cx: hf.Cx, client: hf.Client, async_client: hf.AsyncClient, order: Order) -> None:
+    till = client.entity(Till, 7)
+    assert_type((till.request(Till.sell, order), till.request(Till.close), till.state()), tuple[Receipt, str, Till])
+    assert_type((till.request(Till.tip), till.request(Till.tip, 2), till.request(ADD, order)), tuple[int, int, int])
+    assert_type(await (await async_client.entity(Till, "7").send_request(Till.add, 1)).result(), int)
+    till.request(Till.sell, 1)  # wrong
+    till.request(Till.sell)  # wrong
+    till.request(Till.close, 1)  # wrong
+    till.request(Door.close)  # wrong
+    till.send_request(Till.add, "1")  # wrong
+    assert_type(await cx.request("7", Till.add, 1, undo=Till.add, key_name=1), int)
+    assert_type((await cx.request("7", Till.close), await cx.request("7", ADD, order)), tuple[str, int])
+    await cx.request("7", Till.add, "1")  # wrong
+    await cx.request("7", Till.add)  # wrong
+    await cx.request("7", Till.add, 1, undo=Till.sell)  # wrong
+    cx.send("7", Till.close, delay=1)
+    cx.send("7", Till.sell, 1)  # wrong
 
 @hf.step
 async def greet(greeting: str, times: int, attempt: hf.Attempt) -> str: ...  # type: ignore[empty-body]

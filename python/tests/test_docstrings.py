@@ -9,6 +9,7 @@ import textwrap
 import time
 from collections import Counter
 from collections.abc import Iterator
+from dataclasses import dataclass
 from datetime import timedelta
 from pathlib import Path
 from typing import Any, get_args, is_typeddict
@@ -17,12 +18,14 @@ import pytest
 
 import holdfast as hf
 import shop
+from entities import Account
 from holdfast import _pipe, _results, testing
+from holdfast._entities import entity_type_of
 from support import PATIENCE_S, Node, running_node, until
 
 ROOT = Path(__file__).parents[2]
 # Python keeps no docstring for an alias. Editors show the string below it.
-ALIASES = {"Duration", "Mark", "Op"}
+ALIASES = {"Duration", "Id", "Mark", "Op"}
 
 
 def public_names() -> Iterator[tuple[str, Any]]:
@@ -81,15 +84,16 @@ async def cart(cx: hf.Cx) -> None:
 
 
 def execute(example: str, client: hf.Client | hf.AsyncClient) -> list[Any]:
-    """Returns the steps and workflows that the example defines."""
+    """Returns the steps, workflows and entities that the example defines."""
     modules = {"hf": hf, "time": time, "timedelta": timedelta, "Path": Path, **vars(testing)}
     known = {**vars(shop), **modules, "checkout": checkout, "counters": Counter(), "client": client}
-    known |= {"cart": cart, "ADD": ADD, "ADDED": ADDED}
+    known |= {"cart": cart, "ADD": ADD, "ADDED": ADDED, "Account": Account, "dataclass": dataclass}
     names = dict(known)
     result = eval(compile(example, "<example>", "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT), names)
     if inspect.iscoroutine(result):
         asyncio.run(result)
-    return [value for name, value in names.items() if name not in known and isinstance(value, hf.Step | hf.Workflow)]
+    defined = [value for name, value in names.items() if name not in known]
+    return [value for value in defined if isinstance(value, hf.Step | hf.Workflow) or entity_type_of(value)]
 
 
 def is_about_clients(example: str) -> bool:
@@ -99,7 +103,7 @@ def is_about_clients(example: str) -> bool:
 @pytest.mark.parametrize("example", [one for one in EXAMPLES if not is_about_clients(one)], ids=EXAMPLES.get)
 def test_the_workflow_of_an_example_completes(example: str, holdfast: testing.Cluster) -> None:
     defined = execute(example, holdfast)
-    holdfast.serve(shop, checkout, *defined)
+    holdfast.serve(shop, checkout, Account, *defined)
     holdfast.start(shop.purchase, "order-7", "7")
     for workflow in defined:
         if isinstance(workflow, hf.Workflow):
@@ -109,7 +113,7 @@ def test_the_workflow_of_an_example_completes(example: str, holdfast: testing.Cl
 @pytest.fixture(scope="module")
 def shop_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
     folder = tmp_path_factory.mktemp("shop")
-    with running_node(folder) as node, hf.Worker(shop, checkout, cart, queue="checkout", client=node.client):
+    with running_node(folder) as node, hf.Worker(shop, checkout, Account, cart, queue="checkout", client=node.client):
         yield node
 
 

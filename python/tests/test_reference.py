@@ -38,7 +38,7 @@ def test_every_public_name_has_a_heading(generated: str) -> None:
         if name in headings or not method:
             return name in headings
         # Async classes refer to the blocking ones, and a subclass to its base.
-        others = [owner.removeprefix("Async"), *(base.__name__ for base in PUBLIC[owner].__mro__)]
+        others = [base.__name__.removeprefix("Async") for base in PUBLIC[owner].__mro__]
         return any(f"{other}.{method.replace('aclose', 'close')}" in headings for other in others)
 
     assert [name for name in [*PUBLIC, *ALIASES] if not is_described(name)] == []

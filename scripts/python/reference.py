@@ -25,8 +25,10 @@ This page lists every public name of the packages `holdfast` and `holdfast.testi
 `help(holdfast.Cx.step)` show the same descriptions. For an introduction, read the [tutorial](../start/tutorial.md).
 
 The examples assume `import holdfast as hf`. They use the steps and types of `python/examples/shop.py`, a workflow
-`checkout` that fetches and charges an order, an entity `cart` with the request `ADD` and the stream `ADDED`, and a
-`client`. In signatures, `In`, `Out` and `T` stand for your own [types](../workflows/values.md). A
+`checkout` that fetches and charges an order, a workflow `cart` with the request `ADD` and the stream `ADDED`, an entity
+`Account` with the handlers `deposit` and `withdraw`, and a `client`.
+
+In signatures, `In`, `Out` and `T` stand for your own [types](../workflows/values.md). A
 [`Duration`](#duration) is a `timedelta` or a number of seconds, and a `datetime` needs a time zone."""
 
 
@@ -42,6 +44,11 @@ TOPICS = [
         "Define workflows and steps",
         "The guide is [Workflows and steps](../workflows/code.md).",
         "workflow step Workflow Step Signal View Request Stream Inputs",
+    ),
+    Topic(
+        "Define entities",
+        "The guide is [Entities](../workflows/entities.md).",
+        "entity handler Handler EntityOptions",
     ),
     Topic(
         "In a workflow",
@@ -62,7 +69,8 @@ TOPICS = [
         "Clients",
         "The guide is [Start runs and get results](../workflows/start-runs.md). To manage nodes, API keys, limits and "
         "current versions, use the [command line](cli.md) or the [HTTP API](http.md).",
-        "Client Run SentRequest Batch Schedule Codec AsyncClient AsyncRun AsyncSentRequest AsyncBatch AsyncSchedule",
+        "Client Run Entity SentRequest Batch Schedule Codec Id "
+        "AsyncClient AsyncRun AsyncEntity AsyncSentRequest AsyncBatch AsyncSchedule",
     ),
     Topic(
         "Options",
@@ -209,7 +217,7 @@ def attribute_types(cls: ast.ClassDef) -> dict[str, ast.expr]:
 
 
 def decorator_class(name: str) -> ast.ClassDef | None:
-    """`step` and `workflow` are objects of private classes."""
+    """Decorators such as `step` are objects of private classes."""
     value = VALUES.get(name)
     return CLASSES.get(ast.unparse(value.func)) if isinstance(value, ast.Call) else None
 
@@ -227,7 +235,7 @@ def expression(node: ast.expr) -> str:
 
     code = ast.unparse(node).replace("'", '"').replace(",]", "]").replace("_NO_INPUT", "...")
     code = re.sub(r"\b[A-Z]\w+", expand, code)
-    return re.sub(r"\b(Step|Workflow|Signal|Request|Readable)\[Any(, Any)?\]", r"\1", code)
+    return re.sub(r"\b(Step|Workflow|Signal|Request|Handler|Readable)\[Any(, Any)*\]", r"\1", code)
 
 
 def parameter(argument: ast.arg, default: ast.expr | None = None, stars: str = "") -> str:

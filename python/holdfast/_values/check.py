@@ -1,7 +1,8 @@
 """`encode` and `decode`, and the check that a value arrives as it is sent."""
 
 import json
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any, NamedTuple
 
 from .compare import differences
@@ -21,33 +22,46 @@ class Encoded(NamedTuple):
     """What may be meant, and so gets only a warning. Unlike a loss, release 0.3.0 refuses it."""
 
 
-def encode(value: object, converter: Converter, *, has_codec: bool = False, must_fit: bool = True) -> Encoded:
+def encode(
+    value: object,
+    converter: Converter,
+    *,
+    has_codec: bool = False,
+    must_fit: bool = True,
+    read: Callable[[str], Any] | None = None,
+    always_checks: bool = False,
+) -> Encoded:
     """Raises `BadValue` if the value would change on its way to a receiver with this converter.
 
     Without `must_fit`, receivers may use another type, so a value that the converter cannot read has only a flaw.
+    `read` is what the receiver calls in place of `decode`. If it may change any value, it needs `always_checks`.
     """
-    writing = Writing(has_codec)
+    writing = Writing(has_codec, needs_check=always_checks)
+    losses: Sequence[BadValue] = ()
     try:
         text = to_text(converter.write(value, writing))
-        losses = _check(value, text, converter, writing.flaws, must_fit=must_fit) if writing.needs_check else ()
+        if writing.needs_check:
+            losses = _check(value, text, read or partial(decode, converter=converter), writing.flaws, must_fit=must_fit)
     except RecursionError:
         raise BadValue(TOO_DEEP) from None
     return Encoded(text, writing.is_new_form, losses, writing.flaws[:_LOSSES_MAX])
 
 
-def _read_back(text: str, converter: Converter) -> Any:
+def _read_back(text: str, read: Callable[[str], Any]) -> Any:
     try:
-        return decode(text, converter)
+        return read(text)
     except (BadValue, RecursionError):
         raise
     except Exception as cause:
         raise BadValue(f"cannot be read again, because its class raises {type(cause).__name__}") from cause
 
 
-def _check(value: object, text: str, converter: Converter, flaws: list[BadValue], *, must_fit: bool) -> list[BadValue]:
+def _check(
+    value: object, text: str, read: Callable[[str], Any], flaws: list[BadValue], *, must_fit: bool
+) -> list[BadValue]:
     """Returns the losses of a value, and adds its flaws to the list."""
     try:
-        arrived = _read_back(text, converter)
+        arrived = _read_back(text, read)
     except BadValue as misfit:
         if must_fit:
             raise
@@ -73,7 +87,13 @@ def decode(text: str, converter: Converter, *, keeps_digits: bool = True) -> Any
 
 def read_exactly(text: str, converter: Converter) -> tuple[Any, bool]:
     """Also returns whether a `Decimal` has got digits that a float does not keep."""
+    plain, reading = parse(text, converter)
+    return converter.read(plain, reading), reading.has_used_digits
+
+
+def parse(text: str, converter: Converter) -> tuple[Any, Reading]:
+    """Returns the arguments for `converter.read`."""
     reading = Reading(has_marks='"$' in text)
     has_fractions = converter.reads_digits and ("." in text or "e" in text or "E" in text)
     plain = json.loads(text, parse_float=reading.parse_float) if has_fractions else loads(text)
-    return converter.read(plain, reading), reading.has_used_digits
+    return plain, reading

@@ -9,7 +9,7 @@ from ._escaping import escape, unescape
 
 
 class History:
-    """The messages of a conversation, for the state of a fold or the output of a run.
+    """The messages of a conversation, for the state of an entity or of a fold, or for the output of a run.
 
     Do not use it as the input of a step or a child run: the times in its messages differ in a replay.
 

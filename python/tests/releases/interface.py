@@ -20,8 +20,9 @@ import holdfast.testing
 # Programs get objects of these classes from the package, and do not create them.
 NOT_CREATED = {"Attempt", "Batch", "Codec", "Cx", "OpenWait", "Run", "Schedule"}
 NOT_CREATED |= {"AsyncBatch", "AsyncRun", "AsyncSchedule", "AsyncSentRequest", "Received", "SentRequest"}
+NOT_CREATED |= {"AsyncEntity", "Entity", "Handler"}
 # They take one function, however they declare it.
-DECORATORS = {"step", "workflow"}
+DECORATORS = {"entity", "handler", "step", "workflow"}
 SPECIAL_METHODS = {"__aenter__", "__aexit__", "__await__", "__enter__", "__exit__"}
 NEEDS = " needs the argument "
 

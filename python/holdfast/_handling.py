@@ -1,0 +1,56 @@
+"""`handle`: executes one request to an entity."""
+
+from collections.abc import Container, Iterator
+from contextlib import contextmanager
+
+from . import _guard
+from ._cx import Cx
+from ._entities import EntityType
+from ._errors import Fail
+from ._function import Function, watching_to_read
+from ._places import describe, place_of_code
+from ._values import BadValue
+
+
+async def handle(function: Function, entity: EntityType, local_steps: Container[str]) -> None:
+    """Calls the handler on a newly loaded state, and ends with the reply and the new state."""
+    stored, request = function.start["entity"]["state"], function.start["entity"]["request"]
+    try:
+        with watching_to_read(stored or ""):
+            state = entity.state.load(stored)
+    except Exception as cause:  # `migrate` and constructors may raise anything
+        return function.end({"unreadable_state": {"why": _explain(function, cause)}})
+    attributes = set(getattr(state, "__dict__", ()))
+
+    reply_text, at = "null", ""
+    if request is not None:  # otherwise the host only checks the state
+        handler = entity.handlers[request["name"]]
+        signature, at = handler._signature, place_of_code(handler.function)
+        try:
+            input = function.receive(function.start["input"], signature.input)
+        except BadValue as cause:
+            return function.end({"unreadable_input": {"why": str(cause)}})
+        arguments, keywords = signature.bind(signature.by_name(input))
+        reply = await handler.function(state, Cx(function, local_steps), *arguments, **keywords)
+        with _refusing(function, "REPLY_TYPE", "the reply cannot be recorded"):
+            reply_text = function.send_value(f"the reply of {handler._what}", reply, handler._reply_reader)
+
+    with _refusing(function, "STATE_TYPE", "the new state cannot be stored"), _guard.unwatched():
+        entity.state.refuse_attributes(set(getattr(state, "__dict__", ())) - attributes)
+        state_text = entity.state.store(state, has_codec=function.has_codec)
+    function.end({"handled": {"reply": reply_text, "state": state_text}}, at)
+
+
+@contextmanager
+def _refusing(function: Function, code: str, what: str) -> Iterator[None]:
+    try:
+        yield
+    except Exception as cause:  # also that of a serializer or a `to_json`
+        raise Fail(code, f"{what}: {_explain(function, cause)}") from cause
+
+
+def _explain(function: Function, cause: Exception) -> str:
+    if isinstance(cause, BadValue):
+        return str(cause)
+    # The message may have a value that the codec has to hide.
+    return f"its class or `migrate` raises {type(cause).__name__}" if function.has_codec else describe(cause)

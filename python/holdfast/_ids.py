@@ -1,0 +1,22 @@
+"""IDs as the host reads them."""
+
+from typing import overload
+from uuid import UUID
+
+Id = str | int | UUID
+"""The ID of a run or of a request, or the name of a key. An integer or a `UUID` stands for its text."""
+
+
+@overload
+def id_text(id: Id) -> str: ...
+@overload
+def id_text(id: None) -> None: ...
+def id_text(id: Id | None) -> str | None:
+    """The text of other objects may have their address, and so would differ in a repeat."""
+    if id is None or isinstance(id, str):
+        return id
+    if isinstance(id, UUID):
+        return str(id)
+    if isinstance(id, int) and not isinstance(id, bool):
+        return str(int(id))
+    raise TypeError(f"an ID or a key_name is a string, an integer or a UUID, and not of type {type(id).__name__}")
