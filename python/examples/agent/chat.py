@@ -1,5 +1,6 @@
-"""A chat with an agent as an entity: one run for each chat, and one request for each question."""
+"""A chat with an agent: one entity for each chat, and one request for each question."""
 
+from dataclasses import dataclass, field
 from datetime import timedelta
 
 from pydantic_ai import Agent
@@ -8,7 +9,6 @@ import holdfast as hf
 from fake_model import charge, model
 from holdfast.pydantic_ai import AskForApproval, History, HoldfastDurability, current_attempt, durable
 
-ASK = hf.Request[str, str]("ask")
 TOKENS = hf.Stream[str]("tokens")
 
 agent = Agent(
@@ -30,18 +30,18 @@ def refund(order: int) -> str:
     return f"Order {order} is refunded."
 
 
-@hf.workflow
-async def chat(cx: hf.Cx) -> None:
-    history = cx.folded(History) or History()
-    question = await cx.receive(ASK)
-    cx.emit(TOKENS, question.id)  # the tokens of this answer stand between two such marks
-    try:
-        with durable(cx):
-            result = await agent.run(question.input, message_history=history.messages())
-    except hf.Fail as failure:
-        question.refuse(failure.code, failure.message)
-    else:
-        question.reply(result.output)
-        history = History(result.all_messages())
-    cx.emit(TOKENS, question.id)
-    cx.fold(history)
+@hf.entity
+@dataclass
+class Chat:
+    history: History = field(default_factory=History)
+
+    @hf.handler
+    async def ask(self, cx: hf.Cx, question: str) -> str:
+        cx.emit(TOKENS, cx.request_id)  # the tokens of this answer stand between two such marks
+        try:
+            with durable(cx):
+                result = await agent.run(question, message_history=self.history.messages())
+        finally:
+            cx.emit(TOKENS, cx.request_id)
+        self.history = History(result.all_messages())
+        return result.output

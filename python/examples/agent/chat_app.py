@@ -19,7 +19,7 @@ from fastapi import Path as InPath
 from fastapi.responses import FileResponse, JSONResponse, StreamingResponse
 
 import holdfast as hf
-from chat import ASK, TOKENS, chat
+from chat import TOKENS, Chat
 
 Id = Annotated[str, InPath(pattern=r"^[A-Za-z0-9-]{1,64}$")]
 
@@ -28,7 +28,7 @@ client = hf.AsyncClient(os.environ.get("HOLDFAST_ENDPOINTS", "file:./chat-data")
 
 @asynccontextmanager
 async def lifespan(_: FastAPI) -> AsyncIterator[None]:
-    async with client, hf.Worker(chat, queue="chat", client=client):
+    async with client, hf.Worker(Chat, queue="chat", client=client):
         yield
 
 
@@ -42,15 +42,15 @@ async def page() -> FileResponse:
 
 @app.put("/chats/{chat_id}/questions/{id}", status_code=202)
 async def ask(chat_id: Id, id: Id, text: Annotated[str, Body(embed=True, min_length=1, max_length=4000)]) -> None:
-    """The page chooses the ID, so it can repeat this call. The first question starts the run."""
-    await client.entity(chat, f"chat-{chat_id}").send_request(ASK, text, id=id)
+    """The page chooses the ID, so it can repeat this call. The first question starts the entity."""
+    await client.entity(Chat, f"chat-{chat_id}").send_request(Chat.ask, text, id=id)
 
 
 @app.get("/chats/{chat_id}/questions/{id}/answer")
 async def answer(chat_id: Id, id: Id) -> StreamingResponse:
     """Each connection gets the answer from its beginning."""
-    run = client.run(f"chat-{chat_id}", chat)
-    question = run.sent_request(id, ASK)
+    run = client.entity(Chat, f"chat-{chat_id}")
+    question = run.sent_request(id, Chat.ask)
     position = await question.stream_position()
 
     async def events() -> AsyncIterator[str]:

@@ -59,7 +59,7 @@ def check_out(client: hf.Client, user: str, order_id: str) -> str:
 
 
 def add_to_cart(client: hf.Client, user: str, item: Item, click_id: str) -> int:
-    entity = client.entity(cart, f"cart-{user}")  # each request starts the run unless it is open
+    entity = client.entity(cart, f"cart-{user}", if_ended="reject")  # the first request starts the run
     return entity.request(ADD, item, id=click_id, timeout=10)
 
 
@@ -73,15 +73,6 @@ def add_or_give_up(client: hf.Client, user: str, item: Item, click_id: str) -> i
         return sent.result()  # the workflow has received the request in the meantime
 
 
-client = hf.Client()
-
-
-@hf.step
-def add_gift(user: str, attempt: hf.Attempt) -> int:
-    entity = client.entity(cart, f"cart-{user}")
-    return entity.request(ADD, Item("gift", 0), id=attempt.idempotency_key, timeout=30)
-
-
 @hf.workflow
 async def birthday(cx: hf.Cx, user: str) -> int:
-    return await cx.step(add_gift, user)
+    return await cx.request(f"cart-{user}", ADD, Item("gift", 0), start=cart, timeout=30)

@@ -59,7 +59,6 @@ class Piece:
     is_whole: bool = False
 
 
-ASK = hf.Request[str, str]("ask")
 ANSWERS = hf.Stream[Piece]("answers")
 
 
@@ -72,18 +71,19 @@ async def respond(request: str, prompt: str, attempt: hf.Attempt) -> str:
     return text
 
 
-@hf.workflow
-async def chat(cx: hf.Cx) -> None:
-    for _ in range(100):
-        ask = await cx.receive(ASK)
-        text = ask.reply(await cx.step(respond, ask.id, ask.input))
-        cx.emit(ANSWERS, Piece(ask.id, text, is_whole=True))
-    cx.fold(None)
+@hf.entity
+@dataclass
+class Chat:
+    @hf.handler
+    async def ask(self, cx: hf.Cx, prompt: str) -> str:
+        text = await cx.step(respond, cx.request_id, prompt)
+        cx.emit(ANSWERS, Piece(cx.request_id, text, is_whole=True))
+        return text
 
 
 def ask_chat(client: hf.Client, prompt: str, message_id: str) -> Iterator[str]:
-    run = client.entity(chat, "chat-7")
-    sent = run.send_request(ASK, prompt, id=message_id)
+    run = client.entity(Chat, "chat-7")
+    sent = run.send_request(Chat.ask, prompt, id=message_id)
     text = ""
     for batch in run.read(ANSWERS, after=sent.stream_position()):
         if batch.is_retry:

@@ -4,8 +4,9 @@ from datetime import timedelta
 
 import pytest
 
+import holdfast as hf
 import requests_guide
-from holdfast.testing import Cluster
+from holdfast.testing import Cluster, crash_everywhere
 from requests_guide import ITEMS, Item, Receipt, add_or_give_up, add_to_cart, birthday, cart, check_out
 
 TEA = Item("tea", 450)
@@ -22,7 +23,9 @@ def test_a_cart_counts_each_click_once_and_is_paid_once(holdfast: Cluster) -> No
     assert [check_out(holdfast, "ada", "order-1") for _ in range(2)] == ["You have paid 900 cents."] * 2
     assert holdfast.run("cart-ada", cart).result() == Receipt(900)
     assert check_out(holdfast, "ada", "order-2") == "This cart is closed."
-    assert add_to_cart(holdfast, "ada", TEA, "three") == 1
+    with pytest.raises(hf.ClientError):
+        add_to_cart(holdfast, "ada", TEA, "three")
+    assert holdfast.run("cart-ada").status() == "completed"
 
 
 def test_an_empty_cart_refuses_the_checkout_and_a_paused_one_lets_it_wait(holdfast: Cluster) -> None:
@@ -46,7 +49,10 @@ def test_an_item_that_is_withdrawn_is_never_added(holdfast: Cluster) -> None:
     assert run.view(ITEMS) == [TEA]
 
 
-def test_a_step_that_is_repeated_adds_its_gift_once(holdfast: Cluster) -> None:
-    holdfast.crash_worker_after(requests_guide.add_gift)
-    assert holdfast.start(birthday, "birthday-ada", "ada").result() == 1
-    assert holdfast.run("cart-ada").view(ITEMS) == [Item("gift", 0)]
+def test_a_workflow_adds_its_gift_once_whenever_its_worker_crashes() -> None:
+    def scenario(holdfast: Cluster) -> None:
+        holdfast.serve(requests_guide)
+        assert holdfast.start(birthday, "birthday-ada", "ada").result() == 1
+        assert holdfast.run("cart-ada").view(ITEMS) == [Item("gift", 0)]
+
+    crash_everywhere(scenario)

@@ -41,7 +41,7 @@ def test_a_reader_forgets_the_text_of_a_failed_attempt(holdfast: Cluster) -> Non
 
 @pytest.mark.usefixtures("model_that_breaks_once")
 def test_a_chat_shows_only_the_answer_to_its_own_message_also_after_a_reload(holdfast: Cluster) -> None:
-    holdfast.entity(streams_guide.chat, "chat-7").send_request(streams_guide.ASK, "how?", id="first")
+    holdfast.entity(streams_guide.Chat, "chat-7").send_request(streams_guide.Chat.ask, "how?", id="first")
     for _ in range(2):
         texts = list(ask_chat(holdfast, "why?", "second"))
         assert texts == ["You ", "You asked: ", "You asked: why?", "You asked: why?"]
