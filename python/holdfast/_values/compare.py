@@ -8,7 +8,7 @@ from decimal import Decimal
 from typing import Any, NamedTuple
 
 from .errors import BadValue, step_to
-from .hints import classes_in, has_own_method
+from .hints import class_has, classes_in, has_own_format, has_own_method
 from .plain import encode_as_released, is_secret
 
 _CHANGED = "would arrive with another value"
@@ -38,7 +38,7 @@ def differences(sent: Any, got: Any, path: str = "", named: abc.Container[type] 
         return
     if _class_of(sent) is not _class_of(got):
         yield from _of_other_class(sent, got, path, named)
-    elif hasattr(sent, "to_json") and hasattr(sent, "from_json"):
+    elif has_own_format(sent):
         yield from _of_custom(sent, got, path)
     elif _has_fields(sent):
         yield from _of_fields(sent, got, path)
@@ -59,7 +59,7 @@ def _class_of(value: object) -> type:
 
 
 def _is_model(value: object) -> bool:
-    return hasattr(type(value), "model_fields")
+    return class_has(type(value), "model_fields")
 
 
 def _has_fields(value: object) -> bool:
@@ -70,6 +70,10 @@ def _field_names(value: Any) -> list[str]:
     if _is_model(value):
         return [*type(value).model_fields, *(value.model_extra or ())]
     return [field.name for field in dataclasses.fields(value)]
+
+
+def _is_same_primitive(sent: object, got: object) -> bool:
+    return type(sent) is type(got) and type(sent) in (str, int) and sent == got
 
 
 def _is_equal(sent: Any, got: Any) -> bool:
@@ -116,8 +120,10 @@ def _of_fields(sent: Any, got: Any, path: str) -> Iterator[Difference]:
     model_fields = type(got).model_fields if _is_model(got) else {}
     assigned = () if _is_model(got) else [field.name for field in dataclasses.fields(got) if not field.init]
     for name in _field_names(got):
-        named = classes_in(model_fields[name].annotation) if name in model_fields else ()
         parts = getattr(sent, name, _MISSING), getattr(got, name, _MISSING)
+        if _is_same_primitive(*parts):
+            continue
+        named = classes_in(model_fields[name].annotation) if name in model_fields else ()
         for difference in differences(*parts, path + step_to(name), named):
             if name in assigned:
                 yield Difference(path + step_to(name), "is left out, because JSON cannot hold it", is_loss=True)
@@ -164,7 +170,7 @@ def _of_items(sent: Any, got: Any, path: str, named: abc.Container[type]) -> Ite
         sent = sorted(sent, key=encode_as_released)
         got = [equal_ones[item] if item in equal_ones else next(others) for item in sent]
     for position, (item, arrived) in enumerate(zip(sent, got, strict=True)):
-        if not (type(item) is type(arrived) and type(item) in (str, int) and item == arrived):
+        if not _is_same_primitive(item, arrived):
             yield from differences(item, arrived, path + step_to(position), named)
 
 

@@ -2,9 +2,11 @@
 
 import inspect
 import sys
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from functools import lru_cache
 from typing import Annotated, Any, get_args, get_origin, get_type_hints
 
+_LOOKUPS_REMEMBERED_MAX = 4096
 _QUALIFIERS = {"Final", "Required", "NotRequired", "ReadOnly"}
 
 
@@ -85,6 +87,14 @@ def classes_in(hint: Any, depth: int = 0) -> list[type]:
         return classes_in(origin.__value__, depth + 1) if depth == 0 else []
     own = [origin] if isinstance(origin, type) else []
     return own + [cls for argument in get_args(hint) for cls in classes_in(argument, depth)]
+
+
+class_has: Callable[[type, str], bool] = lru_cache(_LOOKUPS_REMEMBERED_MAX)(hasattr)
+"""Like `hasattr`, which is slow for the classes of pydantic."""
+
+
+def has_own_format(value: object) -> bool:
+    return class_has(type(value), "from_json") and hasattr(value, "to_json")
 
 
 def has_own_method(cls: type, name: str) -> bool:

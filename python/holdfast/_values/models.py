@@ -12,7 +12,7 @@ from typing import Any, NamedTuple, get_args, get_origin
 from . import marks
 from .converter import Converter, Digits, Reading, Shape
 from .errors import REFUSALS, BadValue, refused_by
-from .hints import BadHint, classes_in, is_alias, unwrap
+from .hints import BadHint, class_has, classes_in, is_alias, unwrap
 from .plain import Writing, dump_with, dumps, is_secret
 from .scalars import with_zone
 
@@ -20,7 +20,7 @@ _MASK = "**********"
 
 
 def is_model(cls: object) -> bool:
-    return isinstance(cls, type) and hasattr(cls, "model_fields")
+    return isinstance(cls, type) and class_has(cls, "model_fields")
 
 
 def _is_root_model(cls: object) -> bool:
@@ -174,7 +174,7 @@ class _Revealing:
         cls = type(value)
         if cls in (str, int, float, bool) or value is None:
             return plain
-        if is_secret(value):
+        if class_has(cls, "get_secret_value"):
             return self._amend_secret(value, plain)
         if _is_root_model(cls):
             return self.amend(value.root, plain, fields_of(cls)[0].classes)
@@ -233,7 +233,7 @@ class _Marking(_Revealing):
         if not is_model(type(value)):
             return plain
         amended = _with_readable_names(value, plain)
-        if unset := [name for name in type(value).model_fields if name not in value.model_fields_set]:
+        if unset := [field.name for field in fields_of(type(value)) if field.name not in value.model_fields_set]:
             amended = {**amended, marks.UNSET: unset}
         if needs_class:
             amended = {marks.CLASS: type(value).__name__, **amended}

@@ -8,11 +8,12 @@ from typing import Any
 
 from . import marks
 from .converter import Converter
+from .hints import has_own_format
 from .models import fields_of, is_model
 from .plain import Writing, to_plain
 
 _NAMES_MAX = 20
-_NESTED = (dict, list)
+_NESTED = frozenset({dict, list})
 
 
 def unread_fields(plain: Any, value: Any, converter: Converter) -> list[str]:
@@ -55,7 +56,7 @@ def _unread(plain: Any, value: Any, prefix: str) -> Iterator[str]:
 
 
 def _unwrapped(value: Any) -> Any:
-    if hasattr(value, "to_json") and hasattr(value, "from_json"):
+    if has_own_format(value):
         return to_plain(value, None)
     return _unwrapped(value.root) if getattr(value, "__pydantic_root_model__", False) else value
 
@@ -68,9 +69,12 @@ def _is_verbatim(plain: Any, value: Any) -> bool:
 
 
 def _of_object(plain: dict[str, Any], value: Any, prefix: str) -> Iterator[str]:
-    stored = {key: part for key, part in plain.items() if key not in marks.ALL}
     cls: type = type(value)
-    if (attributes := _attributes_of(cls)) is not None:
+    attributes = _attributes_of(cls)
+    if attributes and plain.keys() <= attributes.keys() and _NESTED.isdisjoint(map(type, plain.values())):
+        return  # most items of a long list end here
+    stored = {key: part for key, part in plain.items() if key not in marks.ALL}
+    if attributes is not None:
         read = {key: getattr(value, name, None) for key, name in attributes.items()}
         read |= getattr(value, "__pydantic_extra__", None) or {}
         if marks.FIELDS in plain:
