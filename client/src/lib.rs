@@ -98,6 +98,7 @@ pub mod fuzzing;
 #[cfg(feature = "host")]
 #[doc(hidden)]
 pub mod host;
+mod id;
 mod journal;
 mod marks;
 mod names;
@@ -136,6 +137,7 @@ pub use error::{
     Cancelled, ChildFailed, ClientError, EndsRun, Fail, HasCauses, ResultExt, RunError, StepError,
     StepFailed, StepResult, WaitFailed,
 };
+pub use id::IntoId;
 pub use names::{Data, Found, Probe, Request, Signal, Step, Stream, Undo, View, Workflow};
 pub use profile::{Profile, Setting};
 pub use schedules::{NewSchedule, Overlap, Schedule, ScheduledTime};

@@ -17,6 +17,28 @@ use crate::blanks;
 /// embedded in other values.
 pub const DEPTH_MAX: usize = 100;
 
+/// Reads an ID that is a string or an integer as its text, for `deserialize_with`.
+pub fn id<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    optional_id(deserializer)?.ok_or_else(|| D::Error::custom("an ID must not be null"))
+}
+
+/// Works like [`id`], and also accepts `null`.
+pub fn optional_id<'de, D: serde::Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<String>, D::Error> {
+    // The raw text keeps all digits of an integer of any size.
+    let raw: Box<RawValue> = serde::Deserialize::deserialize(deserializer)?;
+    let text = raw.get();
+    if text
+        .trim_start_matches('-')
+        .bytes()
+        .all(|byte| byte.is_ascii_digit())
+    {
+        return Ok(Some(text.to_owned()));
+    }
+    serde_json::from_str(text).map_err(|_| D::Error::custom("an ID must be a string or an integer"))
+}
+
 /// Decodes the text of a file or a request body: UTF-8 with or without a byte order mark, or UTF-16
 /// with one.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, String> {

@@ -18,6 +18,7 @@ use crate::{
     debug::show_fields,
     digest::{Encoded, VALUE_BYTES_MAX},
     error::ClientError,
+    id::IntoId,
     names::{Data, Request},
 };
 
@@ -154,9 +155,9 @@ impl<O> OutgoingRequest<O> {
     ///
     /// The run handles requests with the same ID only once, and each of them gets the same outcome. The cluster
     /// remembers it for 24 hours, also after a fold, the end of the run or a new generation.
-    pub fn id(mut self, id: impl Into<String>) -> Self {
+    pub fn id<Kind>(mut self, id: impl IntoId<Kind>) -> Self {
         if let Ok(request) = &mut self.request {
-            request.request_id = id.into();
+            request.request_id = id.into_id();
         }
         self
     }

@@ -8,6 +8,7 @@ use crate::{
     call::{CallFuture, Caller},
     debug::show_fields,
     error::ClientError,
+    id::IntoId,
     status::Status,
 };
 
@@ -43,9 +44,9 @@ impl Outgoing {
     /// run.signal(PAID, 4_200).id(event_id).await?; // the webhook may be delivered twice
     /// # Ok(()) }
     /// ```
-    pub fn id(mut self, id: impl Into<String>) -> Self {
+    pub fn id<Kind>(mut self, id: impl IntoId<Kind>) -> Self {
         if let Ok(request) = &mut self.request {
-            request.signal_id = id.into();
+            request.signal_id = id.into_id();
         }
         self
     }

@@ -31,6 +31,7 @@ pub(super) enum Call {
     Run {
         id: String,
         /// The id of the request, under which it may be repeated.
+        #[serde(default, deserialize_with = "holdfast_proto::json::optional_id")]
         request: Option<String>,
         call: RunCall,
     },
@@ -75,6 +76,7 @@ pub(super) struct NewRun {
     if_ended: Ended,
     request: Option<String>,
     signal: Option<Signal>,
+    #[serde(default, deserialize_with = "holdfast_proto::json::optional_id")]
     signal_id: Option<String>,
 }
 
@@ -116,13 +118,16 @@ pub(super) enum RunCall {
         after: Option<String>,
     },
     Reply {
+        #[serde(deserialize_with = "holdfast_proto::json::id")]
         id: String,
         timeout_ms: Option<Ms>,
     },
     RequestStatus {
+        #[serde(deserialize_with = "holdfast_proto::json::id")]
         id: String,
     },
     Withdraw {
+        #[serde(deserialize_with = "holdfast_proto::json::id")]
         id: String,
     },
     Read {

@@ -18,6 +18,7 @@ pub(super) struct NewRequest {
     name: String,
     input: Payload,
     to: Receiver,
+    #[serde(default, deserialize_with = "holdfast_proto::json::optional_id")]
     id: Option<String>,
     timeout_ms: Option<Ms>,
     /// Whether the answer is the reply, and not only the ID.

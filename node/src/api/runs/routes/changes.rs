@@ -56,6 +56,7 @@ pub struct SignalRequest {
     #[schema(value_type = Value)]
     payload: Payload,
     /// The run receives each signal ID only once. Defaults to the `Idempotency-Key`.
+    #[serde(default, deserialize_with = "holdfast_proto::json::optional_id")]
     signal_id: Option<String>,
 }
 

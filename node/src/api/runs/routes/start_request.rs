@@ -157,7 +157,7 @@ impl From<IfEnded> for v1::IfEnded {
 pub struct StartSignal {
     name: String,
     /// The run receives each signal ID only once. Defaults to the `Idempotency-Key`, or else a new UUID.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "holdfast_proto::json::optional_id")]
     #[schema(value_type = String)]
     signal_id: Option<String>,
     #[serde(default)]
