@@ -88,6 +88,11 @@ pub(crate) struct App {
 }
 
 impl App {
+    #[cfg(feature = "testing")]
+    pub(crate) fn downcast<T: 'static>(&self) -> Option<&T> {
+        self.value.downcast_ref()
+    }
+
     pub(crate) fn new<T: Send + Sync + 'static>(app: T) -> Self {
         Self {
             value: Arc::new(app),

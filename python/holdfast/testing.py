@@ -4,7 +4,7 @@ With pytest, each test gets one from the fixture `holdfast`. Workflows and steps
 """
 
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from datetime import datetime, timedelta
 from itertools import count
 from typing import Any, NoReturn, Unpack, overload
@@ -122,6 +122,24 @@ class Cluster(Client):
             step: A step that a worker of this cluster has.
         """
         self._test({"crash_after": {"step": self._registered(step)}})
+
+    def check_keys(self, *, ignore: Iterable[Step[Any, Any] | str] = ()) -> int:
+        """Checks that steps keep their idempotency keys if a restore loses their work. Call it at the end of a test.
+
+        It replays the test with parallel steps, requests and signals in other orders. No step is executed: each gets
+        the result that it had in the test.
+
+        Args:
+            ignore: Steps that do not use their keys, such as those that only read, or their names.
+
+        Returns:
+            The number of steps that were compared.
+
+        Raises:
+            AssertionError: The keys of the steps in the message move, or there is no step to compare.
+        """
+        names = [step if isinstance(step, str) else step.name for step in ignore]
+        return int(self._test({"check_keys": {"ignore": names}}))
 
     def _registered(self, step: Step[Any, Any]) -> str:
         if not any(step.name in registry.steps for registry in self._guest.registries):

@@ -29,6 +29,10 @@ impl StepBody {
     }
 
     pub(crate) fn start(&self, cx: StepCx) -> BoxFuture<'static, StepResult<Bytes>> {
+        #[cfg(feature = "testing")]
+        if let Some(replayed) = crate::testing::keys::replay_attempt(&cx) {
+            return replayed;
+        }
         (self.start)(cx)
     }
 }

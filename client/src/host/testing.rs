@@ -36,6 +36,10 @@ pub(super) enum Call {
         moment: Moment,
     },
     CrashedAt {},
+    CheckKeys {
+        #[serde(default)]
+        ignore: Vec<String>,
+    },
     Replay {
         worker: Spec,
         exported: String,
@@ -58,6 +62,11 @@ impl Call {
             }
             Self::Journal { run } => return answer(cluster()?.journal(&run)),
             Self::CrashedAt {} => return answer(cluster()?.crashed_at()),
+            Self::CheckKeys { ignore } => {
+                let ignored: Vec<&str> = ignore.iter().map(String::as_str).collect();
+                let compared = cluster()?.compare_keys(&ignored).await;
+                return answer(compared.map_err(|why| CallError::new(Kind::Misfit, why))?);
+            }
             Self::Spawn(spec) => cluster()?.spawn(host.worker(spec)?).await,
             Self::Advance { duration_ms } => cluster()?.advance(duration_ms.into()).await,
             Self::CrashAfter { step } => cluster()?.crash_worker_after_name(&step),

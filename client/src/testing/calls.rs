@@ -174,7 +174,10 @@ impl State {
         &mut self,
         command: ClientCommand,
     ) -> Result<(Reply, v1::Position), Status> {
-        let (reply, effects) = self.append(Command::Client(command));
+        let (reply, effects) = self.append(Command::Client(command.clone()));
+        if !matches!(reply, Reply::Rejected(_)) {
+            self.record_call(command);
+        }
         let position = self.position();
         self.lead(Input::Effects(effects));
         match reply {

@@ -57,6 +57,7 @@ pub(crate) mod commits;
 mod crashes;
 mod faults;
 mod journal;
+pub(crate) mod keys;
 mod link;
 mod node;
 mod payloads;
@@ -151,10 +152,15 @@ impl TestCluster {
     /// The cluster refuses the worker, for example because a name is registered twice.
     pub async fn spawn(&self, worker: Worker) {
         let blueprint = Blueprint::of(worker).unwrap_or_else(|why| panic!("{why}"));
+        self.spawn_blueprint(Arc::new(blueprint)).await;
+    }
+
+    async fn spawn_blueprint(&self, blueprint: Arc<Blueprint>) {
+        self.node.with(|state| state.record_worker(&blueprint));
         self.node.faults.add_steps(blueprint.steps());
         let process = self.node.with(state::State::expect_process);
         let node = &self.node;
-        node.start_worker(Arc::new(blueprint), process.clone());
+        node.start_worker(blueprint, process.clone());
         let attached = node.wait_for(|state| match state.processes.get(&process) {
             Some(ProcessState::Starting) => None,
             Some(ProcessState::Refused(why)) => Some(Err(why.clone())),

@@ -26,7 +26,7 @@ use holdfast_scheduler::{
     values::run::LimitWaiter,
 };
 
-use super::{commits::Commits, link::Link, node::Ready};
+use super::{commits::Commits, keys::Recording, link::Link, node::Ready};
 
 /// The number of the only partition.
 pub(super) const GROUP: u32 = 1;
@@ -70,6 +70,7 @@ pub(super) struct State {
     /// Processes that were killed, each with the id of the one that replaces it.
     pub(super) killed: Vec<(String, String)>,
     pub(super) commits: Commits,
+    pub(super) recording: Recording,
 }
 
 /// A worker process that the test has started.
@@ -100,6 +101,7 @@ impl State {
             processes: BTreeMap::new(),
             killed: Vec::new(),
             commits: Commits::default(),
+            recording: Recording::default(),
         };
         state.apply(Body::BecomeLeader(BecomeLeader {
             node: NodeId(1),

@@ -17,17 +17,22 @@ use super::state::{LEASE_TIMES, ProcessState, READABLE, State};
 
 /// Work that no worker has taken after this time has no worker. Until then, a worker may be about to ask for it.
 const TAKEN_WITHIN: Duration = Duration::from_millis(50);
+/// The beginning of the year 9999. Later timers are meant to be infinite, and not every language has dates for them.
+const NEVER: Timestamp = Timestamp(253_370_764_800_000);
 /// The number of runs that an explanation names.
 const EXPLAINED_MAX: usize = 5;
 
 impl State {
     /// Whether nothing happens before time moves, or before the test does something.
     pub(super) fn is_at_rest(&self) -> bool {
-        let is_any_worker_busy = self.leases().any(|(fence, work)| !self.waits(fence, work));
         // A driver whose steps wait may still be about to request more.
         let may_take_work = self.leader.view().ready_count() > 0 || self.leases().next().is_some();
         let has_untaken_work = may_take_work && self.last_change.elapsed() < TAKEN_WITHIN;
-        !(self.is_worker_starting() || is_any_worker_busy || has_untaken_work)
+        !(self.is_any_worker_busy() || has_untaken_work)
+    }
+
+    pub(super) fn is_any_worker_busy(&self) -> bool {
+        self.is_worker_starting() || self.leases().any(|(fence, work)| !self.waits(fence, work))
     }
 
     /// The leases of the workers that are alive.
@@ -66,9 +71,13 @@ impl State {
 
     /// When a timer fires next, or the leases of a dead worker end.
     fn next_event(&self) -> Option<Timestamp> {
-        let due = self.leader.next_due().into_iter();
+        // The leader keeps the times of withdrawn timers until they pass. The index has only those that fire.
+        let of_runs = self.indexes.deadlines.times().find(|at| *at > self.now);
+        let due = of_runs
+            .into_iter()
+            .chain(self.leader.next_due_outside_runs());
         let events = due.chain(self.silent.values().copied());
-        events.filter(|at| *at > self.now).min()
+        events.filter(|at| *at > self.now && *at < NEVER).min()
     }
 
     fn jump_to(&mut self, at: Timestamp) {
@@ -111,13 +120,21 @@ impl State {
     /// Moves time toward `end`, from event to event. Returns whether it is there, and nothing else can move.
     pub(super) fn advance_to(&mut self, end: Timestamp) -> bool {
         while self.is_at_rest() {
-            match self.next_event().filter(|at| *at <= end) {
-                Some(at) => self.jump_to(at),
-                None if self.now < end => self.jump_to(end),
-                None => return true,
+            if !self.jump_toward(end) {
+                return true;
             }
         }
         false
+    }
+
+    /// Moves time to the next event, or else to `end`. Returns whether it has moved.
+    pub(super) fn jump_toward(&mut self, end: Timestamp) -> bool {
+        let next = self.next_event().map_or(end, |at| at.min(end));
+        let moves = next > self.now;
+        if moves {
+            self.jump_to(next);
+        }
+        moves
     }
 
     /// Says what the cluster waits for.

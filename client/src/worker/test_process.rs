@@ -1,6 +1,6 @@
 //! `Process`: a worker of a test cluster, which can be killed and started again like a process of its own.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use holdfast_proto::v1;
 use tokio::runtime::{Builder, Runtime};
@@ -18,7 +18,7 @@ const STEP_THREADS: usize = 2;
 
 /// What a worker consists of. Any number of processes can be started from it.
 pub(crate) struct Blueprint {
-    registry: Registry,
+    registry: Arc<Registry>,
     app: Option<App>,
 }
 
@@ -28,9 +28,17 @@ impl Blueprint {
         match worker.explain_duplicate() {
             Some(why) => Err(why),
             None => Ok(Self {
-                registry: worker.registry,
+                registry: Arc::new(worker.registry),
                 app: worker.app,
             }),
+        }
+    }
+
+    /// The same registrations, with another value for their steps.
+    pub(crate) fn with_app(&self, app: App) -> Self {
+        Self {
+            registry: Arc::clone(&self.registry),
+            app: Some(app),
         }
     }
 

@@ -15,6 +15,7 @@ mod in_flight;
 mod logs;
 mod maps;
 mod marks;
+mod moving_keys;
 mod payloads;
 mod races;
 mod replays;

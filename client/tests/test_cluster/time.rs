@@ -167,3 +167,27 @@ async fn a_step_that_waits_for_another_run_does_not_move_the_clock_itself() {
     cluster.advance(DAY).await;
     assert_eq!(visit.status().await.unwrap(), Status::Completed);
 }
+
+const FORGOTTEN: Workflow<(), ()> = Workflow::new("forgotten");
+
+async fn forgotten(cx: Cx, (): ()) -> Result<(), Fail> {
+    let losers = cx.race(cx.sleep(Duration::MAX), cx.sleep(30 * DAY));
+    _ = cx.race(losers, cx.sleep(DAY)).await;
+    Ok(cx.sleep(Duration::MAX).await?)
+}
+
+#[tokio::test]
+async fn the_clock_jumps_neither_to_a_timer_that_has_lost_its_race_nor_to_an_infinite_one() {
+    let cluster = TestCluster::new();
+    let client = cluster.client();
+    cluster
+        .spawn(Worker::new(&client, "naps").workflow(FORGOTTEN, forgotten))
+        .await;
+    let begin = cluster.now();
+    let run = client.start(FORGOTTEN, "nap-1", ()).await.unwrap();
+    cluster.advance(DAY).await;
+    run.result_within(Duration::from_millis(300))
+        .await
+        .unwrap_err();
+    assert_eq!(cluster.now(), begin + DAY);
+}

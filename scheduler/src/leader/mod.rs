@@ -155,6 +155,11 @@ impl LeaderCore {
         self.view.next_due(self.firing >= self.firing_max())
     }
 
+    /// When a limit or a schedule falls due next. `next_due` also has the deadlines that runs have given up.
+    pub fn next_due_outside_runs(&self) -> Option<Timestamp> {
+        self.view.next_due(true)
+    }
+
     /// Handles one input, and returns what the node has to do. This is a step of the state machine,
     /// not of a workflow.
     pub fn handle_input(&mut self, input: Input, mono: u64, now: Timestamp) -> Vec<Output> {

@@ -90,6 +90,22 @@ export class TestCluster extends Client {
   }
 
   /**
+   * Checks that steps keep their idempotency keys if a restore loses their work. Call it at the end of a test.
+   *
+   * It replays the test with parallel steps, requests and signals in other orders. No step is executed: each gets the
+   * result that it had in the test.
+   *
+   * @param options `ignore` has steps that do not use their keys, such as those that only read, or their names.
+   * @returns The number of steps that were compared.
+   * @throws {AssertionError} The keys of the steps in the message move, or there is no step to compare.
+   */
+  async checkKeys(options: { ignore?: readonly (AnyStep | string)[] | undefined } = {}): Promise<number> {
+    const { ignore = [], ...rest } = options;
+    refuseUnknown("checkKeys", rest);
+    return await this.control({ check_keys: { ignore: ignore.map((step) => this.#nameOf(step)) } });
+  }
+
+  /**
    * Replaces the code of a step. The schemas of the step still apply.
    *
    * If an assertion fails in a mock, the step fails with the code `ASSERTION_FAILED`, and so does the end of the test.
