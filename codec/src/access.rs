@@ -45,7 +45,7 @@ message! {
 }
 
 numbered! {
-    Role { 1 => Viewer, 2 => Operator, 3 => Worker, 4 => Admin, 5 => Starter }
+    Role { 1 => Viewer, 2 => Operator, 3 => Worker, 4 => Admin, 5 => Starter, 6 => Client }
 }
 
 message! {

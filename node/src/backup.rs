@@ -35,6 +35,7 @@ use std::io;
 
 use jiff::Timestamp;
 
+pub use assemble::RestoreReport;
 pub use copies::{Copies, NewRun, add_copies};
 pub use create::{Occasion, Progress};
 pub use error::BackupError;

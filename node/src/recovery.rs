@@ -10,6 +10,7 @@ use futures::future::join_all;
 use tokio::{net::TcpStream, time::timeout};
 
 use holdfast_raft::{Clock, StoppedGroup, StoppedNode, StorageFault};
+pub use holdfast_scheduler::recovery::keys_at_risk::{IfAtRisk, Risk, RunAtRisk};
 use holdfast_scheduler::{recovery::Loss, steps::StepView};
 
 use crate::{
@@ -107,6 +108,7 @@ pub struct Recovered {
     pub survivor: Survivor,
     /// The steps and undos that were running when the last entry was written.
     pub interrupted: Vec<StepView>,
+    pub at_risk: Vec<RunAtRisk>,
 }
 
 /// Examines the data folder of a stopped node. It changes no more than a start would. Blocking.
@@ -173,7 +175,7 @@ fn partition(node: &StoppedNode, group: StoppedGroup) -> Result<Partition, Stora
 
 /// Makes a stopped node the only member of its cluster, with everything that it has. All leases end, and the other
 /// members are refused from then on. After an interruption the same call continues.
-pub async fn recover(folder: &Path) -> Result<Recovered, RecoveryError> {
+pub async fn recover(folder: &Path, if_at_risk: IfAtRisk) -> Result<Recovered, RecoveryError> {
     let _owner = KeptOwner::of_node(folder);
     release::verify(folder)?;
     let mut node = StoppedNode::open(folder)?;
@@ -192,12 +194,19 @@ pub async fn recover(folder: &Path) -> Result<Recovered, RecoveryError> {
         wall_ms(),
         skipped_indexes,
         Engine::default,
-        |_, at, rows| stopped::begin_incarnation(rows, at, Loss::Majority),
+        |_, at, rows| {
+            stopped::begin_incarnation(rows, at - skipped_indexes, at, Loss::Majority, if_at_risk)
+        },
     );
-    let interrupted = recovering.await?.into_iter().flatten().collect();
+    let (mut interrupted, mut at_risk) = (Vec::new(), Vec::new());
+    for affected in recovering.await? {
+        interrupted.extend(affected.interrupted);
+        at_risk.extend(affected.at_risk);
+    }
     Ok(Recovered {
         survivor,
         interrupted,
+        at_risk,
     })
 }
 

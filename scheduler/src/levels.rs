@@ -114,6 +114,7 @@ pub const RELEASE_0_2_0: FeatureLevel = FeatureLevel(5);
 /// - workflows receive requests and reply to them (`SendRequest`), and runs have streams (`Emit`).
 pub const RELEASE_0_3_0: FeatureLevel = FeatureLevel(6);
 /// The level of release 0.4.0. From this level on:
+/// - API keys can have the role `client`, and partitions remember which log entries they have lost (`LostEntries`);
 /// - runs can be entities, which have a stored state and handle requests (`commands::entities`);
 /// - workflows send requests, which nodes deliver (`OutgoingRequest`);
 /// - the idempotency key of a step can follow from a name (`KeyName`).

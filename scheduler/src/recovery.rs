@@ -9,14 +9,17 @@
 //!
 //! Tokens, signals, timers and remembered calls stay as they are.
 
+pub mod keys_at_risk;
+
 use crate::{
     apply_context::ApplyContext,
     commands::expire_leases::end_session_at_once,
     ids::{LogIndex, Name, SessionId},
+    levels,
     memory_indexes::MemoryIndexes,
     rows::{Fault, Key, Row, Rows, TypedRows},
     steps::{self, StepFilter, StepView},
-    values::run::PartitionRow,
+    values::run::{LostEntries, PartitionRow},
     views,
 };
 
@@ -76,6 +79,19 @@ pub fn begin_incarnation<R: Rows>(
     }
     context.finish_entry(); // A leader that starts reads the rows, so nothing needs the effects.
     Ok(interrupted)
+}
+
+/// Remembers that the entries after `last_kept` are lost, so that readers learn it if they come with such a position.
+pub fn record_loss<R: Rows>(rows: &mut R, last_kept: LogIndex) -> Result<(), Fault> {
+    let mut partition = rows.partition()?.unwrap_or_default();
+    if partition.level >= levels::RELEASE_0_4_0 {
+        partition.lost.push(LostEntries {
+            after: last_kept.0,
+            next_epoch: None,
+        });
+        rows.put(Key::Partition, Row::Partition(partition));
+    }
+    Ok(())
 }
 
 /// Removes settings that a restored cluster does not take over from the old one.

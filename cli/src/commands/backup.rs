@@ -236,7 +236,7 @@ async fn verify(
 ) -> Result<(), Failure> {
     let wanted = backup::Wanted {
         backup,
-        at_unix_ms: None,
+        ..backup::Wanted::default()
     };
     let temporary = temporary.unwrap_or_else(std::env::temp_dir);
     let progress = backup::Progress::default();

@@ -74,6 +74,8 @@ enum Role {
     Admin,
     /// Starts runs, and waits for their results
     Starter,
+    /// Does what a starter does, and reads views and the state of entities
+    Client,
 }
 
 impl From<Role> for wire::Role {
@@ -84,6 +86,7 @@ impl From<Role> for wire::Role {
             Role::Worker => Self::Worker,
             Role::Admin => Self::Admin,
             Role::Starter => Self::Starter,
+            Role::Client => Self::Client,
         }
     }
 }

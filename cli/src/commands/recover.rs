@@ -1,5 +1,6 @@
 //! `holdfast recover`: lets one node continue alone after a majority of the nodes was lost for good.
 
+pub(super) mod at_risk;
 mod lost;
 
 use std::{
@@ -7,7 +8,9 @@ use std::{
     path::PathBuf,
 };
 
-use holdfast_node::recovery::{self, LastEntry, Partition, Recovered, RecoveryError, Survivor};
+use holdfast_node::recovery::{
+    self, IfAtRisk, LastEntry, Partition, Recovered, RecoveryError, Survivor,
+};
 use serde_json::{Value, json};
 
 use self::lost::Loss;
@@ -21,7 +24,7 @@ const STEPS_LISTED: usize = 20;
 
 #[derive(clap::Args)]
 #[command(
-    after_help = "Examples:\n  holdfast recover --data /var/lib/holdfast\n  holdfast recover --data /mnt/n1 --data /mnt/n2\n  holdfast recover --data /var/lib/holdfast --accept-loss\n  holdfast recover --data /var/lib/holdfast --accept-loss --lost 2,3"
+    after_help = "Examples:\n  holdfast recover --data /var/lib/holdfast\n  holdfast recover --data /mnt/n1 --data /mnt/n2\n  holdfast recover --data /var/lib/holdfast --accept-loss --pause-at-risk\n  holdfast recover --data /var/lib/holdfast --accept-loss --lost 2,3"
 )]
 pub struct Recover {
     /// Data folder of a stopped node; repeat it to compare several nodes
@@ -30,6 +33,9 @@ pub struct Recover {
     /// Continue with this node alone, without the changes that only the lost nodes have
     #[arg(long)]
     accept_loss: bool,
+    /// Pause the open runs whose steps may get other idempotency keys than before
+    #[arg(long, requires = "accept_loss")]
+    pause_at_risk: bool,
     #[command(flatten)]
     loss: Loss,
 }
@@ -55,8 +61,17 @@ impl Recover {
         if !survivor.is_alone() {
             self.loss.verify(&survivor).await?;
         }
-        let recovered = recovery::recover(folder).await;
-        print_recovered(format, &recovered.map_err(|cause| refused(&cause))?);
+        let if_at_risk = if self.pause_at_risk {
+            IfAtRisk::Pause
+        } else {
+            IfAtRisk::Continue
+        };
+        let recovered = recovery::recover(folder, if_at_risk).await;
+        let recovered = recovered.map_err(|cause| refused(&cause))?;
+        print_recovered(format, &recovered);
+        let how_to_pause =
+            "stop the workers before you start the node, and use `holdfast batch pause`";
+        at_risk::warn(&recovered.at_risk, if_at_risk, how_to_pause);
         Ok(())
     }
 }
@@ -157,7 +172,7 @@ fn advice(survivors: &[Survivor]) -> Result<String, Failure> {
         );
     };
     let command = format!(
-        "holdfast recover --data {} --accept-loss",
+        "holdfast recover --data {} --accept-loss --pause-at-risk",
         shell_word(&best.folder.display().to_string())
     );
     let choice = if survivors.len() > 1 {
@@ -204,6 +219,7 @@ fn print_recovered(format: Format, recovered: &Recovered) {
     let Recovered {
         survivor,
         interrupted,
+        at_risk,
     } = recovered;
     if format != Format::Table {
         let partitions = survivor.partitions.iter();
@@ -216,7 +232,7 @@ fn print_recovered(format: Format, recovered: &Recovered) {
         });
         let item = json!({
             "node": survivor.node.to_string(), "kept": partitions.collect::<Vec<_>>(),
-            "interrupted": steps.collect::<Vec<_>>(),
+            "interrupted": steps.collect::<Vec<_>>(), "at_risk": at_risk::json(at_risk),
         });
         return output::print_item(format, &survivor.node.to_string(), &item);
     }
@@ -235,6 +251,7 @@ fn print_recovered(format: Format, recovered: &Recovered) {
     for step in interrupted.iter().take(STEPS_LISTED) {
         output::print(format_args!("  {}  {}", step.run, step.open.name));
     }
+    at_risk::print(at_risk);
     output::eprint(next_steps(survivor));
 }
 

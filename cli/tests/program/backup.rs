@@ -77,7 +77,7 @@ pub fn restore(from: &Path, data: &Path, more: &[&str]) -> CommandOutput {
 }
 
 /// Starts nodes with restored data. They form no cluster yet.
-async fn start_restored(nodes: u16, from: &Path, more: &[&str]) -> (TempDir, TestCluster) {
+pub async fn start_restored(nodes: u16, from: &Path, more: &[&str]) -> (TempDir, TestCluster) {
     let folder = tempfile::tempdir().unwrap();
     for id in 1..=nodes {
         let data = folder.path().join(format!("n{id}"));

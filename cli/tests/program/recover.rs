@@ -53,7 +53,7 @@ async fn assert_done(test: &TestCluster, kind: &str) {
 }
 
 /// Kills all nodes. Returns the one that led, which has everything that was acknowledged, and the others.
-async fn kill_all(test: &TestCluster) -> (u16, Vec<u16>) {
+pub async fn kill_all(test: &TestCluster) -> (u16, Vec<u16>) {
     let leader = test.cluster.wait_leader(TIMEOUT).await.unwrap();
     let followers: Vec<u16> = test.cluster.ids().filter(|id| *id != leader).collect();
     for id in followers.iter().chain([&leader]) {

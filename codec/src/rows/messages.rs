@@ -17,9 +17,9 @@ use holdfast_scheduler::{
         run::{
             Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, DriverLease,
             EarlierGeneration, FailedStep, Failures, FinishedRun, FoldedJournal, KeptOperations,
-            KeySource, LastAdvance, Mode, NumberedCall, NumberedSignal, OpenKind, OpenOperation,
-            OpenOperations, PartitionRow, Question, Ramp, RestartData, ResumeState, Run, Session,
-            SignalNumbers, UnansweredStep, VersionRow, Workflow,
+            KeySource, LastAdvance, LostEntries, Mode, NumberedCall, NumberedSignal, OpenKind,
+            OpenOperation, OpenOperations, PartitionRow, Question, Ramp, RestartData, ResumeState,
+            Run, Session, SignalNumbers, UnansweredStep, VersionRow, Workflow,
         },
         run_order::SerialPlace,
         step::{
@@ -360,7 +360,8 @@ pub(super) fn read_partition(
         2 => epoch,
         3 => boot,
         4 => incarnation,
-        5 => jumped
+        5 => jumped,
+        130 => lost
     });
     Ok(PartitionRow {
         level,
@@ -369,6 +370,7 @@ pub(super) fn read_partition(
         epoch,
         boot,
         incarnation,
+        lost,
     })
 }
 
@@ -378,6 +380,11 @@ pub(super) fn write_partition(out: &mut Writer, partition: &PartitionRow) {
     out.field(3, &partition.boot);
     out.field(4, &partition.incarnation);
     out.field(5, &partition.jumped);
+    out.field(130, &partition.lost);
+}
+
+message! {
+    LostEntries { 1 => after, 2 => next_epoch }
 }
 
 impl Message for Mode {

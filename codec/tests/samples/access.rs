@@ -30,6 +30,7 @@ named!(ROLES, role(Role),
     Role::Worker => "worker",
     Role::Admin => "admin",
     Role::Starter => "starter",
+    Role::Client => "client",
 );
 
 fn requester() -> Requester {

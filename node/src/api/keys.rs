@@ -89,10 +89,12 @@ impl KeysApi {
         let call = Call::new(request);
         let new = new_key(&call.message)?;
         if call.hop == Hop::First {
-            let (level, what) = if new.role == Role::Starter {
-                (levels::RELEASE_0_2_0, "the role starter needs")
-            } else {
-                (levels::RELEASE_0_1_1, "API keys need")
+            let (level, what) = match new.role {
+                Role::Client => (levels::RELEASE_0_4_0, "the role client needs"),
+                Role::Starter => (levels::RELEASE_0_2_0, "the role starter needs"),
+                Role::Viewer | Role::Operator | Role::Worker | Role::Admin => {
+                    (levels::RELEASE_0_1_1, "API keys need")
+                }
             };
             for partition in self.0.partitions_for(call.hop)? {
                 self.0.verify_level(&partition, level, what).await?;
@@ -169,7 +171,10 @@ fn new_key(request: &v1::CreateKeyRequest) -> Result<NewKey, Status> {
         .ok()
         .and_then(|role| role_from_number(role).ok());
     let role = role.ok_or_else(|| {
-        status::invalid("role", "must be viewer, starter, operator, worker or admin")
+        status::invalid(
+            "role",
+            "must be viewer, starter, client, operator, worker or admin",
+        )
     })?;
     let queues = request
         .queues
@@ -178,7 +183,11 @@ fn new_key(request: &v1::CreateKeyRequest) -> Result<NewKey, Status> {
     let queues = queues
         .collect::<Result<Vec<_>, _>>()
         .map_err(status::bad_request)?;
-    if matches!(role, Role::Viewer | Role::Starter | Role::Operator) && !queues.is_empty() {
+    if matches!(
+        role,
+        Role::Viewer | Role::Starter | Role::Client | Role::Operator
+    ) && !queues.is_empty()
+    {
         return Err(status::invalid(
             "queues",
             format!(
@@ -242,7 +251,12 @@ mod tests {
             })
         };
         assert!(limited_to_queue(v1::Role::Worker).is_ok());
-        for role in [v1::Role::Viewer, v1::Role::Starter, v1::Role::Operator] {
+        for role in [
+            v1::Role::Viewer,
+            v1::Role::Starter,
+            v1::Role::Client,
+            v1::Role::Operator,
+        ] {
             let refused = limited_to_queue(role).unwrap_err();
             assert!(refused.message().contains("limit it to workflows"));
         }

@@ -21,6 +21,7 @@ pub mod forward;
 pub mod http;
 pub mod keys;
 pub mod limits;
+mod lost_positions;
 pub mod memory;
 mod outbound;
 mod pages;

@@ -12,13 +12,16 @@ use holdfast_raft::{
 };
 use holdfast_scheduler::{
     memory_indexes::MemoryIndexes,
-    recovery::Loss,
+    recovery::{
+        Loss,
+        keys_at_risk::{IfAtRisk, RunAtRisk},
+    },
     rows::{Fault, ReadRows, TypedRows},
     steps::{self, StepFilter},
     views::{self, WorkflowView},
 };
 
-use super::{BackupError, Manifest, Repository, blocking, replay::replay};
+use super::{BackupError, Manifest, Repository, Wanted, blocking, replay::replay};
 use crate::{
     api::describe,
     machine::{Engine, stopped},
@@ -29,24 +32,43 @@ use crate::{
 const STEPS_BYTES_MAX: usize = 2 << 20;
 const STEPS_PER_READ: usize = 1_000;
 
-/// Continues with the archived log up to `at_unix_ms`, and ends what belongs to the old cluster. `folder` contains the
+/// What a restore has brought back.
+#[derive(Debug, Default)]
+pub struct RestoreReport {
+    /// The part that the node keeps until its cluster is formed.
+    pub summary: v1::RestoredReply,
+    /// The time of the last entry of each partition.
+    pub until_unix_ms: BTreeMap<u32, u64>,
+    pub at_risk: Vec<RunAtRisk>,
+}
+
+/// Continues with the archived log as far as wanted, and ends what belongs to the old cluster. `folder` contains the
 /// files of the backup in its subfolder `state`.
 pub(super) async fn assemble(
     repository: &Repository,
     manifest: &Manifest,
     folder: PathBuf,
-    at_unix_ms: Option<u64>,
-) -> Result<v1::RestoredReply, BackupError> {
+    wanted: &Wanted,
+) -> Result<RestoreReport, BackupError> {
+    let Wanted {
+        at_unix_ms,
+        if_at_risk,
+        ..
+    } = *wanted;
     let what = format!("backup {}", manifest.id);
     let failed = |fault| BackupError::of_backup(&what, fault);
     let namespace = manifest.namespace.parse::<uuid::Uuid>();
     let namespace = namespace.map_err(|cause| BackupError::damaged(&what, cause))?;
     let opened = blocking(move || DetachedState::open(&folder)).await?;
     let state = Arc::new(opened.map_err(failed)?);
-    let mut summary = v1::RestoredReply {
+    let summary = v1::RestoredReply {
         backup: manifest.id.clone(),
         cluster: manifest.cluster.clone(),
         ..v1::RestoredReply::default()
+    };
+    let mut report = RestoreReport {
+        summary,
+        ..RestoreReport::default()
     };
     for position in &manifest.groups {
         let id = GroupId(position.group);
@@ -59,8 +81,8 @@ pub(super) async fn assemble(
         replayed?;
 
         let ending = Arc::clone(&state);
-        let ended = blocking(move || end_old_cluster(&ending, id, summary)).await?;
-        summary = ended.map_err(failed)?;
+        let ended = blocking(move || end_old_cluster(&ending, id, if_at_risk, report)).await?;
+        report = ended.map_err(failed)?;
     }
     let restored = Restored {
         backup: manifest.id.clone(),
@@ -68,12 +90,12 @@ pub(super) async fn assemble(
         namespace,
         partitions: manifest.partitions,
         groups: BTreeMap::new(),
-        summary: Bytes::from(summary.encode_to_vec()),
+        summary: Bytes::from(report.summary.encode_to_vec()),
     };
     // This was the last user of the database, which is closed on return.
     let detached = blocking(move || state.detach(restored)).await?;
     detached.map_err(failed)?;
-    Ok(summary)
+    Ok(report)
 }
 
 /// Opens a group to apply the archived log.
@@ -86,18 +108,24 @@ fn open_group(state: &DetachedState, id: GroupId) -> Result<GroupState<Engine>, 
     state.open_group(id, Engine::default())
 }
 
-/// Ends the leases and sessions of the old cluster, raises the incarnation, and adds the group to the summary.
+/// Ends the leases and sessions of the old cluster, raises the incarnation, and adds the group to the report.
 fn end_old_cluster(
     state: &DetachedState,
     id: GroupId,
-    summary: v1::RestoredReply,
-) -> Result<v1::RestoredReply, StorageFault> {
+    if_at_risk: IfAtRisk,
+    mut report: RestoreReport,
+) -> Result<RestoreReport, StorageFault> {
     state.change_rows(id, |at, rows| {
-        stopped::begin_incarnation(rows, at, Loss::Restore)?;
+        let affected = stopped::begin_incarnation(rows, at - 1, at, Loss::Restore, if_at_risk)?;
+        report.at_risk.extend(affected.at_risk);
+        report
+            .until_unix_ms
+            .insert(id.0, stopped::stored_clock(rows)?.0);
         stopped::remove_settings(rows, &backups::OF_ONE_CLUSTER)
     })?;
     let described = state.with_rows(id, |rows| {
-        stopped::read(rows, |rows| add_group(summary, rows))
+        let summary = stopped::read(rows, |rows| add_group(report.summary, rows));
+        summary.map(|summary| RestoreReport { summary, ..report })
     });
     described?.map_err(|fault| StorageFault::corrupt("a row", fault))
 }

@@ -12,12 +12,12 @@ use std::{
     sync::atomic::Ordering,
 };
 
-use holdfast_proto::{shell, v1};
-use holdfast_scheduler::levels;
+use holdfast_proto::shell;
+use holdfast_scheduler::{levels, recovery::keys_at_risk::IfAtRisk};
 
 use super::{
     BackupError, Manifest, Progress, Repository,
-    assemble::assemble,
+    assemble::{RestoreReport, assemble},
     list,
     manifest::{StoredFile, id_time},
     time_text,
@@ -45,6 +45,7 @@ pub struct Wanted {
     pub backup: Option<String>,
     /// Later changes are left out. Without it, the whole archived log is applied.
     pub at_unix_ms: Option<u64>,
+    pub if_at_risk: IfAtRisk,
 }
 
 /// Makes the data of a node in an empty folder. The node can then form a new cluster with others that were restored in
@@ -54,7 +55,7 @@ pub async fn restore(
     wanted: &Wanted,
     data: &Path,
     progress: &Progress,
-) -> Result<v1::RestoredReply, BackupError> {
+) -> Result<RestoreReport, BackupError> {
     let manifest = choose(repository, wanted).await?;
     let unfinished = prepare(data, manifest.total_bytes())?;
     let _owner = KeptOwner::of_empty(data);
@@ -71,9 +72,9 @@ pub(super) async fn restore_into(
     folder: &Path,
     wanted: &Wanted,
     progress: &Progress,
-) -> Result<v1::RestoredReply, BackupError> {
+) -> Result<RestoreReport, BackupError> {
     download(repository, manifest, folder, wanted, progress).await?;
-    assemble(repository, manifest, folder.to_owned(), wanted.at_unix_ms).await
+    assemble(repository, manifest, folder.to_owned(), wanted).await
 }
 
 /// Finds the backup with which a restore begins.
@@ -352,8 +353,8 @@ mod tests {
         }
         for (at_unix_ms, advice) in [(None, "--backup 2"), (Some(1), "every backup")] {
             let wanted = Wanted {
-                backup: None,
                 at_unix_ms,
+                ..Wanted::default()
             };
             let data = tempfile::tempdir().unwrap();
             let progress = Progress::default();

@@ -59,7 +59,7 @@ pub async fn verify(
         manifest,
         rows,
         segments,
-        restored,
+        restored: restored.summary,
     })
 }
 

@@ -11,7 +11,10 @@ use holdfast_scheduler::{
     ids::{FeatureLevel, LogIndex},
     levels,
     memory_indexes::MemoryIndexes,
-    recovery::{self, Loss},
+    recovery::{
+        self, Loss,
+        keys_at_risk::{self, IfAtRisk, RunAtRisk},
+    },
     rows::{self, ReadRows, TypedRows},
     steps::StepView,
     time::Timestamp,
@@ -55,15 +58,34 @@ pub fn read<T>(
     with_typed_rows(overlay, |rows| query(rows))
 }
 
-/// Ends all leases in the rows of a group that has lost log entries. Returns the steps that were running.
+/// The work that a loss of log entries concerns.
+#[derive(Debug, Default)]
+pub struct Affected {
+    /// The steps and undos that were running.
+    pub interrupted: Vec<StepView>,
+    pub at_risk: Vec<RunAtRisk>,
+}
+
+/// Ends all leases in the rows of a group that has lost the log entries after `last_kept`, as an entry at `at` would.
 pub fn begin_incarnation(
     overlay: &mut Overlay<'_>,
+    last_kept: u64,
     at: u64,
     loss: Loss,
-) -> Result<Vec<StepView>, Fault> {
+    if_at_risk: IfAtRisk,
+) -> Result<Affected, Fault> {
     with_typed_rows(overlay, |rows| {
         let mut indexes = MemoryIndexes::rebuild(rows)?;
-        recovery::begin_incarnation(rows, &mut indexes, LogIndex(at), loss)
+        let interrupted = recovery::begin_incarnation(rows, &mut indexes, LogIndex(at), loss)?;
+        recovery::record_loss(rows, LogIndex(last_kept))?;
+        let mut at_risk = keys_at_risk::find(rows)?;
+        if if_at_risk == IfAtRisk::Pause {
+            keys_at_risk::pause(rows, &mut indexes, LogIndex(at), loss, &mut at_risk)?;
+        }
+        Ok(Affected {
+            interrupted,
+            at_risk,
+        })
     })
 }
 

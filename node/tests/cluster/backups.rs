@@ -85,7 +85,7 @@ async fn a_backup_in_s3_is_incremental_and_can_be_verified_and_restored() {
     assert!(verified.await.unwrap().rows > 0);
     let data = folder.path().join("data");
     let restored = backup::restore(&repository, &wanted, &data, &progress);
-    assert_eq!(restored.await.unwrap().open_runs, 1);
+    assert_eq!(restored.await.unwrap().summary.open_runs, 1);
     assert!(data.join("state").is_dir());
 }
 

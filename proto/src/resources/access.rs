@@ -20,6 +20,8 @@ pub enum Role {
     Admin,
     /// Starts runs, and waits for their results.
     Starter,
+    /// Does what a starter does, and reads views and the state of entities.
+    Client,
 }
 
 impl From<Role> for v1::Role {
@@ -30,6 +32,7 @@ impl From<Role> for v1::Role {
             Role::Worker => Self::Worker,
             Role::Admin => Self::Admin,
             Role::Starter => Self::Starter,
+            Role::Client => Self::Client,
         }
     }
 }
@@ -42,6 +45,7 @@ impl From<v1::Role> for Role {
             v1::Role::Worker => Self::Worker,
             v1::Role::Admin => Self::Admin,
             v1::Role::Starter => Self::Starter,
+            v1::Role::Client => Self::Client,
         }
     }
 }

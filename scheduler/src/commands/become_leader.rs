@@ -33,11 +33,14 @@ pub fn apply<R: Rows>(
     } else {
         partition
     };
-    let partition = PartitionRow {
+    let mut partition = PartitionRow {
         epoch: log_index.0,
         boot: Some(command.boot.clone()),
         ..partition
     };
+    for lost in &mut partition.lost {
+        lost.next_epoch.get_or_insert(log_index.0);
+    }
     rows.put(Key::Partition, Row::Partition(partition));
     Applied {
         replies: vec![Reply::Done],

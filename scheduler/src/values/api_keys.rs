@@ -43,6 +43,8 @@ pub enum Role {
     Admin = 4,
     /// Starts runs, and waits for their results.
     Starter = 5,
+    /// Does what a starter does, and reads views and the state of entities.
+    Client = 6,
 }
 
 impl fmt::Display for Role {
@@ -53,6 +55,7 @@ impl fmt::Display for Role {
             Self::Worker => "worker",
             Self::Admin => "admin",
             Self::Starter => "starter",
+            Self::Client => "client",
         })
     }
 }

@@ -47,7 +47,7 @@ pub use finished_run::{
 pub use folded_journal::FoldedJournal;
 pub use mode::{Mode, ResumeState};
 pub use open_operations::{OpenKind, OpenOperation, OpenOperations};
-pub use partition::PartitionRow;
+pub use partition::{LostEntries, PartitionRow};
 pub use session::Session;
 pub use signals::{BufferedSignal, NumberedSignal, Question, SignalNumbers};
 pub use wake_sources::{LeaseTarget, LimitWaiter, LiveLease, ReadyWork, WakeSource};

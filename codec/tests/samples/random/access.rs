@@ -48,6 +48,7 @@ impl Choices {
             Role::Worker,
             Role::Admin,
             Role::Starter,
+            Role::Client,
         ])
     }
 

@@ -22,9 +22,9 @@ use holdfast_scheduler::{
         run::{
             Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, DriverLease,
             EarlierGeneration, FailedStep, FinishedRun, FoldedJournal, KeptOperations, KeySource,
-            LastAdvance, Mode, NumberedCall, NumberedSignal, OpenKind, OpenOperation, PartitionRow,
-            Question, Ramp, RestartData, ResumeState, Run, Session, SignalNumbers, UnansweredStep,
-            VersionRow, Workflow,
+            LastAdvance, LostEntries, Mode, NumberedCall, NumberedSignal, OpenKind, OpenOperation,
+            PartitionRow, Question, Ramp, RestartData, ResumeState, Run, Session, SignalNumbers,
+            UnansweredStep, VersionRow, Workflow,
         },
         run_order::SerialPlace,
         step::{
@@ -169,6 +169,12 @@ impl Choices {
                 epoch: self.n64(),
                 boot: self.maybe(Self::name),
                 incarnation: u8::try_from(self.below(256)).unwrap(),
+                lost: (0..self.below(3))
+                    .map(|_| LostEntries {
+                        after: self.n64(),
+                        next_epoch: self.maybe(Self::n64),
+                    })
+                    .collect(),
             }),
             Key::Run(_) => Row::Run(Arc::new(self.run())),
             Key::UndoableChild(..) => Row::UndoableChild(Arc::new(self.run())),

@@ -248,7 +248,7 @@ impl Caller {
     /// Whether the caller may see the tokens of waits. A token is enough to answer its wait.
     pub fn sees_tokens(&self) -> bool {
         self.key()
-            .is_none_or(|key| !matches!(key.role, Role::Viewer | Role::Starter))
+            .is_none_or(|key| !matches!(key.role, Role::Viewer | Role::Starter | Role::Client))
     }
 
     pub fn sees_payloads(&self) -> bool {

@@ -356,6 +356,7 @@ pub fn role_to_wire(role: Role) -> v1::Role {
         Role::Worker => v1::Role::Worker,
         Role::Admin => v1::Role::Admin,
         Role::Starter => v1::Role::Starter,
+        Role::Client => v1::Role::Client,
     }
 }
 

@@ -6,7 +6,7 @@ use std::{collections::HashMap, sync::LazyLock};
 
 use holdfast_scheduler::entry::Role;
 
-use Needs::{Administer, AnyKey, Change, Node, Nothing, Read, Signal, Start, Work};
+use Needs::{Administer, AnyKey, Change, Node, Nothing, Read, ReadState, Signal, Start, Work};
 
 /// What a request needs in a cluster that has API keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -14,6 +14,8 @@ pub enum Needs {
     Nothing,
     AnyKey,
     Read,
+    /// Reads the views of a run and the state of an entity, which are meant for its callers.
+    ReadState,
     /// Starts runs, and sends requests to them.
     Start,
     /// Sends signals. Workers do that for `cx.signal`.
@@ -34,12 +36,20 @@ impl Needs {
             Nothing | AnyKey => &[
                 Role::Viewer,
                 Role::Starter,
+                Role::Client,
                 Role::Operator,
                 Role::Worker,
                 Role::Admin,
             ],
             Read => &[Role::Viewer, Role::Operator, Role::Admin],
-            Start => &[Role::Starter, Role::Operator, Role::Worker, Role::Admin],
+            ReadState => &[Role::Viewer, Role::Client, Role::Operator, Role::Admin],
+            Start => &[
+                Role::Starter,
+                Role::Client,
+                Role::Operator,
+                Role::Worker,
+                Role::Admin,
+            ],
             Signal => &[Role::Operator, Role::Worker, Role::Admin],
             Change => &[Role::Operator, Role::Admin],
             Work => &[Role::Worker, Role::Admin],
@@ -112,8 +122,6 @@ const TABLE: &[(Needs, &[&str])] = &[
             "GET /api/v1/runs/{id}/explain",
             "GET /api/v1/runs/{id}/journal",
             "GET /api/v1/runs/{id}/restart",
-            "GET /api/v1/runs/{id}/views",
-            "GET /api/v1/runs/{id}/views/{name}",
             "GET /api/v1/schedules",
             "GET /api/v1/schedules/{name}",
             "GET /api/v1/steps",
@@ -130,13 +138,11 @@ const TABLE: &[(Needs, &[&str])] = &[
             "holdfast.v1.Runs/Count",
             "holdfast.v1.Runs/Explain",
             "holdfast.v1.Runs/Get",
-            "holdfast.v1.Runs/GetView",
             "holdfast.v1.Runs/Journal",
             "holdfast.v1.Runs/List",
             "holdfast.v1.Runs/ListAttempts",
             "holdfast.v1.Runs/ListErrors",
             "holdfast.v1.Runs/ListSteps",
-            "holdfast.v1.Runs/ListViews",
             "holdfast.v1.Runs/PreviewRestart",
             "holdfast.v1.Runs/Watch",
             "holdfast.v1.Schedules/Get",
@@ -144,6 +150,15 @@ const TABLE: &[(Needs, &[&str])] = &[
             "holdfast.v1.Waits/List",
             "holdfast.v1.Workers/List",
             "holdfast.v1.Workflows/List",
+        ],
+    ),
+    (
+        ReadState,
+        &[
+            "GET /api/v1/runs/{id}/views",
+            "GET /api/v1/runs/{id}/views/{name}",
+            "holdfast.v1.Runs/GetView",
+            "holdfast.v1.Runs/ListViews",
         ],
     ),
     (
@@ -394,6 +409,18 @@ mod tests {
         assert!(rule("holdfast.v1.Runs/Watch").can_stream);
         assert!(!rule("holdfast.v1.Runs/Start").can_stream);
         assert!(rule("GET /api/v1/events").can_stream);
+    }
+
+    #[test]
+    fn a_client_has_the_routes_of_a_starter_and_those_that_read_state() {
+        for (needs, routes) in TABLE {
+            let permits = |role| needs.roles().contains(&role);
+            assert_eq!(
+                permits(Role::Client),
+                permits(Role::Starter) || *needs == ReadState,
+                "{routes:?}"
+            );
+        }
     }
 
     #[test]

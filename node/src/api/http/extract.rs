@@ -21,7 +21,7 @@ use holdfast_raft::Freshness;
 use holdfast_scheduler::ids::{PartitionId, RequestId};
 
 use super::{Http, invalid_value::invalid_value, query, response::Problem};
-use crate::api::status;
+use crate::api::lost_positions;
 
 pub use body::{Body, BodyMax, BodyOrNone, Object};
 
@@ -216,10 +216,7 @@ impl Http {
             let partition = partition.ok_or_else(|| {
                 Problem::field("at_least", format!("there is no partition {group}"))
             })?;
-            let reached = partition
-                .replica
-                .wait_until_fresh(Freshness::AtLeast(index));
-            reached.await.map_err(|error| status::read(&error))?;
+            lost_positions::wait_for_entry(&partition, index).await?;
         }
         Ok(Freshness::Stale) // this node has reached the position, so its own rows are fresh enough
     }

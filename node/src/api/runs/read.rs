@@ -17,7 +17,8 @@ use holdfast_scheduler::{
 use super::RunsApi;
 use crate::{
     api::{
-        access::Caller, after_entry, audit, describe, freshness, memory::Memory, run_id, status,
+        access::Caller, after_entry, audit, describe, freshness, lost_positions, memory::Memory,
+        run_id, status,
     },
     machine::SnapshotRows,
     partitions::Partition,
@@ -79,6 +80,9 @@ impl RunsApi {
         let id = run_id(&request.run_id)?;
         let partition = self.0.partition_of(&id)?;
         let freshness = freshness(partition.number, request.stale, request.at_least);
+        if let Freshness::AtLeast(index) = freshness {
+            lost_positions::wait_for_entry(&partition, index).await?;
+        }
         let (run_id, memory) = (id.clone(), memory_for_payloads());
         let generation = (&id, request.generation);
         let read = self.read_generation(&partition, generation, freshness, move |rows, run| {

@@ -11,7 +11,7 @@ use holdfast_codec::wire;
 use holdfast_proto::{codes, v1};
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
-    ids::{BatchPlace, StreamPosition},
+    ids::{BatchPlace, LogIndex, StreamPosition},
     levels,
     rows::{Fault, TypedRows},
     views::{self, AnyRun, Gone, StreamPage},
@@ -44,6 +44,8 @@ enum NoPage {
     Gone,
     /// The position is newer than the rows.
     Ahead,
+    /// A restore or a recovery has lost the position.
+    Lost,
 }
 
 pub(super) struct Reader {
@@ -146,6 +148,9 @@ impl Reader {
         let StreamName { run, name } = &self.stream;
         let message = match why {
             NoPage::Gone => wire::streams::gone(run, name),
+            NoPage::Lost => format!(
+                "a restore or a recovery has lost this position of stream {name} of run {run}; discard what you have read, and read it without a position"
+            ),
             NoPage::Ahead => format!(
                 "stream {name} of run {run} has never had this position, which may be of another cluster; read it without a position"
             ),
@@ -164,8 +169,11 @@ fn read_page(
         Offset::Oldest => None,
         Offset::Tail => Some(tail(rows, run, stream)?),
         Offset::After(after) => {
-            let incarnation = rows.partition()?.unwrap_or_default().incarnation;
-            if is_ahead(after.place, incarnation, rows.0.applied()) {
+            let partition = rows.partition()?.unwrap_or_default();
+            if partition.has_lost(after.place.log_index(), LogIndex(rows.0.applied())) {
+                return Ok(Err(NoPage::Lost));
+            }
+            if is_ahead(after.place, partition.incarnation, rows.0.applied()) {
                 return Ok(Err(NoPage::Ahead));
             }
             Some(after)

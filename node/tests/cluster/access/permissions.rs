@@ -380,3 +380,39 @@ async fn a_starter_starts_runs_and_gets_their_results_but_neither_reads_nor_chan
         );
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_starts_runs_and_reads_the_views_of_its_workflows_and_a_starter_does_not() {
+    let cluster = Cluster::formed(1).await;
+    let _worker = cluster.worker(1).await;
+    let admin = protect_with_grace(&cluster).await;
+    let (shop, starter, other) = (key(2), key(3), key(4));
+    for new in [
+        new_key("shop", &shop, v1::Role::Client),
+        new_key("starter", &starter, v1::Role::Starter),
+        v1::CreateKeyRequest {
+            workflows: vec!["refund".into()],
+            ..new_key("other", &other, v1::Role::Client)
+        },
+    ] {
+        create(&cluster, Some(&admin), new).await;
+    }
+    let mut runs = cluster.runs(0);
+    runs.start(with_key(Some(&shop), start("order-1")))
+        .await
+        .unwrap();
+    let view = v1::GetViewRequest {
+        run_id: "order-1".into(),
+        name: "items".into(),
+        ..v1::GetViewRequest::default()
+    };
+    runs.get_view(with_key(Some(&shop), view.clone()))
+        .await
+        .unwrap();
+    for (key, code) in [(&starter, "HF4006"), (&other, "HF4007")] {
+        let refused = runs.get_view(with_key(Some(key), view.clone())).await;
+        assert_eq!(codes(&refused.unwrap_err()).1, code);
+    }
+    let refused = runs.get(with_key(Some(&shop), get("order-1"))).await;
+    assert_eq!(codes(&refused.unwrap_err()).1, "HF4006");
+}

@@ -1,10 +1,14 @@
 //! `PartitionRow`: the clock, the feature level and the leader on which all replicas of a partition agree.
 
 use crate::{
-    ids::{FeatureLevel, Name},
+    ids::{FeatureLevel, LogIndex, Name},
     levels,
     time::{Millis, Timestamp},
 };
+
+/// A log that continues after a loss has at most this many entries of elections before its first epoch begins. It has
+/// skipped billions of indexes, so these cannot be lost ones.
+const ELECTION_ENTRIES_MAX: u64 = 256;
 
 /// What all replicas of a partition have agreed on.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,6 +25,17 @@ pub struct PartitionRow {
     pub boot: Option<Name>,
     /// Raised when log entries were lost, so that new fences are larger than lost ones: see `recovery`.
     pub incarnation: u8,
+    /// What restores and recoveries have lost, the oldest first. Empty below level `RELEASE_0_4_0`.
+    pub lost: Vec<LostEntries>,
+}
+
+/// Log indexes that only an earlier incarnation can have used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LostEntries {
+    /// The last entry that was kept.
+    pub after: u64,
+    /// The first epoch after the loss. `None` until it begins.
+    pub next_epoch: Option<u64>,
 }
 
 impl Default for PartitionRow {
@@ -32,11 +47,20 @@ impl Default for PartitionRow {
             epoch: 0,
             boot: None,
             incarnation: 0,
+            lost: Vec::new(),
         }
     }
 }
 
 impl PartitionRow {
+    /// Whether a restore or a recovery has lost this entry. `applied` is the last entry that the rows contain.
+    pub fn has_lost(&self, index: LogIndex, applied: LogIndex) -> bool {
+        self.lost.iter().any(|lost| {
+            let continued = lost.next_epoch.unwrap_or(applied.0);
+            lost.after < index.0 && index.0 < continued.saturating_sub(ELECTION_ENTRIES_MAX)
+        })
+    }
+
     /// The partition after its clock has jumped forward to this time.
     #[must_use]
     pub fn after_jump(self, to: Timestamp) -> Self {
