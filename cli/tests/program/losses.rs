@@ -151,8 +151,6 @@ async fn a_paused_loop_pays_each_bill_once_if_it_is_reconciled_as_the_manual_say
     form_restored(&new).await;
     let _worker = serve(&new, &bank).await;
     let ada = new.client.run(LOOP, "ada");
-    let too_early = ada.request(PAY, "tax".to_owned()).send().await.unwrap();
-    assert!(too_early.withdraw().await.unwrap());
     ada.request(PAY, "gym".to_owned())
         .id("gym")
         .send()

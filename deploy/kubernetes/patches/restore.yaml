@@ -7,7 +7,7 @@ spec:
       initContainers:
         - name: restore
           image: holdfast:latest
-          args: [restore, --from, "s3://backups/orders", --data, /data/node, --if-empty]
+          args: [restore, --from, "s3://backups/orders", --data, /data/node, --if-empty, --pause-at-risk]
           envFrom:
             - secretRef: { name: holdfast-backup }
           resources:

@@ -234,7 +234,7 @@ pub(super) async fn a_repeated_change_with_the_same_key_has_no_further_effect(ap
     change("resume", "r1").await;
     // A late repeat does not pause the run again.
     assert_ne!(change("pause", "p1").await.body["status"], "paused");
-    let signal = json!({ "payload": { "by": "you" }, "signal_id": "s1" });
+    let signal = json!({ "payload": { "by": "you" }, "signal_id": 17 });
     let signal = api.post(2, "/runs/waits-0/signals/approval", signal).await;
     signal.has_status(200);
     let ended = api.get(2, "/runs/waits-0/result?wait=20s").await;
@@ -463,7 +463,7 @@ pub(super) async fn a_refused_answer_does_not_use_up_its_token(api: &TestApi) {
 pub(super) async fn a_signal_that_its_run_cannot_read_is_refused_with_the_field(api: &TestApi) {
     let mut worker = api.attach_worker("signed").await;
     let start = |payload: Value| {
-        let signal = json!({ "name": "approval", "signal_id": "s1", "payload": payload });
+        let signal = json!({ "name": "approval", "signal_id": 18, "payload": payload });
         json!({ "workflow": "signed", "id": "signed-1", "signal": signal })
     };
     let body = json!({ "workflow": "signed", "id": "signed-1" });
