@@ -40,6 +40,22 @@ test("a field that a schema leaves out is named, also in the items of a list and
   }
 });
 
+test("a field is dropped from each value of a record", () => {
+  const dropping = define({ byId: {} }, { dropped: ["byId.*.size"] });
+  assert.deepEqual(read(dropping, { byId: { a: { size: 1 }, b: { size: 2, n: 3 } } }), {
+    byId: { a: {}, b: { n: 3 } },
+  });
+});
+
+test("a client reads a state with an added field, but none with a renamed one", () => {
+  for (const schema of [undefined, z.object({ cents: z.int().default(0) }), z.object({ cents: z.int().optional() })]) {
+    const asClient = (text: string) =>
+      decodeState(define({ cents: 0 }, { schema }), text, "client") as { cents: number };
+    assert.equal(asClient('{"cents":300,"fee":1}').cents, 300);
+    assert.throws(() => asClient('{"balance":300}'), /nothing reads the field balance/);
+  }
+});
+
 test("no state shares an object with the initial state or with a migration", () => {
   const constant = { items: [] };
   const states = [

@@ -79,6 +79,7 @@ test("each method of Python exists in TypeScript, or the parity page says what t
   const classes: Record<string, string[]> = {
     Cluster: ["TestCluster"],
     Run: ["Run", "Changes"],
+    Entity: ["EntityRun", "Run"],
     Batch: ["Batch", "Changes"],
   };
   const methods = [...python.matchAll(/^#### `(\w+)\.(\w+)`$/gm)];

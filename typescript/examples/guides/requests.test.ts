@@ -6,7 +6,7 @@ import { testCluster } from "holdfast/testing";
 import * as guide from "./requests.ts";
 
 const tea = { name: "tea", cents: 450 };
-const code = { workflows: [guide.cart, guide.birthday], steps: [guide.charge, guide.addGift] };
+const code = { workflows: [guide.cart, guide.birthday], steps: [guide.charge] };
 
 test("a cart counts each click once, and is paid once", async (t) => {
   const holdfast = await testCluster(t);
@@ -18,6 +18,7 @@ test("a cart counts each click once, and is paid once", async (t) => {
   assert.equal(await guide.addOrGiveUp(holdfast, "ada", tea, "click-2"), 2);
   assert.equal(await guide.checkOut(holdfast, "ada", "order-2"), "You have paid 900 cents.");
   assert.equal(await guide.checkOut(holdfast, "ada", "order-3"), "This cart is closed.");
+  await assert.rejects(guide.addToCart(holdfast, "ada", tea, "click-3"), /has ended|completed/);
 });
 
 test("a caller withdraws a request that is still queued, and an unused cart ends", async (t) => {
@@ -30,10 +31,9 @@ test("a caller withdraws a request that is still queued, and an unused cart ends
   assert.equal(await run.view(guide.contents), undefined);
 });
 
-test("a step that is repeated adds one gift", async (t) => {
+test("a workflow starts a cart, and adds one gift", async (t) => {
   const holdfast = await testCluster(t);
   await holdfast.serve(code);
-  await holdfast.crashWorkerAfter(guide.addGift);
   assert.equal(await (await holdfast.start(guide.birthday, "birthday-ada", "ada")).result(), 1);
   assert.deepEqual(await holdfast.run("cart-ada").view(guide.contents), [{ name: "gift", cents: 0 }]);
 });

@@ -1,7 +1,7 @@
-// The code of docs/workflows/requests.md: a shopping cart as an entity, and its callers.
+// The code of docs/workflows/requests.md: a shopping cart as a loop, and its callers.
 
 import {
-  Client,
+  type Client,
   RequestNotReceived,
   RequestPending,
   RequestRefused,
@@ -64,7 +64,7 @@ export async function checkOut(client: Client, user: string, orderId: string): P
 }
 
 export async function addToCart(client: Client, user: string, item: Item, clickId: string): Promise<number> {
-  const entity = client.entity(cart, `cart-${user}`); // each request starts the run unless it is open
+  const entity = client.entity(cart, `cart-${user}`, undefined, { ifEnded: "reject" }); // the first request starts it
   return await entity.request(add, item, { id: clickId, timeout: "10s" });
 }
 
@@ -79,11 +79,6 @@ export async function addOrGiveUp(client: Client, user: string, item: Item, clic
   }
 }
 
-const client = new Client();
-
-export const addGift = step("add-gift", async (user: string, attempt) => {
-  const entity = client.entity(cart, `cart-${user}`);
-  return await entity.request(add, { name: "gift", cents: 0 }, { id: attempt.idempotencyKey, signal: attempt.signal });
+export const birthday = workflow("birthday", async (cx, user: string) => {
+  return await cx.request(`cart-${user}`, add, { name: "gift", cents: 0 }, { start: cart, timeout: "30s" });
 });
-
-export const birthday = workflow("birthday", async (cx, user: string) => await cx.step(addGift, user));

@@ -1,17 +1,6 @@
 // The code of docs/workflows/streams.md: the tokens of a language model, and their readers.
 
-import {
-  Client,
-  ClientError,
-  PositionGone,
-  type Run,
-  RunFailed,
-  request,
-  step,
-  stream,
-  view,
-  workflow,
-} from "holdfast";
+import { Client, ClientError, entity, PositionGone, type Run, RunFailed, step, stream, view, workflow } from "holdfast";
 
 /** Stands in for a language model. */
 async function* askModel(prompt: string): AsyncGenerator<string> {
@@ -53,7 +42,6 @@ interface Piece {
   isWhole: boolean;
 }
 
-const ask = request<string, string>("ask");
 const answers = stream<Piece>("answers");
 
 export const respond = step("respond", async ({ id, prompt }: { id: string; prompt: string }, attempt) => {
@@ -65,18 +53,20 @@ export const respond = step("respond", async ({ id, prompt }: { id: string; prom
   return text;
 });
 
-export const chat = workflow("chat", async (cx) => {
-  for (let count = 0; count < 100; count++) {
-    const { id, input, reply } = await cx.receive(ask);
-    const text = reply(await cx.step(respond, { id, prompt: input }));
-    cx.emit(answers, { request: id, text, isWhole: true });
-  }
-  await cx.fold(null);
+export const chat = entity("chat", {
+  state: () => ({}),
+  handlers: {
+    async ask(cx, _state, prompt: string) {
+      const text = await cx.step(respond, { id: cx.requestId, prompt });
+      cx.emit(answers, { request: cx.requestId, text, isWhole: true });
+      return text;
+    },
+  },
 });
 
 export async function* askChat(client: Client, prompt: string, messageId: string): AsyncGenerator<string> {
   const run = client.entity(chat, "chat-7");
-  const sent = await run.sendRequest(ask, prompt, { id: messageId });
+  const sent = await run.sendRequest(chat.handlers.ask, prompt, { id: messageId });
   let text = "";
   for await (const batch of run.read(answers, { after: await sent.streamPosition() })) {
     if (batch.isRetry) text = "";

@@ -31,10 +31,11 @@ export class EntityRun<State = unknown> extends Run {
   /**
    * Returns the state after the last finished request, or the initial state if there is none. This needs no worker.
    *
-   * @throws {BadValue} The stored state does not fit the definition, or has a field that it does not read.
+   * @throws {BadValue} The stored state does not fit the definition, or a field may have been renamed: the
+   * definition lacks a stored field, and has another one that is not stored.
    */
   async state(): Promise<State> {
-    return decodeState(this.#entity, await this.#storedState()) as State;
+    return decodeState(this.#entity, await this.#storedState(), "client") as State;
   }
 
   async #storedState(): Promise<string | null> {

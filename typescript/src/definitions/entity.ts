@@ -60,8 +60,8 @@ export interface EntitySettings<State, Initial = State> {
   // biome-ignore lint/suspicious/noExplicitAny: it has the format of any earlier version, like the result of JSON.parse
   migrate?: ((stored: any) => object) | undefined;
   /**
-   * Stored fields that are deleted, such as `"nickname"` or `"items.colour"`. Any other stored field that the code does
-   * not have makes the entity wait for code that has it.
+   * Stored fields that are deleted, such as `"nickname"`, `"items.colour"` in a list, or `"byId.*.colour"` in a record.
+   * Any other stored field that the code does not have makes the entity wait for code that has it.
    */
   dropped?: readonly string[] | undefined;
   /** The entity ends, and its state is deleted, after this long without a request. By default it stays. */

@@ -8,6 +8,7 @@ import type { Parsed } from "./parse.ts";
 import { badField, type Path } from "./problems.ts";
 import { read } from "./read.ts";
 import type { Schema } from "./schema.ts";
+import type { Shape } from "./shape.ts";
 
 export interface ReadState {
   state: unknown;
@@ -60,10 +61,22 @@ function complete(stored: unknown, initial: unknown, path: string[], unread: str
   return fields;
 }
 
-/** Deletes a field from parsed JSON, and returns whether it was there. */
+/** Says whether a stored state lacks a field that the code has. Only the shape of a schema shows the optional ones. */
+export function lacksField(storedValue: unknown, keptValue: unknown, shape: Shape = {}): boolean {
+  const [stored, kept] = [asJson(storedValue), asJson(keptValue)];
+  if (Array.isArray(stored) && Array.isArray(kept)) {
+    return stored.some((item, position) => lacksField(item, kept[position], shape.items));
+  }
+  if (!isPlainObject(stored) || !isPlainObject(kept)) return false;
+  const keys = Object.keys({ ...shape.properties, ...kept });
+  return keys.some((key) => !Object.hasOwn(stored, key) || lacksField(stored[key], kept[key], shape.properties?.[key]));
+}
+
+/** Deletes a field from parsed JSON, and returns whether it was there. `*` stands for each key of an object. */
 export function dropField(value: unknown, name: string): boolean {
   if (Array.isArray(value)) return value.map((item) => dropField(item, name)).includes(true);
   if (!isPlainObject(value)) return false;
+  if (name.startsWith("*.")) return dropField(Object.values(value), name.slice("*.".length));
   if (Object.hasOwn(value, name)) return delete value[name];
   const holders = Object.keys(value).filter((key) => name.startsWith(`${key}.`));
   return holders.map((key) => dropField(value[key], name.slice(key.length + 1))).includes(true);

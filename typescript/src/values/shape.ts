@@ -9,7 +9,7 @@ import { isEnvelope, isReal, type Schema } from "./schema.ts";
 const DEPTH_MAX = 4;
 
 /** It may accept more than its schema, but never less. */
-interface Shape {
+export interface Shape {
   type?: string[];
   required?: string[];
   properties?: Record<string, Shape>;

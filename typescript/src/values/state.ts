@@ -3,12 +3,13 @@
 import type { AnyEntity } from "../definitions/entity.ts";
 import { unchecked } from "../guard/index.ts";
 import { describe } from "../places.ts";
-import { changedField, dropField, type ReadState, readLike, readWithSchema } from "./fields.ts";
+import { changedField, dropField, lacksField, type ReadState, readLike, readWithSchema } from "./fields.ts";
 import { isPlainObject, kindOf } from "./kinds.ts";
 import { type Parsed, parse } from "./parse.ts";
 import { decode, encode } from "./payloads.ts";
 import { BadValue, badField } from "./problems.ts";
 import { isReal } from "./schema.ts";
+import { shapeOf } from "./shape.ts";
 import { write } from "./write.ts";
 
 const FIELDS_SHOWN_MAX = 5;
@@ -24,12 +25,18 @@ export function checkState(entity: AnyEntity): void {
   if (used !== undefined) throw new TypeError(`${what} has the field ${used}, so remove it from the option dropped`);
 }
 
-/** Returns a new copy of a stored state, or of the initial one for `null`. It throws `BadValue` if the code does not fit. */
-export function decodeState(entity: AnyEntity, text: string | null): object {
+/**
+ * Returns a new copy of a stored state, or of the initial one for `null`. It throws `BadValue` if the code does not fit.
+ *
+ * A client stores nothing, so it ignores the fields that newer code has added, unless one may be a renamed one.
+ */
+export function decodeState(entity: AnyEntity, text: string | null, reader: "handler" | "client" = "handler"): object {
   if (text === null) return initialState(entity);
   const what = `the stored state does not fit entity ${entity.name}`;
   const { state, unread } = explained(what, "; convert it in the option migrate", () => load(entity, text));
   if (unread.length === 0) return state as object;
+  const mayBeRenamed = () => lacksField(migrated(entity, parse(text)).value, state, shapeOf(entity.settings.schema));
+  if (reader === "client" && !mayBeRenamed()) return state as object;
   const advice = "convert it in the option migrate, or list it in the option dropped";
   throw new BadValue(`${what}: nothing reads the field ${listOf(unread)}; ${advice}`);
 }
