@@ -14,8 +14,9 @@ use holdfast_proto::{
     v1::{
         self, audit_client::AuditClient, backups_client::BackupsClient,
         cluster_client::ClusterClient, keys_client::KeysClient, limits_client::LimitsClient,
-        queues_client::QueuesClient, runs_client::RunsClient, schedules_client::SchedulesClient,
-        workers_client::WorkersClient, workflows_client::WorkflowsClient,
+        queues_client::QueuesClient, requests_client::RequestsClient, runs_client::RunsClient,
+        schedules_client::SchedulesClient, workers_client::WorkersClient,
+        workflows_client::WorkflowsClient,
     },
 };
 use tonic::Request;
@@ -56,6 +57,10 @@ macro_rules! calls {
 calls! {
     /// Lists the steps that are running or waiting, of all runs.
     list_steps(RunsClient.list_steps: v1::ListStepsRequest, CALL) -> v1::ListStepsReply;
+    /// Lists the requests of a run that have no outcome yet.
+    list_requests(RequestsClient.list: v1::ListRequestsRequest, CALL) -> v1::ListRequestsReply;
+    /// Takes back all requests with one name that are queued at a run.
+    withdraw_queued(RequestsClient.withdraw_queued: v1::WithdrawQueuedRequest, CALL) -> v1::WithdrawQueuedReply;
     /// Lists the workflows, with their versions and the number of open runs.
     list_workflows(WorkflowsClient.list: v1::ListWorkflowsRequest, CALL) -> v1::ListWorkflowsReply;
     /// Sets the version of a workflow that new runs use.

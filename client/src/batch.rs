@@ -41,6 +41,7 @@ enum Change {
     Pause(String),
     Delete(String),
     RestartFromFailure,
+    RestartEarlier,
     RestartFrom(String),
     Restart,
 }
@@ -50,6 +51,7 @@ impl Change {
         match self {
             Self::RestartFromFailure => Some(RestartFrom::Failure),
             Self::RestartFrom(step) => Some(RestartFrom::Step(step)),
+            Self::RestartEarlier => Some(RestartFrom::Earlier),
             Self::Restart => Some(RestartFrom::Beginning),
             Self::Each(_) | Self::Pause(_) | Self::Delete(_) => None,
         }
@@ -100,6 +102,7 @@ impl Client {
         let change = match from {
             RestartFrom::Failure => Change::RestartFromFailure,
             RestartFrom::Step(step) => Change::RestartFrom(step.to_owned()),
+            RestartFrom::Earlier => Change::RestartEarlier,
             RestartFrom::Beginning => Change::Restart,
         };
         self.batch_of(id.into(), change)
@@ -119,9 +122,10 @@ impl Batch {
             Change::Pause(_) => {
                 !status.is_final() && !matches!(status, Status::Paused | Status::Quarantined)
             }
-            Change::RestartFromFailure | Change::RestartFrom(_) | Change::Restart => {
-                status.is_final()
-            }
+            Change::RestartFromFailure
+            | Change::RestartEarlier
+            | Change::RestartFrom(_)
+            | Change::Restart => status.is_final(),
             Change::Delete(_) => true,
             Change::Each(_) => !status.is_final(),
         }
@@ -220,6 +224,7 @@ impl Batch {
             Change::RestartFrom(step) => {
                 status_after(run("restart").restart_from(step).await?).await
             }
+            Change::RestartEarlier => status_after(run("restart").restart_earlier().await?).await,
             Change::Restart => status_after(run("restart").restart().await?).await,
         }
     }

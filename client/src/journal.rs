@@ -67,8 +67,38 @@ pub(crate) struct RecordedIntent {
     pub(crate) value: Option<bytes::Bytes>,
     /// The input of a step or a child run, until the replayed function has requested it.
     pub(crate) input: bytes::Bytes,
+    /// What callers have got from a reply or a view, until the replayed function has requested it.
+    pub(crate) shown: Option<Shown>,
     /// Whether the replayed function has requested this operation.
     pub(crate) is_matched: bool,
+}
+
+/// What a function has shown to its callers.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum Shown {
+    /// A reply, or the value of a view.
+    Value(bytes::Bytes),
+    /// A refusal of the function, with its code.
+    Refusal(String),
+    /// A reply that the SDK has replaced by a refusal of its own.
+    LostReply,
+}
+
+impl Shown {
+    pub(crate) fn of(kind: &v1::intent::Kind) -> Option<Self> {
+        use v1::reply_intent::Kind::{Refusal, Value};
+        match kind {
+            v1::intent::Kind::Publish(publish) => Some(Self::Value(publish.value.clone())),
+            v1::intent::Kind::Reply(reply) => Some(match reply.kind.as_ref()? {
+                Value(value) => Self::Value(value.clone()),
+                Refusal(refusal) => match refusal.code.as_str() {
+                    REPLY_TYPE | REPLY_TOO_LARGE => Self::LostReply,
+                    code => Self::Refusal(code.to_owned()),
+                },
+            }),
+            _ => None,
+        }
+    }
 }
 
 /// Identifies an operation in the code of a workflow function: the nth call with this name.
@@ -141,7 +171,7 @@ pub(crate) struct Divergence {
 
 impl RecordedIntent {
     /// Compares the recorded intent with the operation that the code requests under the same key. Durations, views,
-    /// attributes, batches and the names of a receive may differ: the recorded ones stay in force.
+    /// attributes and batches may differ: the recorded ones stay in force. So may the names of a receive.
     pub(crate) fn find_divergence(
         &self,
         key: &OperationKey,
@@ -334,6 +364,7 @@ impl Journal {
             kind: kind_name(&kind),
             value,
             input: input_of(&kind),
+            shown: Shown::of(&kind),
             is_matched: false,
         };
         if self.intents.insert(key.into(), recorded).is_none() {

@@ -103,6 +103,7 @@ struct Intent {
     input: Payload,
     /// The value of a view or a reply, or a recorded time or random value.
     value: Payload,
+    refusal: Option<Refusal>,
     /// The pieces of a batch.
     pieces: Payload,
     /// The state with which a folded run begins again.
@@ -113,6 +114,11 @@ struct Intent {
     /// The number of items of a map.
     #[serde(default)]
     items: u32,
+}
+
+#[derive(Deserialize)]
+struct Refusal {
+    code: String,
 }
 
 /// A payload that is not JSON.
@@ -243,7 +249,13 @@ impl Intent {
             }),
             "receive" => Kind::Receive(v1::ReceiveIntent::default()),
             "reply" => Kind::Reply(v1::ReplyIntent {
-                kind: Some(v1::reply_intent::Kind::Value(bytes_of(self.value))),
+                kind: Some(match self.refusal {
+                    Some(Refusal { code }) => v1::reply_intent::Kind::Refusal(v1::Failure {
+                        code,
+                        message: String::new(),
+                    }),
+                    None => v1::reply_intent::Kind::Value(bytes_of(self.value)),
+                }),
                 ..v1::ReplyIntent::default()
             }),
             "emit" => Kind::Emit(v1::EmitIntent {

@@ -26,7 +26,7 @@ use crate::{
     values::{
         ended_runs::{EndedRuns, minute_of_day},
         limit::Limit,
-        run::{FinishedRun, PartitionRow, RestartData, Run},
+        run::{FinishedRun, LastFold, PartitionRow, RestartData, Run},
     },
 };
 
@@ -315,9 +315,12 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
         self.count_end(&run.workflow, &end)?;
         let kept_for_parent =
             self.level >= levels::RELEASE_0_2_0 && run.is_undone_with_parent(&end);
+        let is_whole = run.folded.first_row == Seq(0);
+        let keeps_fold =
+            !is_whole && !matches!(end, End::Completed(_)) && self.level >= levels::RELEASE_0_4_0;
         if kept_for_parent {
             self.keep_for_parent(&run);
-        } else {
+        } else if !keeps_fold || run.undos.is_empty() {
             for seq in &run.folded.kept_rows {
                 self.delete(Key::Journal(run.id.clone(), run.generation, *seq));
             }
@@ -325,13 +328,17 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
         // A run that began below level `RELEASE_0_1_1` only remembers when it times out.
         let since_start = |due: Timestamp| due.since(run.started);
         let timeout = run.timeout.or(run.due.map(since_start));
-        let is_whole = run.folded.first_row == Seq(0);
+
         let failed_step = run.failed_step(&end).cloned();
         let restart = RestartData {
             undos: run.undos,
             kept: run.kept,
             unanswered: run.unanswered,
             protocol: run.protocol,
+            fold: keeps_fold.then_some(LastFold {
+                journal: run.folded,
+                has_undoable_children: run.has_undoable_children,
+            }),
         };
         let finished = FinishedRun {
             id: run.id.clone(),
@@ -358,7 +365,8 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
             warnings: run.warnings,
             parent: run.parent,
             parent_run: run.parent_run,
-            restart: Some(restart).filter(|_| is_whole && self.level >= levels::RELEASE_0_1_1),
+            restart: Some(restart)
+                .filter(|_| (is_whole || keeps_fold) && self.level >= levels::RELEASE_0_1_1),
             order: run.order,
             kept_for_parent,
             forgotten: false,

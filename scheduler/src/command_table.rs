@@ -9,7 +9,7 @@ use crate::{
     commands::{change_schedule::digest_of, idempotency::digest},
     entry::{
         AnswerKind, ChangeRun, ChangeSchedule, ClientCommand, CompleteStep, KeyChange, LimitSpec,
-        RampVersion, RestartRun, RetryNow, ScheduleChange, SetLimit, StatedOutcome,
+        MoveRun, RampVersion, RestartRun, RetryNow, ScheduleChange, SetLimit, StatedOutcome,
     },
     ids::{Digest, FeatureLevel, Name, RequestId, RunId, Version},
     levels,
@@ -35,9 +35,7 @@ impl ClientCommand {
             Self::RetryNow(retry) => of_retry(retry),
             Self::CompleteStep(completion) => of_completed_step(completion),
             Self::RestartRun(restart) => of_restart(restart).starts_runs(),
-            // The number of journal rows is no argument, because the run may have continued before a repeat.
-            Self::MoveRun(moved) => of_run("move", &moved.run)
-                .with_version(moved.version, CallKind::Move, moved.request.as_ref()),
+            Self::MoveRun(moved) => of_move(moved),
 
             // Operators change the cluster.
             Self::Deploy(deploy) => of_workflow("deploy", &deploy.workflow)
@@ -194,6 +192,17 @@ fn of_retry(retry: &RetryNow) -> CommandInfo<'_> {
     of_run("retry", &retry.run)
         .recorded(step)
         .once(CallKind::Retry, &retry.request, &arguments)
+}
+
+/// The number of journal rows is no argument, because the run may have continued before a repeat.
+fn of_move(moved: &MoveRun) -> CommandInfo<'_> {
+    let (info, request) = (of_run("move", &moved.run), moved.request.as_ref());
+    let Some(option) = moved.option else {
+        return info.with_version(moved.version, CallKind::Move, request);
+    };
+    let detail = format!("v{}, {}", moved.version, option.words());
+    info.once(CallKind::Move, request, &[detail.as_bytes()])
+        .recorded(detail)
 }
 
 fn of_restart(restart: &RestartRun) -> CommandInfo<'_> {

@@ -13,7 +13,7 @@ mod worker_commands;
 use bytes::Bytes;
 
 pub use self::{
-    deploys::{Deploy, MoveRun, RampVersion, RestartPoint, RestartRun, RetireVersion},
+    deploys::{Deploy, MoveOption, MoveRun, RampVersion, RestartPoint, RestartRun, RetireVersion},
     leader_commands::{
         AdmitWaiters, CollectExpiredRuns, ExpireLeases, GrantLease, Work, WorkflowCutoff,
     },

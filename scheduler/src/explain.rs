@@ -86,6 +86,9 @@ pub fn run_for<R: ReadRows + ?Sized>(
             evidence.extend(signals::ignored(run));
             evidence.extend(signals::unread(rows, run)?);
             evidence.extend(requests::open(run));
+            evidence.extend(requests::full_queue(run));
+            let next_version = run.folded.next_version;
+            evidence.extend(next_version.map(|next| format!("moves to v{next} at its next fold")));
             evidence.extend(unserved_steps(reader, rows, run)?);
             Ok(Explanation { sentence, evidence })
         }

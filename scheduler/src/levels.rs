@@ -114,6 +114,11 @@ pub const RELEASE_0_2_0: FeatureLevel = FeatureLevel(5);
 /// - workflows receive requests and reply to them (`SendRequest`), and runs have streams (`Emit`).
 pub const RELEASE_0_3_0: FeatureLevel = FeatureLevel(6);
 /// The level of release 0.4.0. From this level on:
+/// - a run can take another version at a fold, and a move can accept what the new code changes (`MoveOption`);
+/// - an open receive has the names that the code of its driver gives it;
+/// - a run that has folded restarts from its last fold, also after a new generation has left its state behind;
+/// - a restart keeps the failures in earlier rounds of a loop;
+/// - a full queue admits a request that its run waits for;
 /// - API keys can have the role `client`, and partitions remember which log entries they have lost (`LostEntries`);
 /// - runs can be entities, which have a stored state and handle requests (`commands::entities`);
 /// - workflows send requests, which nodes deliver (`OutgoingRequest`);

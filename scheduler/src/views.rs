@@ -106,6 +106,7 @@ impl AnyRun {
                 status: run.status(),
                 is_retrying: run.is_retrying(),
                 has_diverged: run.has_diverged(),
+                has_full_queue: run.has_full_queue(),
                 error: None,
                 started: run.started,
                 starts: run.starts_at(),
@@ -122,6 +123,7 @@ impl AnyRun {
                 status: run.end.status(),
                 is_retrying: false,
                 has_diverged: false,
+                has_full_queue: false,
                 error: None,
                 started: run.started,
                 starts: None,
@@ -146,6 +148,7 @@ pub struct Summary {
     pub is_retrying: bool,
     /// Whether it is quarantined because the code of its workers does not fit its journal.
     pub has_diverged: bool,
+    pub has_full_queue: bool,
     /// Set only in lists, which know what their reader may see of it.
     pub error: Option<RunError>,
     /// For a run that has not begun, the time at which it was created.

@@ -38,6 +38,8 @@ pub enum Deploy {
         /// Workflow and version of a connected worker, e.g. order@v2
         #[arg(value_parser = parse::version)]
         version: (String, u32),
+        #[command(flatten)]
+        accept: check::Accept,
     },
     /// Move open runs to another version, if its code fits them
     #[command(
@@ -50,9 +52,8 @@ pub enum Deploy {
         /// Workflow and version of a connected worker, e.g. order@v2
         #[arg(value_parser = parse::version)]
         version: (String, u32),
-        /// Do not ask for confirmation
-        #[arg(long)]
-        yes: bool,
+        #[command(flatten)]
+        options: move_runs::MoveOptions,
     },
     /// Remove a version that no open run uses
     #[command(after_help = "Examples:\n  holdfast deploy retire order@v1\n  holdfast deploy list")]
@@ -71,10 +72,14 @@ impl Deploy {
         let client = super::client(globals).await?;
         match self {
             Self::Set { version, ramp } => set(&client, version, ramp).await,
-            Self::Check { version } => check::check(&client, version, globals.output).await,
-            Self::Move { ids, version, yes } => {
-                move_runs::move_runs(&client, ids, version, yes, globals.output).await
+            Self::Check { version, accept } => {
+                check::check(&client, version, &accept, globals.output).await
             }
+            Self::Move {
+                ids,
+                version,
+                options,
+            } => move_runs::move_runs(&client, ids, version, &options, globals.output).await,
             Self::Retire {
                 version: (name, version),
             } => {

@@ -21,6 +21,7 @@ pub mod diverging;
 pub mod doctor;
 pub mod help;
 pub mod key;
+mod level;
 pub mod limit;
 pub mod listing;
 pub mod man;

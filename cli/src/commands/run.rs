@@ -6,6 +6,7 @@ mod export;
 mod follow;
 mod journal;
 mod list;
+mod queue;
 mod redact;
 mod request;
 mod restart;
@@ -107,9 +108,14 @@ pub enum Run {
         after_help = "Examples:\n  holdfast run reply cart-7 order-1001\n  holdfast run reply cart-7 order-1001 --within 0 -o json"
     )]
     Reply(request::Reply),
+    /// List the requests of a run that have no outcome yet
+    #[command(
+        after_help = "Examples:\n  holdfast run requests cart-7\n  holdfast run requests cart-7 -o json"
+    )]
+    Requests(RunIdOrPrefix),
     /// Take back a request that the workflow has not received yet
     #[command(
-        after_help = "Examples:\n  holdfast run withdraw cart-7 order-1001\n  holdfast run withdraw cart-7 order-1001 -o json"
+        after_help = "Examples:\n  holdfast run withdraw cart-7 order-1001\n  holdfast run withdraw cart-7 --name add"
     )]
     Withdraw(request::Withdraw),
     /// List the streams of a run
@@ -157,6 +163,9 @@ impl Run {
             }
             Self::Request(request) => request.call(&client, format).await,
             Self::Reply(reply) => reply.call(&client, format).await,
+            Self::Requests(run) => {
+                queue::list(&client, run.find(&client).await?.id(), format).await
+            }
             Self::Withdraw(withdraw) => withdraw.call(&client, format).await,
             Self::Streams(run) => streams::list(&run.find(&client).await?, format).await,
             Self::Token {

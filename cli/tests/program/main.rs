@@ -20,6 +20,7 @@ mod jepsen_prove;
 mod jepsen_run;
 mod json;
 mod logs;
+mod loops;
 mod losses;
 mod metrics;
 mod packages;

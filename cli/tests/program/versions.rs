@@ -91,6 +91,7 @@ async fn wait_checked(test: &TestCluster, version: u32) {
             name: "order".to_owned(),
             version,
             page_token: String::new(),
+            accept: None,
         };
         test.client.check_version(request).await.ok()
     })

@@ -72,6 +72,8 @@ pub enum RestartFrom<'a> {
     Step(&'a str),
     /// As [`Run::restart_from_failure`].
     Failure,
+    /// As [`Run::restart_earlier`].
+    Earlier,
 }
 
 macro_rules! change {
@@ -231,6 +233,16 @@ impl<O> Run<O> {
         self.restart_at(RestartFrom::Failure).await
     }
 
+    /// Goes back to the folded state that a new start has left behind: restarts the earlier generation from its failure.
+    /// What the run has done since is neither kept nor undone. All nodes need release 0.4.0.
+    ///
+    /// # Errors
+    /// Returns `Refused` with the code HF2002 if the run has not ended or no state was left behind, `NotFound` if there is
+    /// no such run, and `Unavailable` if no node answers: repeat the call then.
+    pub async fn restart_earlier(&self) -> Result<(Self, v1::StartReply), ClientError> {
+        self.restart_at(RestartFrom::Earlier).await
+    }
+
     /// Says which effects would happen again if the run was restarted, and changes nothing.
     ///
     /// # Errors
@@ -248,10 +260,11 @@ impl<O> Run<O> {
             run_id: self.id.clone(),
             from: match from {
                 RestartFrom::Step(step) => Some(step.to_owned()),
-                RestartFrom::Beginning | RestartFrom::Failure => None,
+                RestartFrom::Beginning | RestartFrom::Failure | RestartFrom::Earlier => None,
             },
             request_id: self.request_id(),
-            from_failure: matches!(from, RestartFrom::Failure),
+            from_failure: matches!(from, RestartFrom::Failure | RestartFrom::Earlier),
+            earlier: from == RestartFrom::Earlier,
         }
     }
 

@@ -121,6 +121,11 @@ impl Runs {
         self.with_filter(|filter| filter.retrying = true)
     }
 
+    /// Lists only runs whose queue is full of requests that their function does not receive.
+    pub fn queue_full(self) -> Self {
+        self.with_filter(|filter| filter.queue_full = true)
+    }
+
     /// Lists only runs in which this step or undo fails now, or that have failed because of it.
     pub fn step(self, name: &str) -> Self {
         self.with_filter(|filter| filter.step = Some(name.to_owned()))

@@ -115,7 +115,9 @@ pub(crate) fn workflow(host: &Arc<Host>, worker: u64, name: &str, version: u32) 
                 version,
                 run: state.run.clone(),
                 input: Payload(input.clone()),
-                folded: state.folded().map(Payload),
+                folded: state
+                    .read_folded(|json| serde_json::from_slice(json))
+                    .map(Payload),
                 is_check: state.wake_driver.is_none(),
                 schedule_zone: Some(zone.clone()).filter(|zone| !zone.is_empty()),
             };
@@ -287,7 +289,14 @@ impl Function {
             Action::UnreadableInput { why } => {
                 return Some(End::Returned(Err(unreadable_input(&state, why))));
             }
-            Action::Fold { state: folded } => {
+            Action::UnreadFields { fields } => {
+                state.note_unread_fields(BTreeSet::from_iter(fields))
+            }
+            Action::Fold {
+                state: folded,
+                upgrade,
+            } => {
+                state.inner.borrow_mut().upgrades = upgrade.unwrap_or(false);
                 state.fold(&folded.0);
                 return Some(End::Folded);
             }

@@ -544,7 +544,35 @@ impl Cx {
         std::future::pending().await
     }
 
+    /// Folds like [`fold`](Self::fold), and continues with the version of the workflow that a new run would get.
+    ///
+    /// Nothing is replayed with the new code, so it only has to read the input and the state. If it leaves a field of the
+    /// state unread, the run is quarantined until a worker connects whose code reads it.
+    ///
+    /// ```
+    /// # use holdfast::{Cx, Fail, Signal};
+    /// # const ADD: Signal<u64> = Signal::new("add");
+    /// async fn total(cx: Cx, (): ()) -> Result<(), Fail> {
+    ///     let sum: u64 = cx.folded().unwrap_or(0);
+    ///     let added = cx.wait(ADD).await?;
+    ///     cx.fold_and_upgrade(sum + added).await
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    /// Never returns an error. The type is that of the function.
+    ///
+    /// # Panics
+    /// The state cannot be recorded.
+    pub async fn fold_and_upgrade<T>(&self, state: impl Data) -> Result<T, Fail> {
+        self.0.inner.borrow_mut().upgrades = true;
+        self.fold(state).await
+    }
+
     /// The state with which the last [`fold`](Self::fold) has begun the function again. None: the run has not folded.
+    ///
+    /// If the state has a field that `S` does not read, the run gets a warning, and `holdfast deploy check` reports it.
+    /// Keep a renamed field with `#[serde(alias = "old_name")]`.
     ///
     /// # Panics
     /// The state has another type.

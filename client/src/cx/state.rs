@@ -2,6 +2,8 @@
 //!
 //! `Cx`, its operations and the driver share it on one thread.
 
+mod changed_past;
+mod folded;
 mod hidden_causes;
 mod outcomes;
 mod recorded_values;
@@ -19,6 +21,7 @@ use std::{
 use bytes::Bytes;
 use holdfast_proto::v1;
 
+use self::changed_past::PastRules;
 use super::{
     horizon::Horizon,
     map_items::MapItems,
@@ -154,6 +157,17 @@ pub(crate) struct Inner {
     pub(super) patches: BTreeMap<String, bool>,
     /// The state with which the function begins again.
     fold: Option<Bytes>,
+    /// Whether the run takes the current version with that fold.
+    pub(crate) upgrades: bool,
+    /// The fields of the folded state that no call has read. None: the function has not asked for the state.
+    unread_fields: Option<BTreeSet<String>>,
+    past_rules: PastRules,
+    /// The first reply or view that has another value than in the journal.
+    pub(crate) changed_value: Option<Divergence>,
+    /// Warnings about what the code changes, until an Advance takes them.
+    pub(crate) warnings: Vec<v1::Warning>,
+    /// The receives that the function has found in the journal, with their names in its code.
+    replayed_receives: Vec<v1::ReplayedReceive>,
     /// The names of the attributes that the function has set.
     attributes: BTreeSet<String>,
     /// The views and attributes of which a value was left out. The log mentions each once.
@@ -271,6 +285,7 @@ impl WorkflowState {
             guest: Some(GuestState::default()),
             withdraws_dropped: earlier.withdraws_dropped,
             schedule_zone: earlier.schedule_zone,
+            past_rules: earlier.past_rules,
             ..Inner::default()
         });
     }
@@ -385,6 +400,15 @@ impl WorkflowState {
         let has_other_input = recorded.kind == name && name != "reply";
         let divergence = recorded.find_divergence(key, name, digests);
         let input = std::mem::take(&mut recorded.input);
+        if let Some(shown) = recorded.shown.take().filter(|_| divergence.is_none()) {
+            inner.compare_shown(key, entry, &shown, kind);
+        }
+        if let v1::intent::Kind::Receive(receive) = kind {
+            let names = receive.names.clone();
+            inner
+                .replayed_receives
+                .push(v1::ReplayedReceive { entry, names });
+        }
         inner.add_open(entry, kind);
         if let Some(mut divergence) = divergence.filter(|_| inner.divergence.is_none()) {
             if has_other_input {
@@ -397,6 +421,19 @@ impl WorkflowState {
             inner.divergence = Some(divergence);
         }
         Some(entry)
+    }
+
+    /// The receives from the journal that still wait. The node may know them by the names of other code.
+    pub(crate) fn replayed_receives(&self) -> Vec<v1::ReplayedReceive> {
+        if self.protocol() < protocol::ENTITIES {
+            return Vec::new();
+        }
+        let inner = &mut *self.inner.borrow_mut();
+        let waits = &inner.unread_waits;
+        inner
+            .replayed_receives
+            .retain(|receive| waits.contains(&receive.entry));
+        inner.replayed_receives.clone()
     }
 
     /// Names the operation that the function has started last.

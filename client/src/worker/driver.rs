@@ -478,6 +478,7 @@ impl Driver {
             }
             Polled::Broken(why) => self.fail(Failure::Panicked(why)),
         }
+        self.state.report_unread_fields();
         let divergence = self.state.inner.borrow_mut().divergence.take();
         if let Some(divergence) = divergence {
             self.diverge(divergence);

@@ -473,6 +473,8 @@ calls! {
     send: wire::SendRequest => wire::RequestStatus = |script, request| script.sends.answer(request);
     get_reply: wire::GetReplyRequest => wire::RequestStatus = |script, request| script.replies.answer(request);
     withdraw: wire::WithdrawRequest => wire::RequestStatus = not_scripted;
+    list: wire::ListRequestsRequest => wire::ListRequestsReply = not_scripted;
+    withdraw_queued: wire::WithdrawQueuedRequest => wire::WithdrawQueuedReply = not_scripted;
 }
 
 calls! {

@@ -5,11 +5,11 @@ use holdfast_scheduler::{
         AdmitWaiters, Advance, AnswerKind, AnswerWait, Attach, AttemptOutcome, BecomeLeader,
         Certainty, ChangeRun, ChildSpec, ClientCommand, CollectExpiredRuns, CompleteStep, Deploy,
         Emit, ExpireLeases, Fallible, GiveUp, GrantLease, IfEnded, LeaderCommand, LimitSpec,
-        MapSpec, MoveRun, Operation, OperationKind, Progress, RampVersion, RememberCall, Report,
-        RequestReply, RestartPoint, RestartRun, RetireVersion, RetryNow, RetryPolicy, ReturnLeases,
-        RunAction, RunOrder, SaveValue, SendRequest, SetLimit, SetSetting, Signal, Start,
-        StatedOutcome, StepResult, StepSelector, StepSpec, StorePart, TimerSpec, Warning,
-        WithdrawRequest, Withdrawal, Work, WorkflowCutoff, WorkflowFailure,
+        MapSpec, MoveOption, MoveRun, Operation, OperationKind, Progress, RampVersion,
+        RememberCall, Report, RequestReply, RestartPoint, RestartRun, RetireVersion, RetryNow,
+        RetryPolicy, ReturnLeases, RunAction, RunOrder, SaveValue, SendRequest, SetLimit,
+        SetSetting, Signal, Start, StatedOutcome, StepResult, StepSelector, StepSpec, StorePart,
+        TimerSpec, Warning, WithdrawRequest, Withdrawal, Work, WorkflowCutoff, WorkflowFailure,
     },
     ids::{Fence, LimitName, Name, OperationNo, RequestId, RunId, StepKey, Version},
     values::{attribute::Attribute, child::ChildRefusal, limit::LimitShare},
@@ -117,7 +117,7 @@ message! {
     }
     SetSetting { 1 => name, 2 => value, 3 => request }
     RememberCall { 1 => name, 2 => request, 3 => digest, 4 => reply }
-    MoveRun { 1 => run, 2 => version, 3 => generation, 4 => journal_rows, 5 => request }
+    MoveRun { 1 => run, 2 => version, 3 => generation, 4 => journal_rows, 5 => request, 120 => option }
     RestartRun { 1 => run, _ => from, 4 => request }
     RampVersion { 1 => workflow, 2 => version, 3 => percent, 4 => request }
     RetireVersion { 1 => workflow, 2 => version, 3 => request }
@@ -127,6 +127,7 @@ message! {
 
 numbered! {
     IfEnded { 1 => ReturnResult, 2 => Reject, 3 => NewGeneration, 4 => RetryFailed }
+    MoveOption { 1 => AtFold, 2 => AcceptData, 3 => AcceptOutcomes }
 }
 
 one_of! {
@@ -150,6 +151,8 @@ message! {
         11 => unreadable,
         12 => more,
         90 => warnings,
+        120 => receives,
+        121 => upgrades,
     }
     StepKey { 1 => scope, 2 => name, 3 => occurrence }
     StepResult { 1 => operation, 2 => fence, 3 => outcome, 4 => traceback }
@@ -273,6 +276,7 @@ message! {
     (Name, Version) as (name, version) { 1 => name, 2 => version }
     (LimitName, LimitSpec) as (name, spec) { 1 => name, 2 => spec }
     (OperationNo, String) as (operation, why) { 1 => operation, 2 => why }
+    (OperationNo, Vec<Name>) as (operation, names) { 1 => operation, 2 => names }
     (RunId, Fence) as (run, fence) { 1 => run, 2 => fence }
     (RunId, OperationNo, Fence) as (run, operation, fence) { 1 => run, 2 => operation, 3 => fence }
 }
@@ -330,6 +334,8 @@ impl Part for RestartPoint {
             *from = Some(Self::Step(step));
         } else if number == 5 {
             *from = Some(Self::Failure);
+        } else if number == 120 {
+            *from = Some(Self::EarlierFailure);
         }
         Ok(())
     }
@@ -339,6 +345,7 @@ impl Part for RestartPoint {
             Self::Beginning => {}
             Self::Step(step) => Part::write(step, out),
             Self::Failure => out.uint(5, true),
+            Self::EarlierFailure => out.uint(120, true),
         }
     }
 

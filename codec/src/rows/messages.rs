@@ -17,9 +17,9 @@ use holdfast_scheduler::{
         run::{
             Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, DriverLease,
             EarlierGeneration, FailedStep, Failures, FinishedRun, FoldedJournal, KeptOperations,
-            KeySource, LastAdvance, LostEntries, Mode, NumberedCall, NumberedSignal, OpenKind,
-            OpenOperation, OpenOperations, PartitionRow, Question, Ramp, RestartData, ResumeState,
-            Run, Session, SignalNumbers, UnansweredStep, VersionRow, Workflow,
+            KeySource, LastAdvance, LastFold, LostEntries, Mode, NumberedCall, NumberedSignal,
+            OpenKind, OpenOperation, OpenOperations, PartitionRow, Question, Ramp, RestartData,
+            ResumeState, Run, Session, SignalNumbers, UnansweredStep, VersionRow, Workflow,
         },
         run_order::SerialPlace,
         step::{
@@ -116,7 +116,8 @@ message! {
         120 => failure_rows,
     }
     EarlierGeneration { 1 => run, 2 => payloads }
-    RestartData { 1 => undos, 2 => kept, 3 => protocol, 4 => unanswered }
+    RestartData { 1 => undos, 2 => kept, 3 => protocol, 4 => unanswered, 120 => fold }
+    LastFold { 1 => journal, 2 => has_undoable_children }
     FailedStep { 1 => step, 2 => code, 3 => since }
     KeptOperations { 1 => below, 2 => generation }
     KeySource { 1 => generation, 2 => operation }
@@ -506,7 +507,10 @@ impl Value for FoldedJournal {
             2 => kept_rows,
             3 => idle_folds,
             4 => rows_at_pause,
-            5 => bytes_at_pause
+            5 => bytes_at_pause,
+            120 => next_version,
+            121 => guards_state,
+            122 => outcomes_accepted_below
         });
         let kept_rows: Vec<KeptRow> = kept_rows;
         Ok(Self {
@@ -515,6 +519,9 @@ impl Value for FoldedJournal {
             idle_folds,
             rows_at_pause,
             bytes_at_pause,
+            next_version,
+            guards_state,
+            outcomes_accepted_below,
         })
     }
 
@@ -527,6 +534,9 @@ impl Value for FoldedJournal {
             out.field(3, &self.idle_folds);
             out.field(4, &self.rows_at_pause);
             out.field(5, &self.bytes_at_pause);
+            out.field(120, &self.next_version);
+            out.field(121, &self.guards_state);
+            out.field(122, &self.outcomes_accepted_below);
         });
     }
 

@@ -45,6 +45,7 @@ pub fn summary(run: &Summary) -> v1::RunSummary {
         parent_entry: run.parent.as_ref().map_or(0, |parent| parent.operation.0),
         retrying: run.is_retrying,
         diverged: run.has_diverged,
+        queue_full: run.has_full_queue,
         error: run.error.as_ref().map(wire::lists::run_error),
         serial_key: serial_key(&run.order),
         priority: run.order.priority.0,

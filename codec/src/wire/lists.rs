@@ -37,6 +37,7 @@ pub fn filter(request: &v1::ListRequest) -> Checked<Filter> {
         ended_before_unix_ms,
         text,
         diverged,
+        queue_full,
     } = request.filter.clone().unwrap_or_default();
     statuses.extend(Some(request.status).filter(|status| *status != 0));
     if request.version != 0 && request.workflow.is_empty() {
@@ -67,6 +68,7 @@ pub fn filter(request: &v1::ListRequest) -> Checked<Filter> {
             cause: cause.map_err(|problem| invalid("cause", problem))?,
         },
         has_diverged: diverged,
+        has_full_queue: queue_full,
         text: not_blank("text", text)?.map(|text| names::normalize(text.trim()).to_lowercase()),
         reader: Reader::default(),
     })

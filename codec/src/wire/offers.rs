@@ -206,6 +206,8 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
             traceparent: wire::traceparent(run.parent),
             withdraws_dropped: run.withdraws_dropped,
             schedule_zone: self.schedule_zone(id)?,
+            guards_state: run.folded.guards_state,
+            outcomes_accepted_below: run.folded.outcomes_accepted_below.0,
             ..v1::Drive::default()
         };
         let rows = self.journal(&run, first_seq)?;
@@ -238,6 +240,11 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
             input: input.unwrap_or_default(),
             now_unix_ms: self.now.0,
             started_unix_ms: run.started.0,
+            outcomes_accepted_below: if version == run.version {
+                run.folded.outcomes_accepted_below.0
+            } else {
+                0
+            },
             ..v1::Drive::default()
         };
         Ok(self.split_drive(first, self.journal(run, Seq(0))?))

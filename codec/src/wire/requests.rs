@@ -247,6 +247,8 @@ pub fn restart(request: v1::RestartRequest) -> Checked<RestartRun> {
 
 pub fn restart_point(request: &v1::RestartRequest) -> Checked<RestartPoint> {
     match (&request.from, request.from_failure) {
+        (None, true) if request.earlier => Ok(RestartPoint::EarlierFailure),
+        (_, false) if request.earlier => Err(invalid("earlier", "it needs `from_failure`")),
         (None, false) => Ok(RestartPoint::Beginning),
         (None, true) => Ok(RestartPoint::Failure),
         (Some(step), false) => Ok(RestartPoint::Step(step_selector("from", step)?)),
@@ -434,7 +436,18 @@ pub fn advance(advance: v1::Advance) -> Checked<Advance> {
             .collect(),
         warnings: advance.warnings.iter().map(warning).collect(),
         more: advance.more,
+        receives: advance
+            .receives
+            .iter()
+            .map(replayed_receive)
+            .collect::<Checked<_>>()?,
+        upgrades: advance.upgrades,
     })
+}
+
+fn replayed_receive(receive: &v1::ReplayedReceive) -> Checked<(OperationNo, Vec<Name>)> {
+    let names = receive.names.iter().map(|text| name("names", text));
+    Ok((OperationNo(receive.entry), names.collect::<Checked<_>>()?))
 }
 
 pub fn progress(progress: v1::Progress) -> Checked<Progress> {

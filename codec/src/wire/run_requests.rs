@@ -6,6 +6,7 @@ use holdfast_proto::{json, v1};
 use holdfast_scheduler::{
     entry::{SendRequest, Start, WithdrawRequest},
     ids::{Digest, RequestId, RunId},
+    rows::{Fault, ReadRows, TypedRows},
     values::{request::RequestOutcome, run::Run},
     views::{self, RequestView},
 };
@@ -97,6 +98,33 @@ pub fn status(run: &RunId, id: &RequestId, request: &RequestView) -> v1::Request
     };
     status.set_state(state);
     status
+}
+
+/// The requests of a run that have no outcome, in the order of their arrival.
+pub fn pending<R: ReadRows + ?Sized>(
+    rows: &R,
+    run: &Run,
+) -> Result<Vec<v1::PendingRequest>, Fault> {
+    let (mut pending, is_receiving) = (Vec::new(), run.is_receiving());
+    for open in &run.open_requests.list {
+        let (id, number) = (&run.id, open.number);
+        let Some(stored) = rows.open_request(id, number)? else {
+            return Err(Fault(format!("run {id} lacks its request number {number}")));
+        };
+        let state = if open.is_queued() {
+            v1::RequestState::Queued
+        } else {
+            v1::RequestState::Received
+        };
+        pending.push(v1::PendingRequest {
+            request_id: stored.id.to_string(),
+            name: open.name.to_string(),
+            state: state.into(),
+            ignored: is_receiving && open.is_queued(),
+            input_bytes: u32::try_from(stored.input.len()).unwrap_or(u32::MAX),
+        });
+    }
+    Ok(pending)
 }
 
 pub(super) fn open_requests(run: &Run) -> Vec<v1::OpenRequests> {

@@ -150,6 +150,8 @@ pub fn advance(
         unreadable: Vec::new(),
         warnings: Vec::new(),
         more: false,
+        receives: Vec::new(),
+        upgrades: false,
     })
 }
 
@@ -406,6 +408,7 @@ fn later_commands() -> Vec<Command> {
         .chain(super::schedules::third_level_commands())
         .chain([super::stops_and_signals::command()])
         .chain(super::requests_and_streams::commands())
+        .chain(super::deploys::commands_of_loops())
         .collect()
 }
 

@@ -4,16 +4,18 @@ use std::sync::Arc;
 
 use holdfast_scheduler::{
     entry::{
-        ClientCommand, Command, MoveRun, RampVersion, RestartPoint, RestartRun, RetireVersion,
-        StepSelector,
+        Advance, ClientCommand, Command, MoveOption, MoveRun, RampVersion, RestartPoint,
+        RestartRun, RetireVersion, StepSelector,
     },
-    ids::{Digest, Generation, OperationNo, Protocol, RequestId, Seq, Version},
+    ids::{
+        AdvanceNo, DeliveryNo, Digest, Generation, OperationNo, Protocol, RequestId, Seq, Version,
+    },
     rows::{Key, Row},
     values::{
         map::Map,
         run::{
-            FinishedRun, KeptOperations, KeySource, Mode, Ramp, RestartData, Run, UnansweredStep,
-            Workflow,
+            FinishedRun, FoldedJournal, KeptOperations, KeySource, LastFold, Mode, Ramp,
+            RestartData, Run, UnansweredStep, Workflow,
         },
     },
 };
@@ -50,6 +52,7 @@ pub fn version_changes(request: Option<RequestId>) -> [ClientCommand; 3] {
             generation: Generation(2),
             journal_rows: Seq(7),
             request: request.clone(),
+            option: None,
         }),
         ClientCommand::RampVersion(RampVersion {
             workflow: name("order"),
@@ -95,6 +98,7 @@ pub fn rows() -> Vec<(Key, Row)> {
             kept: kept(),
             unanswered: Vec::new(),
             protocol: Protocol(2),
+            fold: None,
         }),
         ..finished().remove(0)
     };
@@ -143,6 +147,7 @@ pub fn rows_restarted_from_a_failure() -> [(Key, Row); 2] {
             kept: Vec::new(),
             unanswered: vec![unanswered(None)],
             protocol: Protocol(3),
+            fold: None,
         }),
         ..finished().remove(0)
     };
@@ -150,4 +155,69 @@ pub fn rows_restarted_from_a_failure() -> [(Key, Row); 2] {
         (Key::Run(run()), Row::Run(Arc::new(open))),
         (Key::Finished(run()), Row::Finished(Arc::new(ended))),
     ]
+}
+
+/// How a loop takes another version, and goes back to an earlier state.
+pub fn commands_of_loops() -> Vec<Command> {
+    let moves = [
+        MoveOption::AtFold,
+        MoveOption::AcceptData,
+        MoveOption::AcceptOutcomes,
+    ]
+    .map(|option| {
+        ClientCommand::MoveRun(MoveRun {
+            run: run(),
+            version: Version(3),
+            generation: Generation(2),
+            journal_rows: Seq(7),
+            request: None,
+            option: Some(option),
+        })
+    });
+    let advance = ClientCommand::Advance(Advance {
+        run: run(),
+        fence: super::fence(9),
+        number: AdvanceNo(1),
+        seen: DeliveryNo(0),
+        results: Vec::new(),
+        operations: Vec::new(),
+        free_slots: 0,
+        failure: None,
+        protocol: Protocol::ENTITIES,
+        unreadable: Vec::new(),
+        warnings: Vec::new(),
+        more: false,
+        receives: vec![(OperationNo(4), vec![name("add"), name("remove")])],
+        upgrades: true,
+    });
+    let others = [advance, restart(RestartPoint::EarlierFailure)];
+    moves
+        .into_iter()
+        .chain(others)
+        .map(Command::Client)
+        .collect()
+}
+
+pub fn row_with_a_last_fold() -> (Key, Row) {
+    let journal = FoldedJournal {
+        first_row: Seq(8),
+        next_version: Some(Version(3)),
+        guards_state: true,
+        outcomes_accepted_below: OperationNo(12),
+        ..FoldedJournal::default()
+    };
+    let ended = FinishedRun {
+        restart: Some(RestartData {
+            undos: Vec::new(),
+            kept: Vec::new(),
+            unanswered: Vec::new(),
+            protocol: Protocol::ENTITIES,
+            fold: Some(LastFold {
+                journal,
+                has_undoable_children: true,
+            }),
+        }),
+        ..finished().remove(0)
+    };
+    (Key::Finished(run()), Row::Finished(Arc::new(ended)))
 }

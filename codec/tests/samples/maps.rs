@@ -81,6 +81,8 @@ fn command(kind: OperationKind) -> Command {
         unreadable: Vec::new(),
         warnings: Vec::new(),
         more: false,
+        receives: Vec::new(),
+        upgrades: false,
     }))
 }
 

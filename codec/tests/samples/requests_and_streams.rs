@@ -79,6 +79,8 @@ pub fn commands() -> Vec<Command> {
         unreadable: Vec::new(),
         warnings: Vec::new(),
         more: false,
+        receives: Vec::new(),
+        upgrades: false,
     };
     let commands = [
         ClientCommand::SendRequest(send),

@@ -213,6 +213,7 @@ pub fn rows() -> Vec<(Key, Row)> {
     rows.extend(super::stops_and_signals::rows());
     rows.extend(super::partitions::rows());
     rows.extend(super::requests_and_streams::rows());
+    rows.push(super::deploys::row_with_a_last_fold());
     rows
 }
 

@@ -85,6 +85,7 @@ async fn restart_once(testbed: &Testbed, client: &mut FaultClient) -> bool {
         from: Some(SECOND_STEP.to_owned()),
         request_id: format!("restart-{run}"),
         from_failure: false,
+        earlier: false,
     };
     let restarted = call_leader(testbed, request, |leader, request| async move {
         match with_timeout(CALL_TIMEOUT, leader.runs().restart(request)).await {
@@ -224,6 +225,8 @@ async fn move_to(testbed: &Testbed, version: u32, runs: &[String]) -> Result<usi
         version,
         run_ids: runs.to_vec(),
         request_id: String::new(),
+        accept: None,
+        at_fold: false,
     };
     let reply = call_leader(testbed, request, |leader, request| async move {
         with_timeout(MOVE_TIMEOUT, leader.workflows().move_runs(request)).await

@@ -5,6 +5,7 @@
 //! may not see.
 
 mod outcome;
+mod queue;
 pub(super) mod routes;
 
 use std::sync::Arc;
@@ -37,6 +38,8 @@ grpc_service! {
         send(v1::SendRequest) -> v1::RequestStatus;
         get_reply(v1::GetReplyRequest) -> v1::RequestStatus;
         withdraw(v1::WithdrawRequest) -> v1::RequestStatus;
+        list(v1::ListRequestsRequest) -> v1::ListRequestsReply;
+        withdraw_queued(v1::WithdrawQueuedRequest) -> v1::WithdrawQueuedReply;
     }
 }
 

@@ -30,6 +30,8 @@ pub struct WorkflowsApi(pub Arc<Api>);
 struct Target {
     workflow: Name,
     version: Version,
+    /// What its code may change about the past of a run.
+    accept: v1::AcceptedChanges,
 }
 
 impl Target {
@@ -37,7 +39,18 @@ impl Target {
         let workflow = wire::name("name", workflow).map_err(status::bad_request)?;
         let version = wire::version(version).map_err(status::bad_request)?;
         Caller::current().verify_workflow(workflow.as_str())?;
-        Ok(Self { workflow, version })
+        Ok(Self {
+            workflow,
+            version,
+            accept: v1::AcceptedChanges::default(),
+        })
+    }
+
+    fn accepting(self, accept: Option<v1::AcceptedChanges>) -> Self {
+        Self {
+            accept: accept.unwrap_or_default(),
+            ..self
+        }
     }
 }
 

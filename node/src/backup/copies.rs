@@ -241,6 +241,8 @@ impl Original {
             unreadable: Vec::new(),
             more: false,
             warnings: Vec::new(),
+            receives: Vec::new(),
+            upgrades: false,
         }
     }
 }

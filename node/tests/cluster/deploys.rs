@@ -71,6 +71,7 @@ async fn open_runs_are_checked_through_any_node_without_a_lease() {
         name: "order".into(),
         version,
         page_token: String::new(),
+        accept: None,
     };
     let answer = async {
         let replay = next_replay(&mut worker).await;
@@ -104,6 +105,8 @@ async fn a_run_moves_unless_it_has_continued_since_its_journal_was_replayed() {
         version: 1,
         run_ids: vec!["order-1".into()],
         request_id: "move-1".into(),
+        accept: None,
+        at_fold: false,
     };
     let answer = async {
         let replay = next_replay(&mut worker).await;

@@ -62,6 +62,37 @@ pub struct OpenRequests {
     received: u32,
 }
 
+/// A request that has no outcome yet.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct PendingRequest {
+    id: String,
+    name: String,
+    state: RequestState,
+    /// Whether it is queued while the workflow waits for requests with other names.
+    ignored: bool,
+    /// Size of the input.
+    input_bytes: u32,
+}
+
+/// The result of withdrawing the queued requests with one name.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct WithdrawnRequests {
+    /// Number of requests.
+    pub withdrawn: u32,
+}
+
+impl From<v1::PendingRequest> for PendingRequest {
+    fn from(request: v1::PendingRequest) -> Self {
+        Self {
+            state: request.state().into(),
+            id: request.request_id,
+            name: request.name,
+            ignored: request.ignored,
+            input_bytes: request.input_bytes,
+        }
+    }
+}
+
 impl From<v1::RequestStatus> for RequestStatus {
     fn from(status: v1::RequestStatus) -> Self {
         let run_status = Some(status.run_status());

@@ -27,6 +27,8 @@ pub struct RunSummary {
     retrying: bool,
     /// Whether the run is quarantined because the code of its workers does not fit its journal.
     diverged: bool,
+    /// Whether its queue is full of requests that its function does not receive.
+    queue_full: bool,
     /// Start time.
     #[schema(format = DateTime)]
     started: String,
@@ -67,6 +69,7 @@ impl From<v1::RunSummary> for RunSummary {
             priority: run.priority,
             retrying: run.retrying,
             diverged: run.diverged,
+            queue_full: run.queue_full,
             error: run.error.map(RunError::from),
             sentence: None,
         }
@@ -120,6 +123,8 @@ pub struct Run {
     retrying: bool,
     /// Whether the run is quarantined because the code of its workers does not fit its journal.
     diverged: bool,
+    /// Whether its queue is full of requests that its function does not receive.
+    queue_full: bool,
     /// Start time.
     #[schema(format = DateTime)]
     started: String,
@@ -196,6 +201,7 @@ impl From<v1::RunDescription> for Run {
             status: summary.status,
             retrying: summary.retrying,
             diverged: summary.diverged,
+            queue_full: summary.queue_full,
             started: summary.started,
             starts: summary.starts,
             ended: summary.ended,

@@ -176,6 +176,8 @@ fn advance(driver: &Driver) -> Advance {
         unreadable: Vec::new(),
         warnings: Vec::new(),
         more: false,
+        receives: Vec::new(),
+        upgrades: false,
     }
 }
 

@@ -31,8 +31,10 @@ use crate::{
         grant_lease::grant_local_step_leases,
         lost_lease::lose_driver_lease,
         maps::advance_maps,
+        open_requests::rename_receives,
         reopen_waits::reopen_waits,
         undos::continue_requested_undos,
+        upgrade_at_fold::upgrade,
     },
     effect::Effect,
     entry::{Advance, AttemptOutcome, Operation, OperationKind, Work, WorkflowFailure},
@@ -139,8 +141,8 @@ struct Changes {
     end: Option<End>,
     /// The driver has continued with an output that does not count.
     is_superseded: bool,
-    /// The workflow function begins again, with another journal.
-    is_folded: bool,
+    /// The state with which the workflow function begins again, with another journal.
+    folded: Option<Bytes>,
 }
 
 /// Records what the driver sends, decides whether it keeps its lease, and grants it the next steps.
@@ -192,14 +194,16 @@ fn record_changes<R: Rows>(
     }
     let row = run.next_seq;
     write_journal(context, run, advance, &mut changes);
-    if changes.is_folded {
+    if let Some(state) = &changes.folded {
         fold_journal(context, run, row)?;
+        upgrade(context, run, advance, state)?;
     }
     if changes.end.is_none() {
         advance_maps(context, run)?;
     }
-    if accepts_operations && !changes.is_folded {
+    if accepts_operations && changes.folded.is_none() {
         reopen_waits(context, run, advance)?;
+        rename_receives(context, run, &advance.receives)?;
     }
     if let Some(failure) = &advance.failure {
         record_workflow_failure(context, run, failure)?;
@@ -226,7 +230,7 @@ fn decide_outcome<R: Rows>(
     // Below level `RELEASE_0_1_1`, an output that does not count ends the leases on all other steps.
     let drops_steps = changes.is_superseded && context.level < levels::RELEASE_0_1_1;
     let must_replay = changes.is_superseded || advance.failure.is_some();
-    if changes.is_folded || drops_steps || (must_replay && !executes_steps(run)) {
+    if changes.folded.is_some() || drops_steps || (must_replay && !executes_steps(run)) {
         lose_driver_lease(context, run, "the function is replayed")?;
         return Ok(AdvanceOutcome::Superseded);
     }

@@ -1,6 +1,7 @@
 //! Keeps the generation that a restart replaces, so that people can still read how it went.
 //!
-//! A run has at most one of them. It goes with the next generation of the run, or with the data of the run.
+//! A run has at most one of them. It goes with the next generation of the run, or with the data of the run. If a new start has
+//! left its folded state behind, a restart can still continue it.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -10,6 +11,7 @@ use crate::{
         collect_expired_runs::delete_generation, failed_attempts, fold_journal::delete_payloads,
         store_part,
     },
+    entry::Warning,
     ids::{Generation, PayloadId, RunId, Seq},
     large_payload, levels,
     reply::End,
@@ -28,6 +30,25 @@ pub fn before<R: ReadRows + ?Sized>(
     }
     let earlier = rows.earlier_generation(id)?;
     Ok(earlier.filter(|earlier| earlier.run.generation < generation))
+}
+
+/// The kept generation, if the later ones have begun without the state that it had folded.
+pub fn left_behind<R: ReadRows + ?Sized>(
+    rows: &R,
+    id: &RunId,
+    generation: Generation,
+) -> Result<Option<Arc<FinishedRun>>, Fault> {
+    let earlier = before(rows, id, generation)?.map(|earlier| earlier.run);
+    Ok(earlier.filter(|run| run.last_fold().is_some()))
+}
+
+pub fn warn_if_left_behind(rows: &impl ReadRows, run: &mut Run) -> Result<(), Fault> {
+    if let Some(earlier) = left_behind(rows, &run.id, run.generation)? {
+        let state = format!("state of generation {}", earlier.generation);
+        let reason = "the run has begun again without it; to go back to it, stop the callers, and use `holdfast run terminate` and then `holdfast run restart --earlier`";
+        run.add_warnings(&[Warning::new(&state, reason)]);
+    }
+    Ok(())
 }
 
 /// Whether a start under the ID of a finished run tries its work again, perhaps with a corrected input. Otherwise it only
@@ -49,11 +70,25 @@ pub fn replace<R: Rows>(
         return Ok(());
     }
     let older = before(context, &ended.id, ended.generation)?;
+    let begins_empty = run.kept.is_empty();
+    let has_state = older
+        .as_ref()
+        .is_some_and(|older| older.run.last_fold().is_some());
+    let is_discarded = matches!(ended.end, End::Terminated { .. }) && ended.last_fold().is_none();
+    if is_restart && begins_empty && has_state && is_discarded {
+        // A start has come between the termination and the restart with which a person goes back to that state.
+        failed_attempts::delete(context, ended);
+        delete_generation(context, &ended.id, ended.generation, |_| false)?;
+        return Ok(());
+    }
     if let Some(older) = &older {
         forget(context, older);
         let generation = older.run.generation;
         // A wait that a restart has kept has the same token in both journals.
-        let is_kept = |wait| ended.generation_of(wait) <= generation;
+        let is_kept = |wait| {
+            ended.generation_of(wait) <= generation
+                || (has_state && run.generation_of(wait) <= generation)
+        };
         delete_generation(context, &ended.id, generation, is_kept)?;
     }
     if !is_restart {
@@ -66,7 +101,10 @@ pub fn replace<R: Rows>(
         run: Arc::new(FinishedRun {
             last_advance: None,
             reports: Vec::new(),
-            restart: None,
+            restart: ended
+                .restart
+                .clone()
+                .filter(|data| begins_empty && data.fold.is_some()),
             ..ended.clone()
         }),
     };

@@ -75,3 +75,4 @@ pub mod start;
 pub mod stopping_attempts;
 pub mod store_part;
 pub mod undos;
+pub mod upgrade_at_fold;

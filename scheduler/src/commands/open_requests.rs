@@ -9,11 +9,13 @@ use crate::{
     commands::settled_requests,
     entry::RequestReply,
     ids::{Name, OperationNo, RequestId, RunId},
+    journal::Delivery,
+    levels,
     reply::{Outcome, Status},
     rows::{Fault, Key, Rows, TypedRows},
     values::{
         request::{RequestInput, RequestOutcome},
-        run::Run,
+        run::{OpenKind, Run},
         step::truncated,
         warning::Warning,
     },
@@ -49,6 +51,29 @@ pub fn serve_receives<R: Rows>(
         }
     }
     Ok(outcomes)
+}
+
+/// Gives open receives the names that they have in the code of the driver, which may be newer than the journal.
+pub fn rename_receives<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    receives: &[(OperationNo, Vec<Name>)],
+) -> Result<(), Fault> {
+    if receives.is_empty() || context.level < levels::RELEASE_0_4_0 {
+        return Ok(());
+    }
+    for (operation, new_names) in receives {
+        if let Some(open) = run.open.get_mut(operation)
+            && let OpenKind::Receive { names, .. } = &mut open.kind
+        {
+            names.clone_from(new_names);
+        }
+    }
+    let outcomes = serve_receives(context, run)?;
+    if !outcomes.is_empty() {
+        context.deliver(run, Delivery::outcomes(outcomes));
+    }
+    Ok(())
 }
 
 /// Does nothing if the request has an outcome. So a second reply is ignored, and so is one after a restart.

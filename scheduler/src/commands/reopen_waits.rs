@@ -31,7 +31,7 @@ pub fn reopen_waits<R: Rows>(
         return Ok(());
     }
     for (operation, why) in &advance.unreadable {
-        reopen_wait(context, run, *operation, why, advance.seen)?;
+        reopen_wait(context, run, *operation, why, advance)?;
     }
     Ok(())
 }
@@ -41,17 +41,23 @@ fn reopen_wait<R: Rows>(
     run: &mut Run,
     number: OperationNo,
     why: &str,
-    seen: DeliveryNo,
+    advance: &Advance,
 ) -> Result<(), Fault> {
     // A replay reports the same wait again. By then it may be open or have another outcome.
     if run.open.contains_key(&number) {
         return Ok(());
     }
-    let Some((operation, since)) = find_operation(context, run, number)? else {
+    let Some((mut operation, since)) = find_operation(context, run, number)? else {
         return Ok(());
     };
-    if has_newer_outcome(context, run, number, seen)? {
+    if has_newer_outcome(context, run, number, advance.seen)? {
         return Ok(());
+    }
+    if let OperationKind::Receive { names, .. } = &mut operation.kind
+        && let Some((_, in_code)) = advance.receives.iter().find(|(at, _)| *at == number)
+        && context.level >= levels::RELEASE_0_4_0
+    {
+        names.clone_from(in_code);
     }
     let (timeout, note) = match &operation.kind {
         OperationKind::Wait {

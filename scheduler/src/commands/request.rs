@@ -83,7 +83,11 @@ fn send_to_open_run<R: Rows>(
     run: &Run,
 ) -> Result<Reply, Fault> {
     let open = &run.open_requests;
-    if !open.has_room_for(&request.input) {
+    let is_awaited = || {
+        context.level >= levels::RELEASE_0_4_0
+            && run.admits_past_queue(&request.name, &request.input)
+    };
+    if !open.has_room_for(&request.input) && !is_awaited() {
         let overflow = Rejected::RequestOverflow {
             run: run.id.clone(),
             requests: u32::try_from(open.list.len()).unwrap_or(u32::MAX),
@@ -167,8 +171,23 @@ fn queue<R: Rows>(
     let outcomes = open_requests::serve_receives(context, &mut run)?;
     if !outcomes.is_empty() {
         context.deliver(&mut run, Delivery::outcomes(outcomes));
+    } else if may_have_new_names(context, &run)? {
+        run.wake(context.now);
     }
     store_or_finish(context, run)
+}
+
+/// Whether the worker that has opened the receives of a run is gone. The code of the next one may receive more.
+fn may_have_new_names<R: Rows>(context: &ApplyContext<'_, R>, run: &Run) -> Result<bool, Fault> {
+    if context.level < levels::RELEASE_0_4_0 || !run.is_live() || !run.is_receiving() {
+        return Ok(false);
+    }
+    let Some(cached) = run.cached else {
+        return Ok(true);
+    };
+    Ok(context
+        .session(cached.session)?
+        .is_none_or(|session| session.leaving))
 }
 
 /// A request that has not arrived yet is remembered as withdrawn, because it may still be on its way.

@@ -5,6 +5,7 @@
 //! waits that have none begin again. Everything else is requested again by the workflow.
 
 mod children;
+mod fold;
 pub mod plan;
 
 use std::{collections::BTreeMap, sync::Arc};
@@ -73,11 +74,27 @@ fn restart<R: Rows>(
     plan: RestartPlan,
     version: &VersionRow,
 ) -> Result<Run, Fault> {
-    let RestartPlan { earlier, kept } = plan;
+    let RestartPlan {
+        ended,
+        earlier,
+        kept,
+    } = plan;
     let input = context.input(&earlier.id, earlier.generation)?;
     let input = input.unwrap_or_default();
-    delete_earlier_generation(context, &earlier)?;
-    let generation = Generation(earlier.generation.0 + 1);
+    let is_same = ended.generation == earlier.generation;
+    let views = if is_same && kept.is_some() {
+        fold::views(context, &ended)?
+    } else {
+        Vec::new()
+    };
+    delete_earlier_generation(context, &ended)?;
+    for (key, view) in views {
+        context.put(key, view);
+    }
+    if !is_same {
+        fold::delete_tokens(context, &ended)?;
+    }
+    let generation = Generation(ended.generation.0 + 1);
     let now = context.now;
     let warnings = earlier.warnings.iter();
     let warnings = warnings.filter(|warning| !warning.is_about_signal()); // signals have to be sent again
@@ -103,7 +120,7 @@ fn restart<R: Rows>(
     store_part::require_protocol(&mut run, &input, context.level);
     let input_key = Key::Input(run.id.clone(), generation);
     context.put(input_key, Row::Bytes(input));
-    earlier_generation::replace(context, &run, &earlier, true)?;
+    earlier_generation::replace(context, &run, &ended, true)?;
     serial_queue::join(context, &mut run)?;
     Ok(run)
 }
@@ -127,6 +144,7 @@ fn keep_steps<R: Rows>(
     run.kept = kept_operations(earlier.generation, &data.kept, next);
     run.undos = data.undos;
     run.undos.retain(|undo| journal.keeps(undo.operation));
+    fold::continue_from(run, earlier, &journal);
     for row in journal.rows {
         copy_row(context, run, row);
     }
@@ -210,14 +228,17 @@ fn with_new_keys(
 }
 
 fn copy_row<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run, row: JournalRow) {
-    for operation in &row.operations {
-        if let OperationKind::Publish { view, value } = &operation.kind {
-            let key = Key::View(run.id.clone(), view.clone());
-            context.put(key, Row::Bytes(value.clone()));
+    // Only undos need the rows before a fold.
+    if row.seq >= run.folded.first_row {
+        for operation in &row.operations {
+            if let OperationKind::Publish { view, value } = &operation.kind {
+                let key = Key::View(run.id.clone(), view.clone());
+                context.put(key, Row::Bytes(value.clone()));
+            }
         }
+        run.journal_bytes += large_payload::replayed_bytes(&row);
     }
     run.next_seq = Seq(row.seq.0 + 1);
-    run.journal_bytes += large_payload::replayed_bytes(&row);
     let key = Key::Journal(run.id.clone(), run.generation, row.seq);
     context.put(key, Row::Journal(Arc::new(row)));
 }

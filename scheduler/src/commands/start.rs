@@ -403,6 +403,7 @@ fn start_run<R: Rows>(
     if let Some(earlier) = earlier {
         let is_restart = earlier_generation::is_tried_again(&run, earlier);
         earlier_generation::replace(context, &run, earlier, is_restart)?;
+        earlier_generation::warn_if_left_behind(context, &mut run)?;
     }
     if run.is_live() {
         serial_queue::join(context, &mut run)?;

@@ -40,6 +40,30 @@ pub struct MoveRun {
     /// The number of journal rows that were replayed. If the run has more by now, it does not move.
     pub journal_rows: Seq,
     pub request: Option<RequestId>,
+    /// Needs level `RELEASE_0_4_0`.
+    pub option: Option<MoveOption>,
+}
+
+/// How a move differs from one to code that fits the run entirely.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MoveOption {
+    /// The run moves at its next fold, so nothing was replayed.
+    AtFold,
+    /// The code may compute other replies and views, or leave fields of the folded state unread.
+    AcceptData,
+    /// The code may reply to requests that were refused, or the reverse.
+    AcceptOutcomes,
+}
+
+impl MoveOption {
+    /// The audit log stores these words.
+    pub fn words(self) -> &'static str {
+        match self {
+            Self::AtFold => "at the next fold",
+            Self::AcceptData => "accepting changed data",
+            Self::AcceptOutcomes => "accepting changed outcomes",
+        }
+    }
 }
 
 /// Begins a new generation of a finished run, with the same input and the same time limit.
@@ -61,6 +85,8 @@ pub enum RestartPoint {
     /// What has failed or was undone, and everything that the workflow requested after it had seen that. Needs level
     /// `RELEASE_0_2_0`.
     Failure,
+    /// The same for the earlier generation, whose folded state was left behind. Needs level `RELEASE_0_4_0`.
+    EarlierFailure,
 }
 
 impl fmt::Display for RestartPoint {
@@ -69,6 +95,7 @@ impl fmt::Display for RestartPoint {
             Self::Beginning => Ok(()),
             Self::Step(step) => step.fmt(f),
             Self::Failure => f.write_str("what has failed"), // no step has such a name
+            Self::EarlierFailure => f.write_str("the earlier generation"),
         }
     }
 }

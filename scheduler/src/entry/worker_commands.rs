@@ -58,6 +58,10 @@ pub struct Advance {
     pub warnings: Vec<Warning>,
     /// Further operations follow in the next Advance, so the drive goes on in any case.
     pub more: bool,
+    /// The receives that the function has found in the journal and still awaits, with their names in its code.
+    pub receives: Vec<(OperationNo, Vec<Name>)>,
+    /// If the function folds here, the run takes the version that a new run would get.
+    pub upgrades: bool,
 }
 
 /// Why workflow code cannot continue on its worker.

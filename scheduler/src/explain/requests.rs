@@ -1,6 +1,6 @@
 //! Describes the requests that a run waits for, and those that have no outcome yet.
 
-use crate::{ids::Name, values::run::Run, views};
+use crate::{ids::Name, shell, values::run::Run, views};
 
 /// Such as `add, remove or checkout`.
 pub(super) fn any_of(names: &[Name]) -> String {
@@ -19,4 +19,11 @@ pub(super) fn open(run: &Run) -> impl Iterator<Item = String> {
             let (queued, received) = (counts.queued, counts.received);
             format!("request {name}: {queued} queued, {received} received without a reply")
         })
+}
+
+pub(super) fn full_queue(run: &Run) -> Option<String> {
+    let id = shell::operand(run.id.as_str());
+    run.has_full_queue().then(|| format!(
+"its queue is full of requests that it does not receive; withdraw them with `holdfast run withdraw --name NAME {id}`"
+))
 }

@@ -52,7 +52,9 @@ fn check_earlier_generation<R: ReadRows + ?Sized>(
     violations: &mut Vec<String>,
 ) -> Result<(), Fault> {
     let (id, generation) = (&earlier.run.id, earlier.run.generation);
-    if current(rows, id)?.is_none_or(|(next, _)| next.0 != generation.0 + 1) {
+    let has_state = earlier.run.last_fold().is_some();
+    let follows = |next: Generation| next.0 == generation.0 + 1 || (has_state && next > generation);
+    if !current(rows, id)?.is_some_and(|(next, _)| follows(next)) {
         violations.push(format!("no run follows the earlier generation of {id}"));
     }
     let mut is_whole = rows.input(id, generation)?.is_some();

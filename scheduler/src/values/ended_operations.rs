@@ -30,6 +30,10 @@ pub struct EndedOperations {
     /// What ended in deliveries that the function has not seen yet.
     unseen: BTreeMap<DeliveryNo, Vec<OperationNo>>,
     last_delivery: DeliveryNo,
+    /// Whether the journal begins with a fold. Then each wait for a signal begins a round of a loop, as a receive does.
+    is_folded: bool,
+    /// The operation with which the last round of a loop has begun.
+    last_round: Option<OperationNo>,
 }
 
 #[derive(Debug)]
@@ -42,6 +46,8 @@ struct EndedOperation {
     next_after_result: Option<OperationNo>,
     /// The operation with which the function gave this one up.
     given_up_by: Option<OperationNo>,
+    /// It has failed in an earlier round of a loop, and the function has dealt with that.
+    is_handled: bool,
 }
 
 #[derive(Debug)]
@@ -123,6 +129,35 @@ impl EndedOperations {
         }
     }
 
+    /// Forgets the operations so far, because the function has begun again after them.
+    pub fn begin_at_fold(&mut self) {
+        self.all.clear();
+        self.unfinished_undos.clear();
+        self.last_round = None;
+        self.is_folded = true;
+    }
+
+    /// Keeps the failures in earlier rounds of a loop. Repeating them would drop all requests since, and carry out what
+    /// their callers know as refused.
+    pub fn keep_handled_failures(&mut self) {
+        for known in self.all.values_mut() {
+            let is_earlier = known
+                .next_after_result
+                .is_some_and(|next| Some(next) <= self.last_round);
+            known.is_handled = is_earlier && !known.is_done();
+        }
+    }
+
+    pub fn handled_failures(&self) -> BTreeSet<OperationNo> {
+        let handled = self.all.iter().filter(|(_, known)| known.is_handled);
+        handled.map(|(operation, _)| *operation).collect()
+    }
+
+    /// Whether a loop loses its last round if everything from this operation on is dropped.
+    pub fn drops_round(&self, first: OperationNo) -> bool {
+        self.last_round.is_some_and(|round| first <= round)
+    }
+
     /// The function sees all deliveries up to this one, or all that there are.
     fn show_until(&mut self, last: Option<DeliveryNo>) {
         while let Some(first) = self.unseen.first_entry()
@@ -142,6 +177,10 @@ impl EndedOperations {
     }
 
     fn begin(&mut self, requested: &Operation) {
+        let is_wait = matches!(requested.kind, OperationKind::Wait { .. });
+        if matches!(requested.kind, OperationKind::Receive { .. }) || (is_wait && self.is_folded) {
+            self.last_round = Some(requested.number);
+        }
         let kind = match &requested.kind {
             OperationKind::Step(spec) => Kind::Step {
                 step: spec.step.clone(),
@@ -183,6 +222,7 @@ impl EndedOperations {
             result: EffectState::Unclear,
             next_after_result: None,
             given_up_by: None,
+            is_handled: false,
         };
         self.all.insert(requested.number, known);
     }
@@ -376,7 +416,7 @@ impl EndedOperation {
             Kind::Map { items, .. } => items.iter().all(|item| *item == EffectState::Done),
             Kind::Step { .. } | Kind::Child { .. } => true,
         };
-        is_item_done && self.result == EffectState::Done
+        self.is_handled || (is_item_done && self.result == EffectState::Done)
     }
 
     /// The positions of the first failed items of a map, for the effect that counts them.

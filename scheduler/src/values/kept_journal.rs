@@ -10,6 +10,7 @@ use crate::{
     entry::{Operation, OperationKind, StepSpec},
     ids::{Name, OperationNo, RunId, Seq},
     reply::{ItemOutcomes, JournalRow, Outcome},
+    values::step::PendingUndo,
 };
 
 /// Collects what a restart keeps, from the rows of the finished generation in their order.
@@ -23,6 +24,8 @@ pub struct KeptJournal {
     lost: BTreeSet<OperationNo>,
     /// Kept maps that go on. Only the outputs of their items are kept.
     open_maps: BTreeSet<OperationNo>,
+    /// Kept steps that have failed, so that it does not matter whether they were undone.
+    pub handled_failures: BTreeSet<OperationNo>,
     /// The numbers of the rows stay the same.
     pub rows: Vec<JournalRow>,
     /// Results of kept operations that came after the last kept row.
@@ -53,6 +56,7 @@ impl KeptJournal {
             last_row,
             lost: BTreeSet::new(),
             open_maps: BTreeSet::new(),
+            handled_failures: BTreeSet::new(),
             rows: Vec::new(),
             late_results: Vec::new(),
             late_items: Vec::new(),
@@ -109,6 +113,19 @@ impl KeptJournal {
         }
         self.bytes += payload_bytes(&row);
         self.rows.push(row);
+    }
+
+    /// The function has begun again after the rows so far, so it needs none of their results.
+    pub fn begin_at_fold(&mut self, undos: &[PendingUndo]) {
+        self.open.clear();
+        self.waits.clear();
+        self.undoable.clear();
+        self.completed_children.clear();
+        let earlier = undos
+            .iter()
+            .filter(|undo| undo.operation < self.next_operation);
+        let given_up = earlier.filter(|undo| undo.withdrawn || undo.requested);
+        self.withdrawn = given_up.map(|undo| undo.operation).collect();
     }
 
     fn keeps_outcome(&self, operation: OperationNo) -> bool {
@@ -188,7 +205,7 @@ impl KeptJournal {
 | OperationKind::Reply { .. }
 | OperationKind::Emit { .. }
             | OperationKind::SetAttribute { .. }
-            | OperationKind::Fold(_) // the journal of a run that has folded is not kept
+            | OperationKind::Fold(_) // see `begin_at_fold`
             | OperationKind::Complete(_)
             | OperationKind::Fail { .. } => {}
         }

@@ -13,6 +13,7 @@ mod items;
 mod mode;
 mod open_operations;
 mod partition;
+mod request_queue;
 mod session;
 mod signals;
 mod undos;
@@ -44,7 +45,7 @@ pub use failing_steps::FailedStep;
 pub use finished_run::{
     EarlierGeneration, FinishedRun, KeptOperations, KeySource, RestartData, UnansweredStep,
 };
-pub use folded_journal::FoldedJournal;
+pub use folded_journal::{FoldedJournal, LastFold};
 pub use mode::{Mode, ResumeState};
 pub use open_operations::{OpenKind, OpenOperation, OpenOperations};
 pub use partition::{LostEntries, PartitionRow};
@@ -59,7 +60,7 @@ pub struct Run {
     pub id: RunId,
     pub generation: Generation,
     pub workflow: Name,
-    /// Fixed when the run starts. Only `MoveRun` changes it.
+    /// Fixed when the run starts. A move or a fold can change it.
     pub version: Version,
     /// The queue of the last driver, where undos and probes wait. Before the first one, it is that of the
     /// version.

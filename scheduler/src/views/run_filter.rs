@@ -25,6 +25,8 @@ pub struct Filter {
     pub error: ErrorFilter,
     /// Only runs that are quarantined because the code of their workers does not fit their journals.
     pub has_diverged: bool,
+    /// Only runs whose queue is full of requests that their function does not receive.
+    pub has_full_queue: bool,
     /// A part of the ID or of an error message, in lower case.
     pub text: Option<String>,
     pub reader: Reader,
@@ -106,6 +108,7 @@ impl Filter {
         self.has_status(run.status)
             && self.has_version(&run.workflow, run.version)
             && (run.has_diverged || !self.has_diverged)
+            && (run.has_full_queue || !self.has_full_queue)
             && self.attributes.iter().all(has_attribute)
             && (self.parent.is_none() || self.parent.as_ref() == parent)
             && self.started.contains(run.started)

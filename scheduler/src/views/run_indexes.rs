@@ -157,6 +157,7 @@ pub(super) fn classes<R: ReadRows + ?Sized>(
         let mut of_statuses = filter.statuses.iter().copied().map(StatusClass::from);
         (filter.statuses.is_empty() || of_statuses.any(|own| own == *class))
             && (!filter.has_diverged || *class == Quarantined)
+            && (!filter.has_full_queue || is_open(*class))
             && (!filter.ended.is_set() || !is_open(*class))
             && (!filter.error.is_set() || may_have_errors(*class))
             && (!filter.error.is_retried || may_retry(*class))

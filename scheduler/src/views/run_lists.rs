@@ -80,6 +80,7 @@ fn candidates<R: ReadRows + ?Sized>(
     let is_narrowed_by_class = !filter.statuses.is_empty()
         || filter.error.is_set()
         || filter.has_diverged
+        || filter.has_full_queue
         || filter.ended.is_set()
         || filter.text.is_some();
     if is_narrowed_by_class {

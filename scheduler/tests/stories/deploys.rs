@@ -42,6 +42,7 @@ pub fn move_now(story: &Story, id: &RunId, version: u32) -> MoveRun {
         generation: run.generation,
         journal_rows: run.next_seq,
         request: None,
+        option: None,
     }
 }
 
@@ -288,6 +289,7 @@ fn a_run_does_not_move_if_it_has_continued_since_the_replay() {
         generation: Generation(1),
         journal_rows: Seq(1),
         request: None,
+        option: None,
     };
     refuse(now.clone(), "running its steps");
     let done = driver.done(0);

@@ -252,7 +252,7 @@ fn a_run_that_has_too_many_steps_to_undo_cannot_fold() {
 }
 
 #[test]
-fn a_run_that_has_folded_cannot_be_restarted_from_a_step() {
+fn a_run_that_has_folded_and_completed_cannot_be_restarted_from_a_step() {
     let (mut story, id, worker, mut driver, done) = charging();
     story.advance(&mut driver, vec![done], vec![fold("1")]);
     let mut driver = story.drive(&id, worker);

@@ -136,6 +136,7 @@ fn a_list_shows_the_same_facts_of_a_run_before_and_after_its_end() {
         status: Status::Ready,
         is_retrying: false,
         has_diverged: false,
+        has_full_queue: false,
         error: None,
         started: story.now,
         starts: None,

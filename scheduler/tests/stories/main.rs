@@ -42,6 +42,7 @@ mod limit_order;
 mod limit_waiters;
 mod limits;
 mod lists;
+mod loops;
 mod maps;
 mod missing_workflows;
 mod payloads;

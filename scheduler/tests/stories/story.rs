@@ -435,6 +435,8 @@ impl Driver {
             unreadable: Vec::new(),
             warnings: Vec::new(),
             more: false,
+            receives: Vec::new(),
+            upgrades: false,
         }
     }
 

@@ -325,6 +325,7 @@ pub fn events() -> Vec<Event> {
                 generation: Generation(1),
                 journal_rows: Seq(0),
                 request: None,
+                option: None,
             }))
         }),
         event("restart from step", |_| {

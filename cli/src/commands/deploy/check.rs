@@ -9,9 +9,43 @@ use crate::{
     words,
 };
 
+#[derive(clap::Args)]
+pub struct Accept {
+    /// Let the code change this about the past of a run
+    #[arg(
+        long,
+        value_enum,
+        ignore_case = true,
+        value_delimiter = ',',
+        value_name = "CHANGES"
+    )]
+    accept: Vec<Change>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum Change {
+    /// Replies and views have other values
+    Values,
+    /// Fields of the folded state are not read, and get lost
+    Fields,
+    /// A refusal becomes a reply, or the reverse
+    Outcomes,
+}
+
+impl Accept {
+    pub(super) fn to_wire(&self) -> wire::AcceptedChanges {
+        wire::AcceptedChanges {
+            values: self.accept.contains(&Change::Values),
+            fields: self.accept.contains(&Change::Fields),
+            outcomes: self.accept.contains(&Change::Outcomes),
+        }
+    }
+}
+
 pub(crate) async fn check(
     client: &Client,
     (name, version): (String, u32),
+    accept: &Accept,
     format: Format,
 ) -> Result<(), Failure> {
     let checked = format!("{name}@v{version}");
@@ -19,6 +53,7 @@ pub(crate) async fn check(
         name,
         version,
         page_token: String::new(),
+        accept: Some(accept.to_wire()),
     };
     let (mut replayed, mut runs) = (0, Vec::new());
     let progress = Progress::spinner("Replaying open runs");

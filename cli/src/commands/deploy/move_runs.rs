@@ -5,7 +5,9 @@ use std::path::Path;
 use holdfast::{Client, wire};
 use holdfast_proto::resources::workflows::MovedRun;
 
+use super::check::Accept;
 use crate::{
+    commands::level,
     commands::run_id::{ids_in_file, with_hint, without_repeats},
     output::{self, Exit, Failure, Format},
     progress::Progress,
@@ -16,13 +18,28 @@ const RUNS_PER_REQUEST: usize = 500;
 /// Runs listed before the confirmation.
 const LISTED_MAX: usize = 3;
 
+#[derive(clap::Args)]
+pub struct MoveOptions {
+    /// Move each run at its next fold, where only its state has to fit
+    #[arg(long, conflicts_with = "accept")]
+    at_fold: bool,
+    #[command(flatten)]
+    accept: Accept,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    yes: bool,
+}
+
 pub(crate) async fn move_runs(
     client: &Client,
     ids: Vec<String>,
     (name, version): (String, u32),
-    is_confirmed: bool,
+    options: &MoveOptions,
     format: Format,
 ) -> Result<(), Failure> {
+    if options.at_fold {
+        level::require_0_4_0(client, "--at-fold").await?;
+    }
     let ids = match ids.as_slice() {
         [stdin] if stdin == "-" => ids_in_file(Path::new(stdin))?,
         _ => ids,
@@ -33,7 +50,7 @@ pub(crate) async fn move_runs(
         let first = words::first_names(&ids, LISTED_MAX);
         output::eprint(format!("move: {} runs to {target}: {first}", ids.len()));
         let check = format!("`holdfast deploy check {target}`");
-        if !is_confirmed && !terminal::confirm_runs("move", ids.len(), &check)? {
+        if !options.yes && !terminal::confirm_runs("move", ids.len(), &check)? {
             print(format, &[]);
             return Ok(());
         }
@@ -46,6 +63,8 @@ pub(crate) async fn move_runs(
             version,
             run_ids: part.to_vec(),
             request_id: Client::request_id(),
+            accept: Some(options.accept.to_wire()),
+            at_fold: options.at_fold,
         };
         match client.move_runs(request).await {
             Ok(reply) => runs.extend(reply.runs),
@@ -60,7 +79,11 @@ pub(crate) async fn move_runs(
     print(format, &runs);
     let refused = runs.iter().filter(|run| !run.code.is_empty()).count();
     let moved = words::count(runs.len() - refused, "run");
-    output::eprint(format!("Moved {moved} to {target}"));
+    output::eprint(if options.at_fold {
+        format!("{moved} will move to {target} at the next fold")
+    } else {
+        format!("Moved {moved} to {target}")
+    });
     let first_refused = runs.iter().find(|run| !run.code.is_empty());
     match (error, first_refused) {
         (Some(error), _) => Err(error),

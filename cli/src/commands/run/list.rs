@@ -18,7 +18,7 @@ const ERROR_CHARACTERS_MAX: usize = 80;
 pub struct List {
     #[command(flatten)]
     filter: Filter,
-    /// Only stuck runs: quarantined or paused
+    /// Only stuck runs: quarantined, paused, or with a full queue of requests
     #[arg(long, conflicts_with = "status")]
     stuck: bool,
     /// Only runs started within this time, e.g. 24h, or since this date
@@ -63,7 +63,24 @@ impl List {
 
     /// All matching runs, or at least one more than the limit.
     async fn find(&self, client: &Client) -> Result<Vec<wire::RunSummary>, Failure> {
-        let mut runs = self.filter.runs(client).page_size(self.limit.page_size());
+        let mut found = self.read(self.filter.runs(client), |_| true).await?;
+        if self.stuck {
+            let mut others = self.filter.clone();
+            others.status = vec![Status::Waiting, Status::Ready, Status::Running];
+            // An older node ignores this filter.
+            let full = others.runs(client).queue_full();
+            found.extend(self.read(full, |run| run.queue_full).await?);
+            found.sort_by_key(|run| std::cmp::Reverse(run.started_unix_ms));
+        }
+        Ok(found)
+    }
+
+    async fn read(
+        &self,
+        runs: holdfast::Runs,
+        is_wanted: fn(&wire::RunSummary) -> bool,
+    ) -> Result<Vec<wire::RunSummary>, Failure> {
+        let mut runs = runs.page_size(self.limit.page_size());
         if let Some(since) = self.since {
             runs = runs.started_after(since.time());
         }
@@ -71,7 +88,7 @@ impl List {
         while !self.limit.is_exceeded_by(found.len())
             && let Some(page) = runs.raw_page().await?
         {
-            found.extend(page);
+            found.extend(page.into_iter().filter(is_wanted));
         }
         Ok(found)
     }
@@ -86,7 +103,11 @@ fn cells(run: &wire::RunSummary) -> Vec<String> {
             0 => time::display(run.started_unix_ms),
             starts => format!("starts {}", time::date(starts)),
         },
-        run.error.as_ref().map(describe_error).unwrap_or_default(),
+        match &run.error {
+            Some(error) => describe_error(error),
+            None if run.queue_full => "its queue of requests is full".to_owned(),
+            None => String::new(),
+        },
     ]
 }
 

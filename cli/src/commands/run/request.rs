@@ -14,7 +14,7 @@ use holdfast_proto::{
 };
 use serde_json::value::RawValue;
 
-use super::{print_payload, start::IfEnded};
+use super::{print_payload, queue, start::IfEnded};
 use crate::{
     commands::run_id::{AnyRun, FullRunId, RunIdOrPrefix, with_hint},
     json,
@@ -142,14 +142,21 @@ pub struct Withdraw {
     #[command(flatten)]
     run: FullRunId,
     /// Id of the request
-    #[arg(value_parser = NonEmptyStringValueParser::new())]
-    request_id: String,
+    #[arg(required_unless_present = "name", value_parser = NonEmptyStringValueParser::new())]
+    request_id: Option<String>,
+    /// Take back all queued requests with this name
+    #[arg(long, conflicts_with = "request_id", value_parser = NonEmptyStringValueParser::new())]
+    name: Option<String>,
 }
 
 impl Withdraw {
     pub async fn call(self, client: &Client, format: Format) -> Result<(), Failure> {
         let run = client.run_json(&self.run.id);
-        match withdraw(&run, &self.request_id, format).await {
+        let withdrawn = match self.name {
+            Some(name) => queue::withdraw(client, run.id(), &name, format).await,
+            None => withdraw(&run, &self.request_id.unwrap_or_default(), format).await,
+        };
+        match withdrawn {
             Ok(()) => Ok(()),
             Err(failure) => Err(with_hint(client, run.id(), failure).await),
         }

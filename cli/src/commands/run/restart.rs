@@ -10,6 +10,7 @@ use holdfast_proto::{
 };
 
 use crate::{
+    commands::level::{self, level_of},
     commands::run_id::AnyRun,
     output::{self, Exit, Failure},
     parse, terminal, words,
@@ -27,6 +28,9 @@ pub struct RestartOptions {
     /// Keep no results
     #[arg(long)]
     from_beginning: bool,
+    /// Go back to the folded state that a new start has left behind
+    #[arg(long, conflicts_with_all = ["from", "from_beginning", "input", "timeout"])]
+    earlier: bool,
     /// Use another input, from the beginning: JSON, @FILE, or - for stdin
     #[arg(long, value_name = "JSON", allow_negative_numbers = true)]
     input: Option<String>,
@@ -44,6 +48,9 @@ pub struct RestartOptions {
 impl RestartOptions {
     /// Returns `None` if the person does not confirm the restart.
     pub async fn apply(&self, client: &Client, run: &AnyRun) -> Result<Option<String>, Failure> {
+        if self.earlier {
+            level::require_0_4_0(client, "--earlier").await?;
+        }
         let json = self.input.as_deref().map(parse::json).transpose();
         let json = json.map_err(Failure::usage)?;
         let typed_id = self.request_id.clone();
@@ -80,6 +87,9 @@ impl RestartOptions {
 
     /// Unless the options say where the run begins, a failed one repeats only what has failed.
     async fn restart_point(&self, run: &AnyRun) -> Result<RestartFrom<'_>, Failure> {
+        if self.earlier {
+            return Ok(RestartFrom::Earlier);
+        }
         if let Some(step) = &self.from {
             return Ok(RestartFrom::Step(step));
         }
@@ -92,7 +102,7 @@ impl RestartOptions {
 
     async fn restart(&self, run: &AnyRun, from: RestartFrom<'_>) -> Result<String, ClientError> {
         let restarted = restart_from(run, from).await;
-        let has_default = self.from.is_none() && !self.from_beginning;
+        let has_default = self.from.is_none() && !self.from_beginning && !self.earlier;
         match restarted {
             // The run had another status when it was restarted under this id.
             Err(error) if has_default && is_refused(&error, codes::KEY_REUSED) => {
@@ -195,6 +205,7 @@ async fn restart_from(run: &AnyRun, from: RestartFrom<'_>) -> Result<String, Cli
     let ((_, reply), from) = match from {
         RestartFrom::Beginning => return Ok(restarted(run, &run.restart().await?.1)),
         RestartFrom::Step(step) => (run.restart_from(step).await?, step),
+        RestartFrom::Earlier => (run.restart_earlier().await?, "the earlier state"),
         _ => (run.restart_from_failure().await?, "what had failed"),
     };
     let (id, generation, version) = (run.id(), reply.generation, reply.version);
@@ -206,13 +217,6 @@ async fn restart_from(run: &AnyRun, from: RestartFrom<'_>) -> Result<String, Cli
 /// Says that a run has begun at its beginning.
 fn restarted(run: &AnyRun, reply: &wire::StartReply) -> String {
     format!("Restarted {} (generation {})", run.id(), reply.generation)
-}
-
-/// The feature level that all nodes support. While some of them run an older release, they can only start a run again.
-async fn level_of(client: &Client) -> Result<u32, Failure> {
-    let request = wire::ClusterStatusRequest::default();
-    let groups = client.cluster_status(request).await?.groups;
-    Ok(groups.iter().map(|group| group.level).min().unwrap_or(0))
 }
 
 /// Starts a finished run again, with everything that it was started with, except for another input or timeout.

@@ -205,6 +205,10 @@ pub(super) enum Action {
     },
     Fold {
         state: Payload,
+        upgrade: Option<bool>,
+    },
+    UnreadFields {
+        fields: Vec<String>,
     },
     UnreadableInput {
         why: String,

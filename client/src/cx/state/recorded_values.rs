@@ -175,17 +175,4 @@ impl WorkflowState {
     pub(crate) fn take_fold(&self) -> Option<Bytes> {
         self.inner.borrow_mut().fold.take()
     }
-
-    /// The state of the last fold.
-    ///
-    /// # Panics
-    /// It has another type.
-    pub(crate) fn folded<S: DeserializeOwned>(&self) -> Option<S> {
-        let state = self.inner.borrow().journal.state.clone()?;
-        let read = self.convert(|| serde_json::from_slice(&state));
-        Some(read.unwrap_or_else(|cause| {
-            let what = format_args!("the state of the last fold is of another type");
-            panic!("{what}: {}", self.hide_cause(what, cause.to_string()))
-        }))
-    }
 }

@@ -61,6 +61,7 @@ impl WorkflowState {
     }
 
     /// The value may change in a replay, but the request must not: its caller would never get the reply.
+    /// `Inner::compare_shown` notices the other changes.
     fn add_reply(&self, name: &str, id: &str, reply: Kind) {
         let key = self.next_key(&format!("reply.{name}"));
         let reply = v1::ReplyIntent {

@@ -88,6 +88,7 @@ impl Driver {
         failure: Option<Failure>,
     ) -> v1::Advance {
         let (diverged, panicked) = Self::report_failure(failure);
+        let upgrades = self.state.inner.borrow().upgrades;
         v1::Advance {
             run: self.state.run.clone(),
             fence: self.fence,
@@ -97,11 +98,17 @@ impl Driver {
             free_slots: self.free_slots(),
             diverged,
             panicked,
-            protocol: needed_protocol(&intents, &unreadable),
+            protocol: if upgrades {
+                protocol::ENTITIES
+            } else {
+                needed_protocol(&intents, &unreadable)
+            },
             warnings: self.warnings_of(&intents),
             intents,
             unreadable,
             more: !self.unsent_intents.is_empty(),
+            receives: self.state.replayed_receives(),
+            upgrades,
         }
     }
 
@@ -126,7 +133,7 @@ impl Driver {
     }
 
     /// The warnings about views, attributes and operations that are left out. Since they follow from the intents, a replay
-    /// does not repeat them.
+    /// does not repeat them. Those about what the code changes in the past of the run follow once.
     pub(super) fn warnings_of(&self, intents: &[v1::Intent]) -> Vec<v1::Warning> {
         if self.state.protocol() < protocol::REPORTS_WARNINGS {
             return Vec::new();
@@ -139,6 +146,7 @@ impl Driver {
         });
         let left_out = intents.iter().filter_map(journal::warning_of);
         let mut warnings: Vec<v1::Warning> = left_out.chain(lost).collect();
+        warnings.append(&mut self.state.inner.borrow_mut().warnings);
         warnings.dedup_by(|one, other| one.left_out == other.left_out);
         warnings
     }

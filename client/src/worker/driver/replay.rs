@@ -21,6 +21,7 @@ const END: &str = "the end of the function";
 impl Driver {
     /// Starts a lease, and replays the journal that came with it. A driver that was suspended gets only the new rows.
     pub(super) fn replay(&mut self, drive: v1::Drive) {
+        self.state.set_past_rules(&drive);
         self.fence = drive.fence;
         self.span = RunSpan {
             run: drive.run,
@@ -110,6 +111,10 @@ impl Driver {
         let run = drive.run.clone();
         self.replay(drive);
         self.check_nothing_is_left();
+        let changed = self.state.inner.borrow_mut().changed_value.take();
+        if let Some(changed) = changed.filter(|_| self.failure.is_none()) {
+            self.diverge(changed);
+        }
         let (diverged, failure) = match self.failure.take()? {
             Failure::Diverged(diverged, None) => (Some(diverged), None),
             Failure::Diverged(diverged, Some(cause)) => {

@@ -50,6 +50,7 @@ fn a_step_is_named_without_the_number_of_its_call() {
         from: Some(from.into()),
         request_id: "click-1".into(),
         from_failure: false,
+        earlier: false,
     };
     assert!(restart(request("charge")).is_ok());
     assert!(restart(request("#3")).is_ok());

@@ -171,12 +171,20 @@ impl Choices {
                 generation: Generation(self.n32()),
                 journal_rows: Seq(self.n32()),
                 request: self.maybe(Self::request),
+                option: self.maybe(|choices| {
+                    choices.one_of(&[
+                        MoveOption::AtFold,
+                        MoveOption::AcceptData,
+                        MoveOption::AcceptOutcomes,
+                    ])
+                }),
             }),
             ClientCommand::RestartRun(_) => ClientCommand::RestartRun(RestartRun {
                 run: self.run_id(),
                 from: match self.maybe(Self::step_selector) {
                     Some(step) => RestartPoint::Step(step),
                     None if self.flag() => RestartPoint::Failure,
+                    None if self.flag() => RestartPoint::EarlierFailure,
                     None => RestartPoint::Beginning,
                 },
                 request: self.request(),
@@ -347,6 +355,8 @@ impl Choices {
             unreadable: self.list(|choices| (choices.operation_no(), choices.text())),
             warnings: self.list(Self::warning),
             more: self.flag(),
+            receives: self.list(|choices| (OperationNo(choices.n32()), choices.list(Self::name))),
+            upgrades: self.flag(),
         }
     }
 

@@ -22,9 +22,9 @@ use holdfast_scheduler::{
         run::{
             Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, DriverLease,
             EarlierGeneration, FailedStep, FinishedRun, FoldedJournal, KeptOperations, KeySource,
-            LastAdvance, LostEntries, Mode, NumberedCall, NumberedSignal, OpenKind, OpenOperation,
-            PartitionRow, Question, Ramp, RestartData, ResumeState, Run, Session, SignalNumbers,
-            UnansweredStep, VersionRow, Workflow,
+            LastAdvance, LastFold, LostEntries, Mode, NumberedCall, NumberedSignal, OpenKind,
+            OpenOperation, PartitionRow, Question, Ramp, RestartData, ResumeState, Run, Session,
+            SignalNumbers, UnansweredStep, VersionRow, Workflow,
         },
         run_order::SerialPlace,
         step::{
@@ -398,13 +398,7 @@ impl Choices {
             last_delivery: DeliveryNo(self.n32()),
             open: open.into_iter().collect(),
             maps: self.list(Self::map),
-            folded: FoldedJournal {
-                first_row: Seq(self.n32()),
-                kept_rows: self.list(|choices| Seq(choices.n32())),
-                idle_folds: self.n32(),
-                rows_at_pause: self.n32(),
-                bytes_at_pause: self.n64(),
-            },
+            folded: self.folded_journal(),
             undos: self.list(Self::pending_undo),
             last_advance: self.maybe(Self::last),
             cached: self.maybe(Self::cached),
@@ -476,6 +470,19 @@ impl Choices {
 
     fn operation_outcome(&mut self) -> (OperationNo, Outcome) {
         (self.operation_no(), self.outcome())
+    }
+
+    fn folded_journal(&mut self) -> FoldedJournal {
+        FoldedJournal {
+            first_row: Seq(self.n32()),
+            kept_rows: self.list(|choices| Seq(choices.n32())),
+            idle_folds: self.n32(),
+            rows_at_pause: self.n32(),
+            bytes_at_pause: self.n64(),
+            next_version: self.maybe(|choices| Version(choices.n32())),
+            guards_state: self.flag(),
+            outcomes_accepted_below: OperationNo(self.n32()),
+        }
     }
 
     fn pending_undo(&mut self) -> PendingUndo {
@@ -653,6 +660,10 @@ impl Choices {
                 kept: choices.list(Self::kept_operations),
                 unanswered: choices.list(Self::unanswered_step),
                 protocol: Protocol(choices.n32()),
+                fold: choices.maybe(|choices| LastFold {
+                    journal: choices.folded_journal(),
+                    has_undoable_children: choices.flag(),
+                }),
             }),
             kept_for_parent: self.flag(),
             forgotten: self.flag(),

@@ -159,6 +159,8 @@ async fn complete_run(partition: &Partition, drive: &v1::Drive) -> bool {
         unreadable: Vec::new(),
         warnings: Vec::new(),
         more: false,
+        receives: Vec::new(),
+        upgrades: false,
     };
     let advance = Proposal::from(ClientCommand::Advance(advance));
     let reply = partition.replica.propose(advance).await;

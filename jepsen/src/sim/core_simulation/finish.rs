@@ -198,6 +198,8 @@ impl Generator {
                 unreadable: Vec::new(),
                 warnings: Vec::new(),
                 more: false,
+                receives: Vec::new(),
+                upgrades: false,
             }))?;
         }
         for (work, lease) in run.leases() {

@@ -293,6 +293,8 @@ struct ObservedRun {
     resumed_at: u64,
     /// The number of rows with which a restart has begun this generation.
     kept_rows: u32,
+    /// The first of them that comes after a fold. 0 if the kept journal is whole.
+    first_row_after_fold: u32,
     /// A restart has kept the operations before this one.
     kept_below: OperationNo,
     /// The operations of the earlier generation that the kept rows may contain.

@@ -121,6 +121,7 @@ const TABLE: &[(Needs, &[&str])] = &[
             "GET /api/v1/runs/{id}/attempts",
             "GET /api/v1/runs/{id}/explain",
             "GET /api/v1/runs/{id}/journal",
+            "GET /api/v1/runs/{id}/requests",
             "GET /api/v1/runs/{id}/restart",
             "GET /api/v1/schedules",
             "GET /api/v1/schedules/{name}",
@@ -135,6 +136,7 @@ const TABLE: &[(Needs, &[&str])] = &[
             "holdfast.v1.Limits/Get",
             "holdfast.v1.Limits/List",
             "holdfast.v1.Queues/List",
+            "holdfast.v1.Requests/List",
             "holdfast.v1.Runs/Count",
             "holdfast.v1.Runs/Explain",
             "holdfast.v1.Runs/Get",
@@ -182,6 +184,7 @@ const TABLE: &[(Needs, &[&str])] = &[
     (
         Change,
         &[
+            "DELETE /api/v1/runs/{id}/requests/{name}",
             "DELETE /api/v1/schedules/{name}",
             "POST /api/v1/runs/{id}/cancel",
             "POST /api/v1/runs/{id}/pause",
@@ -197,6 +200,7 @@ const TABLE: &[(Needs, &[&str])] = &[
             "POST /api/v1/schedules/{name}/resume",
             "POST /api/v1/schedules/{name}/trigger",
             "POST /api/v1/schedules/{name}/update",
+            "holdfast.v1.Requests/WithdrawQueued",
             "holdfast.v1.Runs/Cancel",
             "holdfast.v1.Runs/Pause",
             "holdfast.v1.Runs/Restart",

@@ -7,14 +7,14 @@ use axum::{
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 use holdfast_proto::{
     codes,
-    resources::requests::{RequestState, RequestStatus},
+    resources::requests::{PendingRequest, RequestState, RequestStatus, WithdrawnRequests},
     v1,
 };
 
@@ -23,7 +23,7 @@ use crate::{
         http::{
             DEFAULT_WAIT, Http, LEADER_WAIT_MAX,
             extract::{
-                Body, IdAndName, IdempotencyKey, Object, Params, parse_wait, preferred_wait,
+                Body, Id, IdAndName, IdempotencyKey, Object, Params, parse_wait, preferred_wait,
             },
             payload::Payload,
             response::{ApiResult, JsonResponse, Problem},
@@ -42,7 +42,8 @@ const START_FIELDS: [&str; 5] = ["workflow", "at", "timeout", "serial_key", "pri
 
 pub fn routes() -> OpenApiRouter<Arc<Http>> {
     OpenApiRouter::new()
-        .routes(routes!(send_request))
+        .routes(routes!(list_requests))
+        .routes(routes!(send_request, withdraw_queued))
         .routes(routes!(get_reply, withdraw_request))
 }
 
@@ -217,6 +218,51 @@ async fn withdraw_request(
         "it is too late to withdraw request {id}, because run {run_id} has received it; read its reply instead"
     );
     Err(Problem::new(codes::RUN_ENDED, detail).with_request(&request))
+}
+
+/// The requests of a run that have no outcome yet.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct PendingRequests {
+    /// In the order of their arrival.
+    requests: Vec<PendingRequest>,
+}
+
+/// List the requests of a run that have no outcome yet.
+#[utoipa::path(
+    get, path = "/runs/{id}/requests", tag = "requests",
+    params(("id" = String, Path)),
+    responses((status = 200, body = PendingRequests))
+)]
+async fn list_requests(
+    State(http): State<Arc<Http>>,
+    Id(run_id): Id,
+) -> ApiResult<PendingRequests> {
+    let request = tonic::Request::new(v1::ListRequestsRequest { run_id });
+    let reply = http.requests.list(request).await?.into_inner();
+    let requests = reply.requests.into_iter().map(Into::into).collect();
+    Ok(JsonResponse::new(
+        reply.position,
+        PendingRequests { requests },
+    ))
+}
+
+/// Take back all queued requests with one name.
+#[utoipa::path(
+    delete, path = "/runs/{id}/requests/{name}", tag = "requests",
+    params(("id" = String, Path), ("name" = String, Path)),
+    responses((status = 200, body = WithdrawnRequests))
+)]
+async fn withdraw_queued(
+    State(http): State<Arc<Http>>,
+    IdAndName(run_id, name): IdAndName,
+) -> ApiResult<WithdrawnRequests> {
+    let request = tonic::Request::new(v1::WithdrawQueuedRequest { run_id, name });
+    let reply = http.requests.withdraw_queued(request).await?.into_inner();
+    let withdrawn = reply.withdrawn;
+    Ok(JsonResponse::new(
+        reply.position,
+        WithdrawnRequests { withdrawn },
+    ))
 }
 
 fn about_key(refusal: tonic::Status) -> Problem {

@@ -50,13 +50,15 @@ impl RunsApi {
         partition: &Partition,
         from: &RestartPoint,
     ) -> Result<(), Status> {
-        if *from != RestartPoint::Failure {
-            return Ok(());
-        }
-        let what = "restarts from a failure need";
-        self.0
-            .verify_level(partition, levels::RELEASE_0_2_0, what)
-            .await
+        let (level, what) = match from {
+            RestartPoint::Beginning | RestartPoint::Step(_) => return Ok(()),
+            RestartPoint::Failure => (levels::RELEASE_0_2_0, "restarts from a failure need"),
+            RestartPoint::EarlierFailure => (
+                levels::RELEASE_0_4_0,
+                "restarts of an earlier generation need",
+            ),
+        };
+        self.0.verify_level(partition, level, what).await
     }
 
     pub(super) async fn preview_restart(

@@ -37,7 +37,14 @@ impl Batch {
         run: Arc<Run>,
         target: &Target,
     ) -> Result<(), Fault> {
-        let drives = offers.replay(&run, target.version)?;
+        let mut drives = offers.replay(&run, target.version)?;
+        if let Some(first) = drives.first_mut() {
+            first.guards_state = !target.accept.fields;
+            first.compares_values = !target.accept.values;
+            if target.accept.outcomes {
+                first.outcomes_accepted_below = run.next_operation.0;
+            }
+        }
         let sizes = drives.iter().map(large::restored_size_of_drive);
         self.bytes += sizes.sum::<usize>();
         self.drives.extend(drives);

@@ -34,7 +34,7 @@ impl WorkflowsApi {
     ) -> Result<Response<v1::CheckVersionReply>, Status> {
         let call = Call::new(request);
         let message = &call.message;
-        let target = Target::new(&message.name, message.version)?;
+        let target = Target::new(&message.name, message.version)?.accepting(message.accept);
         let (first, after) = pages::replays_start(&message.page_token)?;
         let mut partitions = self.0.partitions_for(Hop::First)?.into_iter();
         let Some(partition) = partitions.find(|partition| partition.number >= first) else {

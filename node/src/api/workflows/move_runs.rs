@@ -10,8 +10,8 @@ use holdfast_proto::{codes, v1};
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
     commands::idempotency::CallIdentity,
-    entry::{ClientCommand, MoveRun},
-    ids::{Generation, RequestId, RunId, Seq, Version},
+    entry::{ClientCommand, MoveOption, MoveRun},
+    ids::{Generation, RequestId, RunId, Seq},
     levels,
     reply::{Rejected, Reply},
     rows::{Fault, ReadRows},
@@ -34,13 +34,38 @@ const RUNS_MAX: usize = 500;
 /// A partition, and those of the requested runs that belong to it.
 type RequestedRuns = (Arc<Partition>, Vec<RunId>);
 
+/// Where runs move, and how.
+#[derive(Clone)]
+struct Move {
+    to: Target,
+    option: Option<MoveOption>,
+}
+
+impl Move {
+    fn new(request: &v1::MoveRunsRequest) -> Result<Self, Status> {
+        let to = Target::new(&request.name, request.version)?.accepting(request.accept);
+        let accepts_any = to.accept != v1::AcceptedChanges::default();
+        let option = match (request.at_fold, accepts_any) {
+            (true, true) => {
+                let problem = "a move at the next fold replays nothing, so it accepts no changes";
+                return Err(status::invalid("accept", problem));
+            }
+            (true, false) => Some(MoveOption::AtFold),
+            (false, true) if to.accept.outcomes => Some(MoveOption::AcceptOutcomes),
+            (false, true) => Some(MoveOption::AcceptData),
+            (false, false) => None,
+        };
+        Ok(Self { to, option })
+    }
+}
+
 impl WorkflowsApi {
     pub(super) async fn move_runs(
         &self,
         request: Request<v1::MoveRunsRequest>,
     ) -> Result<Response<v1::MoveRunsReply>, Status> {
         let call = Call::new(request);
-        let target = Target::new(&call.message.name, call.message.version)?;
+        let target = Move::new(&call.message)?;
         if call.message.run_ids.len() > RUNS_MAX {
             let problem = format!("at most {RUNS_MAX} runs can move with one request");
             return Err(status::invalid("run_ids", problem));
@@ -80,11 +105,18 @@ impl WorkflowsApi {
     async fn move_in(
         &self,
         partition: &Arc<Partition>,
-        target: &Target,
+        target: &Move,
         call: Call<v1::MoveRunsRequest>,
         ids: Vec<RunId>,
         reply: &mut v1::MoveRunsReply,
     ) -> Result<(), Status> {
+        if target.option.is_some() {
+            // An older leader would ignore the option.
+            let what = "moves at a fold or with accepted changes need";
+            self.0
+                .verify_level(partition, levels::RELEASE_0_4_0, what)
+                .await?;
+        }
         let leader = self
             .0
             .forward_address(partition, call.hop, Freshness::Linear)?;
@@ -104,7 +136,7 @@ impl WorkflowsApi {
     async fn move_here(
         &self,
         partition: &Arc<Partition>,
-        target: &Target,
+        target: &Move,
         request: Option<RequestId>,
         mut ids: Vec<RunId>,
         reply: &mut v1::MoveRunsReply,
@@ -115,9 +147,9 @@ impl WorkflowsApi {
             .verify_level(partition, levels::RELEASE_0_1_1, what)
             .await?;
         if let Some(request) = request.clone() {
-            let version = target.version;
+            let target = target.clone();
             let read = self.0.read(partition, Freshness::Linear, move |rows| {
-                split_repeated(rows, ids, version, &request)
+                split_repeated(rows, ids, &target, &request)
             });
             let ((repeated, left), _) = read.await?;
             reply.runs.extend(repeated.iter().map(moved));
@@ -138,12 +170,12 @@ impl WorkflowsApi {
     async fn replay_and_move(
         &self,
         partition: &Arc<Partition>,
-        target: &Target,
+        target: &Move,
         request: Option<&RequestId>,
         mut ids: Vec<RunId>,
         reply: &mut v1::MoveRunsReply,
     ) -> Result<(), Status> {
-        let candidate = Candidate::find(&self.0, partition, target).await?;
+        let candidate = Candidate::find(&self.0, partition, &target.to).await?;
         while !ids.is_empty() {
             let (read_partition, read_target) = (Arc::clone(partition), target.clone());
             let read = self.0.read(partition, Freshness::Linear, move |rows| {
@@ -165,18 +197,19 @@ impl WorkflowsApi {
 fn split_repeated<R: ReadRows + ?Sized>(
     rows: &R,
     ids: Vec<RunId>,
-    version: Version,
+    target: &Move,
     request: &RequestId,
 ) -> Result<(Vec<RunId>, Vec<RunId>), Fault> {
     let (mut repeated, mut left) = (Vec::new(), Vec::new());
     for id in ids {
         let call = ClientCommand::MoveRun(MoveRun {
             run: id.clone(),
-            version,
+            version: target.to.version,
             request: Some(request.clone()),
             // A repeat is recognized whatever the journal has.
             generation: Generation(0),
             journal_rows: Seq(0),
+            option: target.option,
         });
         if CallIdentity::of(&call, &id).is_remembered(rows)? {
             repeated.push(id);
@@ -201,20 +234,28 @@ impl Selected {
     fn read<R: ReadRows + ?Sized>(
         rows: &R,
         partition: &Partition,
-        target: &Target,
+        target: &Move,
         ids: Vec<RunId>,
     ) -> Result<Self, Fault> {
         let (offers, mut selected) = (partition.offers(rows), Self::default());
         let mut ids = ids.into_iter();
         for id in ids.by_ref() {
             let decided = match views::run(rows, &id)? {
-                Some(AnyRun::Live(run)) if run.workflow != target.workflow => {
+                Some(AnyRun::Live(run)) if run.workflow != target.to.workflow => {
                     let problem = format!("run {id} belongs to the workflow {}", run.workflow);
                     not_moved(&id, &status::with_code(codes::INVALID_INPUT, problem))
                 }
-                Some(AnyRun::Live(run)) if run.version == target.version => moved(&id),
+                Some(AnyRun::Live(run))
+                    if run.version == target.to.version && target.option.is_none() =>
+                {
+                    moved(&id)
+                }
+                Some(AnyRun::Live(run)) if target.option == Some(MoveOption::AtFold) => {
+                    selected.batch.runs.push(run); // without a journal to replay
+                    continue;
+                }
                 Some(AnyRun::Live(run)) => {
-                    selected.batch.add(&offers, run, target)?;
+                    selected.batch.add(&offers, run, &target.to)?;
                     if selected.batch.is_full() {
                         break;
                     }
@@ -237,7 +278,7 @@ impl Selected {
 /// Moves a run whose replay passed. If it has continued since then, it stays where it is.
 async fn move_run(
     partition: &Partition,
-    target: &Target,
+    target: &Move,
     request: Option<&RequestId>,
     run: &Run,
     misfits: &[v1::Misfit],
@@ -249,10 +290,11 @@ async fn move_run(
     }
     let command = ClientCommand::MoveRun(MoveRun {
         run: run.id.clone(),
-        version: target.version,
+        version: target.to.version,
         generation: run.generation,
         journal_rows: run.next_seq,
         request: request.cloned(),
+        option: target.option,
     });
     let refusal = match propose_command(partition, command).await {
         Ok((Reply::Changed(_), _)) => return moved(&run.id),

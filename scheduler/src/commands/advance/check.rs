@@ -66,6 +66,11 @@ fn check(
     }
     check_counts(run, advance)?;
     check_outputs(run, advance, level)?;
+    if level >= levels::RELEASE_0_4_0 {
+        for (_, names) in &advance.receives {
+            check_receive(names)?;
+        }
+    }
     let mut next = run.next_operation;
     for operation in &advance.operations {
         if operation.number != next {

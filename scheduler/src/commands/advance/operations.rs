@@ -87,9 +87,9 @@ fn accept_one<R: Rows>(
         OperationKind::SetAttribute { name, value } => run.set_attribute(name, value),
         OperationKind::Withdraw(withdrawal) => withdraw(context, run, withdrawal, changes)?,
         OperationKind::UndoTo(mark) => undos::undo_to(context, run, operation, *mark)?,
-        OperationKind::Fold(_) => {
+        OperationKind::Fold(state) => {
             close_waits(context, run, changes)?;
-            changes.is_folded = true;
+            changes.folded = Some(state.clone());
         }
         OperationKind::Complete(output) => changes.end = Some(End::Completed(output.clone())),
         OperationKind::Fail { code, message } => {

@@ -7,9 +7,10 @@ use std::{collections::BTreeSet, sync::Arc};
 use super::children::find_not_started;
 use crate::{
     bounds,
-    commands::{completed_children::refuse_if_undoable, start::version_for},
+    commands::{completed_children::refuse_if_undoable, earlier_generation, start::version_for},
     entry::{Operation, OperationKind, RestartPoint, StepSelector},
     ids::{Name, OperationNo, RunId, Seq, Version},
+    levels,
     reply::{End, JournalRow, Rejected, Status},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, TypedRows},
     shell,
@@ -24,6 +25,9 @@ use crate::{
 
 /// What a restart needs. It exists only if all checks have passed.
 pub struct RestartPlan {
+    /// The generation that has ended last.
+    pub ended: Arc<FinishedRun>,
+    /// The generation that is repeated. It is the same, except for `RestartPoint::EarlierFailure`.
     pub earlier: Arc<FinishedRun>,
     /// `None` if the run restarts from the beginning.
     pub kept: Option<KeptSteps>,
@@ -77,7 +81,7 @@ pub fn preview_restart<R: ReadRows>(
         .as_ref()
         .map_or(OperationNo(0), |kept| kept.journal.first);
     let lost = match from {
-        RestartPoint::Failure => operations.lost_before(first),
+        RestartPoint::Failure | RestartPoint::EarlierFailure => operations.lost_before(first),
         RestartPoint::Beginning | RestartPoint::Step(_) => BTreeSet::new(),
     };
     let earlier = &plan.earlier;
@@ -92,7 +96,8 @@ pub fn preview_restart<R: ReadRows>(
         repeated: operations.repeated(first, is_repeated),
         kept_children: children.kept,
         open_children: children.open,
-        is_incomplete: earlier.restart.is_none(),
+        is_incomplete: earlier.restart.is_none()
+            || (plan.kept.is_none() && earlier.last_fold().is_some()),
         earlier_version: earlier.version,
         version: version.version,
     }))
@@ -107,12 +112,13 @@ pub fn plan_restart<R: ReadRows>(
         let why = "only a finished run can be restarted";
         return Ok(Err(not_now(id, run.status(), why)));
     }
-    let Some(earlier) = rows.finished(id)? else {
+    let Some(mut earlier) = rows.finished(id)? else {
         return Ok(Err(Rejected::NoSuchRun(id.clone())));
     };
     if let Some(rejected) = refuse_if_undoable(rows, &earlier)? {
         return Ok(Err(rejected));
     }
+    let ended = Arc::clone(&earlier);
     let kept = match from {
         RestartPoint::Beginning if earlier.forgotten => {
             let why = "its input is deleted; start it again with an input";
@@ -120,14 +126,24 @@ pub fn plan_restart<R: ReadRows>(
         }
         RestartPoint::Beginning => {
             return Ok(Ok(RestartPlan {
+                ended,
                 earlier,
                 kept: None,
             }));
         }
         RestartPoint::Step(step) => keep_before_step(rows, &earlier, step)?,
         RestartPoint::Failure => keep_despite_failure(rows, &earlier)?,
+        RestartPoint::EarlierFailure => {
+            let Some(left) = earlier_generation::left_behind(rows, id, ended.generation)? else {
+                let why = "no earlier generation of it has left a folded state behind";
+                return Ok(Err(refuse(&ended, why)));
+            };
+            earlier = left;
+            keep_despite_failure(rows, &earlier)?
+        }
     };
     Ok(kept.map(|kept| RestartPlan {
+        ended,
         earlier,
         kept: Some(kept),
     }))
@@ -184,6 +200,16 @@ fn keep_despite_failure<R: ReadRows>(
     let first = operations.first_dropped();
     let mut lost = operations.lost_before(first);
     let has_failed = !lost.is_empty();
+    let is_folded = data.fold.is_some();
+    if let Some(step) = lost
+        .first()
+        .filter(|_| is_folded && operations.drops_round(first))
+    {
+        let why = format!(
+            "entry #{step} was undone, and repeating it drops the requests and signals that the run has received since; restart from #{step} to accept that"
+        );
+        return Ok(Err(refuse(earlier, why)));
+    }
     let maps = operations.open_maps(first);
     let open_maps: BTreeSet<OperationNo> = maps.iter().map(|map| map.operation).collect();
     lost.retain(|operation| !open_maps.contains(operation));
@@ -196,14 +222,15 @@ fn keep_despite_failure<R: ReadRows>(
         return Ok(Err(rejected));
     }
     let journal = KeptJournal::new(first, operations.last_row_before(first));
-    let journal = journal.repeating(lost, open_maps);
+    let mut journal = journal.repeating(lost, open_maps);
+    journal.handled_failures = operations.handled_failures();
     let journal = match read_kept(rows, earlier, &data, journal)? {
         Ok(journal) => journal,
         Err(rejected) => return Ok(Err(rejected)),
     };
     // A run that was waiting when it ended has failed there.
     let was_waiting = !matches!(earlier.end, End::Completed(_)) && !journal.open.is_empty();
-    if !has_failed && !was_waiting {
+    if !has_failed && !was_waiting && !is_folded {
         let from = operations.last_call();
         let from = from.map_or(String::new(), |step| {
             format!("a step, such as #{step}, or from ")
@@ -270,8 +297,14 @@ fn read_operations<R: ReadRows>(rows: &R, run: &FinishedRun) -> Result<EndedOper
     let mut operations = EndedOperations::default();
     scan_journal(rows, run, &mut |row| {
         operations.add(row);
+        if is_last_fold(run, row) {
+            operations.begin_at_fold();
+        }
         true
     })?;
+    if rows.partition()?.unwrap_or_default().level >= levels::RELEASE_0_4_0 {
+        operations.keep_handled_failures();
+    }
     let mut children = BTreeSet::new();
     for (operation, child) in operations.completed_children() {
         if is_undone_child(rows, &run.id, (operation, child))? {
@@ -294,6 +327,9 @@ fn read_kept<R: ReadRows>(
 ) -> Result<Result<KeptJournal, Rejected>, Fault> {
     scan_journal(rows, earlier, &mut |row| {
         journal.add(row);
+        if is_last_fold(earlier, row) {
+            journal.begin_at_fold(&data.undos);
+        }
         journal.bytes <= bounds::KEPT_BYTES_MAX
     })?;
     if journal.bytes > bounds::KEPT_BYTES_MAX {
@@ -311,6 +347,11 @@ fn read_kept<R: ReadRows>(
         return Ok(Err(refuse(earlier, why)));
     }
     Ok(Ok(journal))
+}
+
+fn is_last_fold(run: &FinishedRun, row: &JournalRow) -> bool {
+    run.last_fold()
+        .is_some_and(|fold| fold.journal.first_row == row.seq)
 }
 
 pub(super) fn scan_journal<R: ReadRows>(
@@ -350,6 +391,10 @@ fn find_step<R: ReadRows>(
             if is_selected(operation) {
                 found.push((operation.number, row.seq));
             }
+        }
+        if is_last_fold(run, row) {
+            steps.clear();
+            found.clear();
         }
         true
     })?;
@@ -410,7 +455,10 @@ fn why_not_kept(journal: &KeptJournal, data: &RestartData) -> Option<String> {
     }
     let is_pending =
         |operation: &OperationNo| data.undos.iter().any(|undo| undo.operation == *operation);
-    let mut undoable = journal.undoable.iter();
+    let mut undoable = journal
+        .undoable
+        .iter()
+        .filter(|(operation, _)| !journal.handled_failures.contains(operation));
     let (entry, (step, undo)) = undoable.find(|(operation, _)| !is_pending(operation))?;
     why(entry, step, undo)
 }

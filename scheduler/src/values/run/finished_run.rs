@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::LastFold;
 use super::{Answer, FailedStep, LastAdvance};
 use crate::{
     ids::{
@@ -60,7 +61,12 @@ impl FinishedRun {
         Timestamp(self.ended.0.saturating_sub(self.jumped.0))
     }
 
-    /// What a restart had kept from earlier generations. Empty if the journal has been folded since.
+    /// The fold from which a restart can continue.
+    pub fn last_fold(&self) -> Option<&LastFold> {
+        self.restart.as_ref()?.fold.as_ref()
+    }
+
+    /// What a restart had kept from earlier generations. Empty if no restart can keep its steps.
     pub fn kept_operations(&self) -> &[KeptOperations] {
         self.restart.as_ref().map_or(&[], |data| &data.kept)
     }
@@ -100,6 +106,8 @@ pub struct RestartData {
     pub kept: Vec<KeptOperations>,
     pub unanswered: Vec<UnansweredStep>,
     pub protocol: Protocol,
+    /// `None` if the journal is whole.
+    pub fold: Option<LastFold>,
 }
 
 /// Operations that a restart has kept from an earlier generation. Those of the next element in the list

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::{ids::Seq, values::step::PendingUndo};
+use crate::{
+    ids::{OperationNo, Seq, Version},
+    values::step::PendingUndo,
+};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct FoldedJournal {
@@ -16,6 +19,21 @@ pub struct FoldedJournal {
     /// no such pause since the last fold.
     pub rows_at_pause: u32,
     pub bytes_at_pause: u64,
+    /// The version that an operator wants the run to take at its next fold.
+    pub next_version: Option<Version>,
+    /// Whether another version has folded the state, and nothing has checked that this one reads all of it.
+    pub guards_state: bool,
+    /// An operator has accepted that the code turns refusals before this operation into replies, or the reverse.
+    pub outcomes_accepted_below: OperationNo,
+}
+
+/// What a restart needs to continue from the last fold of a run that has ended.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LastFold {
+    /// Its kept rows are deleted unless undos were left.
+    pub journal: FoldedJournal,
+    /// As in `Run`.
+    pub has_undoable_children: bool,
 }
 
 impl FoldedJournal {
@@ -31,6 +49,8 @@ impl FoldedJournal {
         self.kept_rows = needed.into_iter().collect();
         self.first_row = row;
         (self.rows_at_pause, self.bytes_at_pause) = (0, 0);
+        self.guards_state = false;
+        self.outcomes_accepted_below = OperationNo(0);
         dropped
     }
 

@@ -109,6 +109,7 @@ impl Generator {
                     generation: run.generation,
                     journal_rows: run.next_seq,
                     request: Some(request),
+                    option: None,
                 }),
                 None => ClientCommand::Noop(Bytes::new()),
             },
@@ -421,6 +422,8 @@ impl Generator {
                 unreadable: Vec::new(),
                 warnings: Vec::new(),
                 more: false,
+                receives: Vec::new(),
+                upgrades: false,
             }),
             Work::Step(run, operation) | Work::Undo(run, operation) => {
                 ClientCommand::Report(Report {

@@ -133,6 +133,8 @@ impl Generator {
             unreadable: Vec::new(),
             warnings: Vec::new(),
             more: false,
+            receives: Vec::new(),
+            upgrades: false,
         };
         let mut operations = Vec::new();
         match self.dice.below(8) {

@@ -85,6 +85,8 @@ impl Generator {
             unreadable,
             warnings: warnings(run, number),
             more: number.0 % 16 == 5,
+            receives: Vec::new(),
+            upgrades: false,
         })
     }
 

@@ -64,6 +64,9 @@ impl InvariantChecker {
             "S2",
             "the journal of {id} grew after the end of the run"
         );
+        if row.seq.0 < run.first_row_after_fold {
+            return Ok(());
+        }
         require!(
             row.seq.0 == run.next_seq,
             "S16",

@@ -316,12 +316,12 @@ impl InvariantChecker {
         let mut writes = entry.writes.iter();
         let kept = writes.find_map(|write| match &write.after {
             Some(Row::Run(run)) if run.id == *id && run.generation == generation => {
-                Some((run.next_seq.0, run.next_operation))
+                Some((run.next_seq.0, run.next_operation, run.folded.first_row.0))
             }
             _ => None,
         });
-        let (kept_rows, kept_below) = kept.unwrap_or_default();
-        let restarted = ObservedRun {
+        let (kept_rows, kept_below, fold_row) = kept.unwrap_or_default();
+        let mut restarted = ObservedRun {
             kept_rows,
             kept_below,
             signals_taken: earlier.signals_taken,
@@ -329,6 +329,15 @@ impl InvariantChecker {
             earlier_signals: earlier.buffered_signals,
             ..ObservedRun::new(earlier.digest, earlier.workflow, generation)
         };
+        if let Some(fold) = earlier.last_fold.filter(|_| fold_row > 0) {
+            // Everything up to the fold stays as it was, although most of its rows are gone.
+            let later = restarted.earlier_operations.split_off(&fold);
+            restarted.operations = std::mem::replace(&mut restarted.earlier_operations, later);
+            restarted.last_fold = Some(fold);
+            restarted.next_operation = fold.0 + 1;
+            restarted.next_seq = fold_row + 1;
+            restarted.first_row_after_fold = fold_row + 1;
+        }
         self.runs.insert(id.clone(), restarted);
         Ok(())
     }
@@ -563,6 +572,7 @@ impl ObservedRun {
             signals_taken: 0,
             resumed_at: 0,
             kept_rows: 0,
+            first_row_after_fold: 0,
             earlier_signals: BTreeMap::new(),
             kept_below: OperationNo(0),
             earlier_operations: BTreeMap::new(),

@@ -11,7 +11,7 @@ use holdfast_scheduler::{
     bounds,
     effect::Effect,
     entry::{ClientCommand, IfEnded, OperationKind, RunAction, SendRequest},
-    ids::{RequestId, RunId},
+    ids::{FeatureLevel, RequestId, RunId},
     reply::{JournalRow, Outcome, Reply, Status},
     rows::{Key, Row},
     time::{Millis, Timestamp},
@@ -36,6 +36,7 @@ pub(super) struct ObservedRequests {
     inboxes: BTreeMap<RunId, Inbox>,
     /// How far the group clock has jumped. Nothing becomes older by that.
     jumped: Millis,
+    level: FeatureLevel,
 }
 
 impl InvariantChecker {
@@ -71,6 +72,7 @@ impl InvariantChecker {
         for write in entry.writes {
             if let Some(Row::Partition(group)) = &write.after {
                 self.requests.jumped = group.jumped;
+                self.requests.level = group.level;
             }
         }
         let mut inboxes = self.requests.inboxes.iter();
@@ -90,11 +92,12 @@ impl InvariantChecker {
         let (run, id) = (&send.run, &send.id);
         let is_open = self.open_runs.contains_key(run);
         let ended = self.runs.get(run).and_then(|run| run.ended);
+        let level = self.requests.level;
         let inbox = self.inbox(run);
         let is_repeat = inbox.is_repeat(send);
         let is_acceptable = send.input.len() <= bounds::INLINE_PAYLOAD_BYTES_MAX
             && !inbox.has_other_request_with_id_of(send)
-            && (is_repeat || inbox.has_room_for(send));
+            && (is_repeat || inbox.has_room_for(send, level));
         if let Reply::Rejected(rejected) = reply {
             // There are many reasons to refuse a start.
             let has_no_excuse = is_acceptable && send.start.is_none() && (is_open || is_repeat);

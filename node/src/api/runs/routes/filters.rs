@@ -26,6 +26,9 @@ macro_rules! with_filters {
             /// Only runs that are quarantined because the code of their workers does not fit their journals.
             #[serde(default)]
             diverged: [bool],
+            /// Only runs whose queue is full of requests that their function does not receive.
+            #[serde(default)]
+            queue_full: [bool],
             /// Only runs of this workflow.
             workflow: [Option<String>],
             /// Only runs of this version. Requires `workflow`.
@@ -117,6 +120,7 @@ impl Http {
             ended_before_unix_ms: time("ended_before", params.ended_before)?,
             text: params.text,
             diverged: params.diverged,
+            queue_full: params.queue_full,
         };
         let freshness = self.freshness(params.stale, params.at_least.as_deref());
         let stale = freshness.await? == Freshness::Stale;

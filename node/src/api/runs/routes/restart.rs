@@ -29,6 +29,9 @@ pub struct RestartRequest {
     /// Repeat only what has failed or was undone, and what the workflow requested after it had seen that. Excludes `from`.
     #[serde(default)]
     from_failure: bool,
+    /// With `from_failure`: continue the earlier generation, whose folded state a new start has left behind.
+    #[serde(default)]
+    earlier: bool,
 }
 
 /// Where the run would begin again.
@@ -41,6 +44,9 @@ struct PreviewParams {
     /// As in the request that restarts the run.
     #[serde(default)]
     from_failure: bool,
+    /// As in the request that restarts the run.
+    #[serde(default)]
+    earlier: bool,
     /// Return the data of this node, even if it may be out of date.
     #[serde(default)]
     stale: bool,
@@ -67,6 +73,7 @@ async fn restart(
         from: request.from,
         request_id: key.value,
         from_failure: request.from_failure,
+        earlier: request.earlier,
     };
     let reply = http.runs.restart(tonic::Request::new(message)).await?;
     let reply = reply.into_inner();
@@ -95,6 +102,7 @@ async fn preview(
         from: params.from,
         request_id: String::new(),
         from_failure: params.from_failure,
+        earlier: params.earlier,
     };
     let request = http.read_request(message, params.stale, None).await?;
     let preview = http.runs.preview_restart(request).await?.into_inner();

@@ -117,12 +117,32 @@ async fn retire(
     ))
 }
 
+/// What new code may change about the past of a run: the `values` of replies and views, `fields` of the folded state that it does not read, or `outcomes`, where a refusal becomes a reply or the reverse.
+#[derive(Debug, PartialEq, Eq, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum AcceptedChange {
+    Values,
+    Fields,
+    Outcomes,
+}
+
+fn accepted(changes: &[AcceptedChange]) -> v1::AcceptedChanges {
+    v1::AcceptedChanges {
+        values: changes.contains(&AcceptedChange::Values),
+        fields: changes.contains(&AcceptedChange::Fields),
+        outcomes: changes.contains(&AcceptedChange::Outcomes),
+    }
+}
+
 /// Which runs to check.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CheckRequest {
     /// `next_page_token` of the previous response. Defaults to the first runs.
     page_token: Option<String>,
+    /// Changes that do not count as a misfit.
+    #[serde(default)]
+    accept: Vec<AcceptedChange>,
 }
 
 /// Runs that a worker has replayed with the code of a version.
@@ -146,12 +166,13 @@ pub struct Checked {
 async fn check(
     State(http): State<Arc<Http>>,
     IdAndName(name, version): IdAndName,
-    Body(CheckRequest { page_token }): Body<CheckRequest>,
+    Body(CheckRequest { page_token, accept }): Body<CheckRequest>,
 ) -> ApiResult<Checked> {
     let message = v1::CheckVersionRequest {
         name,
         version: version_number(&version)?,
         page_token: page_token.unwrap_or_default(),
+        accept: Some(accepted(&accept)),
     };
     let reply = http.workflows.check(tonic::Request::new(message));
     let reply = reply.await?.into_inner();
@@ -174,6 +195,12 @@ async fn check(
 pub struct MoveRequest {
     #[schema(max_items = 500)]
     run_ids: Vec<String>,
+    /// Changes that do not count as a misfit.
+    #[serde(default)]
+    accept: Vec<AcceptedChange>,
+    /// Move each run when it folds the next time, without a replay. Excludes `accept`.
+    #[serde(default)]
+    at_fold: bool,
 }
 
 /// What happened to each run.
@@ -192,13 +219,19 @@ async fn move_runs(
     State(http): State<Arc<Http>>,
     IdAndName(name, version): IdAndName,
     key: IdempotencyKey,
-    Body(MoveRequest { run_ids }): Body<MoveRequest>,
+    Body(MoveRequest {
+        run_ids,
+        accept,
+        at_fold,
+    }): Body<MoveRequest>,
 ) -> ApiResult<MovedRuns> {
     let message = v1::MoveRunsRequest {
         name,
         version: version_number(&version)?,
         run_ids,
         request_id: key.repeatable(),
+        accept: Some(accepted(&accept)),
+        at_fold,
     };
     let reply = http.workflows.move_runs(tonic::Request::new(message)).await;
     let reply = reply.map_err(|error| Problem::from(error).with_field_name("id", "run_ids"))?;

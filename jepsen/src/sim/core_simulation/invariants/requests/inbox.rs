@@ -9,7 +9,8 @@ use bytes::Bytes;
 use holdfast_scheduler::{
     bounds,
     entry::{RequestReply, SendRequest},
-    ids::{Digest, Name, OperationNo, RequestId},
+    ids::{Digest, FeatureLevel, Name, OperationNo, RequestId},
+    levels,
     reply::{Outcome, Status},
     time::Timestamp,
     values::{request::RequestOutcome, run::Run},
@@ -76,9 +77,17 @@ impl Inbox {
         content.is_some_and(|(name, digest)| *name != send.name || *digest != send.digest)
     }
 
-    pub fn has_room_for(&self, send: &SendRequest) -> bool {
-        self.open.len() < bounds::OPEN_REQUESTS_MAX
-            && self.open_bytes + send.input.len() as u64 <= bounds::OPEN_REQUEST_BYTES_MAX
+    pub fn has_room_for(&self, send: &SendRequest, level: FeatureLevel) -> bool {
+        // Requests that the function ignores do not keep out one that it waits for.
+        let is_awaited = self
+            .waiting
+            .values()
+            .any(|names| names.contains(&send.name));
+        let passes = is_awaited && self.open.iter().any(|open| open.receive.is_none());
+        let factor = 1 + usize::from(passes && level >= levels::RELEASE_0_4_0);
+        self.open.len() < factor * bounds::OPEN_REQUESTS_MAX
+            && self.open_bytes + send.input.len() as u64
+                <= factor as u64 * bounds::OPEN_REQUEST_BYTES_MAX
     }
 
     pub fn queue(&mut self, send: &SendRequest) {

@@ -1,0 +1,54 @@
+//! Lets a run take another version of its workflow at a fold, where nothing but its state has to fit the new code.
+
+use bytes::Bytes;
+
+use crate::{
+    apply_context::ApplyContext,
+    commands::{move_run::pin, start::version_for},
+    entry::{Advance, Warning},
+    ids::Protocol,
+    levels,
+    rows::{Fault, Rows, TypedRows},
+    values::run::Run,
+};
+
+/// Changes the version of a run that has just folded, if an operator or its function has asked for that. The choice of
+/// the operator comes first.
+pub fn upgrade<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    advance: &Advance,
+    _state: &Bytes,
+) -> Result<(), Fault> {
+    if context.level < levels::RELEASE_0_4_0 {
+        return Ok(());
+    }
+    let version = match run.folded.next_version.take() {
+        Some(number) => {
+            let version = context.version(&run.workflow, number)?;
+            if version.is_none() {
+                let reason = "this version was retired before the run has folded";
+                run.add_warnings(&[Warning::new(&format!("move to v{number}"), reason)]);
+            }
+            version
+        }
+        None if advance.upgrades => version_for(context, &run.workflow, &run.id)?,
+        None => None,
+    };
+    let Some(version) = version.filter(|version| version.version != run.version) else {
+        return Ok(());
+    };
+    let note = format!(
+        "moved from v{} to v{} at its fold",
+        run.version, version.version
+    );
+    pin(context, run, &version, note);
+    guard_state(run);
+    Ok(())
+}
+
+/// Lets only code continue the run that reads all fields of its state. Workers with an older protocol do not check that.
+pub fn guard_state(run: &mut Run) {
+    run.folded.guards_state = true;
+    run.protocol = run.protocol.max(Protocol::ENTITIES);
+}
