@@ -301,7 +301,7 @@ async fn an_empty_generation_names_the_way_back_to_the_state_that_it_has_left_be
         );
         bank.shows("run show ada", "state of generation 1");
         bank.shows("run show ada", "holdfast run restart --earlier");
-        bank.call("run terminate ada");
+        bank.call("run terminate ada --reason empty --yes");
     }
     bank.call("run restart ada --earlier");
     assert_eq!(bank.balance(), "1400");

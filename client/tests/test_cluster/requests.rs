@@ -214,7 +214,7 @@ async fn a_request_is_refused_at_once_past_each_limit_and_without_a_run() {
     for _ in 0..16 {
         large(256 * 1024).await.unwrap();
     }
-    let overflow = run.request(ADD, 1).await;
+    let overflow = large(2).await;
     assert!(matches!(overflow, Err(RequestError::Overflow(_))));
     let no_run = client.run(COUNTER, "counter-2").request(ADD, 1).await;
     assert!(matches!(no_run, Err(RequestError::NotFound(_))));

@@ -326,7 +326,7 @@ fn a_restart_from_what_has_failed_is_refused_if_nothing_has_or_no_result_can_be_
     let done = driver.done(0);
     story.advance(&mut driver, vec![done], vec![fold("1")]);
     let mut driver = story.drive(&id, worker);
-    story.advance(&mut driver, vec![], vec![fail("NO")]);
+    story.advance(&mut driver, vec![], vec![complete()]);
     let expected = "its journal is folded or deleted, or it ended before the cluster was upgraded; restart it from the beginning";
     assert_refused(&repair(&mut story, &id), expected);
 }

@@ -129,6 +129,7 @@ async fn promises_with_carts(api: &TestApi) {
     let _carts = Carts::serve(&api.cluster).await;
     check! { api:
         replies::a_request_without_any_header_gets_its_reply
+        replies::queued_requests_are_listed_and_withdrawn_by_name_through_any_node
         replies::a_request_without_an_outcome_says_where_its_reply_will_be
         replies::each_other_outcome_is_a_problem_with_the_request
         replies::a_wrong_request_is_refused_with_its_field

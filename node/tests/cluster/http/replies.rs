@@ -209,3 +209,22 @@ pub(super) async fn waiting_calls_have_a_limit_of_their_own(api: &TestApi) {
         .await
         .has_status(200);
 }
+
+pub(super) async fn queued_requests_are_listed_and_withdrawn_by_name_through_any_node(
+    api: &TestApi,
+) {
+    api.ask("typos", "add", json!("tea")).await.has_status(200);
+    let (list, named) = ("/runs/typos/requests", "/runs/typos/requests/misspelt");
+    for node in 0..3 {
+        let id = format!("typo-{node}");
+        api.ask_as(&id, named, "wait=0").await.has_status(202);
+        let listed = api.get(node, list).await.has_status(200);
+        let expected = json!({ "id": id, "name": "misspelt", "state": "queued", "ignored": true, "input_bytes": 4 });
+        assert_eq!(listed.body["requests"], json!([expected]));
+        let withdrawn = api.call(node, Method::DELETE, named, Value::Null).await;
+        assert_eq!(withdrawn.has_status(200).body["withdrawn"], 1);
+    }
+    api.get(0, "/runs/unknown/requests")
+        .await
+        .has_problem(404, "HF3003");
+}
