@@ -32,7 +32,9 @@ use crate::{
 const EXPLAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Commands that the help only names, so that it fits on a screen.
-pub const RARE: [&str; 6] = ["export", "reply", "withdraw", "streams", "token", "delete"];
+pub const RARE: [&str; 7] = [
+    "export", "reply", "requests", "withdraw", "streams", "token", "delete",
+];
 
 #[derive(clap::Subcommand)]
 pub enum Run {
