@@ -4,13 +4,14 @@ use std::{env, error::Error, fs, path::PathBuf};
 
 use prost::Message;
 
-const FILES: [&str; 14] = [
+const FILES: [&str; 15] = [
     "v1/common.proto",
     "v1/runs.proto",
     "v1/work.proto",
     "v1/steps.proto",
     "v1/waits.proto",
     "v1/requests.proto",
+    "v1/entities.proto",
     "v1/streams.proto",
     "v1/admin.proto",
     "v1/access.proto",

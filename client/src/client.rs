@@ -3,6 +3,7 @@
 //! Each type that it returns has a file of its own in `client/`.
 
 mod builder;
+mod entity;
 mod exchange;
 mod history;
 mod long_poll;
@@ -20,6 +21,7 @@ mod start;
 mod watch;
 
 pub use builder::ClientBuilder;
+pub use entity::{EntityHandle, StoredState};
 pub use history::RunHistory;
 pub use reader::{Reader, StreamBatch};
 pub use request::{OutgoingRequest, SentRequest};

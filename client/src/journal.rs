@@ -258,6 +258,8 @@ pub(crate) struct Journal {
     pub(crate) hides_tokens: bool,
     /// The operations that were closed because the function had dropped them or was about to fold.
     pub(crate) closed: BTreeSet<u32>,
+    /// The ID of the request, if this is the journal of a handler.
+    pub(crate) request: Option<String>,
     /// The number of folds, and what the last one has left.
     folds: u32,
     pub(crate) state: Option<bytes::Bytes>,
@@ -346,7 +348,9 @@ impl Journal {
                     .extend(closed.waits.iter().chain(&closed.operations));
                 return;
             }
-            v1::intent::Kind::Complete(_) | v1::intent::Kind::Fail(_) => {
+            v1::intent::Kind::Commit(_)
+            | v1::intent::Kind::Complete(_)
+            | v1::intent::Kind::Fail(_) => {
                 self.end = Some(key.into());
                 return;
             }
@@ -372,9 +376,12 @@ impl Journal {
         }
     }
 
-    /// The scope of all keys. It counts the folds.
+    /// The scope of all keys. It counts the folds, or names the request of a handler.
     pub(crate) fn scope(&self) -> String {
-        self.folds.to_string()
+        match &self.request {
+            Some(id) => format!("@{id}"),
+            None => self.folds.to_string(),
+        }
     }
 
     /// Finds the recorded intent of an operation that the code requests, and marks it as matched.
@@ -505,6 +512,8 @@ pub(crate) fn kind_name(kind: &v1::intent::Kind) -> &'static str {
         Kind::Withdraw(_) => "race",
         Kind::UndoTo(_) => "undo",
         Kind::Fold(_) => "fold",
+        Kind::Handle(_) => "handle",
+        Kind::Commit(_) => "commit",
         Kind::Complete(_) => "complete",
         Kind::Fail(_) => "fail",
     }

@@ -90,6 +90,7 @@ mod cx;
 mod debug;
 mod digest;
 mod endpoints;
+mod entity;
 mod error;
 mod folder;
 #[cfg(any(test, feature = "fuzzing"))]
@@ -115,6 +116,7 @@ mod step_cx;
 #[cfg(feature = "testing")]
 pub mod testing;
 mod time;
+mod unread_fields;
 mod waits;
 mod worker;
 
@@ -124,15 +126,17 @@ pub use holdfast_proto::v1 as wire;
 pub use attribute::Attribute;
 pub use batch::{Batch, Each};
 pub use client::{
-    Client, ClientBuilder, Ended, ListedError, Outgoing, OutgoingRequest, Reader, RequestError,
-    RestartFrom, Run, RunHistory, RunSummary, Runs, SentRequest, Settle, Start, StreamBatch, Watch,
+    Client, ClientBuilder, Ended, EntityHandle, ListedError, Outgoing, OutgoingRequest, Reader,
+    RequestError, RestartFrom, Run, RunHistory, RunSummary, Runs, SentRequest, Settle, Start,
+    StoredState, StreamBatch, Watch,
 };
 pub use codec::Codec;
 pub use cx::{
     AnyReceived, Branches, Call, Child, Cx, DetachedChild, Either, FallibleWait, GiveUp, MapCall,
-    Mark, Op, Receive, Received, Replier, Requests, Retry, SettledBranches, SettledMapCall,
-    TimedReceive, Wait,
+    Mark, Op, Receive, Received, Replier, RequestCall, RequestKind, Requests, Retry,
+    SettledBranches, SettledMapCall, TimedReceive, Wait,
 };
+pub use entity::{Entity, Handler, Handlers};
 pub use error::{
     Cancelled, ChildFailed, ClientError, EndsRun, Fail, HasCauses, ResultExt, RunError, StepError,
     StepFailed, StepResult, WaitFailed,

@@ -5,7 +5,7 @@ use std::marker::PhantomData;
 use serde::{Deserialize, Deserializer, Serialize, de::DeserializeOwned};
 use serde_json::value::RawValue;
 
-use crate::debug::show_fields;
+use crate::{Entity, Handler, debug::show_fields};
 
 /// Types that can be recorded as JSON. Inputs, outputs, signals and views need this trait, which all types with
 /// `Serialize` and `Deserialize` implement.
@@ -188,7 +188,7 @@ impl<T> View<T> {
     }
 }
 
-copy!(Workflow<I, O>, Step<I, O>, Signal<T>, Request<I, O>, Stream<T>, View<T>);
+copy!(Entity<S>, Handler<S, I, O>, Workflow<I, O>, Step<I, O>, Signal<T>, Request<I, O>, Stream<T>, View<T>);
 show_fields!(Workflow<I, O>, |workflow| name: workflow.name, version: workflow.version);
 show_fields!(Step<I, O>, |step| name: step.name);
 show_fields!(Signal<T>, |signal| name: signal.name);

@@ -93,6 +93,10 @@ keys! {
     133 => SettledRequest(run, number),
     140 => Streams(run),
     141 => Batch(run, generation, name, place),
+    150 => State(run, part),
+    151 => Sweeps,
+    152 => Outgoing(key),
+    153 => KeyRound(run, name),
 }
 
 pub fn encode(key: &Key) -> Bytes {

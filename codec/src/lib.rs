@@ -7,6 +7,7 @@
 mod fields;
 
 pub mod access;
+mod entities;
 pub mod keys;
 pub mod log;
 mod reader;

@@ -12,6 +12,7 @@ use holdfast_scheduler::{
         RequestId, RunId, Seq, SerialKey, SessionId, Token, Version,
     },
     time::{Millis, Timestamp},
+    values::named_key::KeyName,
 };
 
 use crate::{
@@ -167,6 +168,7 @@ newtypes!(
     Generation,
     OperationNo,
     KeyHash,
+    KeyName,
     Millis,
     NodeId,
     NodeSecret,

@@ -498,7 +498,7 @@ mod tests {
             queue: Name::from_stored("orders"),
             open: BTreeMap::from([(Status::Ready, 2)]),
             shape: "".into(),
-        };
+        entity: None,};
         let versions = [(version, false)];
         let [before, after] = pages(
             |labels| update_stranded(1, &versions, labels),

@@ -161,6 +161,8 @@ fn open_partition(
         request_watchers: Watchers::default(),
         stream_watchers: Watchers::default(),
         view_watchers: Watchers::default(),
+        outgoing_sent: tokio::sync::Notify::new(),
+        outgoing_watchers: Watchers::default(),
         contact: Contact::default(),
         without_wake_source: AtomicUsize::new(0),
         lease_term_ms: AtomicU64::new(term_ms),

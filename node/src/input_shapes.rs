@@ -134,7 +134,7 @@ mod tests {
             queue: Name::from_stored("default"),
             open: BTreeMap::new(),
             shape: Shape::of([kind]).text().into(),
-        }))
+        entity: None,}))
     }
 
     fn workflow(current: u32) -> Row {

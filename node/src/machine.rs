@@ -292,9 +292,10 @@ impl Machine for Engine {
             | Effect::LimitWaits { .. }
             | Effect::ScheduleDue { .. }
             | Effect::ConfirmStop { .. } => Dirty::Indexes,
-            Effect::RequestSettled { .. } | Effect::Emitted(_) | Effect::Published(_) => {
-                Dirty::Callers
-            }
+            Effect::RequestSettled { .. }
+            | Effect::Emitted(_)
+            | Effect::Outgoing(_)
+            | Effect::Published(_) => Dirty::Callers,
         }
     }
 }

@@ -12,7 +12,7 @@ use std::{
 
 use parking_lot::{Mutex, RwLock};
 use tokio::{
-    sync::{Semaphore, mpsc},
+    sync::{Notify, Semaphore, mpsc},
     time::{sleep, timeout},
 };
 
@@ -26,6 +26,7 @@ use holdfast_scheduler::{
     memory_indexes::MemoryIndexes,
     rows::{Fault, ReadRows},
     time::Timestamp,
+    values::outgoing::OutgoingKey,
     values::run_order::QueuePlace,
 };
 
@@ -81,6 +82,10 @@ pub struct Partition {
     pub stream_watchers: Watchers,
     /// Callers that wait for the next value of a view of a run, or for its end.
     pub view_watchers: Watchers,
+    /// Wakes `api::relay` after a workflow has sent a request.
+    pub outgoing_sent: Notify,
+    /// Deliveries that have to learn if their request is withdrawn.
+    pub outgoing_watchers: Watchers<OutgoingKey>,
     pub contact: Contact,
     /// The number of open runs that nothing would move, as the last check of this node found them.
     pub without_wake_source: AtomicUsize,
@@ -144,6 +149,8 @@ impl Partition {
         self.request_watchers.notify_all();
         self.stream_watchers.notify_all();
         self.view_watchers.notify_all();
+        self.outgoing_watchers.notify_all();
+        self.outgoing_sent.notify_one();
     }
 
     /// Wakes the callers for which the end of a run ends the wait. Each of its requests has an effect of its own.

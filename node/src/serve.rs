@@ -49,6 +49,7 @@ use self::{
     shutdown::THREADS_END_MAX,
 };
 use crate::{
+    api::relay,
     api::{
         Api,
         access::{Access, keyring::Keyring, last_uses},
@@ -436,6 +437,7 @@ impl Node {
             Arc::clone(&self.api),
             stopped.clone(),
         ));
+        self.spawn(relay::follow(Arc::clone(&self.api), stopped.clone()));
         self.spawn(clock_rate::follow(Arc::clone(&self.api), stopped.clone()));
         self.spawn(telemetry::upkeep(stopped.clone()));
         self.spawn(counters::follow(

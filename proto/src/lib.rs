@@ -58,6 +58,8 @@ pub mod shape;
 pub mod shell;
 #[cfg(feature = "spans")]
 pub mod spans;
+#[cfg(feature = "values")]
+pub mod state;
 #[cfg(feature = "tls")]
 pub mod tls;
 pub mod trace;

@@ -12,6 +12,7 @@ use crate::{
         retire_version, retry_now, return_leases, run_schedule, save_value, set_limit, set_setting,
         signal, start, store_part,
     },
+    commands::{entities, outgoing},
     effect::Effect,
     entry::{Body, ClientCommand, Command, Entry, LeaderCommand},
     ids::{LogIndex, RunId, Slot},
@@ -129,6 +130,12 @@ fn apply_client_command<R: Rows>(
         ClientCommand::RetryNow(retry) => {
             on_run_once(context, command, &retry.run, retry, retry_now::apply)
         }
+        ClientCommand::RepairEntity(fix) => {
+            on_run_once(context, command, &fix.run, fix, entities::repair::apply)
+        }
+        ClientCommand::SettleOutgoing(sent) => {
+            on_run(context, &sent.sender, sent, outgoing::settle)
+        }
         ClientCommand::Attach(attach) => attach::apply(context, attach),
         ClientCommand::Advance(advance) => on_run(context, &advance.run, advance, advance::apply),
         ClientCommand::Report(report) => on_run(context, &report.run, report, report::apply),
@@ -141,13 +148,9 @@ fn apply_client_command<R: Rows>(
         ClientCommand::Deploy(deploy) => on_cluster(context, command, deploy, deploy::apply),
         ClientCommand::SetLimit(limit) => on_cluster(context, command, limit, set_limit::apply),
         ClientCommand::Noop(_) | ClientCommand::RecordChange(_) => Ok(Reply::Done),
-        ClientCommand::CompleteStep(completion) => on_run_once(
-            context,
-            command,
-            &completion.run,
-            completion,
-            complete_step::apply,
-        ),
+        ClientCommand::CompleteStep(step) => {
+            on_run_once(context, command, &step.run, step, complete_step::apply)
+        }
         ClientCommand::SetSetting(setting) => {
             on_cluster(context, command, setting, set_setting::apply)
         }

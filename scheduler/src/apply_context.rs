@@ -313,11 +313,19 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
         self.delete(Key::Run(run.id.clone()));
         serial_queue::begin_next(self, &run)?;
         self.count_end(&run.workflow, &end)?;
+self.store_finished(run, end);
+Ok(())
+}
+
+fn store_finished(&mut self, run: Run, end: End) {
         let kept_for_parent =
             self.level >= levels::RELEASE_0_2_0 && run.is_undone_with_parent(&end);
-        let is_whole = run.folded.first_row == Seq(0);
-        let keeps_fold =
-            !is_whole && !matches!(end, End::Completed(_)) && self.level >= levels::RELEASE_0_4_0;
+        let has_function = run.entity.is_none();
+        let is_whole = has_function && run.folded.first_row == Seq(0);
+        let keeps_fold = has_function
+            && !is_whole
+            && !matches!(end, End::Completed(_))
+            && self.level >= levels::RELEASE_0_4_0;
         if kept_for_parent {
             self.keep_for_parent(&run);
         } else if !keeps_fold || run.undos.is_empty() {
@@ -370,9 +378,9 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
             order: run.order,
             kept_for_parent,
             forgotten: false,
+            entity_state: run.entity.map(|entity| entity.state),
         };
         self.put(Key::Finished(run.id), Row::Finished(Arc::new(finished)));
-        Ok(())
     }
 
     fn count_end(&mut self, workflow: &Name, end: &End) -> Result<(), Fault> {

@@ -152,3 +152,17 @@ pub const CAUGHT_UP_TIMES_MAX: usize = 1_000;
 pub const SCHEDULE_HISTORY_MAX: usize = 10;
 /// Longer texts are cut before an audit record stores them.
 pub const AUDIT_TEXT_BYTES_MAX: usize = 500;
+/// The queued requests that the driver of an entity gets, and ends with one commit.
+pub const REQUESTS_PER_COMMIT_MAX: usize = 256;
+/// The state of an entity after a codec has encoded it. Each driver gets all of it. Workers allow half as much before.
+pub const ENCODED_STATE_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// The whole state and its patches. Each is a row that is read for each driver.
+pub const STATE_PARTS_MAX: u32 = 256;
+/// How long a request waits for a deploy that may bring its handler.
+pub const POSTPONED_MAX: Millis = Millis::from_secs(600);
+/// The last requests that the journal of an entity keeps, unless they have more than the following bytes or rows.
+pub const HISTORY_REQUESTS_MIN: u32 = 50;
+pub const HISTORY_BYTES: u64 = 8 * 1024 * 1024;
+pub const HISTORY_ROWS: u32 = 5_000;
+/// The name of an idempotency key is stored in the journal.
+pub const KEY_NAME_BYTES_MAX: usize = 1024;

@@ -11,8 +11,9 @@ use crate::{
         AnswerKind, ChangeRun, ChangeSchedule, ClientCommand, CompleteStep, KeyChange, LimitSpec,
         MoveRun, RampVersion, RestartRun, RetryNow, ScheduleChange, SetLimit, StatedOutcome,
     },
+    entry::{EntityRepair, RepairEntity},
     ids::{Digest, FeatureLevel, Name, RequestId, RunId, Version},
-    levels,
+    large_payload, levels,
     values::cluster_call::ClusterPart,
 };
 
@@ -32,6 +33,8 @@ impl ClientCommand {
             Self::AnswerWait(beat) if beat.kind == Some(AnswerKind::Heartbeat) => of_run("heartbeat", &beat.run),
             Self::AnswerWait(answer) => of_run("answer", &answer.run).recorded(answer.by.as_str()),
             Self::ChangeRun(action, change) => of_change(*action, change),
+            Self::RepairEntity(repair) => of_repair(repair),
+            Self::SettleOutgoing(settled) => of_run("settle-outgoing", &settled.sender),
             Self::RetryNow(retry) => of_retry(retry),
             Self::CompleteStep(completion) => of_completed_step(completion),
             Self::RestartRun(restart) => of_restart(restart).starts_runs(),
@@ -87,6 +90,8 @@ pub fn changes_run(name: &str) -> bool {
         "fail-step",
         "restart",
         "move",
+        "replace-state",
+        "refuse-request",
     ];
     others.contains(&name) || RunAction::ALL.iter().any(|action| action.name() == name)
 }
@@ -105,6 +110,8 @@ pub enum CallKind {
     CompleteStep = 7,
     Move = 8,
     Restart = 9,
+    ReplaceState = 10,
+    RefuseRequest = 11,
     SetLimit = 20,
     SetSetting = 21,
     Deploy = 22,
@@ -203,6 +210,32 @@ fn of_move(moved: &MoveRun) -> CommandInfo<'_> {
     let detail = format!("v{}, {}", moved.version, option.words());
     info.once(CallKind::Move, request, &[detail.as_bytes()])
         .recorded(detail)
+}
+
+fn of_repair(command: &RepairEntity) -> CommandInfo<'_> {
+    let RepairEntity {
+        run,
+        repair,
+        reason,
+        request,
+    } = command;
+    match repair {
+        EntityRepair::ReplaceState { state, revision } => {
+            let arguments = [
+                &large_payload::stored_form(state)[..],
+                &revision.to_be_bytes(),
+            ];
+            of_run("replace-state", run).recorded(reason.as_str()).once(
+                CallKind::ReplaceState,
+                request,
+                &arguments,
+            )
+        }
+        EntityRepair::RefuseRequest(id) => of_run("refuse-request", run)
+            .recorded(format!("{id}: {reason}"))
+            .once(CallKind::RefuseRequest, request, &[id.as_str().as_bytes()])
+            .frees_space(),
+    }
 }
 
 fn of_restart(restart: &RestartRun) -> CommandInfo<'_> {

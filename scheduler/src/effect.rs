@@ -11,6 +11,7 @@ use crate::{
     ids::{Fence, LimitName, Name, Priority, Protocol, RequestId, RunId, SessionId, Version},
     reply::{JournalRow, Status, StepGrant},
     time::{Millis, Timestamp},
+    values::outgoing::OutgoingKey,
     values::run::Run,
 };
 
@@ -111,6 +112,8 @@ pub enum Effect {
     SessionEnded(SessionId),
     /// A request has its outcome.
     RequestSettled { run: RunId, id: RequestId },
+    /// A workflow has sent a request, or wants to withdraw it.
+    Outgoing(OutgoingKey),
     /// A stream of this run has another batch.
     Emitted(RunId),
     /// This run has published a view.

@@ -5,6 +5,7 @@
 //! nothing under another epoch than the one in which it was proposed.
 
 mod deploys;
+mod entities;
 mod leader_commands;
 mod operations;
 mod schedules;
@@ -14,6 +15,10 @@ use bytes::Bytes;
 
 pub use self::{
     deploys::{Deploy, MoveOption, MoveRun, RampVersion, RestartPoint, RestartRun, RetireVersion},
+    entities::{
+        Commit, EntityRepair, EntitySpec, HandledRequest, RepairEntity, RequestSpec,
+        SettleOutgoing, StateChange,
+    },
     leader_commands::{
         AdmitWaiters, CollectExpiredRuns, ExpireLeases, GrantLease, Work, WorkflowCutoff,
     },
@@ -161,6 +166,8 @@ pub enum ClientCommand {
     SendRequest(SendRequest),
     WithdrawRequest(WithdrawRequest),
     Emit(Emit),
+    RepairEntity(RepairEntity),
+    SettleOutgoing(SettleOutgoing),
 }
 
 /// Changes the list of API keys.

@@ -4,6 +4,7 @@ mod for_log;
 mod for_reader;
 mod pause;
 mod requests;
+mod sent;
 mod signals;
 mod undoing;
 
@@ -43,6 +44,11 @@ pub trait Queues {
     fn queue_position(&self, limit: &LimitName, place: QueuePlace) -> Option<usize>;
     fn serial_position(&self, key: &SerialKey, ticket: Ticket) -> Option<usize>;
     fn first_of_key(&self, key: &SerialKey) -> Option<RunId>;
+
+    /// `views::awaited_runs` of a run that another partition has, if the reader may see it.
+    fn awaited_in_other_partition(&self, _run: &RunId) -> Vec<RunId> {
+        Vec::new()
+    }
 }
 
 impl Queues for MemoryIndexes {
@@ -153,7 +159,10 @@ fn explain_open_run<R: ReadRows + ?Sized>(
         Mode::Undoing { .. } | Mode::Live if run.waits_for_turn() => {
             explain_turn(rows, queues, run, now)?
         }
-        Mode::Undoing { end } => undoing::explain_ending(rows, run, end, now)?,
+        Mode::Undoing { end } => match run.sent_requests().next() {
+            Some((_, key)) => format!("undoing: {}", sent::explain(rows, queues, run, key, now)?),
+            None => undoing::explain_ending(rows, run, end, now)?,
+        },
         Mode::Live => match (&run.drive, run.ready_since) {
             (None, Some(since)) => explain_missing_driver(rows, run, since, now)?,
             (None, None) => explain_waiting(rows, queues, run, now)?,
@@ -336,6 +345,12 @@ fn explain_waiting<R: ReadRows + ?Sized>(
     run: &Run,
     now: Timestamp,
 ) -> Result<String, Fault> {
+    if run.is_between_requests() {
+        return Ok(requests::idle_entity(run, now));
+    }
+    if let Some((_, key)) = run.sent_requests().next() {
+        return sent::explain(rows, queues, run, key, now);
+    }
     let is_undo_to = |open: &OpenOperation| matches!(open.kind, OpenKind::UndoTo(_));
     if run.open.values().any(is_undo_to) {
         return undoing::explain_requested(rows, run, now);
@@ -466,6 +481,7 @@ fn explain_step<R: ReadRows + ?Sized>(
             };
             format!("running {function} {name} on {worker} for {waited} (attempt {attempt})")
         }
+        AttemptState::Sent(key) => sent::explain(rows, queues, run, *key, now)?,
         AttemptState::Held => with_reason(format!("step {name} is stuck"), error),
     })
 }
@@ -603,6 +619,7 @@ pub fn next_try(run: Option<&Run>, operation: OperationNo) -> String {
             AttemptState::Scheduled { .. }
             | AttemptState::WaitingForLimit { .. }
             | AttemptState::Leased(_)
+            | AttemptState::Sent(_)
             | AttemptState::Held,
         ) => "next try now".to_owned(),
         None if run.is_ending() => "no more tries: the run is ending".to_owned(),
@@ -622,6 +639,7 @@ fn name_of_state(state: &str) -> &str {
         "owed" => "will run on failure",
         "withdrawn" => "will run when the run ends",
         "held" => "stuck",
+        "sent" => "waiting for the reply",
         other => other,
     }
 }

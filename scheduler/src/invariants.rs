@@ -1,5 +1,6 @@
 //! Checks whether all rows and memory indexes fit together, in tests, in simulations and when a backup is verified.
 
+mod entities;
 mod history;
 mod requests;
 mod streams;
@@ -58,6 +59,7 @@ pub fn check<R: ReadRows + ?Sized>(
     check_limits(rows, &runs, &mut violations)?;
     history::check(rows, &mut violations)?;
     requests::check(rows, &runs, &mut violations)?;
+    entities::check(rows, &runs, &mut violations)?;
     streams::check(rows, &mut violations)?;
     check_calls(rows, &mut violations)?;
     check_cluster_calls(rows, &mut violations)?;

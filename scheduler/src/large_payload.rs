@@ -18,6 +18,7 @@ use crate::{
         Advance, AttemptOutcome, ChildSpec, ClientCommand, Operation, OperationKind, Start,
         StatedOutcome, StepSpec, StorePart,
     },
+    entry::{EntityRepair, HandledRequest, StateChange},
     ids::{OperationNo, PayloadId, Protocol, RunId},
     reply::{JournalRow, Outcome, Rejected},
     rows::{Fault, ReadRows, TypedRows},
@@ -77,6 +78,11 @@ pub fn take_parts(command: &mut ClientCommand) -> Vec<StorePart> {
                 take(&completion.run, output, &mut parts);
             }
         }
+        ClientCommand::RepairEntity(command) => {
+            if let EntityRepair::ReplaceState { state, .. } = &mut command.repair {
+                take(&command.run, state, &mut parts);
+            }
+        }
         ClientCommand::Report(report) => {
             take_output(&report.run, &mut report.result.outcome, &mut parts);
         }
@@ -91,6 +97,10 @@ pub fn take_parts(command: &mut ClientCommand) -> Vec<StorePart> {
                 | OperationKind::Complete(payload) = &mut operation.kind
                 {
                     take(&advance.run, payload, &mut parts);
+                } else if let OperationKind::Commit(commit) = &mut operation.kind
+                    && let Some(StateChange::Whole(state)) = &mut commit.state
+                {
+                    take(&advance.run, state, &mut parts);
                 }
             }
             if !parts.is_empty() {
@@ -253,6 +263,14 @@ pub fn replayed_bytes(row: &JournalRow) -> u64 {
         Outcome::Fired | Outcome::TimedOut | Outcome::Cancelled(_) => 0,
     });
     let operations = row.operations.iter().filter_map(Operation::payload);
+    let committed = row
+        .operations
+        .iter()
+        .flat_map(|operation| match &operation.kind {
+            OperationKind::Commit(commit) => &commit.requests[..],
+            _ => &[],
+        });
+    let operations = operations.chain(committed.flat_map(HandledRequest::payloads));
     outcomes.chain(operations.map(whole)).sum()
 }
 

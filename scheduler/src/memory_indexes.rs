@@ -61,7 +61,7 @@ impl IndexedRun {
             AttemptState::WaitingForLimit { .. }
             | AttemptState::Scheduled { .. }
             | AttemptState::Leased(_) => true,
-            AttemptState::Backoff { .. } | AttemptState::Held => false,
+            AttemptState::Backoff { .. } | AttemptState::Held | AttemptState::Sent(_) => false,
         };
         let mut undos = run.undos.iter().filter_map(|undo| undo.attempts.as_ref());
         Self {

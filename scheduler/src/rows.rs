@@ -33,6 +33,11 @@ use crate::{
         stopping_attempt::StoppingAttempt,
         streams::{Batch, Streams},
     },
+    values::{
+        entity::Sweep,
+        named_key::KeyName,
+        outgoing::{OutgoingKey, OutgoingRequest},
+    },
 };
 
 /// The key of a row. The order of the variants is the order of their stored numbers.
@@ -130,6 +135,14 @@ pub enum Key {
     /// Which streams a run has.
     Streams(RunId),
     Batch(RunId, Generation, Name, BatchPlace),
+    /// A part of the state of an entity.
+    State(RunId, u32),
+    /// The workflows whose entities are getting another version. There is no row if there are none.
+    Sweeps,
+    /// A request that a workflow has sent, and whose outcome it has not got yet.
+    Outgoing(OutgoingKey),
+    /// How often the step with this named key was undone, in all generations of a run.
+    KeyRound(RunId, KeyName),
 }
 
 /// For errors, which get into logs: without the value of an attribute.
@@ -218,7 +231,7 @@ pub enum Row {
     Run(Arc<Run>),
     UndoableChild(Arc<Run>),
     Finished(Arc<FinishedRun>),
-    /// Under `Key::Input`, `Key::View`, `Key::Setting` and `Key::Part`.
+    /// Under `Key::Input`, `Key::View`, `Key::Setting`, `Key::Part` and `Key::State`.
     Bytes(Bytes),
     Journal(Arc<JournalRow>),
     Signal(BufferedSignal),
@@ -239,7 +252,7 @@ pub enum Row {
     Audit(AuditRecord),
     Schedule(Arc<Schedule>),
     ClusterCall(ClusterCall),
-    /// Under `Key::ClusterCallCount`.
+    /// Under `Key::ClusterCallCount` and `Key::KeyRound`.
     Count(u32),
     CallNumbers(CallNumbers),
     NumberedCall(NumberedCall),
@@ -257,6 +270,8 @@ pub enum Row {
     SettledRequest(SettledRequest),
     Streams(Arc<Streams>),
     Batch(Batch),
+    Sweeps(Vec<Sweep>),
+    Outgoing(Arc<OutgoingRequest>),
 }
 
 /// This replica cannot continue: it cannot decode a row, or does not know a command or a level.
@@ -364,6 +379,10 @@ impl KeyRange {
             (Key::SettledRequest(a, x), Key::SettledRequest(b, y)) => (a == b, x == y),
             (Key::Streams(a), Key::Streams(b)) => (a == b, true),
             (Key::Batch(a, x, ..), Key::Batch(b, y, ..)) => (a == b, x == y),
+            (Key::State(a, x), Key::State(b, y)) => (a == b, x == y),
+            (Key::Sweeps, Key::Sweeps) => (true, true),
+            (Key::Outgoing(a), Key::Outgoing(b)) => (a == b, true),
+            (Key::KeyRound(a, x), Key::KeyRound(b, y)) => (a == b, x == y),
             _ => return false, // of another kind
         };
         match self.depth {
@@ -485,6 +504,10 @@ typed! {
     request_numbers(run: &RunId) -> RequestNumbers(RequestNumbers) = Key::RequestNumbers(run.clone());
     settled_request(run: &RunId, number: u64) -> SettledRequest(SettledRequest)
         = Key::SettledRequest(run.clone(), number);
+    state(run: &RunId, part: u32) -> Bytes(Bytes) = Key::State(run.clone(), part);
+    sweeps() -> Sweeps(Vec<Sweep>) = Key::Sweeps;
+    outgoing(key: OutgoingKey) -> Outgoing(Arc<OutgoingRequest>) = Key::Outgoing(key);
+    key_round(run: &RunId, name: KeyName) -> Count(u32) = Key::KeyRound(run.clone(), name);
     streams(run: &RunId) -> Streams(Arc<Streams>) = Key::Streams(run.clone());
     stopping_attempt(fence: Fence) -> StoppingAttempt(StoppingAttempt) = Key::StoppingAttempt(fence);
     ended_runs(minute: u32, workflow: &Name) -> EndedRuns(EndedRuns) = Key::EndedRuns(minute, workflow.clone());

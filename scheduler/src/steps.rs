@@ -60,6 +60,7 @@ pub fn time_without_progress(attempts: &Attempts, now: Timestamp) -> Option<Mill
             let running = now.since(lease.since).0;
             Some(Millis(running.saturating_sub(FIRST_ATTEMPT_EXTRA.0)))
         }
+        AttemptState::Sent(key) => Some(now.since(key.due)),
         AttemptState::Held => None,
     }
 }

@@ -42,7 +42,7 @@ pub use self::{
     open_operations::{ItemCounts, OpenView, attempt_state, open_operations, undo_state},
     open_runs::{open_runs, open_runs_after},
     questions::{QuestionStart, QuestionView, question, questions, questions_of},
-    requests::{RequestCounts, RequestView, request, request_counts},
+    requests::{RequestCounts, RequestView, awaited_runs, request, request_counts, scan_outgoing},
     run_counts::{Counter, Counts, EndedCounts, VersionCounts},
     run_errors::{RunError, errors},
     run_filter::{ErrorFilter, Filter, Reader, TimeRange},

@@ -7,6 +7,7 @@
 
 mod code;
 mod effects;
+mod entities;
 mod limits;
 mod requests;
 mod schedules;

@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use holdfast::{
-    Client, ClientError, Cx, Ended, Fail, Request, RequestError, Step, StepCx, StepResult, View,
-    Worker, Workflow,
+    Client, ClientError, Cx, Ended, Fail, Request, RequestError, Step, View, Worker, Workflow,
 };
 use serde::{Deserialize, Serialize};
 
@@ -67,7 +66,7 @@ async fn add_to_cart(
     click_id: &str,
 ) -> Result<usize, RequestError> {
     let cart = client.start(CART, format!("cart-{user}"), ());
-    let cart = cart.if_ended(Ended::NewGeneration); // the request starts the run unless it is open
+    let cart = cart.if_ended(Ended::Reject); // the first request starts the run
     cart.request(ADD, item).id(click_id).await
 }
 
@@ -88,19 +87,12 @@ async fn add_or_give_up(
     }
 }
 
-const ADD_GIFT: Step<String, usize> = Step::new("add-gift");
 const BIRTHDAY: Workflow<String, usize> = Workflow::new("birthday");
 
-async fn add_gift(cx: StepCx, user: String) -> StepResult<usize> {
-    let (name, cents) = ("gift".to_owned(), 0);
-    let cart = cx.app::<Client>().start(CART, format!("cart-{user}"), ());
-    let cart = cart.if_ended(Ended::NewGeneration);
-    let add = cart.request(ADD, Item { name, cents });
-    Ok(add.id(cx.idempotency_key()).await?) // a retry of the step adds no second gift
-}
-
 async fn birthday(cx: Cx, user: String) -> Result<usize, Fail> {
-    Ok(cx.step(ADD_GIFT, user).await?)
+    let (name, cents) = ("gift".to_owned(), 0);
+    let add = cx.request(&format!("cart-{user}"), ADD, Item { name, cents });
+    Ok(add.start(CART).await?)
 }
 
 async fn show_total(
@@ -117,10 +109,8 @@ async fn show_total(
 
 fn worker(client: &Client) -> Worker {
     Worker::new(client, "carts")
-        .app(client.clone())
         .workflow(CART, cart)
         .workflow(BIRTHDAY, birthday)
-        .step(ADD_GIFT, add_gift)
         .step(CHARGE, async |_, items: Vec<Item>| {
             let cents = items.iter().map(|item| item.cents).sum();
             Ok(Receipt { cents })
@@ -187,9 +177,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_step_that_is_repeated_adds_one_gift() {
-        let (cluster, client) = cluster().await;
-        cluster.crash_worker_after(ADD_GIFT);
+    async fn a_workflow_starts_a_cart_with_its_gift() {
+        let (_cluster, client) = cluster().await;
         let run = client.start(BIRTHDAY, "birthday-ada", "ada".to_owned());
         assert_eq!(run.result().await.unwrap(), 1);
     }

@@ -41,19 +41,8 @@ impl<R> Run<R> {
     /// # Ok(()) }
     /// ```
     ///
-    /// A workflow sends requests from a step. Give them the idempotency key of the step as their ID, so that a retry of
-    /// the step waits for the same reply. A request from a step to its own run is refused, because the function may be
-    /// waiting for this very step.
-    ///
-    /// ```no_run
-    /// # use holdfast::{Client, Request, StepCx, StepResult, Workflow};
-    /// # const STOCK: Workflow<(), ()> = Workflow::new("stock");
-    /// # const RESERVE: Request<u32, bool> = Request::new("reserve");
-    /// async fn reserve(cx: StepCx, count: u32) -> StepResult<bool> {
-    ///     let stock = cx.app::<Client>().run(STOCK, "stock-tea");
-    ///     Ok(stock.request(RESERVE, count).id(cx.idempotency_key()).await?)
-    /// }
-    /// ```
+    /// A workflow uses [`Cx::request`](crate::Cx::request). A request from a step to its own run is refused, because the
+    /// function may be waiting for this very step.
     ///
     /// # Errors
     /// Each outcome other than a reply is a variant of [`RequestError`].
@@ -154,7 +143,7 @@ impl<O> OutgoingRequest<O> {
     /// Sets the ID of the request. By default each request has an ID of its own.
     ///
     /// The run handles requests with the same ID only once, and each of them gets the same outcome. The cluster
-    /// remembers it for 24 hours, also after a fold, the end of the run or a new generation.
+    /// remembers it for 24 hours, or 30 days for an entity, also after a fold, the end of the run or a new generation.
     pub fn id<Kind>(mut self, id: impl IntoId<Kind>) -> Self {
         if let Ok(request) = &mut self.request {
             request.request_id = id.into_id();

@@ -35,6 +35,15 @@ impl Payloads {
     /// worker with the right codec.
     pub(crate) fn decode_drive(&self, drive: &mut v1::Drive) -> Result<(), String> {
         self.decode_input(&mut drive.input)?;
+        if let Some(entity) = &mut drive.entity {
+            entity
+                .state
+                .iter_mut()
+                .try_for_each(|part| self.decode_input(part))?;
+            for request in &mut entity.requests {
+                self.decode(&mut request.input);
+            }
+        }
         self.decode_rows(&drive.run, &mut drive.rows);
         check_operations(&mut drive.rows)
     }
@@ -54,6 +63,9 @@ impl Payloads {
                 }
             }
             for intent in &mut row.intents {
+                for payload in payloads_of_entity(intent) {
+                    self.decode(payload);
+                }
                 let payload = intent.kind.as_mut().and_then(payload_of);
                 if let Some(payload) = payload.filter(|payload| payload.first() == Some(&MARK)) {
                     self.decode(payload);
@@ -73,6 +85,9 @@ impl Encoder {
     }
 
     fn encode_intent(&self, run: &str, intent: &mut v1::Intent) {
+        for payload in payloads_of_entity(intent) {
+            self.encode(payload);
+        }
         let payload = intent.kind.as_mut().and_then(payload_of);
         if let Some(payload) = payload.filter(|payload| !payload.is_empty()) {
             self.encode(payload);
@@ -126,6 +141,28 @@ fn check_operations(rows: &mut [v1::JournalRow]) -> Result<(), String> {
     Ok(())
 }
 
+/// The payloads of the intents that begin and end requests. These have no digests.
+fn payloads_of_entity(intent: &mut v1::Intent) -> Vec<&mut Bytes> {
+    use v1::{commit_intent::State, handled_request::Outcome};
+    let (requests, state) = match &mut intent.kind {
+        Some(intent::Kind::Handle(request)) => (std::slice::from_mut(request), None),
+        Some(intent::Kind::Commit(commit)) => (&mut commit.requests[..], commit.state.as_mut()),
+        _ => return Vec::new(),
+    };
+    let mut payloads = Vec::new();
+    if let Some(State::Whole(part) | State::Patch(part)) = state {
+        payloads.push(part);
+    }
+    for request in requests {
+        payloads.push(&mut request.input);
+        payloads.extend(request.sends.iter_mut().map(|step| &mut step.input));
+        if let Some(Outcome::Reply(reply)) = &mut request.outcome {
+            payloads.push(reply);
+        }
+    }
+    payloads
+}
+
 fn payload_of(kind: &mut intent::Kind) -> Option<&mut Bytes> {
     match kind {
         intent::Kind::Step(step) => Some(&mut step.input),
@@ -146,6 +183,8 @@ fn payload_of(kind: &mut intent::Kind) -> Option<&mut Bytes> {
         | intent::Kind::Fail(_)
         | intent::Kind::SetAttribute(_)
         | intent::Kind::Withdraw(_)
+        | intent::Kind::Handle(_)
+        | intent::Kind::Commit(_)
         | intent::Kind::UndoTo(_) => None,
     }
 }

@@ -41,7 +41,7 @@ use crate::{
 /// ```
 #[must_use = "a durable operation does nothing until it is awaited"]
 pub struct Call<I, O> {
-    operation: Operation,
+    pub(super) operation: Operation,
     types: PhantomData<fn(I) -> O>,
 }
 
@@ -97,6 +97,13 @@ impl<I: Data, O: Data> Call<I, O> {
             call
         } else {
             call.with_output_shape()
+        }
+    }
+
+    pub(super) fn of(operation: Operation) -> Self {
+        Self {
+            operation,
+            types: PhantomData,
         }
     }
 
@@ -207,6 +214,19 @@ impl<I: Data, O: Data> Call<I, O> {
     /// step whose probe answered [`Found::Absent`].
     pub fn undo(self, undo: Step<Undo<I, O>, ()>) -> Self {
         self.change(|step| step.undo = undo.name().to_owned())
+    }
+
+    /// Lets the [idempotency key](StepCx::idempotency_key) follow from a name in your data, such as the number of a bill.
+    ///
+    /// The same run ID, step and name then give the same key in any order, also after a restore. Once the step has been undone,
+    /// the name gives a new key. It has at most 1,024 bytes, and a codec does not encode it.
+    ///
+    /// # Panics
+    /// The name is empty.
+    pub fn key_name(self, name: impl std::fmt::Display) -> Self {
+        let name = name.to_string();
+        assert!(!name.is_empty(), "the name of a key must not be empty");
+        self.change(|step| step.key_name = name)
     }
 
     /// Never repeats the step if it may have had an effect. If its worker dies, the run pauses until a person decides.

@@ -6,6 +6,7 @@
 //! Invariant: the guest gets events one by one, in the order of the journal, as the branches of a race do. So it cannot
 //! tell how many of them have arrived together.
 
+mod entity;
 mod look_ahead;
 mod messages;
 mod operations;
@@ -34,6 +35,7 @@ use super::{
     state::{GuestState, WorkflowState},
 };
 use crate::{
+    cx::entity::HandlerEnd,
     error::{Fail, panic_text},
     host::{
         Feature, Host, first_protocol,
@@ -42,6 +44,7 @@ use crate::{
     time::millis,
     worker::{CallWorkflow, encode_run_output, unreadable_input},
 };
+pub(crate) use entity::handlers;
 use look_ahead::{LookAhead, WrongGuess};
 use messages::{Action, Event, Guess, LookedAhead, Outcome, Refusal, Request, ToGuest};
 pub(crate) use remote::Functions;
@@ -97,6 +100,7 @@ impl Wake for WakeOperation {
 enum End {
     Returned(Result<Bytes, Fail>),
     Folded,
+    Handler(HandlerEnd),
 }
 
 /// Lets the guest execute the runs of a workflow that its worker with this number has registered.
@@ -120,15 +124,21 @@ pub(crate) fn workflow(host: &Arc<Host>, worker: u64, name: &str, version: u32) 
                     .map(Payload),
                 is_check: state.wake_driver.is_none(),
                 schedule_zone: Some(zone.clone()).filter(|zone| !zone.is_empty()),
+                entity: None,
             };
-            let mut function = pin!(execute(&state, &host, start));
-            poll_fn(|cx| match state.broken_between_turns() {
-                Some(why) => break_with(why),
-                None => function.as_mut().poll(cx),
-            })
-            .await
+            unless_broken(&state, execute(&state, &host, start)).await
         })
     })
+}
+
+/// Ends a function of which the guest reports between two turns that it is broken.
+async fn unless_broken<T>(state: &WorkflowState, function: impl Future<Output = T>) -> T {
+    let mut function = pin!(function);
+    poll_fn(|cx| match state.broken_between_turns() {
+        Some(why) => break_with(why),
+        None => function.as_mut().poll(cx),
+    })
+    .await
 }
 
 /// Lets the guest execute the function. After a wrong guess it does so once more, without guesses.
@@ -143,7 +153,10 @@ async fn execute(
     loop {
         let function = Function::new(Rc::clone(state), host, look_ahead.take());
         match function.run(start()).await {
-            Ok(result) => return result,
+            Ok(End::Returned(result)) => return result,
+            Ok(End::Folded | End::Handler(_)) => {
+                break_with("the function is no handler of an entity".to_owned())
+            }
             Err(WrongGuess(journal)) => state.begin_again(*journal),
         }
     }
@@ -169,15 +182,16 @@ impl Function {
         }
     }
 
-    async fn run(mut self, mut event: Event) -> Result<Result<Bytes, Fail>, WrongGuess> {
+    async fn run(mut self, mut event: Event) -> Result<End, WrongGuess> {
         loop {
             for Request { op, at, action } in self.turn(event).await? {
                 self.state.note_event(); // the guest measures the time of its code itself
                 let performed = catch_unwind(AssertUnwindSafe(|| self.perform(op, &action)));
                 match performed {
                     Ok(None) => self.note_misfit(at),
-                    Ok(Some(End::Returned(result))) => return Ok(result),
+
                     Ok(Some(End::Folded)) => std::future::pending().await,
+                    Ok(Some(end)) => return Ok(end),
                     Err(panic) => break_with(format!("{} ({at})", panic_text(&*panic))),
                 }
             }
@@ -233,7 +247,15 @@ impl Function {
             answer.map_or(Poll::Pending, Poll::Ready)
         };
         let answer = poll_fn(poll_answer).await;
-        let requests = answer.unwrap_or_else(|broken| break_with(broken.message));
+        let requests = answer.unwrap_or_else(|broken| {
+            state
+                .inner
+                .borrow_mut()
+                .guest
+                .get_or_insert_default()
+                .traceback = broken.traceback;
+            break_with(broken.message)
+        });
         let requests = state.convert(|| serde_json::from_str(requests.get()));
         requests.unwrap_or_else(|cause| {
             break_with(format!("the guest has sent no list of requests: {cause}"))
@@ -271,6 +293,10 @@ impl Function {
         journal.unmatched() + usize::from(journal.end.is_some())
     }
 
+    #[expect(
+        clippy::too_many_lines,
+        reason = "a table with a short arm for each action"
+    )]
     fn perform(&mut self, op: u64, action: &Raw) -> Option<End> {
         let state = Rc::clone(&self.state);
         let action = state.convert(|| {
@@ -286,11 +312,18 @@ impl Function {
             Action::Fail { code, message } => {
                 return Some(End::Returned(Err(Fail { code, message })));
             }
+            Action::Handled { reply, state } => return Some(entity::handled(reply, state)),
+            Action::UnreadableState { why } => {
+                return Some(End::Handler(HandlerEnd::UnreadableState(why)));
+            }
+            Action::UnreadableInput { why } if state.inner.borrow().has_handlers => {
+                return Some(End::Returned(Err(state.refuse_input(why))));
+            }
             Action::UnreadableInput { why } => {
                 return Some(End::Returned(Err(unreadable_input(&state, why))));
             }
             Action::UnreadFields { fields } => {
-                state.note_unread_fields(BTreeSet::from_iter(fields))
+                state.note_unread_fields(BTreeSet::from_iter(fields));
             }
             Action::Fold {
                 state: folded,
@@ -324,6 +357,9 @@ impl Function {
                 let wait = self.last_wait.take().expect("a wait has had a payload");
                 self.begin(op, wait.continue_without_payload(why));
             }
+            Action::EndEntity {} => crate::Cx(state).end_entity(),
+            Action::Send(request) => request.send(&state),
+            Action::Request(request) => self.begin(op, request.open(&state)),
             Action::Wait(wait) => self.begin(op, wait.open(&state)),
             Action::Receive(receive) => self.begin(op, receive.open(&state)),
             Action::Step(step) => self.begin(op, step.open(&state, &self.remote, op)),

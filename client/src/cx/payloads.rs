@@ -42,6 +42,8 @@ pub(super) fn payload_bytes(kind: &v1::intent::Kind) -> usize {
         | Kind::Receive(_)
         | Kind::SetAttribute(_)
         | Kind::UndoTo(_)
+        | Kind::Handle(_)
+        | Kind::Commit(_)
         | Kind::Fail(_) => 0,
     }
 }

@@ -155,6 +155,7 @@ pub(super) struct OpenReceive {
 impl OpenReceive {
     /// The names are no part of the key, so that code which knows another kind of request can continue a run.
     pub(super) fn new(state: Rc<WorkflowState>, names: Vec<String>) -> Self {
+        state.verify_no_handler("receive");
         let receive = v1::ReceiveIntent {
             names: names.clone(),
             timeout_ms: 0,

@@ -9,6 +9,9 @@ use holdfast_proto::{
 
 use super::operation::Operation;
 
+/// The core has the same maximum.
+const KEY_NAME_BYTES_MAX: usize = 1024;
+
 impl Operation {
     /// Returns the failure of a step or a map that nodes would refuse, and `None` for any other operation. Call it before
     /// the operation starts.
@@ -41,21 +44,34 @@ impl Operation {
     }
 }
 
-fn refusal(operation: &intent::Kind) -> Option<String> {
+pub(super) fn refusal(operation: &intent::Kind) -> Option<String> {
     let step = match operation {
         intent::Kind::Step(step) => step,
         intent::Kind::Map(map) => map.step.as_ref()?,
         _ => return None,
     };
+    if step.key_name.len() > KEY_NAME_BYTES_MAX {
+        return Some(format!(
+            "the name of a key has at most {KEY_NAME_BYTES_MAX} bytes"
+        ));
+    }
+    let target = step
+        .request
+        .as_ref()
+        .map(|target| ("the ID of a run", &target.run_id));
     let queue = Some(&step.queue).filter(|queue| !queue.is_empty());
     let queue = queue.map(|queue| ("the name of a queue", queue));
     let limits = step
         .limits
         .iter()
         .map(|limit| ("the name of a limit", limit));
-    queue.into_iter().chain(limits).find_map(|(what, name)| {
-        let why = names::parse(what, name).err()?;
-        let shown = &name[..name.floor_char_boundary(names::BYTES_MAX)];
-        Some(format!("{why}: {shown:?}"))
-    })
+    queue
+        .into_iter()
+        .chain(target)
+        .chain(limits)
+        .find_map(|(what, name)| {
+            let why = names::parse(what, name).err()?;
+            let shown = &name[..name.floor_char_boundary(names::BYTES_MAX)];
+            Some(format!("{why}: {shown:?}"))
+        })
 }

@@ -4,6 +4,7 @@
 
 mod changed_past;
 mod folded;
+mod handler;
 mod hidden_causes;
 mod outcomes;
 mod recorded_values;
@@ -83,6 +84,8 @@ pub(crate) struct GuestState {
     pub(super) broken: Arc<OnceLock<String>>,
     /// The file and the line of the first operation in a replay that the journal does not have.
     pub(super) first_misfit: Option<String>,
+    /// The stack of the error with which the guest has answered a turn.
+    pub(super) traceback: String,
 }
 
 /// A race that the function has begun.
@@ -96,6 +99,13 @@ pub(super) struct Race {
 pub(crate) struct Inner {
     pub(crate) journal: Journal,
     pub(crate) guest: Option<GuestState>,
+    /// Whether the code is that of an entity.
+    pub(crate) has_handlers: bool,
+    /// Its state and its requests, until its function has taken them.
+    pub(super) entity: Option<v1::EntityDrive>,
+    pub(super) handler: Option<handler::HandlerState>,
+    /// What the function of an entity has ended with.
+    pub(crate) commit: Option<v1::CommitIntent>,
     /// The number of the last operation with each name. The first one is 0.
     occurrences: BTreeMap<String, u32>,
     /// Operations that are not in the journal yet.

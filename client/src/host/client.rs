@@ -135,6 +135,7 @@ pub(super) enum RunCall {
         after: Option<String>,
         wait: Option<bool>,
     },
+    State {},
     Streams {},
     StreamToken {
         stream: String,
@@ -339,6 +340,7 @@ impl RunCall {
                 after,
                 wait,
             } => requests::read(run, &stream, after, wait).await,
+            Self::State {} => requests::state(run).await,
             Self::Streams {} => answer_list::<_, StreamInfo>(run.streams().await?),
             Self::StreamToken {
                 stream,

@@ -71,7 +71,7 @@ pub(crate) struct CallError {
     #[serde(skip_serializing)]
     limit: Box<str>,
     #[serde(skip_serializing)]
-    pub(super) traceback: String,
+    pub(crate) traceback: String,
     #[serde(flatten, skip_deserializing)]
     request: Option<Box<RequestFields>>,
 }

@@ -130,3 +130,8 @@ pub(super) async fn watch(run: &Run<Value>, view: &str, after: Option<String>) -
     let value = change.found.then(read).transpose()?;
     answer(json!({ "value": value, "tag": change.tag, "ended": change.ended }))
 }
+
+pub(super) async fn state<O>(run: &Run<O>) -> Answer {
+    let stored = run.state_text().await?;
+    answer(json!({ "state": stored.json.map(Payload), "revision": stored.revision.to_string() }))
+}

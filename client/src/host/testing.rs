@@ -24,6 +24,10 @@ pub(super) enum Call {
     Advance {
         duration_ms: Ms,
     },
+    Deploy {
+        name: String,
+        version: u32,
+    },
     Now {},
     Journal {
         run: String,
@@ -69,6 +73,9 @@ impl Call {
             }
             Self::Spawn(spec) => cluster()?.spawn(host.worker(spec)?).await,
             Self::Advance { duration_ms } => cluster()?.advance(duration_ms.into()).await,
+            Self::Deploy { name, version } => cluster()?
+                .try_deploy(&name, version)
+                .map_err(|why| CallError::new(Kind::NotFound, why))?,
             Self::CrashAfter { step } => cluster()?.crash_worker_after_name(&step),
             Self::CrashAt { commit, moment } => cluster()?.crash_at(commit, moment),
             Self::Replay { worker, exported } => {

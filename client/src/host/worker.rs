@@ -17,6 +17,8 @@ use super::{
 };
 use crate::{
     cx::{StepBody, encode_output, guest},
+    time::millis,
+    wire,
     worker::{CreateStepBody, LimitSpec, Worker},
 };
 
@@ -47,6 +49,26 @@ struct WorkflowSpec {
     name: String,
     version: u32,
     input: Shape,
+    entity: Option<EntitySpec>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct EntitySpec {
+    handlers: Vec<String>,
+    idle_timeout_ms: Option<Ms>,
+    remember_ids_ms: Option<Ms>,
+}
+
+impl EntitySpec {
+    fn registration(self) -> wire::EntityRegistration {
+        let ms = |time: Option<Ms>| time.map_or(0, |time| millis(time.into()).max(1));
+        wire::EntityRegistration {
+            handlers: self.handlers,
+            idle_timeout_ms: ms(self.idle_timeout_ms),
+            remember_ids_ms: ms(self.remember_ids_ms),
+        }
+    }
 }
 
 #[derive(Deserialize)]
@@ -113,6 +135,15 @@ impl Host {
                 worker.with_step(name, self.step(number, name), output.text())
             });
         Ok(worker.with_each(spec.workflows, |worker, workflow| {
+            if let Some(entity) = workflow.entity {
+                let call = guest::handlers(self, number, &workflow.name, workflow.version);
+                return worker.with_entity(
+                    &workflow.name,
+                    workflow.version,
+                    entity.registration(),
+                    call,
+                );
+            }
             let call = guest::workflow(self, number, &workflow.name, workflow.version);
             let input = workflow.input.text();
             worker.with_workflow(&workflow.name, workflow.version, call, input)

@@ -158,6 +158,17 @@ impl State {
                 encode(&self.change(ClientCommand::CompleteStep(completion))?)
             }
             "Requests/Withdraw" => encode(&self.withdraw_request(&decode(request)?)?),
+            "Entities/GetState" => encode(&self.get_state(&decode(request)?)?),
+            "Entities/ReplaceState" => {
+                let repair =
+                    wire::entities::replace_state(&decode(request)?).map_err(bad_request)?;
+                encode(&self.change(ClientCommand::RepairEntity(repair))?)
+            }
+            "Entities/RefuseRequest" => {
+                let repair =
+                    wire::entities::refuse_request(&decode(request)?).map_err(bad_request)?;
+                encode(&self.change(ClientCommand::RepairEntity(repair))?)
+            }
             "Streams/List" => encode(&self.list_streams(&decode(request)?)?),
             "Streams/CreateToken" => encode(&self.create_token(&decode(request)?)?),
             "Waits/List" => encode(&self.questions(&decode(request)?)?),
@@ -440,7 +451,7 @@ pub(super) fn refused(code: Code, why: impl Into<String>) -> Status {
     Status::with_error_details(code.grpc, why, details)
 }
 
-fn refused_by_core(rejected: &Rejected) -> Status {
+pub(super) fn refused_by_core(rejected: &Rejected) -> Status {
     refused(wire::error_code(rejected), rejected.to_string())
 }
 

@@ -73,6 +73,10 @@ pub(super) fn describe_commit(rows: &MemRows, command: &ClientCommand) -> String
         }
         OperationKind::Reply { id, .. } => format!("request {id} is answered"),
         OperationKind::Emit { stream, .. } => format!("stream {stream} gets a batch"),
+        OperationKind::Handle(request) => format!("request {} begins", request.id),
+        OperationKind::Commit(commit) => {
+            format!("{} requests are committed", commit.requests.len())
+        }
         OperationKind::UndoTo(_) => "steps are undone".to_owned(),
         _ if operation.is_ending() => "the run ends".to_owned(),
         _ => format!("{} begins", operation.key.name),

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_codec::wire;
 use holdfast_scheduler::{
+    entry::{HandledRequest, StepSpec},
     entry::{Operation, OperationKind, RequestReply, TimerSpec},
     ids::{Name, OperationNo, PayloadId, RunId},
     reply::{JournalRow, Outcome},
@@ -102,9 +103,47 @@ fn withdrawn_operations(
     withdrawn
 }
 
+fn describe_step(step: &StepSpec) -> String {
+    let input = json(&step.input);
+    let Some(request) = &step.request else {
+        return format!("step {} {input}", step.step);
+    };
+    let sent = format!("{} {input} to {}", request.name, request.run);
+    match request.send_after {
+        None => format!("request {sent}"),
+        Some(delay) if delay.0 == 0 => format!("send {sent}"),
+        Some(delay) => format!("send {sent} after {}", format_span(delay)),
+    }
+}
+
+fn describe_reply(name: &str, reply: &RequestReply) -> String {
+    match reply {
+        RequestReply::Value(value) => format!("reply {name} {}", json(value)),
+        RequestReply::Refusal { code, message } => format!("refuse {name} [{code}] {message}"),
+    }
+}
+
+fn describe_request(request: &HandledRequest) -> String {
+    let name = request.name.as_str();
+    let mut parts = vec![format!("handle {name} {}", json(&request.input))];
+    parts.extend(request.sends.iter().map(describe_step));
+    parts.extend(
+        request
+            .reply
+            .iter()
+            .map(|reply| describe_reply(name, reply)),
+    );
+    parts.join(", ")
+}
+
 fn describe_operation(operation: &Operation, started: Timestamp) -> String {
     match &operation.kind {
-        OperationKind::Step(step) => format!("step {} {}", step.step, json(&step.input)),
+        OperationKind::Step(step) => describe_step(step),
+        OperationKind::Handle(request) => describe_request(request),
+        OperationKind::Commit(commit) => {
+            let requests: Vec<String> = commit.requests.iter().map(describe_request).collect();
+            format!("commit {}", requests.join("; "))
+        }
         OperationKind::Child(child) => {
             let detached = if child.detached { "detached " } else { "" };
             format!("{detached}child {} {}", child.run, json(&child.input))
@@ -132,13 +171,7 @@ fn describe_operation(operation: &Operation, started: Timestamp) -> String {
         }
         OperationKind::Reply { reply, .. } => {
             let name = &*operation.key.name;
-            let name = name.strip_prefix("reply.").unwrap_or(name);
-            match reply {
-                RequestReply::Value(value) => format!("reply {name} {}", json(value)),
-                RequestReply::Refusal { code, message } => {
-                    format!("refuse {name} [{code}] {message}")
-                }
-            }
+            describe_reply(name.strip_prefix("reply.").unwrap_or(name), reply)
         }
         OperationKind::Emit { stream, pieces } => format!("emit {stream} {}", json(pieces)),
         OperationKind::Record(_) => format!("record {}", operation.key.name),

@@ -55,6 +55,7 @@
 mod calls;
 pub(crate) mod commits;
 mod crashes;
+mod entities;
 mod faults;
 mod journal;
 pub(crate) mod keys;

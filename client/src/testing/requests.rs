@@ -118,7 +118,7 @@ impl State {
         self.request_status(&request.run, &request.id)
     }
 
-    fn request(&self, run: &RunId, id: &RequestId) -> Result<RequestView, Status> {
+    pub(super) fn request(&self, run: &RunId, id: &RequestId) -> Result<RequestView, Status> {
         let found = views::request(&self.rows, (run, &self.run(run)?), id).expect(READABLE);
         found.ok_or_else(|| refused(codes::NOT_FOUND, format!("run {run} has no request {id}")))
     }

@@ -56,6 +56,8 @@ pub(super) struct State {
     pub(super) mono_ms: u64,
     /// Counts everything that happens, except for heartbeats.
     pub(super) version: u64,
+    /// The version at which the requests of workflows were last delivered.
+    delivered_at: u64,
     pub(super) last_change: Instant,
     /// The runs whose results the test has requested, with the time of the first request.
     pub(super) awaited: BTreeMap<RunId, Instant>,
@@ -93,6 +95,7 @@ impl State {
             now: START,
             mono_ms: 0,
             version: 0,
+            delivered_at: 0,
             last_change: Instant::now(),
             awaited: BTreeMap::new(),
             waiting_steps: Vec::new(),
@@ -158,6 +161,15 @@ impl State {
 
     /// Gives an input to the leader, and does what it decides, until it has nothing left to do.
     pub(super) fn lead(&mut self, input: Input) {
+        self.follow(input);
+        // A request that is refused for now must not count as a change after each heartbeat.
+        if self.delivered_at != self.version {
+            self.deliver_requests();
+            self.delivered_at = self.version;
+        }
+    }
+
+    pub(super) fn follow(&mut self, input: Input) {
         let mut inputs = VecDeque::from([input]);
         while let Some(input) = inputs.pop_front() {
             for output in self.leader.handle_input(input, self.mono_ms, self.now) {

@@ -75,7 +75,8 @@ impl State {
         let of_runs = self.indexes.deadlines.times().find(|at| *at > self.now);
         let due = of_runs
             .into_iter()
-            .chain(self.leader.next_due_outside_runs());
+            .chain(self.leader.next_due_outside_runs())
+            .chain(self.outgoing_times());
         let events = due.chain(self.silent.values().copied());
         events.filter(|at| *at > self.now && *at < NEVER).min()
     }

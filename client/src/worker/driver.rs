@@ -254,7 +254,8 @@ impl Driver {
     /// The status of a run that its function has ended. None: the function has not returned, or the run was cancelled
     /// before.
     pub(crate) fn final_status(&self) -> Option<&'static str> {
-        let ending = self.ending.as_ref().filter(|_| !self.is_folding())?;
+        let goes_on = self.is_folding() || self.state.inner.borrow().has_handlers;
+        let ending = self.ending.as_ref().filter(|_| !goes_on)?;
         let mut unseen = self.deliveries.iter();
         let is_cancelled = self.state.inner.borrow().cancel.is_some()
             || unseen.any(|(_, events)| events.cancel.is_some());
@@ -464,7 +465,8 @@ impl Driver {
                 }
                 self.function = None;
                 self.state.close_receives();
-                self.ending = Some(ending_of(result));
+                let commit = self.state.inner.borrow_mut().commit.take();
+                self.ending = Some(commit.map_or_else(|| ending_of(result), intent::Kind::Commit));
             }
             Polled::IgnoresCancel => {
                 let run = &self.state.run;
@@ -479,6 +481,10 @@ impl Driver {
             Polled::Broken(why) => self.fail(Failure::Panicked(why)),
         }
         self.state.report_unread_fields();
+        self.take_divergence();
+    }
+
+    fn take_divergence(&mut self) {
         let divergence = self.state.inner.borrow_mut().divergence.take();
         if let Some(divergence) = divergence {
             self.diverge(divergence);
@@ -503,7 +509,12 @@ fn ending_of(result: Result<Bytes, Fail>) -> intent::Kind {
 fn is_ending(kind: Option<&intent::Kind>) -> bool {
     matches!(
         kind,
-        Some(intent::Kind::Fold(_) | intent::Kind::Complete(_) | intent::Kind::Fail(_))
+        Some(
+            intent::Kind::Fold(_)
+                | intent::Kind::Commit(_)
+                | intent::Kind::Complete(_)
+                | intent::Kind::Fail(_)
+        )
     )
 }
 

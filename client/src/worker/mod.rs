@@ -38,8 +38,10 @@ pub use limit::LimitSpec;
 pub use stuck::Stuck;
 
 use crate::{
+    Handlers,
     call::CallFuture,
     client::Client,
+    cx::entity::{self, CallHandler},
     cx::{Cx, StepBody, WorkflowState, encode_output},
     debug::show_fields,
     digest,
@@ -193,15 +195,52 @@ impl Worker {
         self.with_workflow(workflow.name(), workflow.number(), call, input_shape)
     }
 
+    /// Registers a version of an [`Entity`](crate::Entity) with its handlers. The steps that they call need registrations of their own.
+    pub fn entity<S: Data + Default>(self, handlers: Handlers<S>) -> Self {
+        let (workflow, registration) = (handlers.entity.workflow, handlers.registration());
+        self.with_entity(
+            workflow.name(),
+            workflow.number(),
+            registration,
+            handlers.into_call(),
+        )
+    }
+
+    pub(crate) fn with_entity(
+        self,
+        name: &str,
+        version: u32,
+        registration: crate::wire::EntityRegistration,
+        call: CallHandler,
+    ) -> Self {
+        let registered = RegisteredWorkflow {
+            call: entity::workflow(&registration, call),
+            input_shape: shape::of::<()>().text(),
+            entity: Some(registration),
+        };
+        self.register(name, version, registered)
+    }
+
     pub(crate) fn with_workflow(
-        mut self,
+        self,
         name: &str,
         version: u32,
         call: CallWorkflow,
         input_shape: String,
     ) -> Self {
+        self.register(
+            name,
+            version,
+            RegisteredWorkflow {
+                call,
+                input_shape,
+                entity: None,
+            },
+        )
+    }
+
+    fn register(mut self, name: &str, version: u32, registered: RegisteredWorkflow) -> Self {
         let (key, workflows) = ((name.to_owned(), version), &mut self.registry.workflows);
-        let registered = RegisteredWorkflow { call, input_shape };
         if workflows.insert(key, registered).is_some() {
             self.duplicates.push(format!("workflow {name}@v{version}"));
         }

@@ -19,6 +19,7 @@ use super::driver::WorkflowFuture;
 use crate::{
     client::Client,
     cx::{Clock, StepBody, WorkflowState, builtin_steps},
+    protocol,
 };
 
 const SDK: &str = concat!("rust/", env!("CARGO_PKG_VERSION"));
@@ -40,6 +41,7 @@ pub(super) struct RegisteredWorkflow {
     pub(super) call: CallWorkflow,
     /// The shape of the input (`holdfast_proto::shape`). Nodes refuse a start whose input does not have it.
     pub(super) input_shape: String,
+    pub(super) entity: Option<v1::EntityRegistration>,
 }
 
 pub(super) struct Registry {
@@ -175,12 +177,20 @@ impl Registry {
                 name: name.clone(),
                 version: *version,
                 input_shape: workflow.input_shape.clone(),
+                entity: workflow.entity.clone(),
             })
             .collect();
         workflows.sort_by(|a, b| (&a.name, a.version).cmp(&(&b.name, b.version)));
         let mut steps: Vec<String> = self.steps.keys().cloned().collect();
         steps.sort();
+        // An older node would take an entity for a workflow.
+        let has_entities = workflows.iter().any(|workflow| workflow.entity.is_some());
         v1::Hello {
+            protocol_min: if has_entities {
+                protocol::ENTITIES
+            } else {
+                protocol::FIRST
+            },
             queue: self.queue.clone(),
             name: self.name.clone(),
             process: self.process.clone(),

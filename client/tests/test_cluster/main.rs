@@ -11,6 +11,7 @@ mod crashes;
 mod entities;
 mod faults;
 mod folds;
+mod handlers;
 mod in_flight;
 mod logs;
 mod maps;

@@ -14,6 +14,7 @@ use holdfast_scheduler::{
         attribute::Attribute,
         cluster_call::{ClusterPart, Day},
     },
+    values::{named_key::KeyName, outgoing::OutgoingKey},
 };
 
 use crate::{DecodeError, fields::Numbered};
@@ -103,9 +104,26 @@ parts! {
     Token =>
         |token, out| token.bits().write(out),
         |rest| u128::read(rest).map(Self::new);
+    KeyName =>
+        |name, out| out.extend_from_slice(&name.0),
+        |rest| rest.take().map(Self);
     PayloadId =>
         |payload, out| out.extend_from_slice(&payload.to_bytes()),
         |rest| rest.take().map(Self::from_bytes);
+}
+
+impl KeyPart for OutgoingKey {
+    fn write(&self, out: &mut Vec<u8>) {
+        self.due.write(out);
+        self.ticket.write(out);
+    }
+
+    fn read(rest: &mut Rest<'_>) -> Result<Self, DecodeError> {
+        Ok(Self {
+            due: KeyPart::read(rest)?,
+            ticket: KeyPart::read(rest)?,
+        })
+    }
 }
 
 /// A log index and a number in its entry.
@@ -185,6 +203,8 @@ numbered! {
         7 => CompleteStep,
         8 => Move,
         9 => Restart,
+        10 => ReplaceState,
+        11 => RefuseRequest,
         20 => SetLimit,
         21 => SetSetting,
         22 => Deploy,

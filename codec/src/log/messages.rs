@@ -62,6 +62,8 @@ one_of! {
         130 => SendRequest(request),
         131 => WithdrawRequest(request),
         132 => Emit(emit),
+        140 => RepairEntity(repair),
+        141 => SettleOutgoing(settled),
     }
 
     LeaderCommand {
@@ -209,6 +211,8 @@ message! {
         9 => undo,
         10 => inline,
         11 => output_shape,
+        100 => key_name,
+        101 => request,
     }
     RetryPolicy {
         1 => initial,
@@ -247,6 +251,8 @@ one_of! {
         80 => Receive { 1 => names, 2 => timeout },
         81 => Reply { 1 => id, _ => reply },
         82 => Emit { 1 => stream, 2 => pieces },
+        100 => Handle(request),
+        101 => Commit(commit),
     }
     RequestReply { 2 => Value(value), 3 => Refusal { 1 => code, 2 => message } }
     TimerSpec { 5 => After(span), 6 => At(time) }
@@ -366,7 +372,8 @@ impl Message for Attach {
             7 => limits,
             8 => slots,
             9 => protocol,
-            10 => shapes
+            10 => shapes,
+            100 => entities
         });
         let mut shapes: Vec<String> = shapes;
         if shapes.iter().all(String::is_empty) {
@@ -383,6 +390,7 @@ impl Message for Attach {
             limits,
             slots,
             protocol,
+            entities,
         })
     }
 
@@ -401,6 +409,7 @@ impl Message for Attach {
         if self.shapes.iter().any(|shape| !shape.is_empty()) {
             out.field(10, &self.shapes);
         }
+        out.field(100, &self.entities);
     }
 }
 

@@ -87,6 +87,7 @@ message! {
         121 => diverged_at,
         122 => lasting_signals,
         130 => open_requests,
+        140 => entity,
     }
     FinishedRun {
         1 => id,
@@ -114,13 +115,14 @@ message! {
         95 => reports,
         110 => jumped,
         120 => failure_rows,
+        140 => entity_state,
     }
     EarlierGeneration { 1 => run, 2 => payloads }
     RestartData { 1 => undos, 2 => kept, 3 => protocol, 4 => unanswered, 120 => fold }
     LastFold { 1 => journal, 2 => has_undoable_children }
     FailedStep { 1 => step, 2 => code, 3 => since }
     KeptOperations { 1 => below, 2 => generation }
-    KeySource { 1 => generation, 2 => operation }
+    KeySource { 1 => generation, 2 => operation, 3 => named }
     ParentRun {
         1 => run,
         2 => generation,
@@ -210,6 +212,7 @@ message! {
         11 => admitted,
         12 => attempts,
         60 => withdrawn,
+        100 => key,
     }
     PendingUndo {
         1 => operation,
@@ -222,6 +225,8 @@ message! {
         8 => attempts,
         9 => saved_by_step,
         60 => requested,
+        100 => key,
+        101 => is_request,
     }
     Attempts {
         _ => state,
@@ -265,6 +270,7 @@ one_of! {
         3 => Leased(lease),
         4 => Backoff { 1 => until, 2 => since },
         5 => Held {},
+        100 => Sent(key),
     }
 }
 
@@ -325,7 +331,7 @@ message! {
     Workflow { 1 => name, 2 => current, 23 => ramp, 24 => failures }
     Failures { 1 => count, 2 => last }
     Ramp { 1 => version, 2 => percent }
-    VersionRow { 1 => name, 2 => version, 3 => queue, 4 => open, 5 => shape }
+    VersionRow { 1 => name, 2 => version, 3 => queue, 4 => open, 5 => shape, 100 => entity }
     Call { 1 => at, 2 => digest, 3 => generation, 4 => version }
     CallNumbers { 1 => oldest, 2 => next }
     NumberedCall { 1 => at, 2 => request, 3 => kind }

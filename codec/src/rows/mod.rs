@@ -78,6 +78,8 @@ fn write_row(out: &mut Writer, row: &Row) {
         Row::SettledRequest(settled) => settled.write_fields(out),
         Row::Streams(streams) => streams.write_fields(out),
         Row::Batch(batch) => batch.write_fields(out),
+        Row::Sweeps(sweeps) => out.field(1, sweeps),
+        Row::Outgoing(request) => request.write_fields(out),
     }
 }
 
@@ -99,7 +101,7 @@ pub fn decode(key: &Key, bytes: &Bytes) -> Result<Row, DecodeError> {
         Key::Run(_) => Row::Run(Message::read_fields(reader)?),
         Key::UndoableChild(..) => Row::UndoableChild(Message::read_fields(reader)?),
         Key::Finished(_) => Row::Finished(Message::read_fields(reader)?),
-        Key::Input(..) | Key::View(..) | Key::Setting(_) | Key::Part(..) => {
+        Key::Input(..) | Key::View(..) | Key::Setting(_) | Key::Part(..) | Key::State(..) => {
             Row::Bytes(bytes.slice(1..))
         }
         Key::Journal(..) => Row::Journal(Message::read_fields(reader)?),
@@ -126,7 +128,7 @@ pub fn decode(key: &Key, bytes: &Bytes) -> Result<Row, DecodeError> {
         Key::Audit(..) | Key::AuditOfRun(..) => Row::Audit(Message::read_fields(reader)?),
         Key::Schedule(_) => Row::Schedule(Message::read_fields(reader)?),
         Key::ClusterCall(..) => Row::ClusterCall(Message::read_fields(reader)?),
-        Key::ClusterCallCount(..) => Row::Count(read_only_field(reader)?),
+        Key::ClusterCallCount(..) | Key::KeyRound(..) => Row::Count(read_only_field(reader)?),
         Key::Deleted(_) => Row::Deleted(read_only_field(reader)?),
         Key::CallNumbers(_) => Row::CallNumbers(Message::read_fields(reader)?),
         Key::NumberedCall(..) => Row::NumberedCall(Message::read_fields(reader)?),
@@ -141,6 +143,8 @@ pub fn decode(key: &Key, bytes: &Bytes) -> Result<Row, DecodeError> {
         Key::OpenRequest(..) => Row::OpenRequest(Message::read_fields(reader)?),
         Key::RequestNumbers(_) => Row::RequestNumbers(Message::read_fields(reader)?),
         Key::SettledRequest(..) => Row::SettledRequest(Message::read_fields(reader)?),
+        Key::Sweeps => Row::Sweeps(read_only_field(reader)?),
+        Key::Outgoing(_) => Row::Outgoing(Message::read_fields(reader)?),
         Key::Streams(_) => Row::Streams(Message::read_fields(reader)?),
         Key::Batch(..) => Row::Batch(Message::read_fields(reader)?),
     })

@@ -14,7 +14,7 @@ use crate::{
 };
 
 message! {
-    OpenRequest { 1 => number, 2 => name, 3 => received_by }
+    OpenRequest { 1 => number, 2 => name, 3 => received_by, 100 => postponed_until }
     RequestRecord {
         1 => name,
         2 => digest,
@@ -24,8 +24,8 @@ message! {
         6 => number,
         _ => outcome,
     }
-    RequestInput { 1 => id, 2 => input }
-    RequestNumbers { 1 => oldest, 2 => next }
+    RequestInput { 1 => id, 2 => input, 100 => arrived }
+    RequestNumbers { 1 => oldest, 2 => next, 100 => remembered_for }
     SettledRequest { 1 => at, 2 => id }
 
     Streams { 1 => list, 2 => writers, 3 => forgotten }

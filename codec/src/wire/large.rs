@@ -107,6 +107,13 @@ pub fn restore_message<R: ReadRows + ?Sized>(
 pub fn restore_drive<R: ReadRows + ?Sized>(rows: &R, drive: &mut v1::Drive) -> Result<(), Fault> {
     let run = RunId::from_stored(&drive.run);
     large_payload::restore(rows, &run, &mut drive.input)?;
+    if let Some(state) = drive
+        .entity
+        .as_mut()
+        .and_then(|entity| entity.state.first_mut())
+    {
+        large_payload::restore(rows, &run, state)?;
+    }
     restore_rows(rows, &drive.run, &mut drive.rows)
 }
 
@@ -160,7 +167,13 @@ pub fn missing_in_run(run: &v1::RunDescription) -> usize {
 }
 
 fn missing_in_drive(drive: &v1::Drive) -> usize {
-    missing(&drive.input) + drive.rows.iter().map(missing_in_row).sum::<usize>()
+    let state = drive
+        .entity
+        .as_ref()
+        .and_then(|entity| entity.state.first());
+    state.map_or(0, missing)
+        + missing(&drive.input)
+        + drive.rows.iter().map(missing_in_row).sum::<usize>()
 }
 
 /// The size of the large payloads that a row of the journal still lacks.

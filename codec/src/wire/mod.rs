@@ -5,11 +5,13 @@
 
 mod answers;
 pub mod describe;
+pub mod entities;
 pub mod history;
 pub mod large;
 pub mod lists;
 pub mod offers;
 pub mod payloads;
+pub mod relay;
 mod replies;
 mod requests;
 pub mod run_requests;
@@ -26,7 +28,8 @@ use std::fmt::Write as _;
 use sha2::{Digest, Sha256};
 
 use holdfast_scheduler::{
-    bounds::RUN_ID_BYTES_MAX, ids::RunId, reply::Rejected, values::run::KeySource,
+    bounds::RUN_ID_BYTES_MAX, ids::RunId, reply::Rejected, values::named_key::KeyName,
+    values::run::KeySource,
 };
 
 use holdfast_proto::codes::{self, Code};
@@ -109,7 +112,8 @@ pub enum KeyPurpose {
 /// Returns the key with which a step makes its call to an external system idempotent.
 ///
 /// All attempts have the same key, whichever worker makes them, even after a change of leader or a
-/// restore. Two steps never share one. `namespace` is fixed when the cluster is formed.
+/// restore. Two steps share one only if they have the same name for it.
+/// `namespace` is fixed when the cluster is formed.
 ///
 /// Keys travel in headers, so they have only printable ASCII. An id with other characters is encoded. A `u` before the
 /// generation marks this, because another run may have the encoded text as its id.
@@ -119,6 +123,7 @@ pub fn idempotency_key(
     KeySource {
         generation,
         operation,
+        named,
     }: KeySource,
     purpose: KeyPurpose,
 ) -> String {
@@ -127,6 +132,16 @@ pub fn idempotency_key(
         KeyPurpose::Probe => ":probe",
         KeyPurpose::Undo => ":undo",
     };
+    if let Some(named) = named {
+        let round = named.round.unwrap_or(0).to_be_bytes();
+        let parts = [
+            namespace.as_bytes(),
+            run.as_str().as_bytes(),
+            &named.name.0,
+            &round,
+        ];
+        return format!("{namespace}:{}{suffix}", hex_digest(&parts));
+    }
     if wide_names::is_wide_id(run.as_str()) {
         let run = encoded_id(run.as_str());
         return format!("{namespace}:{run}:u{generation}:{operation}{suffix}");
@@ -135,6 +150,10 @@ pub fn idempotency_key(
     let mut key = String::with_capacity(namespace.len() + run.as_str().len() + 24);
     write!(key, "{namespace}:{run}:{generation}:{operation}{suffix}").expect("a text can grow");
     key
+}
+
+fn hex_digest(parts: &[&[u8]]) -> String {
+    format!("{:032x}", u128::from_be_bytes(KeyName::of(parts).0))
 }
 
 /// Percent-encodes an id. If it becomes longer than ids may be, its SHA-256 stands for it, because receivers limit the size
@@ -174,6 +193,7 @@ mod tests {
                 KeySource {
                     generation,
                     operation,
+                    named: None,
                 },
                 purpose,
             )
@@ -189,6 +209,7 @@ mod tests {
             let source = KeySource {
                 generation: Generation(1),
                 operation: OperationNo(3),
+                named: None,
             };
             idempotency_key("ns", &RunId::new(id).unwrap(), source, KeyPurpose::Step)
         };

@@ -33,6 +33,8 @@ use crate::wire::{self, KeyPurpose, large};
 pub const ROWS_BYTES_MAX: usize = 2 * 1024 * 1024;
 /// Up to this number of journal rows, reading each by its key is faster than a scan.
 const SINGLE_READS_MAX: u32 = 4;
+/// The state of an entity that has had a request within this time is most likely in memory.
+const RECENT_MS: u64 = 10_000;
 
 /// A message to the worker of a session.
 pub enum Offer {
@@ -67,6 +69,12 @@ fn first_row(run: &Run, held: Option<&HeldLeases>) -> Seq {
 /// Whether a `Drive` for this run needs only rows that were most likely written a moment ago: those of a
 /// new run, or the few that have woken a run whose function the worker has in memory.
 pub fn is_recent_drive(run: &Run, held: Option<&HeldLeases>) -> bool {
+    if let Some((entity, drive)) = run.entity.as_ref().zip(run.drive)
+        && run.is_between_requests()
+    {
+        return entity.state.parts <= SINGLE_READS_MAX
+            && drive.since.since(entity.idle_since).0 <= RECENT_MS;
+    }
     let first = first_row(run, held);
     let is_continued = first > Seq(0);
     let rows = run.next_seq.0.saturating_sub(first.0);
@@ -185,9 +193,16 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
             return Ok(Vec::new());
         };
         let first_seq = first_row(&run, held);
-        let input = match first_seq {
-            Seq(0) => self.rows.input(id, run.generation)?.unwrap_or_default(),
-            Seq(_) => Bytes::new(),
+        let (input, entity) = match first_seq {
+            Seq(0) if run.entity.is_some() => (
+                Bytes::new(),
+                wire::entities::drive(self.rows, &run, run.offered_requests())?,
+            ),
+            Seq(0) => (
+                self.rows.input(id, run.generation)?.unwrap_or_default(),
+                None,
+            ),
+            Seq(_) => (Bytes::new(), None),
         };
         let last_advance = run.last_advance.as_ref().filter(|last| last.fence == fence);
         let first = v1::Drive {
@@ -197,6 +212,7 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
             version: run.version.0,
             generation: run.generation.0,
             input,
+            entity,
             first_seq: first_seq.0,
             grants: self.local_grants(&run, session),
             advance: last_advance.map_or(0, |last| last.number.0),
@@ -238,6 +254,7 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
             version: version.0,
             generation: run.generation.0,
             input: input.unwrap_or_default(),
+            entity: wire::entities::drive(self.rows, run, std::iter::empty())?,
             now_unix_ms: self.now.0,
             started_unix_ms: run.started.0,
             outcomes_accepted_below: if version == run.version {
@@ -294,7 +311,7 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
 
     fn journal(&self, run: &Run, first: Seq) -> Result<Vec<JournalRow>, Fault> {
         let mut rows = Vec::new();
-        let first = first.max(run.folded.first_row);
+        let first = first.max(run.first_replayed_row());
         if run.next_seq.0.saturating_sub(first.0) <= SINGLE_READS_MAX {
             for seq in (first.0..run.next_seq.0).map(Seq) {
                 let row = self.rows.journal_row(&run.id, run.generation, seq)?;

@@ -327,6 +327,7 @@ mod tests {
             queue: name("shop"),
             open: BTreeMap::new(),
             shape: "".into(),
+            entity: None,
         };
         let step = StepSpec {
             step: name("pay"),
@@ -340,6 +341,8 @@ mod tests {
             undo: None,
             inline: false,
             output_shape: None,
+            key_name: None,
+            request: None,
         };
         let key = StepKey {
             scope: "0".into(),

@@ -8,6 +8,7 @@ use holdfast_scheduler::{
         Certainty, ChildSpec, LimitSpec, MapSpec, Operation, OperationKind, RequestReply, StepSpec,
         TimerSpec,
     },
+    entry::{Commit, HandledRequest},
     ids::{Generation, LimitName, Name, OperationNo, ParentSpan, RequestId, RunId, Token},
     reply::{AdvanceOutcome, ItemOutcomes, JournalRow, Outcome, Status, StepGrant},
     values::{attribute::Attribute, ended_operations::EffectState, run::KeySource},
@@ -56,10 +57,7 @@ pub fn grant_to_wire(
 ) -> v1::Grant {
     let operation = grant.operation;
     let source = grant.key_source;
-    let source = source.unwrap_or(KeySource {
-        generation,
-        operation,
-    });
+    let source = source.unwrap_or(KeySource::numbered(generation, operation));
     v1::Grant {
         entry: operation.0,
         fence: grant.fence.number(),
@@ -289,11 +287,47 @@ fn kind_to_wire(kind: &OperationKind, payloads: bool) -> v1::intent::Kind {
         }),
         OperationKind::UndoTo(mark) => Kind::UndoTo(mark.0),
         OperationKind::Fold(state) => Kind::Fold(payload_if(payloads, state)),
+        OperationKind::Handle(request) => Kind::Handle(handled_to_wire(request, payloads)),
+        OperationKind::Commit(commit) => Kind::Commit(commit_to_wire(commit, payloads)),
         OperationKind::Complete(output) => Kind::Complete(payload_if(payloads, output)),
         OperationKind::Fail { code, message } => Kind::Fail(v1::Failure {
             code: code.clone(),
             message: message.clone(),
         }),
+    }
+}
+
+fn commit_to_wire(commit: &Commit, payloads: bool) -> v1::CommitIntent {
+    let requests = commit.requests.iter();
+    v1::CommitIntent {
+        requests: requests
+            .map(|request| handled_to_wire(request, payloads))
+            .collect(),
+        state: None,
+    }
+}
+
+fn handled_to_wire(request: &HandledRequest, payloads: bool) -> v1::HandledRequest {
+    use v1::handled_request::Outcome;
+    let outcome = request.reply.clone().map(|reply| match reply {
+        RequestReply::Value(value) => Outcome::Reply(payload_if(payloads, &value)),
+        RequestReply::Refusal { code, message } => Outcome::Refusal(v1::Failure { code, message }),
+    });
+    let sends = request.sends.iter();
+    v1::HandledRequest {
+        request_id: request.id.to_string(),
+        name: request.name.to_string(),
+        outcome,
+        input: payload_if(payloads, &request.input),
+        arrived_unix_ms: request.arrived.0,
+        sends: sends
+            .map(|step| step_spec_to_wire(step, payloads))
+            .collect(),
+        traceback: if payloads {
+            request.traceback.clone()
+        } else {
+            String::new()
+        },
     }
 }
 
@@ -330,6 +364,17 @@ fn step_spec_to_wire(spec: &StepSpec, payloads: bool) -> v1::StepIntent {
         probe,
         undo: spec.undo.as_ref().map(Name::to_string).unwrap_or_default(),
         inline: spec.inline,
+        key_name: spec.key_name.clone().unwrap_or_default(),
+        request: spec.request.as_ref().map(|request| v1::RequestTarget {
+            run_id: request.run.to_string(),
+            workflow: request
+                .workflow
+                .as_ref()
+                .map(Name::to_string)
+                .unwrap_or_default(),
+            name: request.name.to_string(),
+            send_after_ms: request.send_after.map(|delay| delay.0),
+        }),
         output_shape: String::new(), // the worker knows it from the workflow's code
     }
 }

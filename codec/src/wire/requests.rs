@@ -14,6 +14,7 @@ use twox_hash::XxHash3_64;
 
 use holdfast_scheduler::{
     bounds,
+    entry::EntitySpec,
     entry::{
         Advance, AnswerKind, AnswerWait, Attach, ChangeRun, CompleteStep, Deploy, IfEnded,
         LimitSpec, Operation, Progress, RampVersion, RestartPoint, RestartRun, RetireVersion,
@@ -367,11 +368,16 @@ fn limit_spec(spec: &v1::LimitSpec) -> Checked<LimitSpec> {
 
 pub fn attach(hello: &v1::Hello, protocol: Protocol) -> Checked<Attach> {
     let mut workflows = Vec::with_capacity(hello.workflows.len());
+    let mut entities = Vec::new();
     for workflow in &hello.workflows {
-        workflows.push((
+        let (name, version) = (
             name("workflows.name", &workflow.name)?,
             version(workflow.version)?,
-        ));
+        );
+        if let Some(entity) = &workflow.entity {
+            entities.push((name.clone(), version, entity_spec(entity, protocol)?));
+        }
+        workflows.push((name, version));
     }
     let mut limits = Vec::with_capacity(hello.limits.len());
     for limit in &hello.limits {
@@ -389,6 +395,7 @@ pub fn attach(hello: &v1::Hello, protocol: Protocol) -> Checked<Attach> {
         .map(|workflow| workflow.input_shape.clone());
     Ok(Attach {
         shapes: shapes.collect(),
+        entities,
         session: (hello.session != 0).then_some(SessionId(hello.session)),
         process: valid("process", &hello.process, ProcessId::new)?,
         worker: name("name", &hello.name)?,
@@ -398,6 +405,21 @@ pub fn attach(hello: &v1::Hello, protocol: Protocol) -> Checked<Attach> {
         limits,
         slots: hello.slots,
         protocol,
+    })
+}
+
+fn entity_spec(entity: &v1::EntityRegistration, protocol: Protocol) -> Checked<EntitySpec> {
+    if protocol < Protocol::ENTITIES {
+        return Err(invalid("workflows.entity", "entities need protocol 7"));
+    }
+    let handlers = entity
+        .handlers
+        .iter()
+        .map(|handler| name("handlers", handler));
+    Ok(EntitySpec {
+        handlers: handlers.collect::<Checked<_>>()?,
+        idle_timeout: optional_span(entity.idle_timeout_ms),
+        remember_ids: optional_span(entity.remember_ids_ms),
     })
 }
 

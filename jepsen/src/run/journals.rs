@@ -258,6 +258,8 @@ fn intent_parts(intent: &v1::Intent) -> (u32, String, String) {
         Some(intent::Kind::Withdraw(_)) => ("withdraw", ""),
         Some(intent::Kind::UndoTo(_)) => ("undo", ""),
         Some(intent::Kind::Fold(_)) => ("fold", ""),
+Some(intent::Kind::Handle(request)) => ("handle", request.request_id.as_str()),
+Some(intent::Kind::Commit(_)) => ("commit", ""),
         Some(intent::Kind::Complete(_)) => ("complete", ""),
         Some(intent::Kind::Fail(failure)) => ("fail", failure.code.as_str()),
         None => ("unknown", ""),

@@ -27,6 +27,7 @@ mod outbound;
 mod pages;
 pub mod places;
 mod propose;
+pub mod relay;
 pub mod requests;
 pub mod runs;
 pub mod schedules;

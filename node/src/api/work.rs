@@ -97,8 +97,17 @@ impl WorkApi {
         {
             self.0.verify_shares(&partition).await?;
         }
+        if hello
+            .workflows
+            .iter()
+            .any(|workflow| workflow.entity.is_some())
+        {
+            self.0
+                .verify_level(&partition, levels::RELEASE_0_4_0, "entities need")
+                .await?;
+        }
         // The worker tries again after this refusal. `greet` refuses for good what is invalid.
-        if let Ok(attach) = wire::attach(&hello, Protocol::FIRST) {
+        if let Ok(attach) = wire::attach(&hello, Protocol::ENTITIES) {
             let mut attach = ClientCommand::Attach(attach);
             self.0.verify_names(&partition, &mut attach).await?;
         }
@@ -588,6 +597,7 @@ impl StreamReader {
             large::verify_inline_operations(&advance)?;
         }
         self.refuse_children(&mut advance);
+        self.limit_requests(&mut advance);
         Ok(advance)
     }
 

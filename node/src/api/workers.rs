@@ -378,6 +378,7 @@ fn worker_info(
         name: name.to_string(),
         version: version.0,
         input_shape: String::new(), // part of the version in the list of workflows
+        entity: None,
     });
     let leases = holder.into_iter().flat_map(|holder| &holder.leases);
     v1::WorkerInfo {

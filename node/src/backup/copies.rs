@@ -289,6 +289,7 @@ impl Partition {
             limits: Vec::new(),
             slots: 0,
             protocol: Protocol::FIRST,
+            entities: Vec::new(),
         };
         let mut partition = Self {
             group,

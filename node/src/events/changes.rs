@@ -13,7 +13,7 @@ use holdfast_scheduler::{
     values::{
         limit::Limit,
         run::{FinishedRun, OpenKind, OpenOperation, OpenOperations, Run, Session},
-        step::{AttemptState, Attempts, PendingUndo, Step},
+        step::{Attempts, PendingUndo, Step},
     },
     views::attempt_state,
 };
@@ -529,13 +529,7 @@ impl<'a> Target<'a> {
 }
 
 fn previous_state(attempts: &Attempts) -> Option<PreviousState> {
-    let since = match &attempts.state {
-        AttemptState::WaitingForLimit { since, .. }
-        | AttemptState::Scheduled { since }
-        | AttemptState::Backoff { since, .. } => *since,
-        AttemptState::Leased(lease) => lease.since,
-        AttemptState::Held => return None,
-    };
+    let since = attempts.state.since()?;
     let state = attempt_state(attempts);
     Some(PreviousState { state, since })
 }

@@ -70,6 +70,10 @@ impl LeaderTask {
                     let request = (run.clone(), id.clone());
                     self.partition.request_watchers.notify(&request);
                 }
+                Effect::Outgoing(key) => {
+                    self.partition.outgoing_sent.notify_one();
+                    self.partition.outgoing_watchers.notify(key);
+                }
                 Effect::Emitted(run) => self.partition.stream_watchers.notify(run),
                 Effect::Published(run) => self.partition.view_watchers.notify(run),
                 _ => {}

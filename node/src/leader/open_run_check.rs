@@ -185,7 +185,7 @@ mod tests {
             limits: Vec::new(),
             slots: 1,
             protocol: Protocol::FIRST,
-        });
+        entities: Vec::new(),});
         let pause = RunAction::Pause.command(ChangeRun {
             run: RunId::from_stored("paused"),
             reason: "lunch".to_owned(),

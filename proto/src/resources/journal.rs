@@ -5,6 +5,7 @@ use utoipa::ToSchema;
 
 use super::{
     attributes::{self, Attributes},
+    entities::{HandledRequest, RequestTarget},
     format,
     payload::Payload,
     requests::Refusal,
@@ -103,7 +104,7 @@ pub enum OutcomeKind {
 pub struct Intent {
     /// Number of the operation in the run.
     entry: u32,
-    /// Position in the workflow code. Starts with the number of folds.
+    /// Position in the workflow code. Starts with the number of folds. In an entity it is `@` and the ID of the request.
     scope: String,
     name: String,
     /// Distinguishes operations of the same name and scope, from 0.
@@ -209,6 +210,13 @@ pub enum IntentKind {
         #[schema(value_type = Value)]
         state: Payload,
     },
+    /// An entity begins a request whose handler awaits something.
+    Handle { request: HandledRequest },
+    /// An entity ends requests, and stores its state.
+    Commit {
+        /// In the order in which they were handled.
+        handled: Vec<HandledRequest>,
+    },
     /// End the run successfully.
     Complete {
         /// Output of the run, if requested with `payloads=true`.
@@ -243,6 +251,12 @@ pub struct StepIntent {
     undo: Option<String>,
     /// Whether the step is a closure in the workflow code.
     inline: bool,
+    /// The name from which the idempotency key follows.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_name: Option<String>,
+    /// Set if the step is a request to another run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    target: Option<RequestTarget>,
 }
 
 /// A map with its options. The input is that of the first item.
@@ -388,6 +402,12 @@ impl From<intent::Kind> for IntentKind {
             intent::Kind::Fold(state) => Self::Fold {
                 state: Payload::from_stored(&state),
             },
+            intent::Kind::Handle(request) => Self::Handle {
+                request: request.into(),
+            },
+            intent::Kind::Commit(commit) => Self::Commit {
+                handled: commit.requests.into_iter().map(Into::into).collect(),
+            },
             intent::Kind::Complete(output) => Self::Complete {
                 output: Payload::from_stored(&output),
             },
@@ -433,6 +453,8 @@ impl From<v1::StepIntent> for StepIntent {
             probe: format::optional_text(step.probe),
             undo: format::optional_text(step.undo),
             inline: step.inline,
+            key_name: format::optional_text(step.key_name),
+            target: step.request.map(Into::into),
         }
     }
 }

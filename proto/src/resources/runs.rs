@@ -110,6 +110,7 @@ impl From<v1::RunError> for RunError {
 
 /// A run with all its details.
 #[derive(Debug, Serialize, ToSchema)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a field of the JSON format")]
 pub struct Run {
     /// Run ID.
     id: String,

@@ -22,6 +22,7 @@ use self::{
 use crate::{
     apply_context::ApplyContext,
     bounds,
+    commands::entities,
     commands::{
         attempt_outcome::finish_attempt,
         diverged_runs,
@@ -37,6 +38,7 @@ use crate::{
         upgrade_at_fold::upgrade,
     },
     effect::Effect,
+    entry::StateChange,
     entry::{Advance, AttemptOutcome, Operation, OperationKind, Work, WorkflowFailure},
     ids::{DeliveryNo, FeatureLevel, OperationNo},
     journal::Delivery,
@@ -143,6 +145,9 @@ struct Changes {
     is_superseded: bool,
     /// The state with which the workflow function begins again, with another journal.
     folded: Option<Bytes>,
+
+    /// What an entity has committed.
+    state: Option<StateChange>,
 }
 
 /// Records what the driver sends, decides whether it keeps its lease, and grants it the next steps.
@@ -185,6 +190,8 @@ fn record_changes<R: Rows>(
 ) -> Result<Changes, Fault> {
     let was_interrupted = is_interrupted(run, advance);
     let mut changes = record_results(context, run, advance)?;
+    changes.is_superseded |=
+        run.entity.is_some() && entities::commit::is_outdated(context, run, advance)?;
     let accepts_operations =
         !was_interrupted && !changes.is_superseded && advance.failure.is_none();
     if accepts_operations {
@@ -197,6 +204,11 @@ fn record_changes<R: Rows>(
     if let Some(state) = &changes.folded {
         fold_journal(context, run, row)?;
         upgrade(context, run, advance, state)?;
+        // A loop that has become an entity cleans up as a request does.
+        changes.end = run.entity.is_some().then(entities::completed);
+    }
+    if let Some(state) = &changes.state {
+        entities::state::change(context, run, state)?;
     }
     if changes.end.is_none() {
         advance_maps(context, run)?;
@@ -230,7 +242,13 @@ fn decide_outcome<R: Rows>(
     // Below level `RELEASE_0_1_1`, an output that does not count ends the leases on all other steps.
     let drops_steps = changes.is_superseded && context.level < levels::RELEASE_0_1_1;
     let must_replay = changes.is_superseded || advance.failure.is_some();
-    if changes.folded.is_some() || drops_steps || (must_replay && !executes_steps(run)) {
+    // An entity has nothing to wait for between two requests.
+    let has_done_nothing = run.is_between_requests() && run.is_live();
+    if changes.folded.is_some()
+        || drops_steps
+        || has_done_nothing
+        || (must_replay && !executes_steps(run))
+    {
         lose_driver_lease(context, run, "the function is replayed")?;
         return Ok(AdvanceOutcome::Superseded);
     }
@@ -328,6 +346,13 @@ fn record_workflow_failure<R: Rows>(
     failure: &WorkflowFailure,
 ) -> Result<(), Fault> {
     match failure {
+        WorkflowFailure::Diverged { got, .. } if run.is_between_requests() => {
+            let evidence = format!(
+                "replay diverged: the stored state does not fit {}",
+                truncated(got)
+            );
+            diverged_runs::record_refusal(context, run, evidence)?;
+        }
         WorkflowFailure::Diverged { key, expected, got } => {
             let (expected, got) = (truncated(expected), truncated(got));
             let evidence = format!(
@@ -349,7 +374,10 @@ fn record_workflow_failure<R: Rows>(
 /// A person who resumes the run allows it the same amount again. Below level `RELEASE_0_1_1`, its next Advance
 /// pauses it again.
 fn pause_if_journal_is_full(run: &mut Run, level: FeatureLevel) {
-    let (rows, bytes) = (run.next_seq.0 - run.folded.first_row.0, run.journal_bytes);
+    let (rows, bytes) = (
+        run.next_seq.0 - run.first_replayed_row().0,
+        run.journal_bytes,
+    );
     let size = if rows - run.folded.rows_at_pause >= bounds::JOURNAL_ROWS_MAX {
         format!("{rows} rows")
     } else if bytes - run.folded.bytes_at_pause >= bounds::JOURNAL_BYTES_MAX {
@@ -429,6 +457,8 @@ pub fn step_input(row: &JournalRow, operation: OperationNo) -> Option<Bytes> {
         | OperationKind::UndoTo(_)
         | OperationKind::Fold(_)
         | OperationKind::Complete(_)
+        | OperationKind::Handle(_)
+        | OperationKind::Commit(_)
         | OperationKind::Fail { .. } => None,
     }
 }

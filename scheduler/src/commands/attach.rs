@@ -5,9 +5,11 @@ use std::{collections::BTreeMap, sync::Arc};
 use crate::{
     apply_context::ApplyContext,
     bounds,
+    commands::entities,
     commands::{diverged_runs, set_limit},
     effect::Effect,
     entry::Attach,
+    entry::EntitySpec,
     ids::{LimitName, Name, ProcessId, Protocol, SessionId, Version},
     levels, limit_families,
     reply::{Rejected, Reply},
@@ -61,6 +63,7 @@ fn attach<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Attach) -> Resul
     }
     clear_suspicion(context, &command.process)?;
     diverged_runs::resume_for(context, id)?;
+    entities::versions::remind_leader(context)?;
     for limit in limits_to_check(context, command, has_changed) {
         let at = context.now;
         context.emit(Effect::LimitWaits { limit, at });
@@ -128,7 +131,11 @@ fn register_versions<R: Rows>(
         } else {
             ""
         };
-        let row = match context.version(name, *version)? {
+        let known = context.version(name, *version)?;
+        let mut entities = command.entities.iter();
+        let entity = entities.find(|(entity, of, _)| (entity, of) == (name, version));
+        let entity = entity.map(|(.., spec)| with_earlier_handlers(spec, known.as_deref()));
+        let row = match known {
             // From level `RELEASE_0_1_1` on, a run waits on the queue of its driver.
             Some(known)
                 if known.queue != command.queue && context.level < levels::RELEASE_0_1_1 =>
@@ -139,9 +146,10 @@ fn register_versions<R: Rows>(
                 ));
                 continue;
             }
-            Some(known) if *known.shape == *shape => continue,
+            Some(known) if *known.shape == *shape && known.entity == entity => continue,
             Some(known) => VersionRow {
                 shape: shape.into(),
+                entity,
                 ..Arc::unwrap_or_clone(known)
             },
             None => VersionRow {
@@ -150,12 +158,30 @@ fn register_versions<R: Rows>(
                 queue: command.queue.clone(),
                 open: BTreeMap::new(),
                 shape: shape.into(),
+                entity,
             },
         };
         let key = Key::Version(name.clone(), *version);
         context.put(key, Row::Version(Arc::new(row)));
     }
     Ok(warnings)
+}
+
+/// During a rolling deploy, workers with the old code of a version may attach after those with a new handler.
+fn with_earlier_handlers(spec: &EntitySpec, known: Option<&VersionRow>) -> Arc<EntitySpec> {
+    let mut merged = spec.clone();
+    if let Some(earlier) = known.and_then(|known| known.entity.as_ref()) {
+        let others = earlier
+            .handlers
+            .iter()
+            .filter(|name| !spec.handlers.contains(name));
+        merged.handlers.extend(others.cloned());
+    }
+    merged
+        .handlers
+        .truncate(bounds::REGISTRATIONS_PER_SESSION_MAX);
+    merged.handlers.sort();
+    Arc::new(merged)
 }
 
 /// Makes the highest version of each new workflow its current one. Returns warnings for the worker.

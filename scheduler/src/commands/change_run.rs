@@ -17,6 +17,7 @@ use crate::{
         run_status,
         stopping_attempts::keep_places,
     },
+    commands::{entities, outgoing},
     effect::Effect,
     entry::{ChangeRun, RunAction},
     ids::OperationNo,
@@ -75,7 +76,7 @@ pub fn change_once<R: Rows>(
 }
 
 /// Stores the run and replies with its status.
-fn store<R: Rows>(context: &mut ApplyContext<'_, R>, run: Run) -> Result<Reply, Fault> {
+pub fn store<R: Rows>(context: &mut ApplyContext<'_, R>, run: Run) -> Result<Reply, Fault> {
     let id = run.id.clone();
     store_or_finish(context, run)?;
     run_status::current(context, &id)
@@ -87,17 +88,30 @@ pub fn cancel<R: Rows>(
     call: CallIdentity,
 ) -> Result<Reply, Fault> {
     change_once(context, call, |context, run| {
-        if run.is_ending() {
-            return if run.is_paused_or_quarantined() && context.level >= levels::RELEASE_0_1_1 {
-                Ok(already_ending(&run).into())
-            } else {
-                store(context, run) // the end that came first counts
-            };
-        }
-        let id = run.id.clone();
-        cancel_run(context, run, truncated(&command.reason))?;
-        run_status::current(context, &id)
+        cancel_open(context, run, truncated(&command.reason))
     })
+}
+
+/// Of an entity, this cancels only the request in progress.
+pub fn cancel_open<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: Run,
+    reason: String,
+) -> Result<Reply, Fault> {
+    if run.is_between_requests() {
+        let why = "it is an entity without a request in progress; stop it with `holdfast run pause`, or end it with `holdfast run terminate`";
+        return Ok(entities::repair::not_now(&run, why));
+    }
+    if run.is_ending() {
+        return if run.is_paused_or_quarantined() && context.level >= levels::RELEASE_0_1_1 {
+            Ok(already_ending(&run).into())
+        } else {
+            store(context, run) // the end that came first counts
+        };
+    }
+    let id = run.id.clone();
+    cancel_run(context, run, reason)?;
+    run_status::current(context, &id)
 }
 
 /// Cancels a run that is not ending yet.
@@ -171,6 +185,7 @@ pub fn terminate_run<R: Rows>(
     not_undone.extend(completed_children::describe(context, &run)?);
     let open: Vec<OperationNo> = run.open.keys().copied().collect();
     for operation in open {
+        outgoing::withdraw(context, &run, operation)?;
         keep_places(context, &mut run, operation)?;
         close_step(context, &mut run, operation)?;
     }

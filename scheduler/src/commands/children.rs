@@ -12,6 +12,7 @@ use bytes::Bytes;
 use crate::{
     apply_context::ApplyContext,
     bounds,
+    commands::entities,
     commands::{
         change_run::delete::status_of_deleted,
         change_run::{cancel_run, terminate_run},
@@ -88,6 +89,7 @@ pub fn start_child<R: Rows>(
     store_part::require_protocol(&mut child, &spec.input, context.level);
     if let Some(earlier) = earlier {
         delete_earlier_generation(context, &earlier)?;
+        entities::state::inherit(context, &mut child, &earlier);
         let is_restart = earlier_generation::is_tried_again(&child, &earlier);
         earlier_generation::replace(context, &child, &earlier, is_restart)?;
     }

@@ -19,12 +19,14 @@ use crate::{
         failed_attempts, fold_journal::delete_payloads, idempotency, received_signals,
         settled_requests, store_part,
     },
+    commands::{entities, named_keys},
     entry::{CollectExpiredRuns, Operation},
     ids::{Generation, Name, OperationNo, RequestId, RunId, Seq},
     index_rows, levels,
     reply::{End, Reply},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, RetentionClass, Row, Rows, TypedRows},
     time::Timestamp,
+    values::entity::StoredState,
     values::{
         attribute::Attributes,
         run::{FinishedRun, Run},
@@ -210,6 +212,7 @@ pub fn collect<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result
         return Ok(Reply::Done);
     }
     delete_data(context, id)?;
+    entities::state::delete(context, id, run.entity_state.unwrap_or_default());
     failed_attempts::delete(context, &run);
     delete_folded_tokens(context, &run.answers);
     let run = without_data(Arc::unwrap_or_clone(run));
@@ -238,6 +241,7 @@ fn without_data(run: FinishedRun) -> FinishedRun {
         order: RunOrder::default(),
         kept_for_parent: false,
         forgotten: true,
+        entity_state: run.entity_state.map(|_| StoredState::default()),
         ..run
     }
 }
@@ -273,6 +277,7 @@ fn delete_data<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result
     delete_journal(context, &journals, |_| false)?;
     audit_log::delete_records_of(context, id)?;
     emit::delete_all(context, id)?;
+    named_keys::delete_all(context, id)?;
     for payload in store_part::payloads_of(context, id)? {
         store_part::delete(context, id, payload);
     }

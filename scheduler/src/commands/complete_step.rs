@@ -9,6 +9,7 @@ use bytes::Bytes;
 use crate::{
     apply_context::ApplyContext,
     bounds,
+    commands::named_keys,
     commands::{
         advance::check::check_item,
         attempt_outcome::finish_attempt,
@@ -76,6 +77,7 @@ pub fn apply<R: Rows>(
     match selected {
         Selected::Step(operation) => settle_step(context, &mut run, operation, command)?,
         Selected::Undo(operation) => {
+            named_keys::retire_undone(context, &run, operation)?;
             run.remove_undo(operation);
             context.deliver(&mut run, Delivery::note(note(command)));
         }
@@ -193,6 +195,12 @@ fn select(run: &Run, command: &CompleteStep, level: FeatureLevel) -> Result<Sele
         }
         [(_, Some(attempts))] if attempts.lease().is_some() => {
             format!("a worker is running {}", command.step)
+        }
+        [(_, Some(attempts))] if attempts.sent().is_some() => {
+            format!(
+                "{} is a request that may still be handled; withdraw or refuse it at the run that has got it",
+                command.step
+            )
         }
         [(Selected::Undo(_), _)] if matches!(command.outcome, StatedOutcome::Failed { .. }) => {
             "an undo cannot be marked as failed; mark it as completed, or retry it".to_owned()

@@ -27,7 +27,7 @@ pub fn reopen_next<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     parent: &mut Run,
 ) -> Result<Option<Run>, Fault> {
-    if parent.leased_undo().is_some() || parent.undos_wait_for_children() {
+    if parent.running_undo().is_some() || parent.undos_wait_for_children() {
         return Ok(None);
     }
     let mut next = None;

@@ -2,6 +2,7 @@
 
 use crate::{
     apply_context::ApplyContext,
+    commands::entities,
     entry::Deploy,
     ids::{Name, Version},
     reply::{Rejected, Reply},
@@ -24,6 +25,7 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Deploy) -> Re
         failures: workflow.failures,
     };
     context.put(Key::Workflow(name.clone()), Row::Workflow(row));
+    entities::versions::begin_sweep(context, name, version)?;
     Ok(Reply::Deployed {
         previous: Some(workflow.current),
     })

@@ -14,6 +14,7 @@ use crate::{
         stopping_attempts::keep_places,
         undos::{continue_requested_undos, schedule_next_undo},
     },
+    commands::{entities, outgoing},
     effect::Effect,
     entry::Work,
     ids::{Generation, OperationNo},
@@ -50,9 +51,13 @@ pub fn store_or_finish<R: Rows>(
         }
         schedule_next_undo(context, run)?;
         let undo_is_left = run.undos.iter().any(|undo| run.must_undo(undo));
-        let work_is_left = undo_is_left || run.open_children > 0;
+        let work_is_left =
+            undo_is_left || run.open_children > 0 || run.sent_requests().next().is_some();
         if !work_is_left && run.drive.is_none() && !run.has_leased_step() {
-            return finish(context, Arc::unwrap_or_clone(row), end);
+            if !entities::goes_on(run, &end) {
+                return finish(context, Arc::unwrap_or_clone(row), end);
+            }
+            entities::end_request(context, run, &end)?;
         }
     }
     context.store_run(row);
@@ -140,7 +145,7 @@ pub fn cancel_function<R: Rows>(
         });
     }
     context.deliver(run, cancellation);
-    if run.drive.is_none() && run.last_advance.is_some() {
+    if run.drive.is_none() && run.last_advance.is_some() && run.entity.is_none() {
         context.emit(Effect::MissedCancel(Arc::new(run.clone())));
     }
 }
@@ -172,6 +177,9 @@ fn stop_step<R: Rows>(
     operation: OperationNo,
     why: &'static str,
 ) -> Result<(), Fault> {
+    if outgoing::withdraw(context, run, operation)? {
+        return Ok(()); // it may have been received, so the step stays open until it has its outcome
+    }
     let has_driver = run.drive.is_some();
     let lease = run
         .step(operation)

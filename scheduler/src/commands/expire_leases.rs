@@ -209,7 +209,7 @@ fn expire_attempt<R: Rows>(
     }
     match work {
         Work::Run(_) => return Ok(Reply::NothingToDo),
-        Work::Undo(_, operation) => finish_undo_attempt(context, &mut run, *operation, &timed_out),
+        Work::Undo(_, operation) => finish_undo_attempt(context, &mut run, *operation, &timed_out)?,
         Work::Step(_, operation) => {
             let step = run.step(*operation);
             if step.is_some_and(|step| step.after_lost_lease() == AfterLostLease::Retry) {

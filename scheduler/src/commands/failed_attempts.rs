@@ -201,7 +201,7 @@ pub fn store<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run, failure:
         Some(AttemptState::Scheduled { .. } | AttemptState::WaitingForLimit { .. }) => {
             Some(attempt.wait.unwrap_or_default())
         }
-        Some(AttemptState::Leased(_) | AttemptState::Held) | None => None,
+        Some(AttemptState::Leased(_) | AttemptState::Held | AttemptState::Sent(_)) | None => None,
     };
     if let Some(attempts) = attempts {
         attempts.failure_rows = rows;

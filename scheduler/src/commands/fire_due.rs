@@ -10,6 +10,7 @@ use std::sync::Arc;
 use crate::{
     apply_context::ApplyContext,
     bounds,
+    commands::entities,
     commands::{
         children::{cancel_withdrawn, end_children, withdraw_next_children},
         ending::{begin_ending, cancel_function, store_or_finish},
@@ -52,8 +53,9 @@ pub fn apply<R: Rows>(
             _ => 1,
         };
     }
+    let is_sweeping = entities::versions::sweep(context)?;
     let next = context.indexes().deadlines.times().next();
-    let has_more = next.is_some_and(|due| due <= up_to);
+    let has_more = is_sweeping || next.is_some_and(|due| due <= up_to);
     if let Some(next) = next.filter(|_| !has_more) {
         // The leader's clock may be ahead of the log. Then it took this deadline for due already,
         // and has to watch it again.
@@ -100,6 +102,7 @@ fn fire_run<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result<Re
             count += withdraw_next_children(context, &mut run)?;
             fire_operations(context, &mut run, now)?;
             retry_undos(&mut run, now);
+            entities::fire(context, &mut run)?;
         }
         Mode::Undoing { .. } => retry_undos(&mut run, now),
         Mode::Paused { .. } | Mode::Quarantined { .. } => {}

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::{
     apply_context::ApplyContext,
     bounds,
+    commands::entities,
     commands::{children::withdraw_next_children, earlier_generation, signal, store_part},
     entry::Operation,
     ids::{PayloadId, Seq, Token},
@@ -117,6 +118,7 @@ pub fn delete_payloads<R: Rows>(
     }
     let input = context.input(&run.id, run.generation)?;
     let mut used = signal::large_payloads(context, run)?;
+    used.extend(entities::state::large_payload(context, run)?);
     used.extend(input.and_then(|input| PayloadId::parse(&input)));
     if let Some(earlier) = earlier_generation::before(context, &run.id, run.generation)? {
         used.extend(earlier.payloads);

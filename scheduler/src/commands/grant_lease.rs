@@ -12,6 +12,7 @@ use std::sync::Arc;
 use crate::{
     apply_context::ApplyContext,
     bounds,
+    commands::entities,
     commands::{limit_queue::check_limits_again, start::version_for},
     effect::Effect,
     entry::{GrantLease, Work},
@@ -71,11 +72,17 @@ pub fn apply<R: Rows>(
     Ok(Reply::Done)
 }
 
-/// Gives a child run its version if no worker had registered its workflow when it began. Returns whether it has got one.
+/// Gives the current version to an entity, and to a child run whose workflow no worker had registered when it began. Returns
+/// whether the version has changed.
 fn choose_version<R: Rows>(
-    context: &ApplyContext<'_, R>,
+    context: &mut ApplyContext<'_, R>,
     run: &mut Arc<Run>,
 ) -> Result<bool, Fault> {
+    if run.is_between_requests() {
+        let before = run.version;
+        entities::prepare_next(context, Arc::make_mut(run))?;
+        return Ok(run.version != before);
+    }
     if run.version != Version::PENDING {
         return Ok(false);
     }
@@ -85,6 +92,7 @@ fn choose_version<R: Rows>(
     let run = Arc::make_mut(run);
     run.version = version.version;
     run.queue = version.queue.clone();
+    run.become_entity(&version, context.now);
     Ok(true)
 }
 
@@ -164,13 +172,8 @@ fn grant_step_lease<R: Rows>(
         timeout: step.timeout,
         progress: step.attempts.progress.clone(),
         saved: step.attempts.saved_value().cloned(),
-        key_source: Some(source).filter(|source| {
-            *source
-                != KeySource {
-                    generation,
-                    operation,
-                }
-        }),
+        key_source: Some(source)
+            .filter(|source| *source != KeySource::numbered(generation, operation)),
     };
     remember_undo(run, operation);
     Some(grant)
@@ -204,6 +207,8 @@ fn new_undo(run: &Run, operation: OperationNo) -> Option<PendingUndo> {
         requested: false,
         attempts: None,
         saved_by_step: None,
+        key: step.key,
+        is_request: step.attempts.sent().is_some(),
     })
 }
 

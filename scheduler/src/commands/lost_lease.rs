@@ -52,7 +52,7 @@ pub fn lose_undo_lease<R: Rows>(
 ) -> Result<(), Fault> {
     let work = Work::Undo(run.id.clone(), operation);
     let failure = failed_attempts::describe(context, run, &work, (LOST, why))?;
-    finish_undo_attempt(context, run, operation, &AttemptOutcome::Stopped);
+    finish_undo_attempt(context, run, operation, &AttemptOutcome::Stopped)?;
     failed_attempts::store(context, run, failure);
     Ok(())
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use crate::{
     apply_context::ApplyContext,
     bounds,
+    commands::named_keys::{self, Occurrence},
     commands::{ending::withdraw_step, limit_queue::schedule_step},
     ids::{OperationNo, Seq},
     journal::Delivery,
@@ -85,7 +86,14 @@ fn begin_items<R: Rows>(
         };
         let (item, key) = (map.begin_item(), map.key.clone());
         // Only the driver executes the item, and it knows the input.
-        let step = Step::new(&map.spec.step, Seq(0), context.now);
+        let mut step = Step::new(&map.spec.step, Seq(0), context.now);
+        if let Some(map) = run.map(operation) {
+            let occurrence = Occurrence::Item {
+                map: key.occurrence,
+                position: item.0 - operation.0 - 1,
+            };
+            step.key = named_keys::of_step(context, run, &map.spec.step, occurrence)?;
+        }
         run.add_open_operation(item, key, OpenKind::Step(Arc::new(step)));
         schedule_step(context, run, item)?;
         if run.step(item).is_some_and(waits_for_limit) {

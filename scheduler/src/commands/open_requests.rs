@@ -32,7 +32,7 @@ pub fn receive<R: Rows>(
         return Ok(None);
     };
     let name = request.name.clone();
-    let RequestInput { id, input } = input_of(context, &run.id, request.number)?;
+    let RequestInput { id, input, .. } = input_of(context, &run.id, request.number)?;
     Ok(Some(Outcome::Request { name, id, input }))
 }
 
@@ -87,15 +87,18 @@ pub fn reply<R: Rows>(
     let Some(record) = record.filter(|record| record.outcome.is_none()) else {
         return Ok(());
     };
-    let outcome = match reply {
+    run.forget_failures_of_workers(); // an entity may have no steps
+    settle(context, run, record.number, outcome_of(reply))
+}
+
+pub fn outcome_of(reply: &RequestReply) -> RequestOutcome {
+    match reply {
         RequestReply::Value(value) => RequestOutcome::Replied(value.clone()),
         RequestReply::Refusal { code, message } => RequestOutcome::Refused {
             code: truncated(code),
             message: truncated(message),
         },
-    };
-    run.forget_failures_of_workers(); // an entity may have no steps
-    settle(context, run, record.number, outcome)
+    }
 }
 
 /// Refuses the request that this operation has received, because the function cannot read its input.
@@ -166,17 +169,20 @@ pub fn settle<R: Rows>(
     number: u64,
     outcome: RequestOutcome,
 ) -> Result<(), Fault> {
-    let RequestInput { id, input } = input_of(context, &run.id, number)?;
+    let RequestInput { id, input, .. } = input_of(context, &run.id, number)?;
     let Some(record) = context.request(&run.id, &id)? else {
         return Err(Fault(format!("run {} lacks its request {id}", run.id)));
     };
     run.open_requests.remove(number, &input);
     context.delete(Key::OpenRequest(run.id.clone(), number));
+    if let Some(entity) = &run.entity {
+        settled_requests::remember_for(context, &run.id, entity.remember_ids)?;
+    }
     let record = Arc::unwrap_or_clone(record);
     settled_requests::store(context, (&run.id, &id), record, outcome)
 }
 
-fn input_of<R: Rows>(
+pub fn input_of<R: Rows>(
     context: &ApplyContext<'_, R>,
     run: &RunId,
     number: u64,

@@ -3,6 +3,7 @@
 use crate::{
     apply_context::ApplyContext,
     commands::deploy::registered_workflow,
+    commands::entities,
     entry::RampVersion,
     reply::{Rejected, Reply},
     rows::{Fault, Key, Row, Rows},
@@ -36,6 +37,7 @@ pub fn apply<R: Rows>(
         ..workflow
     };
     context.put(Key::Workflow(name.clone()), Row::Workflow(row));
+    entities::versions::begin_sweep(context, &command.workflow, command.version)?;
     Ok(Reply::Deployed {
         previous: Some(current),
     })

@@ -63,7 +63,7 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Report) -> Re
     };
     match work {
         Work::Undo(_, operation) => {
-            finish_undo_attempt(context, &mut run, operation, &result.outcome);
+            finish_undo_attempt(context, &mut run, operation, &result.outcome)?;
         }
         Work::Step(..) | Work::Run(_) => finish_step(context, &mut run, result)?,
     }

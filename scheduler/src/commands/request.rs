@@ -7,6 +7,7 @@ use std::sync::Arc;
 use crate::{
     apply_context::ApplyContext,
     bounds,
+    commands::entities,
     commands::{
         ending::store_or_finish, idempotency::key_reused, open_requests, run_status,
         settled_requests, start,
@@ -15,8 +16,10 @@ use crate::{
     ids::{BatchPlace, Digest, Generation},
     journal::Delivery,
     levels,
+    reply::End,
     reply::{Rejected, Reply},
     rows::{Fault, Key, Row, Rows, TypedRows},
+    time::Timestamp,
     values::{
         cluster_call::CallTarget,
         request::{RequestInput, RequestOutcome, RequestRecord},
@@ -56,6 +59,9 @@ pub fn send<R: Rows>(
         (Some(AnyRun::Live(run)), _) => send_to_open_run(context, request, run),
         (None, None) => Ok(Rejected::NoSuchRun(request.run.clone()).into()),
         (None, Some(start)) => start_and_send(context, request, start),
+        (Some(AnyRun::Final(run)), Some(start)) if run.entity_state.is_some() => {
+            send_to_ended_entity(context, request, start, run)
+        }
         (Some(AnyRun::Final(run)), Some(start)) if begins(start, run) => {
             start_and_send(context, request, start)
         }
@@ -117,6 +123,27 @@ fn start_and_send<R: Rows>(
     Ok(reply)
 }
 
+/// An entity that has ended itself begins again, whatever the start says. One that was stopped waits for a person.
+fn send_to_ended_entity<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    request: &SendRequest,
+    start: &Start,
+    run: &FinishedRun,
+) -> Result<Reply, Fault> {
+    if !matches!(run.end, End::Completed(_)) {
+        let why =
+            "the entity takes no requests until `holdfast run restart` continues it with its state"
+                .to_owned();
+        let (run, status) = (run.id.clone(), run.end.status());
+        return Ok(Rejected::NotNow { run, status, why }.into());
+    }
+    let start = Start {
+        if_ended: IfEnded::NewGeneration,
+        ..start.clone()
+    };
+    start_and_send(context, request, &start)
+}
+
 /// The outcome is stored, so that a late repeat does not reach the next generation after the caller has given up.
 fn send_to_ended_run<R: Rows>(
     context: &mut ApplyContext<'_, R>,
@@ -162,6 +189,11 @@ fn queue<R: Rows>(
     let input = RequestInput {
         id: request.id.clone(),
         input: request.input.clone(),
+        arrived: if context.level >= levels::RELEASE_0_4_0 {
+            context.now
+        } else {
+            Timestamp(0)
+        },
     };
     let key = Key::OpenRequest(run.id.clone(), number);
     context.put(key, Row::OpenRequest(input));
@@ -174,6 +206,7 @@ fn queue<R: Rows>(
     } else if may_have_new_names(context, &run)? {
         run.wake(context.now);
     }
+    entities::prepare_next(context, &mut run)?;
     store_or_finish(context, run)
 }
 

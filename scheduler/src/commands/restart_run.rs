@@ -12,6 +12,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use crate::{
     apply_context::ApplyContext,
+    commands::entities,
     commands::{
         answer_wait::register_token,
         earlier_failures, earlier_generation, failed_attempts,
@@ -22,6 +23,7 @@ use crate::{
     entry::{Operation, OperationKind, RestartRun, TimerSpec},
     ids::{Generation, OperationNo, Seq},
     large_payload,
+    reply::Rejected,
     reply::{JournalRow, Outcome, Reply},
     rows::{Fault, Key, Row, Rows, TypedRows},
     serial_queue,
@@ -54,9 +56,21 @@ pub fn apply<R: Rows>(
         Ok(plan) => plan,
         Err(rejected) => return Ok(rejected.into()),
     };
-    let Some(version) = version_for(context, &plan.earlier.workflow, id)? else {
+    let Some(mut version) = version_for(context, &plan.earlier.workflow, id)? else {
         return Ok(views::unknown_workflow(context, &plan.earlier.workflow)?.into());
     };
+    let has_state = plan.ended.entity_state.is_some_and(|state| state.parts > 0);
+    if (has_state || plan.kept.is_some()) && version.entity.is_some() != has_state {
+        // An entity cannot replay a journal, and a workflow function would lose the state.
+        version = context
+            .version(&version.name, plan.earlier.version)?
+            .unwrap_or(version);
+    }
+    if has_state && (version.entity.is_none() || plan.kept.is_some()) {
+        let why = "the restart would delete its state; deploy a version with handlers, and restart it without options".to_owned();
+        let (run, status) = (id.clone(), plan.ended.end.status());
+        return Ok(Rejected::NotNow { run, status, why }.into());
+    }
     let run = restart(context, plan, &version)?;
     let (generation, version) = (run.generation, run.version);
     context.store_run(run);
@@ -110,9 +124,11 @@ fn restart<R: Rows>(
         order: earlier.order.clone(),
         ..Run::new(earlier.id.clone(), generation, version, now)
     };
+    entities::state::inherit(context, &mut run, &ended);
     let last_copied = kept.as_ref().and_then(|kept| kept.journal.rows.last());
     let copied_rows = last_copied.map_or(Seq(0), |row| Seq(row.seq.0 + 1));
     if let Some(kept) = kept {
+        run.entity = None; // the journal is that of a workflow function
         failed_attempts::copy_kept(context, &mut run, &earlier, &kept.journal)?;
         keep_steps(context, &mut run, &earlier, kept);
     }
@@ -278,6 +294,8 @@ fn reopen<R: Rows>(
         | OperationKind::UndoTo(_)
         | OperationKind::Fold(_)
         | OperationKind::Complete(_)
+        | OperationKind::Handle(_)
+        | OperationKind::Commit(_)
         | OperationKind::Fail { .. } => return None,
     };
     run.add_open_operation(number, operation.key, kind);

@@ -128,7 +128,7 @@ fn return_step<R: Rows>(
     let mut run = Arc::unwrap_or_clone(run);
     match work {
         Work::Undo(..) if is_unbegun(context, command) => {
-            finish_undo_attempt(context, &mut run, operation, &AttemptOutcome::Stopped);
+            finish_undo_attempt(context, &mut run, operation, &AttemptOutcome::Stopped)?;
         }
         Work::Undo(..) => lose_undo_lease(context, &mut run, operation, HANDED_BACK)?,
         Work::Step(..) if is_unbegun(context, command) && !has_lost_driver(&run, operation) => {

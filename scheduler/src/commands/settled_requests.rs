@@ -1,4 +1,4 @@
-//! Remembers the outcomes of requests for a day, so that a repeat gets the same one.
+//! Remembers the outcomes of requests for a day, or as long as an entity says, so that a repeat gets the same one.
 //!
 //! A request is numbered when it gets its outcome. So open requests hold up nothing, and the oldest outcomes are found
 //! without a scan, which would pass all rows that were deleted before.
@@ -30,7 +30,8 @@ pub fn store<R: Rows>(
 ) -> Result<(), Fault> {
     let mut numbers = context.request_numbers(run)?.unwrap_or_default();
     let now = context.steady_now;
-    let has_expired = |old: &SettledRequest| old.at.after(REMEMBERED_FOR) <= now;
+    let period = numbers.remembered_for.unwrap_or(REMEMBERED_FOR);
+    let has_expired = |old: &SettledRequest| old.at.after(period) <= now;
     forget_oldest(context, run, &mut numbers, FORGOTTEN_MAX, has_expired)?;
     let record = RequestRecord {
         number: numbers.next,
@@ -50,6 +51,22 @@ pub fn store<R: Rows>(
     let key = Key::RequestNumbers(run.clone());
     context.put(key, Row::RequestNumbers(numbers));
     context.emit(Effect::RequestSettled { run, id });
+    Ok(())
+}
+
+/// Sets how long a run remembers outcomes, also after its end.
+pub fn remember_for<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &RunId,
+    period: Millis,
+) -> Result<(), Fault> {
+    let mut numbers = context.request_numbers(run)?.unwrap_or_default();
+    if numbers.remembered_for.replace(period) != Some(period) {
+        context.put(
+            Key::RequestNumbers(run.clone()),
+            Row::RequestNumbers(numbers),
+        );
+    }
     Ok(())
 }
 

@@ -7,6 +7,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use crate::{
     apply_context::ApplyContext,
     bounds,
+    commands::entities,
     commands::{
         answer_wait::delete_folded_tokens,
         change_run::delete::status_of_deleted,
@@ -401,6 +402,7 @@ fn start_run<R: Rows>(
         signal::buffer(context, &mut run, &signal);
     }
     if let Some(earlier) = earlier {
+        entities::state::inherit(context, &mut run, earlier);
         let is_restart = earlier_generation::is_tried_again(&run, earlier);
         earlier_generation::replace(context, &run, earlier, is_restart)?;
         earlier_generation::warn_if_left_behind(context, &mut run)?;

@@ -14,6 +14,7 @@ use crate::{
         completed_children::{newest_child, reopen_next},
         ending::withdraw_step,
     },
+    commands::{named_keys, outgoing},
     entry::{AttemptOutcome, Operation},
     ids::OperationNo,
     journal::Delivery,
@@ -125,11 +126,14 @@ pub fn schedule_next_undo<R: Rows>(
     let Some(operation) = run.next_undo().map(|undo| undo.operation) else {
         return Ok(());
     };
-    if let Some(undo) = run.undo_mut(operation)
-        && undo.attempts.is_none()
-    {
+    if let Some(undo) = run.undo_mut(operation) {
         let since = context.now;
-        undo.attempts = Some(Attempts::new(AttemptState::Scheduled { since }));
+        let attempts = undo
+            .attempts
+            .get_or_insert_with(|| Attempts::new(AttemptState::Scheduled { since }));
+        if undo.is_request && matches!(attempts.state, AttemptState::Scheduled { .. }) {
+            outgoing::send_undo(context, run, operation)?;
+        }
     }
     Ok(())
 }
@@ -153,6 +157,19 @@ pub fn retry_undos(run: &mut Run, now: Timestamp) {
 
 /// Ends an attempt at an undo. No undo is ever skipped: after its retries the run is paused.
 pub fn finish_undo_attempt<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    operation: OperationNo,
+    outcome: &AttemptOutcome,
+) -> Result<(), Fault> {
+    if matches!(outcome, AttemptOutcome::Done(_)) {
+        named_keys::retire_undone(context, run, operation)?;
+    }
+    decide_undo(context, run, operation, outcome);
+    Ok(())
+}
+
+fn decide_undo<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
     operation: OperationNo,

@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use crate::{
     apply_context::ApplyContext,
+    commands::entities,
     commands::{move_run::pin, start::version_for},
     entry::{Advance, Warning},
     ids::Protocol,
@@ -18,7 +19,7 @@ pub fn upgrade<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
     advance: &Advance,
-    _state: &Bytes,
+    state: &Bytes,
 ) -> Result<(), Fault> {
     if context.level < levels::RELEASE_0_4_0 {
         return Ok(());
@@ -38,13 +39,23 @@ pub fn upgrade<R: Rows>(
     let Some(version) = version.filter(|version| version.version != run.version) else {
         return Ok(());
     };
+    if version.entity.is_some() && run.open_children > 0 {
+        // The end of the first request would cancel them.
+        let reason = "the run becomes an entity at its first fold without open child runs";
+        run.add_warnings(&[Warning::new(
+            &format!("move to v{}", version.version),
+            reason,
+        )]);
+        run.folded.next_version = Some(version.version);
+        return Ok(());
+    }
     let note = format!(
         "moved from v{} to v{} at its fold",
         run.version, version.version
     );
     pin(context, run, &version, note);
     guard_state(run);
-    Ok(())
+    entities::versions::hand_over(context, run, &version, state)
 }
 
 /// Lets only code continue the run that reads all fields of its state. Workers with an older protocol do not check that.

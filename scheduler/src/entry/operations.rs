@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::{
+    entry::{Commit, HandledRequest, RequestSpec, StateChange},
     ids::{
         Digest, LimitName, Name, OperationNo, ParentSpan, Protocol, RequestId, RunId, StepKey,
         Token,
@@ -47,6 +48,8 @@ impl Operation {
             | OperationKind::Withdraw(_)
             | OperationKind::UndoTo(_)
             | OperationKind::Fold(_)
+            | OperationKind::Handle(_)
+            | OperationKind::Commit(_)
             | OperationKind::Complete(_)
             | OperationKind::Fail { .. } => None,
         }
@@ -69,6 +72,8 @@ impl Operation {
             | OperationKind::Withdraw(_)
             | OperationKind::UndoTo(_)
             | OperationKind::Fold(_)
+            | OperationKind::Handle(_)
+            | OperationKind::Commit(_)
             | OperationKind::Complete(_)
             | OperationKind::Fail { .. } => 0,
         };
@@ -90,6 +95,11 @@ impl Operation {
             | OperationKind::Emit { pieces: value, .. }
             | OperationKind::Complete(value)
             | OperationKind::Fold(value) => Some(value),
+            OperationKind::Handle(request) => Some(&request.input),
+            OperationKind::Commit(commit) => match commit.state.as_ref()? {
+                StateChange::Whole(state) | StateChange::Patch(state) => Some(state),
+                StateChange::Delete => None,
+            },
             OperationKind::Timer(_)
             | OperationKind::Wait { .. }
             | OperationKind::Receive { .. }
@@ -117,6 +127,11 @@ impl Operation {
 
     /// The protocol that a worker needs to replay the operation.
     pub fn protocol(&self) -> Protocol {
+        if let OperationKind::Step(step) = &self.kind
+            && (step.key_name.is_some() || step.request.is_some())
+        {
+            return Protocol::ENTITIES;
+        }
         if self.has_options_of_protocol_4() {
             return Protocol::WITHDRAWS_DROPPED;
         }
@@ -137,6 +152,7 @@ impl Operation {
             OperationKind::Receive { .. }
             | OperationKind::Reply { .. }
             | OperationKind::Emit { .. } => Protocol::REQUESTS_AND_STREAMS,
+            OperationKind::Handle(_) | OperationKind::Commit(_) => Protocol::ENTITIES,
         }
     }
 
@@ -158,6 +174,8 @@ impl Operation {
             | OperationKind::Withdraw(_)
             | OperationKind::UndoTo(_)
             | OperationKind::Fold(_)
+            | OperationKind::Handle(_)
+            | OperationKind::Commit(_)
             | OperationKind::Complete(_)
             | OperationKind::Fail { .. } => false,
         }
@@ -167,7 +185,10 @@ impl Operation {
     pub fn is_ending(&self) -> bool {
         matches!(
             self.kind,
-            OperationKind::Fold(_) | OperationKind::Complete(_) | OperationKind::Fail { .. }
+            OperationKind::Fold(_)
+                | OperationKind::Commit(_)
+                | OperationKind::Complete(_)
+                | OperationKind::Fail { .. }
         )
     }
 }
@@ -224,6 +245,9 @@ pub enum OperationKind {
     UndoTo(OperationNo),
     /// Drops the journal before this row. The workflow function begins again with this state.
     Fold(Bytes),
+    /// An entity begins a request that does not end in the same Advance.
+    Handle(Box<HandledRequest>),
+    Commit(Box<Commit>),
     Complete(Bytes),
     /// The run fails after its completed steps are undone.
     Fail {
@@ -293,6 +317,9 @@ pub struct StepSpec {
     pub inline: bool,
     /// A description of the output, if another worker executes the step.
     pub output_shape: Option<Arc<str>>,
+    /// The name from which its idempotency key follows.
+    pub key_name: Option<String>,
+    pub request: Option<Arc<RequestSpec>>,
 }
 
 /// A child run as workflow code describes it. The digest of its input is that of the operation.

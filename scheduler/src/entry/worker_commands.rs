@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use crate::{
+    entry::EntitySpec,
     ids::{
         AdvanceNo, DeliveryNo, Fence, LimitName, Name, OperationNo, PayloadId, ProcessId, Protocol,
         RunId, SessionId, StepKey, Version,
@@ -31,6 +32,8 @@ pub struct Attach {
     /// How many steps the worker executes at the same time.
     pub slots: u32,
     pub protocol: Protocol,
+    /// Those of the workflows that are entities.
+    pub entities: Vec<(Name, Version, EntitySpec)>,
 }
 
 /// A driver moves its run: results of finished steps, and the next operations of the workflow.

@@ -1,6 +1,12 @@
 //! Describes the requests that a run waits for, and those that have no outcome yet.
 
-use crate::{ids::Name, shell, values::run::Run, views};
+use crate::{
+    ids::Name,
+    shell,
+    time::{Timestamp, format_span},
+    values::run::Run,
+    views,
+};
 
 /// Such as `add, remove or checkout`.
 pub(super) fn any_of(names: &[Name]) -> String {
@@ -26,4 +32,21 @@ pub(super) fn full_queue(run: &Run) -> Option<String> {
     run.has_full_queue().then(|| format!(
 "its queue is full of requests that it does not receive; withdraw them with `holdfast run withdraw --name NAME {id}`"
 ))
+}
+
+/// For an entity that has nothing to do.
+pub(super) fn idle_entity(run: &Run, now: Timestamp) -> String {
+    if let Some(postponed) = run.open_requests.list.first() {
+        let (workflow, version, name) = (&run.workflow, run.version, &postponed.name);
+        return format!(
+            "waiting for a deploy: a worker of {workflow}@v{version} has no handler {name}"
+        );
+    }
+    match run.entity_due() {
+        Some(due) => format!(
+            "waiting for a request · ends in {}",
+            format_span(due.since(now))
+        ),
+        None => "waiting for a request".to_owned(),
+    }
 }

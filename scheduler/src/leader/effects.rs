@@ -15,6 +15,7 @@ impl LeaderCore {
             Effect::EpochStarted { .. }
             | Effect::RequestSettled { .. }
             | Effect::Emitted(_)
+            | Effect::Outgoing(_)
             | Effect::Published(_)
             | Effect::RunChanged { .. } => {}
             Effect::Granted {

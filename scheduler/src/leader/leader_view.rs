@@ -230,6 +230,7 @@ impl LeaderView {
             | Effect::MissedCancel(_)
             | Effect::RequestSettled { .. }
             | Effect::Emitted(_)
+            | Effect::Outgoing(_)
             | Effect::Published(_)
             | Effect::RunChanged { .. } => {}
         }

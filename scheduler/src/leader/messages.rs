@@ -96,12 +96,15 @@ impl Input {
                 read_run(&signal.run).filter(|run| first_wait(run, &signal.name).is_some())?
             }
             ClientCommand::SendRequest(send) => match read_run(&send.run) {
-                Some(run) => Some(run).filter(|run| run.awaits_request(&send.name))?,
+                Some(run) => Some(run)
+                    .filter(|run| run.awaits_request(&send.name) || run.is_between_requests())?,
                 None => {
                     let (run, workflow) = (send.run.clone(), send.start.as_ref()?.workflow.clone());
                     return Some(Self::RunStarting { run, workflow });
                 }
             },
+            ClientCommand::SettleOutgoing(settled) => read_run(&settled.sender)
+                .filter(|run| run.sent_requests().any(|(_, key)| key == settled.key))?,
             ClientCommand::AnswerWait(answer) if answer.kind != Some(AnswerKind::Heartbeat) => {
                 read_run(&answer.run)?
             }

@@ -213,6 +213,8 @@ impl EndedOperations {
             | OperationKind::SetAttribute { .. }
             | OperationKind::Fold(_)
             | OperationKind::Complete(_)
+            | OperationKind::Handle(_)
+            | OperationKind::Commit(_)
             | OperationKind::Fail { .. } => return,
         };
         let known = EndedOperation {

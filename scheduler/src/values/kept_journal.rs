@@ -206,6 +206,8 @@ impl KeptJournal {
 | OperationKind::Emit { .. }
             | OperationKind::SetAttribute { .. }
             | OperationKind::Fold(_) // see `begin_at_fold`
+            | OperationKind::Handle(_)
+            | OperationKind::Commit(_)
             | OperationKind::Complete(_)
             | OperationKind::Fail { .. } => {}
         }

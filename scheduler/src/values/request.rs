@@ -6,7 +6,7 @@ use crate::{
     bounds,
     ids::{BatchPlace, Digest, Generation, Name, OperationNo, RequestId, StreamPosition},
     reply::Status,
-    time::Timestamp,
+    time::{Millis, Timestamp},
 };
 
 /// A request as its caller finds it by its ID. It belongs to no generation, so a late repeat finds it, too.
@@ -77,6 +77,8 @@ pub struct OpenRequest {
     pub name: Name,
     /// The operation that has received it. `None` while it is queued.
     pub received_by: Option<OperationNo>,
+    /// Until this time, an entity waits for a worker that has its handler, and handles later requests.
+    pub postponed_until: Option<Timestamp>,
 }
 
 impl OpenRequests {
@@ -94,8 +96,15 @@ impl OpenRequests {
             number,
             name,
             received_by: None,
+            postponed_until: None,
         });
         number
+    }
+
+    pub fn get_mut(&mut self, number: u64) -> Option<&mut OpenRequest> {
+        self.list
+            .iter_mut()
+            .find(|request| request.number == number)
     }
 
     pub fn remove(&mut self, number: u64, input: &Bytes) {
@@ -140,6 +149,8 @@ impl OpenRequest {
 pub struct RequestInput {
     pub id: RequestId,
     pub input: Bytes,
+    /// 0 below level `RELEASE_0_4_0`.
+    pub arrived: Timestamp,
 }
 
 /// The numbers of the settled requests of a run, in the order of their outcomes and across its generations.
@@ -148,6 +159,8 @@ pub struct RequestNumbers {
     pub oldest: u64,
     /// The number of the next request that gets an outcome.
     pub next: u64,
+    /// How long an entity remembers outcomes.
+    pub remembered_for: Option<Millis>,
 }
 
 /// Leads from a number to the row under `Key::Request`.

@@ -29,6 +29,7 @@ use crate::{
     },
     reply::Advanced,
     time::{Millis, Timestamp},
+    values::entity::Entity,
     values::{
         attribute::Attributes,
         child::{ChildrenToEnd, ParentRun},
@@ -60,7 +61,7 @@ pub struct Run {
     pub id: RunId,
     pub generation: Generation,
     pub workflow: Name,
-    /// Fixed when the run starts. A move or a fold can change it.
+    /// Fixed when the run starts. A move or a fold can change it, and an entity follows deploys.
     pub version: Version,
     /// The queue of the last driver, where undos and probes wait. Before the first one, it is that of the
     /// version.
@@ -116,6 +117,7 @@ pub struct Run {
     /// How many signals have a row under `Key::ReceivedSignal`. Those from before level `RELEASE_0_3_0` do not count.
     pub lasting_signals: u32,
     pub open_requests: OpenRequests,
+    pub entity: Option<Box<Entity>>,
     /// The newest answers of people, at most `ANSWERS_SHOWN_MAX`.
     pub answers: Vec<Answer>,
     pub attributes: Attributes,
@@ -212,7 +214,7 @@ const REQUESTS_REMEMBERED_MAX: usize = 8;
 impl Run {
     /// A run without a journal that waits for its first driver.
     pub fn new(id: RunId, generation: Generation, version: &VersionRow, now: Timestamp) -> Self {
-        Self {
+        let mut run = Self {
             id,
             generation,
             workflow: version.name.clone(),
@@ -263,7 +265,10 @@ impl Run {
             children_to_end: None,
             order: RunOrder::default(),
             serial_place: None,
-        }
+            entity: None,
+        };
+        run.become_entity(version, now);
+        run
     }
 
     /// Makes the run ready, unless it has a driver or waits for its turn. The driver reads in the
@@ -314,7 +319,14 @@ impl Run {
 
     /// What the idempotency key of a step is made of.
     pub fn key_source(&self, operation: OperationNo) -> KeySource {
-        KeySource::find(self.generation, &self.kept, &self.unanswered, operation)
+        let named = match self.step(operation) {
+            Some(step) => step.key,
+            None => self.undo(operation).and_then(|undo| undo.key),
+        };
+        KeySource {
+            named,
+            ..KeySource::find(self.generation, &self.kept, &self.unanswered, operation)
+        }
     }
 
     /// Gives a step the idempotency key of an earlier generation, if it had no clear answer there.

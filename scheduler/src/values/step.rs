@@ -12,6 +12,7 @@ use crate::{
     levels,
     time::{Millis, Timestamp},
     values::retry_policy::{DelayInputs, RetryDecision, RetryPolicy},
+    values::{named_key::NamedKey, outgoing::OutgoingKey},
 };
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,6 +27,8 @@ pub enum AttemptState {
     Backoff { until: Timestamp, since: Timestamp },
     /// A person has to decide. The run is paused.
     Held,
+    /// It is a request to another run, which has no outcome yet.
+    Sent(OutgoingKey),
 }
 
 impl AttemptState {
@@ -36,6 +39,7 @@ impl AttemptState {
             | Self::Scheduled { since }
             | Self::Backoff { since, .. } => Some(*since),
             Self::Leased(lease) => Some(lease.since),
+            Self::Sent(key) => Some(key.due),
             Self::Held => None,
         }
     }
@@ -115,8 +119,22 @@ impl Attempts {
             AttemptState::WaitingForLimit { .. }
             | AttemptState::Scheduled { .. }
             | AttemptState::Backoff { .. }
+            | AttemptState::Sent(_)
             | AttemptState::Held => None,
         }
+    }
+
+    /// The row of the request that this attempt is.
+    pub fn sent(&self) -> Option<OutgoingKey> {
+        let AttemptState::Sent(key) = self.state else {
+            return None;
+        };
+        Some(key)
+    }
+
+    pub fn send(&mut self, key: OutgoingKey) {
+        self.count = self.count.saturating_add(1);
+        self.state = AttemptState::Sent(key);
     }
 
     /// Whether a lease is live and has this fence.
@@ -136,6 +154,7 @@ impl Attempts {
             AttemptState::WaitingForLimit { .. }
             | AttemptState::Scheduled { .. }
             | AttemptState::Leased(_)
+            | AttemptState::Sent(_)
             | AttemptState::Held => None,
         }
     }
@@ -250,6 +269,7 @@ impl Attempts {
             AttemptState::Backoff { since, .. } => *since,
             AttemptState::WaitingForLimit { .. }
             | AttemptState::Scheduled { .. }
+            | AttemptState::Sent(_)
             | AttemptState::Held => return,
         };
         self.spent = Millis(self.spent.0.saturating_add(now.since(since).0));
@@ -303,6 +323,7 @@ pub struct Step {
     /// ended, and there is no other.
     pub withdrawn: bool,
     pub attempts: Attempts,
+    pub key: Option<NamedKey>,
 }
 
 /// What happens to a step that may have begun when its lease was lost.
@@ -346,12 +367,13 @@ impl Step {
             admitted: false,
             withdrawn: false,
             attempts: Attempts::new(AttemptState::Scheduled { since: now }),
+            key: None,
         }
     }
 
     /// Whether only the run's driver can execute the next attempt.
     pub fn is_local(&self) -> bool {
-        self.queue.is_none() && self.phase == Phase::Body
+        self.queue.is_none() && self.phase == Phase::Body && self.attempts.sent().is_none()
     }
 
     pub fn after_lost_lease(&self) -> AfterLostLease {
@@ -401,6 +423,10 @@ pub struct PendingUndo {
     /// The value that the step had saved, if it ended without an output. With it, the undo finds
     /// what the step has left elsewhere.
     pub saved_by_step: Option<Bytes>,
+    /// That of the step.
+    pub key: Option<NamedKey>,
+    /// Whether the step and its undo are requests to another run.
+    pub is_request: bool,
 }
 
 /// The delay after an attempt that has found its condition not met yet. `None` for other outcomes.

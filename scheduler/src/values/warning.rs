@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::{
     bounds,
+    entry::{HandledRequest, RequestReply},
     ids::Name,
+    values::step::truncated,
     values::{attribute::Attribute, run::Run, step::truncated_to},
 };
 
@@ -12,6 +14,18 @@ use crate::{
 const SIGNAL: &str = "signal ";
 /// Begins the name of signals that were still buffered when their run ended.
 const UNREAD_SIGNAL: &str = "unread signal ";
+
+/// The codes of refusals that no handler has intended.
+const MISTAKES: &[&str] = &[
+    "HANDLER_BUG",
+    "INPUT_TYPE",
+    "NO_HANDLER",
+    "REPLY_TOO_LARGE",
+    "REPLY_TYPE",
+    "SENDS_TOO_LARGE",
+    "STATE_TOO_LARGE",
+    "STATE_TYPE",
+];
 
 /// Warns users that a run has left out a value that could not be stored or read, or an operation that its function
 /// requested after the run was cancelled or had timed out.
@@ -69,6 +83,22 @@ impl Warning {
         Self::new(&format!("request {name}"), &reason)
     }
 
+    /// The warning of an entity that has refused a request for a mistake in a program.
+    pub fn of_refusal(request: &HandledRequest) -> Option<Self> {
+        let Some(RequestReply::Refusal { code, message }) = &request.reply else {
+            return None;
+        };
+        if !MISTAKES.contains(&code.as_str()) {
+            return None;
+        }
+        let (id, traceback) = (&request.id, &request.traceback);
+        let reason = format!("{id} was refused: [{code}] {message}\n{traceback}");
+        Some(Self {
+            left_out: format!("request {}", request.name),
+            reason: truncated(reason.trim_end()),
+        })
+    }
+
     /// `verb` says how the function has ended.
     pub fn of_missing_reply(name: &Name, verb: &str) -> Self {
         let reason = format!("the function has received the request, and {verb} without a reply");
@@ -103,7 +133,18 @@ pub fn add_warnings(known: &mut Vec<Warning>, new: &[Warning]) {
 
 impl Run {
     pub fn add_warnings(&mut self, warnings: &[Warning]) {
-        add_warnings(&mut self.warnings, warnings);
+        if self.entity.is_none() {
+            return add_warnings(&mut self.warnings, warnings);
+        }
+        // An entity lives for years, so it keeps the newest ones.
+        for warning in warnings {
+            self.warnings
+                .retain(|known| known.left_out != warning.left_out);
+            if self.warnings.len() >= bounds::WARNINGS_PER_RUN_MAX {
+                self.warnings.remove(0);
+            }
+            self.warnings.push(warning.clone());
+        }
     }
 
     /// Adds the warnings about unread signals, also if the run has no room for other warnings.

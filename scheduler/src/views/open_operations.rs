@@ -159,6 +159,7 @@ pub fn attempt_state(attempts: &Attempts) -> &'static str {
     match &attempts.state {
         AttemptState::WaitingForLimit { .. } => "waits-for-limit",
         AttemptState::Scheduled { .. } => "scheduled",
+        AttemptState::Sent(_) => "sent",
         AttemptState::Leased(_) => "leased",
         AttemptState::Backoff { .. } if attempts.is_polling() => "polling",
         AttemptState::Backoff { .. } => "backoff",

@@ -6,6 +6,8 @@ use super::AnyRun;
 use crate::{
     ids::{Name, RequestId, RunId},
     rows::{Fault, ReadRows, TypedRows},
+    rows::{Key, KeyRange, PrefixDepth, Row},
+    values::outgoing::{OutgoingKey, OutgoingRequest},
     values::{request::RequestRecord, run::Run},
 };
 
@@ -53,4 +55,26 @@ pub fn request_counts(run: &Run) -> BTreeMap<&Name, RequestCounts> {
         }
     }
     by_name
+}
+
+/// The runs whose replies a run waits for.
+pub fn awaited_runs<R: ReadRows + ?Sized>(rows: &R, run: &Run) -> Result<Vec<RunId>, Fault> {
+    let mut awaited = Vec::new();
+    for (_, key) in run.sent_requests() {
+        awaited.extend(rows.outgoing(key)?.map(|request| request.spec.run.clone()));
+    }
+    Ok(awaited)
+}
+
+/// Calls `each` for the requests that workflows have sent, in their order from `first` on, until it returns false.
+pub fn scan_outgoing<R: ReadRows + ?Sized>(
+    rows: &R,
+    first: OutgoingKey,
+    mut each: impl FnMut(OutgoingKey, Arc<OutgoingRequest>) -> bool,
+) -> Result<(), Fault> {
+    let range = KeyRange::starting_at(Key::Outgoing(first), PrefixDepth::Kind);
+    rows.scan(&range, &mut |key, row| match (key, row) {
+        (Key::Outgoing(key), Row::Outgoing(request)) => each(key, request),
+        _ => false,
+    })
 }

@@ -363,7 +363,7 @@ fn attach_with(spec: LimitSpec, process: &str) -> ClientCommand {
         limits: vec![(stripe(), spec)],
         slots: 10,
         protocol: Protocol::FIRST,
-    })
+    entities: Vec::new(),})
 }
 
 #[test]

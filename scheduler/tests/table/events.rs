@@ -162,7 +162,7 @@ pub fn events() -> Vec<Event> {
                 limits: vec![],
                 slots: 1,
                 protocol: Protocol::FIRST,
-            }))
+            entities: Vec::new(),}))
         }
     };
     let key = StepKey {

@@ -143,6 +143,10 @@ fn describe_operation(intent: &wire::Intent) -> String {
         Some(Request::Wait(_)) => format!("waiting for {name}"),
         Some(Request::Receive(_)) => format!("waiting for request {name}"),
         Some(Request::Reply(reply)) => describe_reply(reply),
+        Some(Request::Handle(request)) => format!("handling request {}", request.name),
+        Some(Request::Commit(commit)) => {
+            format!("{} ended", words::count(commit.requests.len(), "request"))
+        }
         Some(Request::Emit(emit)) => {
             with_payload(format!("emitted to {}", emit.stream), &emit.pieces)
         }

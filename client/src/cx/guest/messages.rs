@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use serde::{Deserialize, Serialize};
 
 use super::{
+    entity::{EntityStart, RunRequest},
     operations::{ChildRequest, MapRequest, StepRequest},
     receive::ReceiveRequest,
     wait::WaitRequest,
@@ -50,6 +51,9 @@ pub(super) enum Event {
         is_check: bool,
         /// The time zone that the schedule of the run has now.
         schedule_zone: Option<String>,
+        /// Set for a handler, whose input is that of its request.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        entity: Option<Box<EntityStart>>,
     },
     Ended {
         op: u64,
@@ -211,6 +215,16 @@ pub(super) enum Action {
         fields: Vec<String>,
     },
     UnreadableInput {
+        why: String,
+    },
+    Request(Box<RunRequest>),
+    Send(Box<RunRequest>),
+    EndEntity {},
+    Handled {
+        reply: Payload,
+        state: Payload,
+    },
+    UnreadableState {
         why: String,
     },
 }

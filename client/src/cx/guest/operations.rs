@@ -37,6 +37,7 @@ pub(super) struct StepRequest {
     queue: Option<String>,
     undo: Option<String>,
     reconcile: Option<String>,
+    key_name: Option<String>,
     #[serde(default)]
     at_most_once: bool,
 }
@@ -122,6 +123,7 @@ impl StepRequest {
             .with_ms(self.heartbeat_ms, Call::heartbeat)
             .with_each(self.limits, Call::limit)
             .with(self.queue.as_deref(), Call::queue)
+            .with(self.key_name, Call::key_name)
             .with_if(self.at_most_once, Call::at_most_once);
         open(call.change(|step| {
             step.output_shape = self.output.map(|shape| shape.text()).unwrap_or_default();
@@ -199,7 +201,7 @@ pub(super) fn undo_to(state: &Rc<WorkflowState>, mark: Mark) -> Open {
     open(async move { cx.undo_to(mark).await.map(raw) })
 }
 
-fn open(operation: impl Future<Output: Into<Outcome>> + 'static) -> Open {
+pub(super) fn open(operation: impl Future<Output: Into<Outcome>> + 'static) -> Open {
     Box::pin(operation.map(|outcome| (outcome.into(), None)))
 }
 

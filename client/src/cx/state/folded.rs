@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 
 use holdfast_proto::v1;
 use serde::de::DeserializeOwned;
-use serde_ignored::Path;
 
 use super::WorkflowState;
 use crate::{
     journal::{Divergence, OperationKey},
-    notice,
+    notice, unread_fields,
 };
 
 /// The number of unread fields that a report names.
@@ -23,16 +22,7 @@ impl WorkflowState {
     /// # Panics
     /// It has another type.
     pub(crate) fn folded<S: DeserializeOwned>(&self) -> Option<S> {
-        let mut unread = BTreeSet::new();
-        let state = self.read_folded(|json| {
-            let mut json = serde_json::Deserializer::from_slice(json);
-            serde_ignored::deserialize(&mut json, |path| {
-                // Python adds marks, such as `$unset`, to the fields of a value.
-                if !matches!(&path, Path::Map { key, .. } if key.starts_with('$')) {
-                    unread.insert(names_in(&path).join("."));
-                }
-            })
-        })?;
+        let (state, unread) = self.read_folded(unread_fields::read)?;
         self.note_unread_fields(unread);
         Some(state)
     }
@@ -90,21 +80,5 @@ impl WorkflowState {
                 reason: "the code does not read it, so the next fold drops it".to_owned(),
             });
         }
-    }
-}
-
-/// The names of the fields on a path, without positions in lists.
-fn names_in(path: &Path<'_>) -> Vec<String> {
-    match path {
-        Path::Root => Vec::new(),
-        Path::Map { parent, key } => {
-            let mut names = names_in(parent);
-            names.push(key.clone());
-            names
-        }
-        Path::Seq { parent, .. }
-        | Path::Some { parent }
-        | Path::NewtypeStruct { parent }
-        | Path::NewtypeVariant { parent } => names_in(parent),
     }
 }

@@ -161,6 +161,7 @@ impl WorkflowState {
     /// # Panics
     /// The state cannot be recorded.
     pub(crate) fn fold<S: Serialize>(&self, state: &S) {
+        self.verify_no_handler("fold");
         let what = format_args!("the state of a fold");
         let encoded = self
             .convert(|| digest::encode_argument(state))

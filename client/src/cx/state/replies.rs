@@ -30,7 +30,11 @@ impl WorkflowState {
         self.add_reply(name, id, Kind::Refusal(v1::Failure { code, message }));
     }
 
-    fn encode_reply<T: Serialize>(&self, name: &str, value: &T) -> Result<Bytes, v1::Failure> {
+    pub(crate) fn encode_reply<T: Serialize>(
+        &self,
+        name: &str,
+        value: &T,
+    ) -> Result<Bytes, v1::Failure> {
         let cause = match digest::text(value) {
             Ok(Text { json, loss: None }) => {
                 let checked = digest::check_size_below("the reply", &json, VALUE_BYTES_MAX);

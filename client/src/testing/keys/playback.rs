@@ -58,7 +58,7 @@ impl Order {
             Self::Recorded | Self::NewestStepFirst | Self::MessagesBeforeSteps => {}
             Self::MessagesReversed => messages.reverse(),
             Self::MessagesSwapped { from } => {
-                messages[from..].chunks_mut(2).for_each(<[_]>::reverse)
+                messages[from..].chunks_mut(2).for_each(<[_]>::reverse);
             }
         }
         let mut events: Vec<usize> = (0..recording.events.len()).collect();

@@ -47,6 +47,8 @@ impl Driver {
         }
         let failure = self.take_failure();
         let mut intents = self.next_intents(failure.is_some());
+        let has_more =
+            defer_large_commit(&results, &mut intents) || !self.unsent_intents.is_empty();
         self.trace_children(&mut intents);
         self.announce_lost_to_cancel(&intents);
         let unreadable = self.take_unreadable();
@@ -55,7 +57,7 @@ impl Driver {
         if is_empty && !self.must_report {
             return None;
         }
-        self.must_report = !self.unsent_intents.is_empty();
+        self.must_report = has_more;
         self.last_advance = self.last_advance.saturating_add(1);
         let advance = Arc::new(self.advance_with(results, intents, unreadable, failure));
         self.outbox.send(Arc::clone(&advance));
@@ -106,7 +108,7 @@ impl Driver {
             warnings: self.warnings_of(&intents),
             intents,
             unreadable,
-            more: !self.unsent_intents.is_empty(),
+            more: self.must_report,
             receives: self.state.replayed_receives(),
             upgrades,
         }
@@ -298,6 +300,28 @@ impl Driver {
     }
 }
 
+/// Leaves a commit for the next Advance if it may not fit into one command with the rest. Returns whether it has done so.
+/// A batch is never that large.
+fn defer_large_commit(results: &[v1::StepResult], intents: &mut Vec<v1::Intent>) -> bool {
+    let Some((
+        v1::Intent {
+            kind: Some(intent::Kind::Commit(commit)),
+            ..
+        },
+        others,
+    )) = intents.split_last()
+    else {
+        return false;
+    };
+    let requests = commit.requests.iter().map(Message::encoded_len);
+    let bytes: usize = requests
+        .chain(others.iter().map(Message::encoded_len))
+        .sum();
+    let is_alone = results.is_empty() && others.is_empty();
+    let result_bytes: usize = results.iter().map(Message::encoded_len).sum();
+    !is_alone && bytes + result_bytes > RESULT_BYTES_MAX && intents.pop().is_some()
+}
+
 /// The protocol that a worker needs to replay what an Advance adds to the journal. 0 stands for the first version.
 ///
 /// An Advance waits until the whole cluster supports its protocol.
@@ -318,7 +342,13 @@ fn needed_protocol(intents: &[v1::Intent], unreadable: &[v1::Unreadable]) -> u32
             Some(Kind::Receive(_) | Kind::Reply(_) | Kind::Emit(_))
         )
     };
-    if intents.iter().any(talks) {
+    let needs_entities = |intent: &v1::Intent| match &intent.kind {
+        Some(Kind::Step(step)) => step.request.is_some() || !step.key_name.is_empty(),
+        kind => matches!(kind, Some(Kind::Handle(_) | Kind::Commit(_))),
+    };
+    if intents.iter().any(needs_entities) {
+        protocol::ENTITIES
+    } else if intents.iter().any(talks) {
         protocol::REQUESTS_AND_STREAMS
     } else if intents.iter().any(is_newest) {
         protocol::WITHDRAWS_DROPPED

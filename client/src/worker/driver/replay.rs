@@ -40,7 +40,15 @@ impl Driver {
         let rows = u32::try_from(drive.rows.len()).unwrap_or(u32::MAX);
         // The journal of a run that has folded begins with a later row.
         let next = drive.rows.last().map_or(0, |row| row.seq.saturating_add(1));
-        self.rows_seen = drive.first_seq.saturating_add(rows).max(next);
+        let first_seq = drive
+            .entity
+            .as_ref()
+            .map_or(drive.first_seq, |entity| entity.first_seq);
+        self.rows_seen = first_seq.saturating_add(rows).max(next);
+        if drive.first_seq == 0 {
+            self.state.set_entity(drive.entity);
+            self.take_divergence();
+        }
         {
             let mut inner = self.state.inner.borrow_mut();
             inner.withdraws_dropped = drive.withdraws_dropped;

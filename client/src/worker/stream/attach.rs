@@ -98,7 +98,6 @@ impl PartitionStream {
         v1::Hello {
             partition: self.partition,
             session: self.session,
-            protocol_min: *protocol::SUPPORTED.start(),
             protocol_max: *protocol::SUPPORTED.end(),
             runs: self.held_runs.list(),
             held_steps: self.executor.held_steps(self.partition),

@@ -44,6 +44,7 @@ fn run_with_step(id: &RunId, fence: Fence) -> Run {
         queue: Name::from_stored("default"),
         open: BTreeMap::new(),
         shape: "".into(),
+        entity: None,
     };
     let spec = StepSpec {
         step: Name::from_stored("charge"),
@@ -57,6 +58,8 @@ fn run_with_step(id: &RunId, fence: Fence) -> Run {
         undo: None,
         inline: false,
         output_shape: None,
+        key_name: None,
+        request: None,
     };
     let key = StepKey {
         scope: "0".into(),

@@ -7,6 +7,7 @@ use holdfast_scheduler::{
         Certainty, Fallible, GiveUp, MapSpec, Operation, OperationKind, RequestReply, RetryPolicy,
         StepSpec, TimerSpec, Withdrawal,
     },
+    entry::{Commit, HandledRequest, RequestSpec, StateChange},
     ids::{Digest, Name, OperationNo, StepKey},
     time::{Millis, Timestamp},
     values::step::{truncated, truncated_to},
@@ -84,6 +85,8 @@ pub(super) fn operation(operation: v1::Intent) -> Checked<Operation> {
         }
         Kind::UndoTo(mark) => OperationKind::UndoTo(OperationNo(mark)),
         Kind::Fold(state) => OperationKind::Fold(large_payload("the state of a fold", state)?),
+        Kind::Handle(request) => OperationKind::Handle(Box::new(handled_request(request)?)),
+        Kind::Commit(intent) => OperationKind::Commit(Box::new(commit(intent)?)),
         Kind::Complete(output) => {
             OperationKind::Complete(large_payload("the run's output", output)?)
         }
@@ -121,6 +124,81 @@ fn reply_operation(intent: v1::ReplyIntent) -> Checked<OperationKind> {
     Ok(OperationKind::Reply { id, reply })
 }
 
+fn commit(commit: v1::CommitIntent) -> Checked<Commit> {
+    use v1::commit_intent::State;
+    let state = match commit.state {
+        None => None,
+        Some(State::Whole(state)) => Some(StateChange::Whole(large_payload("the state", state)?)),
+        Some(State::Patch(patch)) => {
+            Some(StateChange::Patch(payload("a patch of the state", patch)?))
+        }
+        Some(State::Delete(_)) => Some(StateChange::Delete),
+    };
+    let requests = commit.requests.into_iter().map(handled_request);
+    Ok(Commit {
+        requests: requests.collect::<Checked<_>>()?,
+        state,
+    })
+}
+
+fn handled_request(request: v1::HandledRequest) -> Checked<HandledRequest> {
+    use v1::handled_request::Outcome;
+    let reply = match request.outcome {
+        None => None,
+        Some(Outcome::Reply(value)) => Some(RequestReply::Value(payload("a reply", value)?)),
+        Some(Outcome::Refusal(refusal)) => Some(RequestReply::Refusal {
+            code: truncated(&refusal.code),
+            message: truncated(&refusal.message),
+        }),
+    };
+    let is_send = |step: &v1::StepIntent| {
+        step.request
+            .as_ref()
+            .is_some_and(|to| to.send_after_ms.is_some())
+    };
+    if !request.sends.iter().all(is_send) {
+        return Err(invalid(
+            "sends",
+            "each needs a request with `send_after_ms`",
+        ));
+    }
+    Ok(HandledRequest {
+        id: request_id(&request.request_id)?,
+        name: name("name", &request.name)?,
+        reply,
+        input: bytes::Bytes::new(),
+        arrived: Timestamp(0),
+        sends: request
+            .sends
+            .into_iter()
+            .map(step_spec)
+            .collect::<Checked<_>>()?,
+        traceback: truncated_to(&request.traceback, bounds::TRACEBACK_BYTES_MAX),
+    })
+}
+
+fn request_spec(step: &v1::StepIntent) -> Checked<Option<RequestSpec>> {
+    let Some(target) = &step.request else {
+        return Ok(None);
+    };
+    if !step.limits.is_empty() || !step.queue.is_empty() || !step.probe.is_empty() {
+        return Err(invalid(
+            "step.request",
+            "a request has no limits, queue or probe",
+        ));
+    }
+    payload("the input of a request", step.input.clone())?;
+    Ok(Some(RequestSpec {
+        run: run_id(&target.run_id)?,
+        workflow: (!target.workflow.is_empty())
+            .then(|| name("request.workflow", &target.workflow))
+            .transpose()?,
+        name: name("request.name", &target.name)?,
+        send_after: target.send_after_ms.map(Millis),
+        permitted: Vec::new(),
+    }))
+}
+
 /// Cuts a question that contains, for example, a whole document.
 fn question(text: &str) -> String {
     let mut question = truncated_to(text, bounds::QUESTION_BYTES_MAX);
@@ -149,7 +227,13 @@ fn step_spec(step: v1::StepIntent) -> Checked<StepSpec> {
         let why = "an inline step has no queue; the worker that drives the run executes it";
         return Err(invalid("step.queue", why));
     }
+    if step.key_name.len() > bounds::KEY_NAME_BYTES_MAX {
+        let why = format!("it has more than {} bytes", bounds::KEY_NAME_BYTES_MAX);
+        return Err(invalid("step.key_name", why));
+    }
     Ok(StepSpec {
+        request: request_spec(&step)?.map(Into::into),
+        key_name: Some(step.key_name).filter(|name| !name.is_empty()),
         step: name("step.step", &step.step)?,
         queue: (!step.queue.is_empty())
             .then(|| queue("step.queue", &step.queue))

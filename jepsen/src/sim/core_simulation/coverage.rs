@@ -395,7 +395,7 @@ impl Coverage {
             WakeSource::Limit => Milestone::WaitsForLimit,
             WakeSource::SerialKey => Milestone::WaitsForTurn,
             WakeSource::Held => Milestone::WaitsForPerson,
-            WakeSource::Child => Milestone::WaitsForChild,
+            WakeSource::Child | WakeSource::Reply => Milestone::WaitsForChild,
         });
     }
 }
@@ -408,7 +408,7 @@ fn kind_of_client_command(command: &ClientCommand) -> Milestone {
         ClientCommand::ChangeRun(RunAction::Terminate, _) => Milestone::Terminate,
         ClientCommand::ChangeRun(RunAction::Pause, _) => Milestone::Pause,
         ClientCommand::ChangeRun(RunAction::Resume, _) => Milestone::Resume,
-        ClientCommand::RetryNow(_) => Milestone::Retry,
+        ClientCommand::RetryNow(_) | ClientCommand::RepairEntity(_) | ClientCommand::SettleOutgoing(_) => Milestone::Retry,
         ClientCommand::Attach(_) => Milestone::Attach,
         ClientCommand::Advance(_) => Milestone::Advance,
         ClientCommand::Report(_) => Milestone::Report,

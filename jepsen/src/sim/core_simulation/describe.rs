@@ -227,7 +227,9 @@ fn describe_client_command(command: &ClientCommand) -> String {
         ClientCommand::WithdrawRequest(withdrawal) => {
             format!("withdraw request {} to {}", withdrawal.id, withdrawal.run)
         }
-        ClientCommand::Emit(emit) => describe_emit(emit),
+        ClientCommand::RepairEntity(repair) => format!("repair {}", repair.run),
+ClientCommand::SettleOutgoing(sent) => format!("settle a request of {}", sent.sender),
+ClientCommand::Emit(emit) => describe_emit(emit),
         ClientCommand::Signal(signal) => {
             format!("signal {} {} to {}", signal.name, signal.id, signal.run)
         }
@@ -437,6 +439,8 @@ fn describe_result(result: &StepResult) -> String {
 fn describe_operation(kind: &OperationKind) -> String {
     match kind {
         OperationKind::Step(spec) => describe_step(spec),
+OperationKind::Handle(request) => format!("handle {}", request.id),
+OperationKind::Commit(commit) => format!("commit {} requests", commit.requests.len()),
         OperationKind::Child(spec) => {
             let detached = if spec.detached { ", detached" } else { "" };
             format!("child {} of {}{detached}", spec.run, spec.workflow)

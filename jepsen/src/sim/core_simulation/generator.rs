@@ -655,5 +655,5 @@ pub(super) fn attach(process: &str, session: Option<SessionId>) -> Attach {
         } else {
             Protocol::FIRST
         },
-    }
+    entities: Vec::new(),}
 }

@@ -1,8 +1,9 @@
-//! Refuses child runs that belong to another partition or that the worker's API key does not permit.
+//! Keeps the children and the requests of a run within what its partition and the worker's API key permit.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use holdfast_scheduler::{
+    entry::StepSpec,
     entry::{Advance, ChildRefusal, ChildSpec, OperationKind},
     ids::{Name, OperationNo, RunId},
     reply::{AdvanceOutcome, Advanced, Outcome},
@@ -17,6 +18,29 @@ impl StreamReader {
         for operation in &mut advance.operations {
             if let OperationKind::Child(child) = &mut operation.kind {
                 child.refusal = self.refusal(&advance.run, child);
+            }
+        }
+    }
+
+    /// Stores the limits of the key with each request. The node that delivers it checks them.
+    pub(super) fn limit_requests(&self, advance: &mut Advance) {
+        let Some(key) = self.caller.key() else {
+            return;
+        };
+        let limit = |step: &mut StepSpec| {
+            if let Some(request) = &mut step.request {
+                Arc::make_mut(request).permitted.clone_from(&key.workflows);
+            }
+        };
+        for operation in &mut advance.operations {
+            if let OperationKind::Step(step) = &mut operation.kind {
+                limit(step);
+            } else if let OperationKind::Commit(commit) = &mut operation.kind {
+                commit
+                    .requests
+                    .iter_mut()
+                    .flat_map(|request| &mut request.sends)
+                    .for_each(limit);
             }
         }
     }

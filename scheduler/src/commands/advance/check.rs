@@ -5,11 +5,13 @@ use std::collections::BTreeSet;
 use crate::{
     apply_context::ApplyContext,
     bounds,
+    commands::entities,
     commands::store_part,
     entry::{
         Advance, AttemptOutcome, Certainty, MapSpec, Operation, OperationKind, RequestReply,
         StepSpec, Withdrawal,
     },
+    entry::{Commit, HandledRequest},
     ids::{FeatureLevel, Name, OperationNo, PayloadId, Seq},
     large_payload, levels,
     reply::Rejected,
@@ -65,6 +67,7 @@ fn check(
         )));
     }
     check_counts(run, advance)?;
+    entities::commit::check(run, advance)?;
     check_outputs(run, advance, level)?;
     if level >= levels::RELEASE_0_4_0 {
         for (_, names) in &advance.receives {
@@ -171,11 +174,25 @@ fn check_operation(operation: &Operation) -> Result<(), Rejected> {
         OperationKind::UndoTo(mark) => check_reference(operation.number, *mark),
         OperationKind::Complete(output) => check_payload("the run's output", output.len()),
         OperationKind::Fold(state) => check_payload("the state of a fold", state.len()),
-        OperationKind::Timer(_)
+        OperationKind::Commit(commit) => {
+            check_commit(commit, operation.payload().map_or(0, bytes::Bytes::len))
+        }
+        OperationKind::Handle(_)
+        | OperationKind::Timer(_)
         | OperationKind::Wait { .. }
         | OperationKind::SetAttribute { .. }
         | OperationKind::Fail { .. } => Ok(()),
     }
+}
+
+fn check_commit(commit: &Commit, state_bytes: usize) -> Result<(), Rejected> {
+    let (count, max) = (commit.requests.len(), bounds::REQUESTS_PER_COMMIT_MAX);
+    if count > max {
+        return Err(too_large("requests of one commit", count, max));
+    }
+    check_payload("the state", state_bytes)?;
+    let mut payloads = commit.requests.iter().flat_map(HandledRequest::payloads);
+    payloads.try_for_each(|payload| check_payload("a reply or a request", payload.len()))
 }
 
 fn check_receive(names: &[Name]) -> Result<(), Rejected> {
@@ -239,7 +256,9 @@ fn check_map(spec: &MapSpec) -> Result<(), Rejected> {
     let is_plain = step.queue.is_none()
         && step.undo.is_none()
         && step.certainty == Certainty::AtLeastOnce
-        && !step.inline;
+        && !step.inline
+        && step.key_name.is_none()
+        && step.request.is_none();
     if spec.in_flight_max == 0 || !is_plain {
         let why =
             "a map needs at least one item in flight, and its step has no queue, undo or probe";

@@ -12,6 +12,11 @@ use crate::{
         answer_wait::register_token, children::start_child, emit, grant_lease::remember_undo,
         limit_queue::schedule_step, open_requests, reopen_waits::take_waiting, undos,
     },
+    commands::{
+        entities,
+        named_keys::{self, Occurrence},
+        outgoing,
+    },
     effect::Effect,
     entry::{Advance, Certainty, Operation, OperationKind, StepSpec, TimerSpec},
     ids::FeatureLevel,
@@ -64,7 +69,7 @@ fn accept_one<R: Rows>(
     changes: &mut Changes,
 ) -> Result<Option<Outcome>, Fault> {
     match &operation.kind {
-        OperationKind::Step(spec) => open_step(context, run, operation, spec)?,
+        OperationKind::Step(spec) => return open_step(context, run, operation, spec),
         OperationKind::Child(spec) => return start_child(context, run, operation, spec),
         OperationKind::Map(spec) => {
             let map = Map::new(operation.number, operation.key.clone(), spec.clone());
@@ -91,6 +96,19 @@ fn accept_one<R: Rows>(
             close_waits(context, run, changes)?;
             changes.folded = Some(state.clone());
         }
+        OperationKind::Handle(request) => {
+            changes.record_as(entities::commit::begin(
+                context,
+                run,
+                operation.number,
+                request,
+            )?);
+        }
+        OperationKind::Commit(commit) => {
+            changes.record_as(entities::commit::apply(context, run, commit)?);
+            changes.state.clone_from(&commit.state);
+            changes.end = Some(entities::completed());
+        }
         OperationKind::Complete(output) => changes.end = Some(End::Completed(output.clone())),
         OperationKind::Fail { code, message } => {
             let (code, message) = (code.clone(), truncated(message));
@@ -98,6 +116,15 @@ fn accept_one<R: Rows>(
         }
     }
     Ok(None)
+}
+
+impl Changes {
+    /// Replaces what the journal gets of the last operation.
+    fn record_as(&mut self, kind: OperationKind) {
+        if let Some(operation) = self.accepted_operations.last_mut() {
+            operation.kind = kind;
+        }
+    }
 }
 
 /// The operation as the journal has it. Earlier releases do not know which payloads are expected.
@@ -117,9 +144,13 @@ fn open_step<R: Rows>(
     run: &mut Run,
     operation: &Operation,
     spec: &StepSpec,
-) -> Result<(), Fault> {
+) -> Result<Option<Outcome>, Fault> {
     let input_seq = run.next_seq; // the journal row of this Advance
-    let step = Step::new(spec, input_seq, context.now);
+    let occurrence = Occurrence::Step(operation.key.occurrence);
+    let step = Step {
+        key: named_keys::of_step(context, run, spec, occurrence)?,
+        ..Step::new(spec, input_seq, context.now)
+    };
     let kind = OpenKind::Step(Arc::new(step));
     run.add_open_operation(operation.number, operation.key.clone(), kind);
     if run.keep_key(operation) && matches!(spec.certainty, Certainty::Reconcile(_)) {
@@ -132,7 +163,7 @@ fn open_step<R: Rows>(
     if !spec.limits.is_empty() {
         schedule_step(context, run, operation.number)?;
     }
-    Ok(())
+    Ok(outgoing::send_step(context, run, operation.number, spec))
 }
 
 /// Returns the outcome of a timer that is due already.

@@ -512,6 +512,8 @@ fn without_result(operation: &Operation) -> Option<(OperationNo, String)> {
         | OperationKind::UndoTo(_)
         | OperationKind::Fold(_)
         | OperationKind::Complete(_)
+        | OperationKind::Handle(_)
+        | OperationKind::Commit(_)
         | OperationKind::Fail { .. } => return None,
     };
     Some((operation.number, why))

@@ -16,6 +16,7 @@ use crate::{
         attribute::Attributes, child::ParentRun, run_order::RunOrder, step::PendingUndo,
         warning::Warning,
     },
+    values::{entity::StoredState, named_key::NamedKey},
 };
 
 /// A run that has ended. Fields without a comment are those of `Run`.
@@ -53,6 +54,8 @@ pub struct FinishedRun {
     pub kept_for_parent: bool,
     /// The retention period is over. Input, output, journal, views and index rows are deleted.
     pub forgotten: bool,
+    /// Set for an entity.
+    pub entity_state: Option<StoredState>,
 }
 
 impl FinishedRun {
@@ -80,6 +83,8 @@ impl FinishedRun {
         match &self.end {
             _ if self.forgotten => RetentionClass::Id,
             _ if self.kept_for_parent => RetentionClass::WithParent,
+            // The IDs of its requests need the longer period.
+            _ if self.entity_state.is_some() => RetentionClass::Failed,
             End::Completed(_) => RetentionClass::Completed,
             End::Failed { .. } | End::Cancelled(_) | End::Terminated { .. } | End::TimedOut(_) => {
                 RetentionClass::Failed
@@ -137,9 +142,19 @@ pub struct UnansweredStep {
 pub struct KeySource {
     pub generation: Generation,
     pub operation: OperationNo,
+    /// Takes the place of the other fields.
+    pub named: Option<NamedKey>,
 }
 
 impl KeySource {
+    pub fn numbered(generation: Generation, operation: OperationNo) -> Self {
+        Self {
+            generation,
+            operation,
+            named: None,
+        }
+    }
+
     /// Finds the source of the key that an operation of this generation has.
     pub fn find(
         own: Generation,
@@ -149,10 +164,7 @@ impl KeySource {
     ) -> Self {
         let repeated = unanswered.iter().find(|step| step.again == Some(operation));
         repeated.map_or_else(
-            || Self {
-                generation: generation_of(own, kept, operation),
-                operation,
-            },
+            || Self::numbered(generation_of(own, kept, operation), operation),
             |step| step.source,
         )
     }

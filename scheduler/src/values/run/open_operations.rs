@@ -9,6 +9,7 @@ use crate::{
     entry::{Fallible, OperationKind},
     ids::{Name, OperationNo, StepKey, Token},
     time::Timestamp,
+    values::outgoing::OutgoingKey,
     values::step::{AttemptState, Step},
 };
 
@@ -194,6 +195,16 @@ impl Run {
     /// Whether no operation of the workflow is open.
     pub fn awaits_nothing(&self) -> bool {
         self.open.is_empty() && self.maps.is_empty() && self.open_children == 0
+    }
+
+    /// The steps and undos that are requests to other runs, and wait for their outcomes.
+    pub fn sent_requests(&self) -> impl Iterator<Item = (OperationNo, OutgoingKey)> {
+        let steps = self
+            .steps()
+            .filter_map(|(operation, step)| Some((operation, step.attempts.sent()?)));
+        let undos = self.undos.iter();
+        steps
+            .chain(undos.filter_map(|undo| Some((undo.operation, undo.attempts.as_ref()?.sent()?))))
     }
 
     pub fn has_leased_step(&self) -> bool {

@@ -29,7 +29,7 @@ impl Run {
             return None;
         }
         // One undo after the other: newer steps may have to be undone since this one began.
-        if let Some(undo) = self.leased_undo() {
+        if let Some(undo) = self.running_undo() {
             return Some(undo);
         }
         if self.undos_wait_for_children() {
@@ -40,10 +40,11 @@ impl Run {
         step_is_over.then_some(undo)
     }
 
-    pub fn leased_undo(&self) -> Option<&PendingUndo> {
-        let is_leased = |attempts: &Attempts| attempts.lease().is_some();
+    pub fn running_undo(&self) -> Option<&PendingUndo> {
+        let is_running =
+            |attempts: &Attempts| attempts.lease().is_some() || attempts.sent().is_some();
         let mut undos = self.undos.iter();
-        undos.find(|undo| undo.attempts.as_ref().is_some_and(is_leased))
+        undos.find(|undo| undo.attempts.as_ref().is_some_and(is_running))
     }
 
     /// Whether children have to end before the next undo begins.

@@ -73,6 +73,8 @@ pub enum WakeSource {
     Deadline,
     /// A signal may arrive.
     Subscription,
+    /// A request to another run gets its outcome.
+    Reply,
     /// A child run ends.
     Child,
     /// A place at a limit becomes free.
@@ -227,7 +229,7 @@ impl Run {
     }
 
     fn ready_undo(&self) -> Option<(Work, ReadyWork)> {
-        let undo = self.next_undo()?;
+        let undo = self.next_undo().filter(|undo| !undo.is_request)?;
         let AttemptState::Scheduled { since } = undo.attempts.as_ref()?.state else {
             return None;
         };
@@ -296,7 +298,8 @@ impl Run {
             AttemptState::Scheduled { .. }
             | AttemptState::Leased(_)
             | AttemptState::Backoff { .. }
-            | AttemptState::Held => None,
+            | AttemptState::Held
+            | AttemptState::Sent(_) => None,
         }
     }
 
@@ -311,7 +314,12 @@ impl Run {
             Mode::Scheduled { at } => Some(*at),
             Mode::Live => {
                 let open = self.open.values().filter_map(OpenOperation::next_due);
-                let other = [self.due, children, self.next_undo_retry()];
+                let other = [
+                    self.due,
+                    children,
+                    self.next_undo_retry(),
+                    self.entity_due(),
+                ];
                 open.chain(other.into_iter().flatten()).min()
             }
             Mode::Undoing { .. } => children.or_else(|| self.next_undo_retry()),
@@ -353,7 +361,12 @@ impl Run {
         if self.open_children > 0 {
             return Some(WakeSource::Child);
         }
-        let waits = self.is_live() && self.open.values().any(|open| open.kind.is_wait());
+        if self.sent_requests().next().is_some() {
+            return Some(WakeSource::Reply);
+        }
+        let is_idle_entity = self.is_between_requests() && self.offered_requests().next().is_none();
+        let waits = self.is_live()
+            && (is_idle_entity || self.open.values().any(|open| open.kind.is_wait()));
         waits.then_some(WakeSource::Subscription)
     }
 }

@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use crate::{
+    entry::EntitySpec,
     ids::{Name, RunId, Version},
     reply::Status,
     time::{Millis, Timestamp},
@@ -82,6 +83,8 @@ pub struct VersionRow {
     /// A description of the input. Empty if it is not known. It can be long, and most runs copy this
     /// row several times.
     pub shape: Arc<str>,
+    /// Set if its runs are entities. It has all handlers that workers have ever registered for this version.
+    pub entity: Option<Arc<EntitySpec>>,
 }
 
 impl VersionRow {
@@ -93,6 +96,7 @@ impl VersionRow {
             queue: queue.clone(),
             open: BTreeMap::new(),
             shape: "".into(),
+            entity: None,
         }
     }
 }

@@ -1,0 +1,165 @@
+//! Reads the states of entities in a test cluster, and delivers the requests that its workflows send.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use holdfast_codec::wire::{
+    self, entities,
+    relay::{self, Answer, CallFailed, Next},
+    run_requests,
+};
+use holdfast_proto::{codes, v1};
+use holdfast_scheduler::{
+    entry::{ClientCommand, Command, Deploy, SettleOutgoing},
+    ids::{RequestId, RunId, Version},
+    leader::Input,
+    reply::Reply,
+    time::Timestamp,
+    values::outgoing::{OutgoingKey, OutgoingRequest},
+    views,
+};
+use tonic::Status;
+use tonic_types::StatusExt;
+
+use super::{
+    TestCluster,
+    calls::{bad_request, refused_by_core},
+    state::{NAMESPACE, READABLE, State},
+};
+
+impl TestCluster {
+    /// Makes a version of a workflow or an entity the current one, as `holdfast deploy set` does.
+    ///
+    /// # Panics
+    /// No worker has registered this version.
+    pub fn deploy(&self, name: &str, version: u32) {
+        if let Err(why) = self.try_deploy(name, version) {
+            panic!("{why}");
+        }
+    }
+
+    pub(crate) fn try_deploy(&self, name: &str, version: u32) -> Result<(), String> {
+        let deploy = ClientCommand::Deploy(Deploy {
+            workflow: wire::name("name", name).map_err(|bad| bad.to_string())?,
+            version: Version(version),
+            request: RequestId::from_stored(&crate::Client::request_id()),
+        });
+        let deployed = self.node.with(|state| state.apply_change(deploy));
+        deployed
+            .map(drop)
+            .map_err(|refused| refused.message().to_owned())
+    }
+}
+
+impl State {
+    pub(super) fn get_state(
+        &self,
+        request: &v1::GetStateRequest,
+    ) -> Result<v1::EntityState, Status> {
+        let id = wire::run_id(&request.run_id).map_err(bad_request)?;
+        let state = entities::read_state(&self.rows, &id, &self.run(&id)?).expect(READABLE);
+        state.map_err(|rejected| refused_by_core(&rejected))
+    }
+
+    fn outgoing(&self) -> Vec<(OutgoingKey, Arc<OutgoingRequest>)> {
+        let mut all = Vec::new();
+        let scanned = views::scan_outgoing(&self.rows, OutgoingKey::default(), |key, request| {
+            all.push((key, request));
+            true
+        });
+        scanned.expect(READABLE);
+        all
+    }
+
+    /// When requests have to be sent or withdrawn.
+    pub(super) fn outgoing_times(&self) -> impl Iterator<Item = Timestamp> {
+        let all = self.outgoing().into_iter();
+        all.flat_map(|(key, request)| request.withdraw_at.into_iter().chain([key.due]))
+    }
+
+    /// Does what the relay of a node would do by now.
+    pub(super) fn deliver_requests(&mut self) {
+        let mut has_settled = true;
+        while std::mem::take(&mut has_settled) {
+            let mut blocked = BTreeSet::new();
+            for (key, request) in self.outgoing() {
+                let pair = (request.sender.clone(), request.spec.run.clone());
+                let is_given_up = request.withdraw_at.is_some_and(|at| at <= self.now);
+                if key.due > self.now || (blocked.contains(&pair) && !is_given_up) {
+                    continue;
+                }
+                match self.deliver(&request) {
+                    Next::Settle(reply) => {
+                        let sender = request.sender.clone();
+                        let settle =
+                            ClientCommand::SettleOutgoing(SettleOutgoing { sender, key, reply });
+                        has_settled |= self.relay(settle) == Reply::Done;
+                    }
+                    Next::Repeat => _ = blocked.insert(pair),
+                    Next::Wait | Next::Withdraw(_) => {}
+                }
+            }
+        }
+    }
+
+    fn deliver(&mut self, request: &OutgoingRequest) -> Next {
+        let message = relay::message(NAMESPACE, request);
+        let (run, id) = (
+            &request.spec.run,
+            RequestId::from_stored(&message.request_id),
+        );
+        let sent = self.send_outgoing(&message, run, &id);
+        let next = relay::after_send(request, answer(sent), self.now);
+        let Next::Withdraw(refusal) = next else {
+            return next;
+        };
+        let withdrawal = run_requests::withdraw(&relay::withdrawal(&message)).map_err(bad_request);
+        let withdrawn = withdrawal
+            .and_then(|command| self.call(ClientCommand::WithdrawRequest(command), run, &id));
+        relay::after_withdrawal(answer(withdrawn), refusal)
+    }
+
+    fn send_outgoing(
+        &mut self,
+        message: &v1::SendRequest,
+        run: &RunId,
+        id: &RequestId,
+    ) -> Result<v1::RequestStatus, Status> {
+        let send = run_requests::send(message).map_err(bad_request)?;
+        if let Ok(known) = self.request(run, id)
+            && known.record.digest == send.digest
+        {
+            return Ok(run_requests::status(run, id, &known));
+        }
+        if let Some(start) = &send.start {
+            self.check_start(start)?;
+        }
+        self.call(ClientCommand::SendRequest(send), run, id)
+    }
+
+    fn call(
+        &mut self,
+        command: ClientCommand,
+        run: &RunId,
+        id: &RequestId,
+    ) -> Result<v1::RequestStatus, Status> {
+        if let Reply::Rejected(rejected) = self.relay(command) {
+            return Err(refused_by_core(&rejected));
+        }
+        Ok(run_requests::status(run, id, &self.request(run, id)?))
+    }
+
+    fn relay(&mut self, command: ClientCommand) -> Reply {
+        let (reply, effects) = self.append(Command::Client(command));
+        self.follow(Input::Effects(effects));
+        reply
+    }
+}
+
+fn answer(result: Result<v1::RequestStatus, Status>) -> Answer {
+    result.map_err(|failed| CallFailed {
+        code: failed
+            .get_details_error_info()
+            .and_then(|info| codes::by_id(&info.reason).copied()),
+        message: failed.message().to_owned(),
+    })
+}

@@ -1,0 +1,155 @@
+//! Decides how a request of a workflow is delivered. Nodes and test clusters make the calls.
+//!
+//! Each call can be repeated, by any node. The sender learns that its request was not handled only after a withdrawal has made
+//! that final, because the call of an earlier leader may still be on its way.
+
+use bytes::Bytes;
+use holdfast_proto::{
+    codes::{self, Code},
+    v1::{self, RequestState},
+};
+use holdfast_scheduler::{
+    bounds::RUN_ID_BYTES_MAX,
+    entry::RequestReply,
+    time::Timestamp,
+    values::outgoing::{OutgoingRequest, TIMED_OUT},
+};
+
+use super::{KeyPurpose, hex_digest, idempotency_key};
+
+/// Why a call has failed. Without a code, its outcome is unknown.
+pub struct CallFailed {
+    pub code: Option<Code>,
+    pub message: String,
+}
+
+pub type Answer = Result<v1::RequestStatus, CallFailed>;
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum Next {
+    /// The sender gets this outcome.
+    Settle(RequestReply),
+    /// The request has to be withdrawn. If that succeeds, the sender gets this refusal.
+    Withdraw(RequestReply),
+    /// The request is stored, and has no outcome yet.
+    Wait,
+    /// The request has to be sent again after a pause.
+    Repeat,
+}
+
+pub fn message(namespace: &str, request: &OutgoingRequest) -> v1::SendRequest {
+    let spec = &request.spec;
+    v1::SendRequest {
+        run_id: spec.run.to_string(),
+        name: spec.name.to_string(),
+        request_id: id_of(namespace, request),
+        input: request.input.clone(),
+        wait_ms: 0,
+        // A loop that has ended would begin again without its state.
+        start: spec.workflow.as_ref().map(|workflow| v1::StartRequest {
+            workflow: workflow.to_string(),
+            input: Bytes::from_static(b"null"),
+            if_ended: v1::IfEnded::Reject.into(),
+            ..v1::StartRequest::default()
+        }),
+    }
+}
+
+pub fn withdrawal(sent: &v1::SendRequest) -> v1::WithdrawRequest {
+    v1::WithdrawRequest {
+        run_id: sent.run_id.clone(),
+        request_id: sent.request_id.clone(),
+    }
+}
+
+fn id_of(namespace: &str, request: &OutgoingRequest) -> String {
+    let key = |purpose| idempotency_key(namespace, &request.sender, request.source, purpose);
+    let id = match request.undo_attempt {
+        None => key(KeyPurpose::Step),
+        Some(1) => key(KeyPurpose::Undo),
+        Some(attempt) => format!("{}{attempt}", key(KeyPurpose::Undo)),
+    };
+    if id.len() > RUN_ID_BYTES_MAX {
+        hex_digest(&[id.as_bytes()])
+    } else {
+        id
+    }
+}
+
+pub fn after_send(request: &OutgoingRequest, answer: Answer, now: Timestamp) -> Next {
+    let (run, name) = (&request.spec.run, &request.spec.name);
+    let is_given_up = request.withdraw_at.is_some_and(|at| at <= now);
+    let withdrawn = || {
+        refusal(
+            TIMED_OUT,
+            format!("request {name} was withdrawn before {run} had received it"),
+        )
+    };
+    let failed = match answer {
+        Ok(status) => {
+            return match status.state() {
+                RequestState::Queued if is_given_up => Next::Withdraw(withdrawn()),
+                RequestState::NotReceived => Next::Withdraw(refusal(
+                    "RUN_ENDED",
+                    format!("{run} has ended without receiving request {name}"),
+                )),
+                _ => after_withdrawal(Ok(status), withdrawn()),
+            };
+        }
+        Err(failed) => failed,
+    };
+    match failed.code {
+        // A withdrawal would concern the request or the run of somebody else.
+        Some(codes::KEY_REUSED | codes::ID_CONFLICT | codes::OUTSIDE_LIMITS) => {
+            Next::Settle(refusal("REFUSED", failed.message))
+        }
+        Some(codes::INVALID_INPUT | codes::TOO_LARGE) => {
+            Next::Withdraw(refusal("REFUSED", failed.message))
+        }
+        Some(codes::RUN_ENDED | codes::RUN_FORGOTTEN) => {
+            Next::Withdraw(refusal("RUN_ENDED", failed.message))
+        }
+        // With a start, the request waits for a deploy that registers the workflow.
+        Some(codes::NOT_FOUND) if request.spec.workflow.is_none() => {
+            Next::Withdraw(refusal("NOT_FOUND", failed.message))
+        }
+        _ if is_given_up => Next::Withdraw(withdrawn()),
+        _ => Next::Repeat,
+    }
+}
+
+/// Never asks for another withdrawal.
+pub fn after_withdrawal(answer: Answer, if_withdrawn: RequestReply) -> Next {
+    let status = match answer.map_err(|failed| failed.code) {
+        Ok(status) => status,
+        Err(Some(codes::NOT_FOUND | codes::RUN_ENDED | codes::RUN_FORGOTTEN)) => {
+            return Next::Settle(if_withdrawn);
+        }
+        Err(_) => return Next::Repeat,
+    };
+    Next::Settle(match status.state() {
+        RequestState::Unspecified | RequestState::Queued | RequestState::Received => {
+            return Next::Wait;
+        }
+        RequestState::Withdrawn | RequestState::NotReceived => if_withdrawn,
+        RequestState::Replied => RequestReply::Value(status.reply),
+        RequestState::Refused => {
+            let v1::Failure { code, message } = status.refusal.unwrap_or_default();
+            RequestReply::Refusal { code, message }
+        }
+        RequestState::Unanswered => {
+            let (run, name) = (status.run_id, status.name);
+            refusal(
+                "UNANSWERED",
+                format!(
+                    "{run} has received request {name}, and has ended or folded without a reply"
+                ),
+            )
+        }
+    })
+}
+
+fn refusal(code: &str, message: String) -> RequestReply {
+    let code = code.to_owned();
+    RequestReply::Refusal { code, message }
+}

@@ -1,0 +1,70 @@
+//! Entities, and the requests that workflows send.
+
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::{format, journal::StepIntent, payload::Payload, requests::Refusal};
+use crate::v1::{self, handled_request::Outcome};
+
+/// A request in the journal of an entity.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct HandledRequest {
+    id: String,
+    name: String,
+    #[schema(format = DateTime)]
+    arrived: Option<String>,
+    /// Input of the request, if requested with `payloads=true`.
+    #[schema(value_type = Value)]
+    input: Payload,
+    /// The reply, if requested with `payloads=true`.
+    #[schema(value_type = Value)]
+    reply: Payload,
+    refusal: Option<Refusal>,
+    /// Where the handler has failed if it has a bug, and if requested with `payloads=true`.
+    traceback: Option<String>,
+    /// The requests that the handler has sent without waiting for them.
+    sends: Vec<StepIntent>,
+}
+
+/// Where a workflow sends a request.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct RequestTarget {
+    run_id: String,
+    /// The workflow with which that run is started if there is none.
+    workflow: Option<String>,
+    /// Name of the request.
+    request: String,
+    /// The delay, if the sender does not wait for the outcome.
+    send_after: Option<String>,
+}
+
+impl From<v1::HandledRequest> for HandledRequest {
+    fn from(request: v1::HandledRequest) -> Self {
+        let (reply, refusal) = match request.outcome {
+            Some(Outcome::Reply(reply)) => (Payload::from_stored(&reply), None),
+            Some(Outcome::Refusal(refusal)) => (Payload::default(), Some(refusal.into())),
+            None => (Payload::default(), None),
+        };
+        Self {
+            id: request.request_id,
+            name: request.name,
+            arrived: format::optional_time(request.arrived_unix_ms),
+            input: Payload::from_stored(&request.input),
+            reply,
+            refusal,
+            traceback: format::optional_text(request.traceback),
+            sends: request.sends.into_iter().map(Into::into).collect(),
+        }
+    }
+}
+
+impl From<v1::RequestTarget> for RequestTarget {
+    fn from(target: v1::RequestTarget) -> Self {
+        Self {
+            run_id: target.run_id,
+            workflow: format::optional_text(target.workflow),
+            request: target.name,
+            send_after: target.send_after_ms.map(format::duration),
+        }
+    }
+}

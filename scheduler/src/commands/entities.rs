@@ -1,0 +1,144 @@
+//! The life of an entity: how a request begins and ends, and what happens between two requests.
+//!
+//! Each request is like a short run. It ends as a run does, by `begin_ending`: its steps stop, its children end, and after a
+//! failure its undos follow. Where a run would then become final, the entity turns to its next request.
+
+pub mod commit;
+pub mod repair;
+pub mod state;
+pub mod versions;
+
+use bytes::Bytes;
+
+use crate::{
+    apply_context::ApplyContext,
+    bounds,
+    commands::{completed_children, ending::begin_ending, fold_journal::fold_journal},
+    entry::StateChange,
+    ids::{DeliveryNo, OperationNo, Seq},
+    reply::End,
+    rows::{Fault, Rows},
+    values::{
+        entity::Entity,
+        run::{Mode, Run},
+    },
+};
+
+/// A busy entity reaches this number of rows or operations within months. It then counts from 0 again.
+const NUMBERS_MAX: u32 = 1 << 31;
+
+fn entity_of(run: &mut Run) -> &mut Entity {
+    run.entity.as_mut().expect("the run is an entity")
+}
+
+/// How a request ends that has been committed, and an entity that has deleted its state.
+pub fn completed() -> End {
+    End::Completed(Bytes::from_static(b"null"))
+}
+
+/// Whether this end is only that of a request.
+pub fn goes_on(run: &Run, end: &End) -> bool {
+    let Some(entity) = &run.entity else {
+        return false;
+    };
+    match end {
+        End::Completed(_) => !entity.is_ending || !run.open_requests.list.is_empty(),
+        End::Failed { .. } => true,
+        // A parent waits for the end of a child that it has cancelled.
+        End::Cancelled(_) => run.parent_run.as_ref().is_none_or(|link| link.detached),
+        End::Terminated { .. } | End::TimedOut(_) => false,
+    }
+}
+
+/// Forgets a request whose steps, children and undos are over, and refuses it unless it was committed.
+pub fn end_request<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    end: &End,
+) -> Result<(), Fault> {
+    if let Some(number) = run.request_in_progress().map(|request| request.number) {
+        commit::refuse(context, run, number, end)?;
+    }
+    if std::mem::take(&mut run.has_undoable_children) {
+        while completed_children::release(context, &run.id)? {}
+    }
+    run.mode = Mode::Live;
+    run.maps.clear();
+    run.undos.clear();
+    run.failed_steps.clear();
+    run.children_to_end = None;
+    run.forget_failures_of_workers();
+    entity_of(run).is_ending = false;
+    begin_journal(context, run)?;
+    run.ready_since = None;
+    prepare_next(context, run)
+}
+
+/// Makes the rows so far history, and deletes the older half of the history if it is long enough.
+fn begin_journal<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run) -> Result<(), Fault> {
+    let Entity {
+        next_cut,
+        requests_since_cut,
+        ..
+    } = *entity_of(run);
+    if run.next_seq.0.max(run.next_operation.0) >= NUMBERS_MAX {
+        cut_history(context, run, run.next_seq)?;
+        (run.next_seq, run.next_operation) = (Seq(0), OperationNo(0));
+        run.folded.first_row = Seq(0);
+        entity_of(run).next_cut = Seq(0);
+    } else if requests_since_cut >= bounds::HISTORY_REQUESTS_MIN
+        || run.journal_bytes >= bounds::HISTORY_BYTES
+        || run.next_seq.0 - next_cut.0 >= bounds::HISTORY_ROWS
+    {
+        cut_history(context, run, next_cut)?;
+    }
+    run.cached = None;
+    run.last_delivery = DeliveryNo(0);
+    (run.folded.rows_at_pause, run.folded.bytes_at_pause) = (0, 0);
+    entity_of(run).first_row = run.next_seq;
+    entity_of(run).first_operation = run.next_operation;
+    Ok(())
+}
+
+fn cut_history<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    first_kept: Seq,
+) -> Result<(), Fault> {
+    fold_journal(context, run, first_kept)?;
+    run.folded.idle_folds = 0;
+    run.journal_bytes = 0;
+    entity_of(run).next_cut = run.next_seq;
+    entity_of(run).requests_since_cut = 0;
+    Ok(())
+}
+
+/// Gives an entity between two requests the current version, and makes it ready if a request waits.
+pub fn prepare_next<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+) -> Result<(), Fault> {
+    if !run.is_between_requests() {
+        return Ok(());
+    }
+    versions::take_current(context, run)?;
+    for request in &mut run.open_requests.list {
+        request
+            .postponed_until
+            .take_if(|until| *until <= context.now);
+    }
+    if run.offered_requests().next().is_some() {
+        run.wake(context.now);
+    }
+    Ok(())
+}
+
+/// Tries postponed requests again, or ends an entity that has been idle for too long.
+pub fn fire<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run) -> Result<(), Fault> {
+    prepare_next(context, run)?; // the code may have another idle timeout by now
+    if run.entity_due().is_some_and(|due| due <= context.now) {
+        state::change(context, run, &StateChange::Delete)?;
+        begin_ending(context, run, completed())?;
+    }
+    Ok(())
+}

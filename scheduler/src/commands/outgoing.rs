@@ -1,0 +1,220 @@
+//! The requests that workflows send: their rows, and `SettleOutgoing`, which brings their outcomes back.
+//!
+//! To its run, a request is a step in the state `Sent`. Only its real outcome ends it, so that a run never goes on, or ends,
+//! without knowing whether the request was handled.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::{
+    apply_context::ApplyContext,
+    commands::{
+        attempt_outcome::finish_attempt, ending::store_or_finish, grant_lease::remember_undo,
+        named_keys, undos::finish_undo_attempt,
+    },
+    effect::Effect,
+    entry::{AttemptOutcome, OperationKind, RequestReply, RequestSpec, SettleOutgoing, StepSpec},
+    ids::OperationNo,
+    journal::Delivery,
+    reply::{Outcome, Reply},
+    rows::{Fault, Key, Row, Rows, TypedRows},
+    values::{
+        outgoing::{OutgoingKey, OutgoingRequest, TIMED_OUT},
+        run::{KeySource, Run},
+        warning::{Warning, add_warnings},
+    },
+};
+
+/// Sends the request of a step that has just been opened. Returns the outcome of the step, if it has one at once.
+pub fn send_step<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    operation: OperationNo,
+    spec: &StepSpec,
+) -> Option<Outcome> {
+    let request = spec.request.as_ref()?;
+    let is_awaited = request.send_after.is_none();
+    if is_awaited && request.run == run.id {
+        run.open.remove(&operation);
+        return Some(Outcome::Failed {
+            code: "REFUSED".to_owned(),
+            message: "a run cannot wait for a request to itself; send it without waiting"
+                .to_owned(),
+            attempts: 0,
+        });
+    }
+    let key = send(context, run, spec, run.key_source(operation))?;
+    if !is_awaited {
+        run.open.remove(&operation);
+        return Some(Outcome::Done(Bytes::from_static(b"null")));
+    }
+    run.step_mut(operation)?.attempts.send(key);
+    remember_undo(run, operation);
+    None
+}
+
+/// Stores the request that a step describes. `None` if it is another kind of step.
+pub fn send<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &Run,
+    step: &StepSpec,
+    source: KeySource,
+) -> Option<OutgoingKey> {
+    let spec = step.request.clone()?;
+    let due = context.now.after(spec.send_after.unwrap_or_default());
+    let request = OutgoingRequest {
+        sender: run.id.clone(),
+        spec,
+        input: step.input.clone(),
+        source,
+        undo_attempt: None,
+        withdraw_at: step.timeout.map(|timeout| due.after(timeout)),
+    };
+    let ticket = context.next_ticket();
+    let key = OutgoingKey { due, ticket };
+    store(context, key, request);
+    Some(key)
+}
+
+/// Sends the request that undoes the one of this operation.
+pub fn send_undo<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    operation: OperationNo,
+) -> Result<(), Fault> {
+    let (sender, generation) = (run.id.clone(), run.generation);
+    let source = run.key_source(operation);
+    let undo = run
+        .undo_mut(operation)
+        .expect("the caller has found the undo");
+    let row = context.journal_row(&sender, generation, undo.input_seq)?;
+    let mut operations = row.iter().flat_map(|row| &row.operations);
+    let undone = operations.find(|found| found.number == operation);
+    let Some(OperationKind::Step(StepSpec {
+        request: Some(spec),
+        input,
+        ..
+    })) = undone.map(|undone| &undone.kind)
+    else {
+        return Err(Fault(format!("run {sender} lacks its request {operation}")));
+    };
+    let key = OutgoingKey {
+        due: context.now,
+        ticket: context.next_ticket(),
+    };
+    let attempts = undo.attempts.as_mut().expect("the undo has begun");
+    attempts.send(key);
+    let request = OutgoingRequest {
+        sender,
+        spec: Arc::new(RequestSpec {
+            name: undo.undo.clone(),
+            ..RequestSpec::clone(spec)
+        }),
+        input: input.clone(),
+        source,
+        undo_attempt: Some(attempts.count),
+        withdraw_at: None,
+    };
+    store(context, key, request);
+    Ok(())
+}
+
+/// Lets a node withdraw the request of a step. Returns whether the step is a request.
+pub fn withdraw<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &Run,
+    operation: OperationNo,
+) -> Result<bool, Fault> {
+    let Some(key) = run.step(operation).and_then(|step| step.attempts.sent()) else {
+        return Ok(false);
+    };
+    if let Some(request) = context.outgoing(key)? {
+        let withdrawn = OutgoingRequest {
+            withdraw_at: Some(key.due),
+            ..Arc::unwrap_or_clone(request)
+        };
+        store(context, key, withdrawn);
+    }
+    Ok(true)
+}
+
+fn store<R: Rows>(context: &mut ApplyContext<'_, R>, key: OutgoingKey, request: OutgoingRequest) {
+    context.put(Key::Outgoing(key), Row::Outgoing(Arc::new(request)));
+    context.emit(Effect::Outgoing(key));
+}
+
+/// A repeat finds no row, and changes nothing.
+pub fn settle<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    command: &SettleOutgoing,
+) -> Result<Reply, Fault> {
+    let Some(request) = context.outgoing(command.key)? else {
+        return Ok(Reply::Done);
+    };
+    context.delete(Key::Outgoing(command.key));
+    if request.spec.send_after.is_some() {
+        warn_of_refusal(context, &request, &command.reply)?;
+        return Ok(Reply::Done);
+    }
+    let Some(mut run) = context.run(&request.sender)?.map(Arc::unwrap_or_clone) else {
+        return Ok(Reply::Done); // it was terminated
+    };
+    let outcome = match command.reply.clone() {
+        RequestReply::Value(reply) => AttemptOutcome::Done(reply),
+        RequestReply::Refusal { code, message } => AttemptOutcome::Terminal { code, message },
+    };
+    let awaiting = run.sent_requests().find(|(_, key)| *key == command.key);
+    match awaiting {
+        Some((operation, _)) if request.undo_attempt.is_some() => {
+            finish_undo_attempt(context, &mut run, operation, &outcome)?;
+        }
+        Some((operation, _)) => settle_step(context, &mut run, operation, &outcome)?,
+        None => return Ok(Reply::Done),
+    }
+    store_or_finish(context, run)?;
+    Ok(Reply::Done)
+}
+
+fn settle_step<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    operation: OperationNo,
+    outcome: &AttemptOutcome,
+) -> Result<(), Fault> {
+    if let AttemptOutcome::Terminal { code, .. } = outcome {
+        run.remove_undo(operation);
+        if code == TIMED_OUT {
+            // The ID stays withdrawn, so another try needs another one.
+            named_keys::retire(context, &run.id, run.key_source(operation).named)?;
+        }
+    }
+    // A restart has to know also of a withdrawn request whether it was handled.
+    if let Some(seen) = finish_attempt(context, run, operation, outcome)? {
+        context.deliver(run, Delivery::outcomes(vec![(operation, seen)]));
+    }
+    Ok(())
+}
+
+fn warn_of_refusal<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    request: &OutgoingRequest,
+    reply: &RequestReply,
+) -> Result<(), Fault> {
+    let RequestReply::Refusal { code, message } = reply else {
+        return Ok(());
+    };
+    let sent = format!("sent request {} to {}", request.spec.name, request.spec.run);
+    let warnings = [Warning::new(&sent, &format!("[{code}] {message}"))];
+    if let Some(mut run) = context.run(&request.sender)? {
+        Arc::make_mut(&mut run).add_warnings(&warnings);
+        context.store_run(run);
+    } else if let Some(mut run) = context
+        .finished(&request.sender)?
+        .filter(|run| !run.forgotten)
+    {
+        add_warnings(&mut Arc::make_mut(&mut run).warnings, &warnings);
+        context.put(Key::Finished(run.id.clone()), Row::Finished(run));
+    }
+    Ok(())
+}

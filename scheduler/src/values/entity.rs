@@ -1,0 +1,122 @@
+//! `Entity`: what a run has besides if it is a state with handlers.
+
+use crate::{
+    bounds,
+    entry::EntitySpec,
+    ids::{Name, OperationNo, Protocol, RunId, Seq, Version},
+    time::{Millis, Timestamp},
+    values::{
+        request::OpenRequest,
+        run::{Run, VersionRow},
+    },
+};
+
+/// Longer than payment services keep idempotency keys. They would ignore the steps of a request that is handled again.
+const REMEMBER_IDS: Millis = Millis::from_secs(30 * 86_400);
+/// The fewest requests that a worker gets together, if so many are queued.
+const OFFERED_MIN: usize = 8;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Entity {
+    pub state: StoredState,
+    /// Where the journal of the request in progress, or of the next one, begins. Earlier rows are only history.
+    pub first_row: Seq,
+    pub first_operation: OperationNo,
+    /// When the last request has ended.
+    pub idle_since: Timestamp,
+    /// As in `EntitySpec`, like the next field.
+    pub idle_timeout: Option<Millis>,
+    pub remember_ids: Millis,
+    /// The number of requests in the last commit.
+    pub last_batch: u32,
+    /// Whether the entity ends once the last request has cleaned up.
+    pub is_ending: bool,
+    /// The next cut of the history deletes the rows before this one.
+    pub next_cut: Seq,
+    /// The number of requests since that row.
+    pub requests_since_cut: u32,
+}
+
+/// Describes the rows under `Key::State`: the first one has a whole state, and the others have patches.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct StoredState {
+    /// Each change gives a larger one, also after a restore.
+    pub revision: u64,
+    /// 0 stands for the initial state, which only workers know.
+    pub parts: u32,
+}
+
+/// How far the entities of a workflow have been given its current version, in the order of `Key::ByWorkflow`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Sweep {
+    pub workflow: Name,
+    pub version: Version,
+    /// The start time and the ID of the last run.
+    pub after: Option<(Timestamp, RunId)>,
+}
+
+impl Entity {
+    pub fn take_options(&mut self, spec: &EntitySpec) {
+        self.idle_timeout = spec.idle_timeout;
+        self.remember_ids = spec.remember_ids.unwrap_or(REMEMBER_IDS);
+    }
+}
+
+impl Run {
+    /// Makes the run an entity with the initial state, if this version has handlers.
+    pub fn become_entity(&mut self, version: &VersionRow, now: Timestamp) {
+        if let Some(spec) = &version.entity {
+            let entity = self.entity.insert(Box::default());
+            entity.idle_since = now;
+            entity.take_options(spec);
+            self.protocol = Protocol::ENTITIES;
+        }
+    }
+
+    /// The request of an entity whose handler has committed an operation, and which has no outcome yet.
+    pub fn request_in_progress(&self) -> Option<&OpenRequest> {
+        self.entity.as_ref()?;
+        let mut open = self.open_requests.list.iter();
+        open.find(|request| !request.is_queued())
+    }
+
+    /// Whether this is an entity that has nothing but its state and its queue.
+    pub fn is_between_requests(&self) -> bool {
+        self.entity.is_some() && !self.is_ending() && self.request_in_progress().is_none()
+    }
+
+    /// The first row of the journal that a worker needs.
+    pub fn first_replayed_row(&self) -> Seq {
+        let entity = self.entity.as_ref();
+        entity.map_or(self.folded.first_row, |entity| entity.first_row)
+    }
+
+    /// The queued requests that the next driver of an entity gets. It stops at the first handler that awaits something, so
+    /// the last batch says how many are worth sending.
+    pub fn offered_requests(&self) -> impl Iterator<Item = &OpenRequest> {
+        let count = match &self.entity {
+            None => 0,
+            // A request that breaks workers must not take those before it into the quarantine.
+            Some(_) if self.panics > 0 || !self.suspects.is_empty() => 1,
+            Some(entity) => {
+                (4 * entity.last_batch as usize).clamp(OFFERED_MIN, bounds::REQUESTS_PER_COMMIT_MAX)
+            }
+        };
+        let open = self.open_requests.list.iter();
+        let offered = open.filter(|open| open.is_queued() && open.postponed_until.is_none());
+        offered.take(count)
+    }
+
+    /// When a waiting entity tries a postponed request again, or has been idle for too long.
+    pub fn entity_due(&self) -> Option<Timestamp> {
+        let entity = self.entity.as_ref()?;
+        if self.drive.is_some() || self.ready_since.is_some() || !self.is_between_requests() {
+            return None;
+        }
+        let open = &self.open_requests.list;
+        if open.is_empty() {
+            return Some(entity.idle_since.after(entity.idle_timeout?));
+        }
+        open.iter().filter_map(|open| open.postponed_until).min()
+    }
+}

@@ -1,0 +1,36 @@
+//! `OutgoingRequest`: a request that a workflow has sent, until a node has learned its outcome.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::{
+    entry::RequestSpec,
+    ids::{RunId, Ticket},
+    time::Timestamp,
+    values::run::KeySource,
+};
+
+/// The code with which a request fails that was withdrawn before it was received.
+pub const TIMED_OUT: &str = "TIMED_OUT";
+
+/// Orders the outgoing requests of a partition as they have to be delivered.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct OutgoingKey {
+    pub due: Timestamp,
+    pub ticket: Ticket,
+}
+
+/// It has a row of its own, so it is delivered even if its sender folds or ends.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OutgoingRequest {
+    pub sender: RunId,
+    pub spec: Arc<RequestSpec>,
+    pub input: Bytes,
+    /// Its ID is the idempotency key of the step in its place.
+    pub source: KeySource,
+    /// Set for an undo. Each attempt has an ID of its own, because a refusal is remembered.
+    pub undo_attempt: Option<u32>,
+    /// From this time on it is withdrawn, unless it has been received.
+    pub withdraw_at: Option<Timestamp>,
+}
