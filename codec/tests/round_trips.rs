@@ -137,7 +137,9 @@ fn sendable(mut operation: Operation) -> Operation {
         | OperationKind::Withdraw(_)
         | OperationKind::UndoTo(_)
         | OperationKind::Fold(_)
-        | OperationKind::Complete(_) | OperationKind::Handle(_) | OperationKind::Commit(_)
+        | OperationKind::Complete(_)
+        | OperationKind::Handle(_)
+        | OperationKind::Commit(_)
         | OperationKind::Fail { .. } => {}
     }
     operation

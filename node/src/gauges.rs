@@ -498,7 +498,8 @@ mod tests {
             queue: Name::from_stored("orders"),
             open: BTreeMap::from([(Status::Ready, 2)]),
             shape: "".into(),
-        entity: None,};
+            entity: None,
+        };
         let versions = [(version, false)];
         let [before, after] = pages(
             |labels| update_stranded(1, &versions, labels),

@@ -134,7 +134,8 @@ mod tests {
             queue: Name::from_stored("default"),
             open: BTreeMap::new(),
             shape: Shape::of([kind]).text().into(),
-        entity: None,}))
+            entity: None,
+        }))
     }
 
     fn workflow(current: u32) -> Row {

@@ -24,10 +24,11 @@ use holdfast_scheduler::{
     explain::Queues,
     ids::{LimitName, PartitionId, RequestId, RunId, SerialKey, Ticket},
     memory_indexes::MemoryIndexes,
-    rows::{Fault, ReadRows},
+    rows::{Fault, ReadRows, TypedRows},
     time::Timestamp,
     values::outgoing::OutgoingKey,
     values::run_order::QueuePlace,
+    views::{self, Reader},
 };
 
 use crate::{
@@ -232,7 +233,10 @@ impl Partition {
 
     /// The queues in which runs wait, as `scheduler::explain` needs them.
     pub fn queues(&self) -> PartitionQueues {
-        PartitionQueues(Arc::clone(&self.indexes))
+        PartitionQueues {
+            indexes: Arc::clone(&self.indexes),
+            others: None,
+        }
     }
 
     /// Sends all workers to the new leader, because this node does not act for the partition any more.
@@ -256,19 +260,46 @@ impl Partition {
 }
 
 /// Holds the lock on the memory indexes only while it looks something up.
-pub struct PartitionQueues(Arc<RwLock<MemoryIndexes>>);
+pub struct PartitionQueues {
+    indexes: Arc<RwLock<MemoryIndexes>>,
+    others: Option<(Arc<Partitions>, Reader)>,
+}
+
+impl PartitionQueues {
+    /// Lets an explanation follow requests into other partitions, as far as the reader may see their runs.
+    #[must_use]
+    pub fn across(self, partitions: &Arc<Partitions>, reader: Reader) -> Self {
+        let others = Some((Arc::clone(partitions), reader));
+        Self { others, ..self }
+    }
+}
 
 impl Queues for PartitionQueues {
     fn queue_position(&self, limit: &LimitName, place: QueuePlace) -> Option<usize> {
-        self.0.read().queue_position(limit, place)
+        self.indexes.read().queue_position(limit, place)
     }
 
     fn serial_position(&self, key: &SerialKey, ticket: Ticket) -> Option<usize> {
-        self.0.read().serial_position(key, ticket)
+        self.indexes.read().serial_position(key, ticket)
     }
 
     fn first_of_key(&self, key: &SerialKey) -> Option<RunId> {
-        self.0.read().first_of_key(key)
+        self.indexes.read().first_of_key(key)
+    }
+
+    /// The replica on this node may lag behind. If it cannot be read, the explanation only lacks the cycle.
+    fn awaited_in_other_partition(&self, id: &RunId) -> Vec<RunId> {
+        let awaited = self.others.as_ref().and_then(|(partitions, reader)| {
+            partitions.of(id)?.replica.look(|rows| {
+                let rows = SnapshotRows(rows);
+                let run = rows
+                    .run(id)
+                    .ok()?
+                    .filter(|run| reader.sees(&run.workflow))?;
+                views::awaited_runs(&rows, &run).ok()
+            })
+        });
+        awaited.unwrap_or_default()
     }
 }
 

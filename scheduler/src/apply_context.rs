@@ -313,11 +313,11 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
         self.delete(Key::Run(run.id.clone()));
         serial_queue::begin_next(self, &run)?;
         self.count_end(&run.workflow, &end)?;
-self.store_finished(run, end);
-Ok(())
-}
+        self.store_finished(run, end);
+        Ok(())
+    }
 
-fn store_finished(&mut self, run: Run, end: End) {
+    fn store_finished(&mut self, run: Run, end: End) {
         let kept_for_parent =
             self.level >= levels::RELEASE_0_2_0 && run.is_undone_with_parent(&end);
         let has_function = run.entity.is_none();

@@ -39,7 +39,7 @@ async fn cart(cx: Cx, (): ()) -> Result<Option<Receipt>, Fail> {
         } else if items.is_empty() {
             request.refuse("EMPTY", "the cart is empty");
         } else if let Some(checkout) = request.of(CHECKOUT) {
-            let receipt = cx.step(CHARGE, items).await?;
+            let receipt = cx.step(CHARGE, items).key_name(checkout.id()).await?;
             checkout.reply(receipt.clone());
             return Ok(Some(receipt));
         }
@@ -137,7 +137,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_cart_counts_each_click_once_and_is_paid_once() {
-        let (_cluster, client) = cluster().await;
+        let (cluster, client) = cluster().await;
         for (click, count) in [("click-1", 1), ("click-1", 1), ("click-2", 2)] {
             let added = add_to_cart(&client, "ada", tea(), click).await;
             assert_eq!(added.unwrap(), count);
@@ -152,6 +152,7 @@ mod tests {
         let shown = show_total(&client, "ada", |total| totals.push(total));
         shown.await.unwrap();
         assert_eq!(totals, [900]);
+        cluster.check_keys().await;
     }
 
     #[tokio::test]

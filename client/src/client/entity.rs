@@ -139,11 +139,12 @@ pub struct StoredState {
 }
 
 impl<O> Run<O> {
-    /// Reads the state of an entity as JSON text. Use this in tools that do not know its type.
+    /// Reads the state of an entity as the node sends it, without decoding it.
     ///
     /// # Errors
-    /// Returns `NotFound` if there is no such run, and `Refused` if it is no entity or this client lacks its codec.
-    pub async fn state_text(&self) -> Result<StoredState, ClientError> {
+    /// Returns `NotFound` if there is no such run, and `Refused` if it is no entity.
+    #[doc(hidden)]
+    pub async fn raw_state(&self) -> Result<v1::EntityState, ClientError> {
         let request = v1::GetStateRequest {
             run_id: self.id.clone(),
         };
@@ -153,7 +154,15 @@ impl<O> Run<O> {
                 .get_state(request)
                 .await
         };
-        let mut stored: v1::EntityState = self.caller.call(Some(&self.id), request, send).await?;
+        self.caller.call(Some(&self.id), request, send).await
+    }
+
+    /// Reads the state of an entity as JSON text. Use this in tools that do not know its type.
+    ///
+    /// # Errors
+    /// Returns `NotFound` if there is no such run, and `Refused` if it is no entity or this client lacks its codec.
+    pub async fn state_text(&self) -> Result<StoredState, ClientError> {
+        let mut stored = self.raw_state().await?;
         for part in &mut stored.parts {
             let decoded = self.caller.payloads().decode_input(part);
             decoded.map_err(|why| {

@@ -143,7 +143,8 @@ impl<O> OutgoingRequest<O> {
     /// Sets the ID of the request. By default each request has an ID of its own.
     ///
     /// The run handles requests with the same ID only once, and each of them gets the same outcome. The cluster
-    /// remembers it for 24 hours, or 30 days for an entity, also after a fold, the end of the run or a new generation.
+    /// remembers it for 24 hours, or 30 days for an entity, also after a fold, the end of the run or a new generation. An entity with handlers
+    /// remembers it for 30 days by default.
     pub fn id<Kind>(mut self, id: impl IntoId<Kind>) -> Self {
         if let Ok(request) = &mut self.request {
             request.request_id = id.into_id();

@@ -103,6 +103,7 @@ impl State {
 
     fn deliver(&mut self, request: &OutgoingRequest) -> Next {
         let message = relay::message(NAMESPACE, request);
+        self.record_sent(&message.request_id, request);
         let (run, id) = (
             &request.spec.run,
             RequestId::from_stored(&message.request_id),

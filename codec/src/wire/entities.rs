@@ -8,7 +8,7 @@ use holdfast_scheduler::{
     large_payload,
     reply::Rejected,
     rows::{Fault, ReadRows, TypedRows},
-    values::{request::OpenRequest, run::Run},
+    values::{entity::StoredState, request::OpenRequest, run::Run},
     views::AnyRun,
 };
 
@@ -59,17 +59,45 @@ pub(super) fn drive<'r, R: ReadRows + ?Sized>(
     }))
 }
 
+fn stored_state(run: &AnyRun) -> Option<StoredState> {
+    match run {
+        AnyRun::Live(run) => run.entity.as_ref().map(|entity| entity.state),
+        AnyRun::Final(run) => run.entity_state,
+    }
+}
+
+pub(super) fn describe<R: ReadRows + ?Sized>(
+    rows: &R,
+    run: &AnyRun,
+) -> Result<Option<v1::EntityDescription>, Fault> {
+    let Some(stored) = stored_state(run) else {
+        return Ok(None);
+    };
+    let mut entity = v1::EntityDescription {
+        revision: stored.revision,
+        ..Default::default()
+    };
+    if let Some(version) = rows.version(run.workflow(), run.summary().version)?
+        && let Some(spec) = &version.entity
+    {
+        entity.handlers = spec.handlers.iter().map(ToString::to_string).collect();
+    }
+    if let AnyRun::Live(run) = run
+        && let Some(open) = run.request_in_progress()
+        && let Some(request) = rows.open_request(&run.id, open.number)?
+    {
+        entity.request_in_progress = request.id.to_string();
+    }
+    Ok(Some(entity))
+}
+
 /// Reads the state of the run that has this ID. The caller adds the position.
 pub fn read_state<R: ReadRows + ?Sized>(
     rows: &R,
     id: &RunId,
     run: &AnyRun,
 ) -> Result<Result<v1::EntityState, Rejected>, Fault> {
-    let stored = match run {
-        AnyRun::Live(run) => run.entity.as_ref().map(|entity| entity.state),
-        AnyRun::Final(run) => run.entity_state,
-    };
-    let Some(stored) = stored else {
+    let Some(stored) = stored_state(run) else {
         let why = format!(
             "run {id} is no entity with handlers, so it has no stored state; read one of its views"
         );

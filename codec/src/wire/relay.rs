@@ -29,12 +29,20 @@ pub type Answer = Result<v1::RequestStatus, CallFailed>;
 pub enum Next {
     /// The sender gets this outcome.
     Settle(RequestReply),
-    /// The request has to be withdrawn. If that succeeds, the sender gets this refusal.
-    Withdraw(RequestReply),
+    /// The request has to be withdrawn.
+    Withdraw(Withdrawal),
     /// The request is stored, and has no outcome yet.
     Wait,
     /// The request has to be sent again after a pause.
     Repeat,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub struct Withdrawal {
+    /// What the sender gets if it succeeds.
+    refusal: RequestReply,
+    /// Whether a call that is still on its way could start the run. Without a run, nothing remembers the withdrawal.
+    may_start_run: bool,
 }
 
 pub fn message(namespace: &str, request: &OutgoingRequest) -> v1::SendRequest {
@@ -85,15 +93,21 @@ pub fn after_send(request: &OutgoingRequest, answer: Answer, now: Timestamp) -> 
             format!("request {name} was withdrawn before {run} had received it"),
         )
     };
+    let withdraw = |refusal| {
+        Next::Withdraw(Withdrawal {
+            refusal,
+            may_start_run: false,
+        })
+    };
     let failed = match answer {
         Ok(status) => {
             return match status.state() {
-                RequestState::Queued if is_given_up => Next::Withdraw(withdrawn()),
-                RequestState::NotReceived => Next::Withdraw(refusal(
+                RequestState::Queued if is_given_up => withdraw(withdrawn()),
+                RequestState::NotReceived => withdraw(refusal(
                     "RUN_ENDED",
                     format!("{run} has ended without receiving request {name}"),
                 )),
-                _ => after_withdrawal(Ok(status), withdrawn()),
+                _ => after_status(status, withdrawn()),
             };
         }
         Err(failed) => failed,
@@ -104,29 +118,37 @@ pub fn after_send(request: &OutgoingRequest, answer: Answer, now: Timestamp) -> 
             Next::Settle(refusal("REFUSED", failed.message))
         }
         Some(codes::INVALID_INPUT | codes::TOO_LARGE) => {
-            Next::Withdraw(refusal("REFUSED", failed.message))
+            withdraw(refusal("REFUSED", failed.message))
         }
         Some(codes::RUN_ENDED | codes::RUN_FORGOTTEN) => {
-            Next::Withdraw(refusal("RUN_ENDED", failed.message))
+            withdraw(refusal("RUN_ENDED", failed.message))
         }
         // With a start, the request waits for a deploy that registers the workflow.
         Some(codes::NOT_FOUND) if request.spec.workflow.is_none() => {
-            Next::Withdraw(refusal("NOT_FOUND", failed.message))
+            withdraw(refusal("NOT_FOUND", failed.message))
         }
-        _ if is_given_up => Next::Withdraw(withdrawn()),
+        code if is_given_up => Next::Withdraw(Withdrawal {
+            refusal: withdrawn(),
+            may_start_run: request.spec.workflow.is_some() && code != Some(codes::NOT_FOUND),
+        }),
         _ => Next::Repeat,
     }
 }
 
 /// Never asks for another withdrawal.
-pub fn after_withdrawal(answer: Answer, if_withdrawn: RequestReply) -> Next {
-    let status = match answer.map_err(|failed| failed.code) {
-        Ok(status) => status,
-        Err(Some(codes::NOT_FOUND | codes::RUN_ENDED | codes::RUN_FORGOTTEN)) => {
-            return Next::Settle(if_withdrawn);
+pub fn after_withdrawal(answer: Answer, withdrawal: Withdrawal) -> Next {
+    match answer.map_err(|failed| failed.code) {
+        Ok(status) => after_status(status, withdrawal.refusal),
+        Err(Some(codes::NOT_FOUND | codes::RUN_ENDED | codes::RUN_FORGOTTEN))
+            if !withdrawal.may_start_run =>
+        {
+            Next::Settle(withdrawal.refusal)
         }
-        Err(_) => return Next::Repeat,
-    };
+        Err(_) => Next::Repeat,
+    }
+}
+
+fn after_status(status: v1::RequestStatus, if_withdrawn: RequestReply) -> Next {
     Next::Settle(match status.state() {
         RequestState::Unspecified | RequestState::Queued | RequestState::Received => {
             return Next::Wait;
@@ -152,4 +174,53 @@ pub fn after_withdrawal(answer: Answer, if_withdrawn: RequestReply) -> Next {
 fn refusal(code: &str, message: String) -> RequestReply {
     let code = code.to_owned();
     RequestReply::Refusal { code, message }
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_scheduler::{
+        entry::RequestSpec,
+        ids::{Generation, Name, OperationNo, RunId},
+        values::run::KeySource,
+    };
+
+    use super::*;
+
+    #[test]
+    fn a_request_does_not_time_out_while_its_unanswered_call_may_still_start_the_entity() {
+        let spec = RequestSpec {
+            run: RunId::from_stored("bob"),
+            workflow: Some(Name::from_stored("account")),
+            name: Name::from_stored("deposit"),
+            send_after: None,
+            permitted: Vec::new(),
+        };
+        let request = OutgoingRequest {
+            sender: RunId::from_stored("ada"),
+            spec: spec.into(),
+            input: Bytes::new(),
+            source: KeySource::numbered(Generation(1), OperationNo(0)),
+            undo_attempt: None,
+            withdraw_at: Some(Timestamp(1)),
+        };
+        let failed = |code| {
+            Err(CallFailed {
+                code,
+                message: String::new(),
+            })
+        };
+        let after_call_with = |code| {
+            let Next::Withdraw(withdrawal) = after_send(&request, failed(code), Timestamp(2))
+            else {
+                panic!("the request is given up");
+            };
+            after_withdrawal(failed(Some(codes::NOT_FOUND)), withdrawal)
+        };
+        assert_eq!(after_call_with(None), Next::Repeat);
+        // No call can start a workflow that is not registered.
+        assert!(matches!(
+            after_call_with(Some(codes::NOT_FOUND)),
+            Next::Settle(_)
+        ));
+    }
 }

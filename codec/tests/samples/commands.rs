@@ -25,7 +25,7 @@ fn step(certainty: Certainty, give_up: GiveUp) -> OperationKind {
         undo: Some(name("refund")),
         inline: false,
         output_shape: None,
-    key_name: None,request: None,key_name: None,request: None,})
+    })
 }
 
 /// Returns operations of all kinds, with steps of each certainty and each way to give up.
@@ -44,8 +44,8 @@ pub fn operations() -> Vec<Operation> {
         certainty: Certainty::AtLeastOnce,
         undo: None,
         inline: true,
-   key_name: None,request: None,     output_shape: None,
-    key_name: None,request: None,});
+        output_shape: None,
+    });
     let kinds = vec![
         step(Certainty::AtLeastOnce, GiveUp::Pause),
         step(Certainty::AtMostOnce, GiveUp::Fail),
@@ -192,9 +192,9 @@ fn attach(session: Option<SessionId>) -> ClientCommand {
         shapes: Vec::new(),
         steps: vec![name("charge"), name("refund")],
         limits: vec![(limit("erp"), limit_spec())],
-entities: Vec::new(),        slots: 16,
+        slots: 16,
         protocol: Protocol::FIRST,
-    entities: Vec::new(),})
+    })
 }
 
 #[expect(clippy::too_many_lines, reason = "a list")]

@@ -36,7 +36,7 @@ pub fn map_spec() -> MapSpec {
         undo: None,
         inline: false,
         output_shape: None,
-    key_name: None,request: None,key_name: None,request: None,};
+    };
     MapSpec {
         step,
         items: 500,

@@ -147,7 +147,7 @@ pub fn rows() -> Vec<(Key, Row)> {
         queue: name("default"),
         open: statuses(),
         shape: "".into(),
-    entity: None,entity: None,};
+    };
     let key = Key::Version(name("order"), Version(2));
     rows.push((key, Row::Version(Arc::new(version))));
     for class in classes() {
@@ -316,8 +316,8 @@ fn second_level_rows() -> [(Key, Row); 8] {
         version: Version(2),
         queue: name("default"),
         open: BTreeMap::new(),
-        shape: super::commands::shape()entity: None,.into(),
-    entity: None,};
+        shape: super::commands::shape().into(),
+    };
     let request = || RequestId::new("ask-1").unwrap();
     let call = Call {
         at: AT,

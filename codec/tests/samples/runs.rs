@@ -79,7 +79,7 @@ fn open_steps() -> Vec<OpenKind> {
             admitted: nth == 2,
             withdrawn: false,
             attempts: attempts(state),
-        key: None,key: None,}))
+        }))
     };
     (0..).zip(attempt_states()).map(step).collect()
 }
@@ -240,8 +240,8 @@ pub(super) fn bare_run(mode: Mode) -> Run {
         has_undoable_children: false,
         children_to_end: None,
         order: RunOrder::default(),
-        serial_place: entity: None,None,
-    entity: None,}
+        serial_place: None,
+    }
 }
 
 pub(super) fn full_run() -> Run {
@@ -255,8 +255,8 @@ pub(super) fn full_run() -> Run {
         withdrawn: true,
         requested: false,
         attempts,
-        sais_request: false,key: None,ved_by_step: None,
-    is_request: false,key: None,};
+        saved_by_step: None,
+    };
     Run {
         due: Some(AT),
         ready_since: Some(AT),
@@ -349,9 +349,9 @@ pub(super) fn finished() -> Vec<FinishedRun> {
         parent_run: None,
         restart: None,
         order: RunOrder::default(),
-        kepentity_state: None,t_for_parent: false,
+        kept_for_parent: false,
         forgotten: false,
-    entity_state: None,});
+    });
     let mut done: Vec<FinishedRun> = done.collect();
     done.push(FinishedRun {
         last_advance: None,

@@ -16,6 +16,7 @@ mod change_once;
 pub mod cluster;
 pub mod demo;
 pub mod describe;
+pub mod entities;
 pub mod events;
 pub mod forward;
 pub mod http;

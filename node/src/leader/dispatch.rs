@@ -306,7 +306,8 @@ mod tests {
             queue: Name::from_stored("default"),
             open: BTreeMap::new(),
             shape: "".into(),
-        entity: None,};
+            entity: None,
+        };
         let mut run = Run::new(id.clone(), Generation(1), &version, Timestamp(0));
         run.drive = Some(DriverLease {
             session,

@@ -185,7 +185,8 @@ mod tests {
             limits: Vec::new(),
             slots: 1,
             protocol: Protocol::FIRST,
-        entities: Vec::new(),});
+            entities: Vec::new(),
+        });
         let pause = RunAction::Pause.command(ChangeRun {
             run: RunId::from_stored("paused"),
             reason: "lunch".to_owned(),

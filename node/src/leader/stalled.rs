@@ -217,7 +217,8 @@ mod tests {
             queue: name("orders"),
             open: BTreeMap::new(),
             shape: "".into(),
-        entity: None,};
+            entity: None,
+        };
         let mut run = Run::new(
             RunId::from_stored("order-1"),
             Generation(1),
@@ -242,7 +243,9 @@ mod tests {
             requested: false,
             attempts: Some(attempts),
             saved_by_step: None,
-        is_request: false,key: None,});
+            is_request: false,
+            key: None,
+        });
         run.pause_by_system("undo stuck".to_owned());
         run
     }

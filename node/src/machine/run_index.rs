@@ -255,7 +255,8 @@ pub(super) mod tests {
             limits: Vec::new(),
             slots: 1,
             protocol: Protocol::FIRST,
-        entities: Vec::new(),})
+            entities: Vec::new(),
+        })
     }
 
     pub(in crate::machine) fn start(id: &str, at: Option<Timestamp>) -> ClientCommand {

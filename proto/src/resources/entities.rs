@@ -6,6 +6,32 @@ use utoipa::ToSchema;
 use super::{format, journal::StepIntent, payload::Payload, requests::Refusal};
 use crate::v1::{self, handled_request::Outcome};
 
+/// What a run has besides if it is an entity with handlers.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct Entity {
+    /// Names of the requests that its version handles.
+    handlers: Vec<String>,
+    /// Revision of its state.
+    revision: String,
+    /// ID of the request whose handler has begun an operation.
+    request_in_progress: Option<String>,
+}
+
+/// The state of an entity after the last request that has ended.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct EntityState {
+    #[schema(value_type = Value)]
+    state: Payload,
+    /// Whether nothing is stored. `state` is then `null`, because only workers know the initial state.
+    initial: bool,
+    /// Empty unless workers use a codec. Only a client with that codec can apply these later changes to `state`.
+    #[schema(value_type = Vec<Value>)]
+    patches: Vec<Payload>,
+    /// Changes whenever the state does.
+    revision: String,
+    workflow: String,
+}
+
 /// A request in the journal of an entity.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct HandledRequest {
@@ -65,6 +91,29 @@ impl From<v1::RequestTarget> for RequestTarget {
             workflow: format::optional_text(target.workflow),
             request: target.name,
             send_after: target.send_after_ms.map(format::duration),
+        }
+    }
+}
+
+impl From<v1::EntityDescription> for Entity {
+    fn from(entity: v1::EntityDescription) -> Self {
+        Self {
+            handlers: entity.handlers,
+            revision: entity.revision.to_string(),
+            request_in_progress: format::optional_text(entity.request_in_progress),
+        }
+    }
+}
+
+impl From<v1::EntityState> for EntityState {
+    fn from(stored: v1::EntityState) -> Self {
+        let mut parts = stored.parts.iter().map(|part| Payload::from_stored(part));
+        Self {
+            state: parts.next().unwrap_or_default(),
+            initial: stored.parts.is_empty(),
+            patches: parts.collect(),
+            revision: stored.revision.to_string(),
+            workflow: stored.workflow,
         }
     }
 }

@@ -6,6 +6,7 @@ use utoipa::ToSchema;
 use super::{
     access::AuditRecord,
     attributes::{self, Attributes},
+    entities::Entity,
     format,
     payload::Payload,
     requests::OpenRequests,
@@ -110,7 +111,10 @@ impl From<v1::RunError> for RunError {
 
 /// A run with all its details.
 #[derive(Debug, Serialize, ToSchema)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a field of the JSON format")]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each is a field of the JSON format"
+)]
 pub struct Run {
     /// Run ID.
     id: String,
@@ -189,6 +193,9 @@ pub struct Run {
     changes: Vec<AuditRecord>,
     /// Attributes and views that cannot be stored, and signals that the workflow code cannot read. The first 8, oldest first.
     warnings: Vec<Warning>,
+    /// Present if the run is an entity with handlers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    entity: Option<Entity>,
 }
 
 impl From<v1::RunDescription> for Run {
@@ -232,6 +239,7 @@ impl From<v1::RunDescription> for Run {
             open: run.open.into_iter().map(OpenStep::from).collect(),
             undos: run.undos.into_iter().map(OwedUndo::from).collect(),
             not_undone: run.not_undone,
+            entity: run.entity.map(Into::into),
             answers: run.answers.into_iter().map(GivenAnswer::from).collect(),
             changes: run.changes.into_iter().map(AuditRecord::from).collect(),
             warnings: run.warnings.into_iter().map(Warning::from).collect(),
@@ -291,7 +299,7 @@ pub struct OpenStep {
     entry: u32,
     /// Name of the step or signal. `sleep` for a timer.
     name: String,
-    /// `scheduled`, `leased`, `backoff`, `polling`, `waits_for_limit` or `held` for a step, `timer`, `wait`, `receive`, or `map`.
+    /// `scheduled`, `leased`, `backoff`, `polling`, `waits_for_limit` or `held` for a step, `sent` for a request to another run, `timer`, `wait`, `receive`, or `map`.
     state: String,
     /// Attempts so far.
     attempt: u32,
@@ -315,6 +323,9 @@ pub struct OpenStep {
     saved: Payload,
     /// Progress of a map.
     items: Option<ItemCounts>,
+    /// In the state `sent`, the run whose reply it waits for. Missing in lists of steps.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    target_run_id: Option<String>,
 }
 
 /// Items of a map.
@@ -344,6 +355,7 @@ impl From<v1::OpenStep> for OpenStep {
             fence: format::optional_id(step.fence),
             session: format::optional_id(step.session),
             schema: Payload::from_stored(step.shape.as_bytes()),
+            target_run_id: format::optional_text(step.target_run_id),
             saved_bytes: step.saved_bytes,
             saved: Payload::from_stored(&step.saved),
             items: step.items.map(|items| ItemCounts {
@@ -366,7 +378,7 @@ pub struct OwedUndo {
     step: String,
     /// Name of the undo.
     undo: String,
-    /// `owed` (not started), `withdrawn` (runs whenever the run ends), `waits_for_step`, `scheduled`, `leased`, `backoff`, `polling`, `waits_for_limit` or `held`.
+    /// `owed` (not started), `withdrawn` (runs whenever the run ends), `waits_for_step`, `scheduled`, `leased`, `backoff`, `polling`, `waits_for_limit`, `sent` or `held`.
     state: String,
     /// Attempts so far.
     attempt: u32,
@@ -376,6 +388,9 @@ pub struct OwedUndo {
     /// That value. `null` if the run has more than 1 MiB of them.
     #[schema(value_type = Value)]
     saved: Payload,
+    /// In the state `sent`, the run whose reply it waits for. Missing in lists of steps.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    target_run_id: Option<String>,
 }
 
 impl From<v1::OwedUndo> for OwedUndo {
@@ -387,6 +402,7 @@ impl From<v1::OwedUndo> for OwedUndo {
             state: format::snake_case(&undo.state),
             attempt: undo.attempt,
             last_error: format::optional_text(undo.last_error),
+            target_run_id: format::optional_text(undo.target_run_id),
             saved_bytes: undo.saved_bytes,
             saved: Payload::from_stored(&undo.saved),
         }

@@ -55,7 +55,9 @@ impl Fleet {
             limits: Vec::new(),
             slots: 1_000,
             protocol: Protocol::FIRST,
-        entities: Vec::new(),entities: Vec::new(),}))
+            entities: Vec::new(),
+            entities: Vec::new(),
+        }))
     }
 
     pub fn handle_attached(&mut self, reply: &Reply) {
@@ -193,6 +195,10 @@ fn step() -> StepSpec {
         certainty: Certainty::AtLeastOnce,
         undo: None,
         inline: false,
-        outkey_name: None,request: None,put_shape: None,
-    key_name: None,request: None,}
+        outkey_name: None,
+        request: None,
+        put_shape: None,
+        key_name: None,
+        request: None,
+    }
 }

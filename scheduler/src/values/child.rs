@@ -283,7 +283,8 @@ mod tests {
             queue: Name::from_stored("default"),
             open: BTreeMap::new(),
             shape: "".into(),
-        entity: None,};
+            entity: None,
+        };
         let id = RunId::from_stored(id);
         Run::new(id, Generation(1), &version, Timestamp(started))
     }

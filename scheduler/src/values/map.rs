@@ -226,7 +226,9 @@ mod tests {
             undo: None,
             inline: false,
             output_shape: None,
-        key_name: None,request: None,};
+            key_name: None,
+            request: None,
+        };
         let key = StepKey {
             scope: "0".into(),
             name: "resize".into(),

@@ -333,7 +333,8 @@ fn a_worker_registers_at_most_a_thousand_workflows_and_steps() {
             limits: vec![],
             slots: 1,
             protocol: Protocol::FIRST,
-        entities: Vec::new(),}))
+            entities: Vec::new(),
+        }))
     };
     let max = bounds::REGISTRATIONS_PER_SESSION_MAX;
     assert_eq!(

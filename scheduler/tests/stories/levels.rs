@@ -79,7 +79,8 @@ fn a_worker_is_warned_if_new_runs_do_not_take_its_version() {
             limits: vec![],
             slots: 1,
             protocol: Protocol::FIRST,
-        entities: Vec::new(),}));
+            entities: Vec::new(),
+        }));
         match reply {
             Reply::Attached { warnings, .. } => warnings.join("; "),
             other => panic!("{other:?}"),
@@ -113,7 +114,8 @@ fn undos_wait_on_the_queue_to_which_the_workers_have_moved_if_all_nodes_support_
             limits: vec![],
             slots: 1,
             protocol: Protocol::FIRST,
-        entities: Vec::new(),}));
+            entities: Vec::new(),
+        }));
         let Reply::Attached { session, warnings } = reply else {
             panic!("{reply:?}")
         };
@@ -399,7 +401,8 @@ fn a_version_has_the_newest_description_of_its_input_if_all_nodes_know_descripti
                 limits: vec![],
                 slots: 1,
                 protocol: Protocol::FIRST,
-            entities: Vec::new(),}));
+                entities: Vec::new(),
+            }));
             let version = story.rows.version(&name("order"), Version(1));
             version.unwrap().unwrap().shape.to_string()
         });

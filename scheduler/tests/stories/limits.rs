@@ -363,7 +363,8 @@ fn attach_with(spec: LimitSpec, process: &str) -> ClientCommand {
         limits: vec![(stripe(), spec)],
         slots: 10,
         protocol: Protocol::FIRST,
-    entities: Vec::new(),})
+        entities: Vec::new(),
+    })
 }
 
 #[test]

@@ -87,7 +87,8 @@ fn source(generation: u32, operation: u32) -> KeySource {
     KeySource {
         generation: Generation(generation),
         operation: OperationNo(operation),
-    named: None,}
+        named: None,
+    }
 }
 
 /// Requests operations again, under the keys that they had.

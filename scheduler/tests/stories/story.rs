@@ -186,7 +186,8 @@ impl Story {
             limits: Vec::new(),
             slots: 10,
             protocol,
-        entities: Vec::new(),}));
+            entities: Vec::new(),
+        }));
         let Reply::Attached { session, .. } = reply else {
             panic!("{reply:?}")
         };
@@ -503,7 +504,9 @@ pub fn step(step: &str) -> StepSpec {
         undo: None,
         inline: false,
         output_shape: None,
-    key_name: None,request: None,}
+        key_name: None,
+        request: None,
+    }
 }
 
 /// Returns the command with which a worker continues its session after a reconnect.
@@ -519,7 +522,8 @@ pub fn attach_again(session: SessionId) -> ClientCommand {
         limits: vec![],
         slots: 1,
         protocol: Protocol::FIRST,
-    entities: Vec::new(),})
+        entities: Vec::new(),
+    })
 }
 
 /// Returns the step `charge`, which has the undo `refund`.

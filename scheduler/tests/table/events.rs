@@ -162,7 +162,8 @@ pub fn events() -> Vec<Event> {
                 limits: vec![],
                 slots: 1,
                 protocol: Protocol::FIRST,
-            entities: Vec::new(),}))
+                entities: Vec::new(),
+            }))
         }
     };
     let key = StepKey {

@@ -27,7 +27,11 @@ pub fn lines(rows: &[wire::JournalRow]) -> Vec<String> {
 pub fn name(intent: &wire::Intent) -> Cow<'_, str> {
     Cow::Borrowed(match &intent.kind {
         Some(Request::Receive(receive)) => return Cow::Owned(receive.names.join(", ")),
-        Some(Request::Step(step)) => &step.step,
+        Some(Request::Handle(request)) => return Cow::Owned(format!("request {}", request.name)),
+        Some(Request::Step(step)) => match &step.request {
+            Some(target) => return Cow::Owned(describe_target(target)),
+            None => &step.step,
+        },
         Some(Request::Child(child)) => &child.run_id,
         Some(Request::Map(map)) => map.step.as_ref().map_or("", |step| step.step.as_str()),
         Some(Request::Wait(wait)) => &wait.signal,
@@ -50,6 +54,9 @@ fn line(row: &wire::JournalRow, entries: &Entries<'_>) -> Option<String> {
     }
     for outcome in &row.outcomes {
         let entry = entries.get(&outcome.entry).copied();
+        if entry.is_some_and(is_send) {
+            continue; // it completes at once, whatever becomes of the request
+        }
         let text = describe_outcome(outcome, entry);
         parts.push(format!("#{} {text}", outcome.entry));
     }
@@ -127,7 +134,10 @@ pub fn withdrawal_reason(withdrawal: &wire::Intent) -> &'static str {
 fn describe_operation(intent: &wire::Intent) -> String {
     let name = name(intent);
     match &intent.kind {
-        Some(Request::Step(_)) => format!("{name} started"),
+        Some(Request::Step(step)) => step
+            .request
+            .as_ref()
+            .map_or_else(|| format!("{name} started"), describe_sent),
         Some(Request::Child(child)) if child.detached => format!("detached child run {name}"),
         Some(Request::Child(_)) => format!("child run {name}"),
         Some(Request::Map(map)) => {
@@ -143,10 +153,6 @@ fn describe_operation(intent: &wire::Intent) -> String {
         Some(Request::Wait(_)) => format!("waiting for {name}"),
         Some(Request::Receive(_)) => format!("waiting for request {name}"),
         Some(Request::Reply(reply)) => describe_reply(reply),
-        Some(Request::Handle(request)) => format!("handling request {}", request.name),
-        Some(Request::Commit(commit)) => {
-            format!("{} ended", words::count(commit.requests.len(), "request"))
-        }
         Some(Request::Emit(emit)) => {
             with_payload(format!("emitted to {}", emit.stream), &emit.pieces)
         }
@@ -163,12 +169,73 @@ fn describe_operation(intent: &wire::Intent) -> String {
         }
         Some(Request::UndoTo(mark)) => format!("undoing the steps since #{mark}"),
         Some(Request::Fold(_)) => "journal folded".to_owned(),
+        Some(Request::Handle(request)) => format!("handling {}", describe_request(request)),
+        Some(Request::Commit(commit)) => describe_commit(commit),
         Some(Request::Complete(_)) => "workflow completed".to_owned(),
         Some(Request::Fail(failure)) => {
-            format!("workflow failed [{}]: {}", failure.code, failure.message)
+            let in_handler = intent
+                .key
+                .as_ref()
+                .is_some_and(|key| key.scope.starts_with('@'));
+            let function = if in_handler { "handler" } else { "workflow" };
+            format!("{function} failed [{}]: {}", failure.code, failure.message)
         }
         None => "unknown operation".to_owned(),
     }
+}
+
+fn is_send(intent: &wire::Intent) -> bool {
+    let Some(Request::Step(step)) = &intent.kind else {
+        return false;
+    };
+    step.request
+        .as_ref()
+        .is_some_and(|target| target.send_after_ms.is_some())
+}
+
+fn describe_target(target: &wire::RequestTarget) -> String {
+    format!("request {} to {}", target.name, target.run_id)
+}
+
+fn describe_sent(target: &wire::RequestTarget) -> String {
+    let request = describe_target(target);
+    match target.send_after_ms {
+        None => format!("{request} sent"),
+        Some(0) => format!("{request} sent without waiting"),
+        Some(delay_ms) => format!("{request} sent with a delay of {}", time::exact(delay_ms)),
+    }
+}
+
+fn describe_request(request: &wire::HandledRequest) -> String {
+    let (name, id) = (&request.name, &request.request_id);
+    match &request.input[..] {
+        [] => format!("request {name} ({id})"),
+        input => format!("request {name} {} ({id})", payload_text(input)),
+    }
+}
+
+fn describe_commit(commit: &wire::CommitIntent) -> String {
+    use wire::handled_request::Outcome as Handled;
+    if commit.requests.is_empty() {
+        return "no request handled".to_owned();
+    }
+    let mut parts = Vec::new();
+    for handled in &commit.requests {
+        let request = describe_request(handled);
+        parts.push(match &handled.outcome {
+            Some(Handled::Reply(value)) => with_payload(format!("{request} replied"), value),
+            Some(Handled::Refusal(refusal)) => {
+                format!("{request} refused [{}]: {}", refusal.code, refusal.message)
+            }
+            None => request,
+        });
+        let targets = handled
+            .sends
+            .iter()
+            .filter_map(|send| send.request.as_ref());
+        parts.extend(targets.map(describe_sent));
+    }
+    parts.join(" · ")
 }
 
 fn describe_reply(reply: &wire::ReplyIntent) -> String {

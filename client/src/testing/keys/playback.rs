@@ -223,7 +223,24 @@ impl Playback {
                 }
             }
         }
-        self.run_until(recording.end).await
+        self.run_until(recording.end).await?;
+        self.add_sent_requests();
+        Ok(())
+    }
+
+    /// Counts the new requests of workflows as steps of the last event.
+    fn add_sent_requests(&self) {
+        let sent = self
+            .cluster
+            .node
+            .with(|state| std::mem::take(&mut state.recording.sent));
+        let mut steps = self.steps.lock();
+        let cause = steps.cause;
+        for (key, call) in sent {
+            if steps.begun.iter().all(|step| step.key != key) {
+                steps.begun.push(KeyedStep { call, key, cause });
+            }
+        }
     }
 
     /// Returns whether the cluster has accepted the event.
@@ -241,6 +258,7 @@ impl Playback {
         } else {
             self.run_until(at).await?;
         }
+        self.add_sent_requests();
         self.steps.lock().cause = (!is_early).then_some(index);
         let call = match event {
             Event::Worker(blueprint) => {

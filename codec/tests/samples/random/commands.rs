@@ -119,7 +119,7 @@ impl Choices {
                 limits: self.list(|choices| (choices.limit_name(), choices.limit_spec())),
                 slots: self.n32(),
                 protocol: Protocol(self.n32()),
-            entities: Vec::new(),entities: Vec::new(),}),
+            }),
             ClientCommand::Advance(_) => ClientCommand::Advance(self.advance()),
             ClientCommand::Report(_) => ClientCommand::Report(Report {
                 run: self.run_id(),
@@ -498,8 +498,8 @@ impl Choices {
             certainty: self.certainty(),
             undo: self.maybe(Self::name),
             inline: self.flag(),
-            output_shape: self.maybe(Self::text).map(key_name: None,request: None,Into::into),
-        key_name: None,request: None,}
+            output_shape: self.maybe(Self::text).map(Into::into),
+        }
     }
 
     pub(super) fn retry(&mut self) -> RetryPolicy {

@@ -65,7 +65,7 @@ impl Choices {
                 number: choices.n64(),
                 name: choices.name(),
                 received_by: choices.maybe(Self::operation_no),
-            postponed_until: None,postponed_until: None,}),
+            }),
             next: self.n64(),
             bytes: self.n64(),
         }

@@ -272,7 +272,7 @@ impl Choices {
                     .into_iter()
                     .collect(),
                 shape: self.text().into(),
-            entity: None,entity: None,})),
+            })),
             Key::ApiKeys => {
                 let keys = self.list(Self::api_key);
                 Row::ApiKeys(Arc::new(ApiKeys {
@@ -320,12 +320,12 @@ impl Choices {
             Key::Request(..) => Row::Request(Arc::new(self.request_record())),
             Key::OpenRequest(..) => Row::OpenRequest(RequestInput {
                 id: self.request(),
-                input: self.bytes(),arrived: Timestamp(0),
-            arrived: Timestamp(0),}),
+                input: self.bytes(),
+            }),
             Key::RequestNumbers(_) => Row::RequestNumbers(RequestNumbers {
                 oldest: self.n64(),
-           remembered_for: None,     next: self.n64(),
-            remembered_for: None,}),
+                next: self.n64(),
+            }),
             Key::SettledRequest(..) => Row::SettledRequest(SettledRequest {
                 at: self.time(),
                 id: self.request(),
@@ -432,9 +432,9 @@ impl Choices {
             order: self.order(),
             serial_place: self.maybe(|choices| SerialPlace {
                 ticket: (choices.n64(), choices.n32()),
-          entity: None,      is_first: choices.flag(),
+                is_first: choices.flag(),
             }),
-        entity: None,}
+        }
     }
 
     fn cached(&mut self) -> CachedWorkflow {
@@ -495,9 +495,9 @@ impl Choices {
             output_seq: self.maybe(|choices| Seq(choices.n32())),
             withdrawn: self.flag(),
             requested: self.flag(),
-            attempts: self.maybe(Self::atis_request: false,key: None,tempts),
+            attempts: self.maybe(Self::attempts),
             saved_by_step: self.maybe(Self::bytes),
-        is_request: false,key: None,}
+        }
     }
 
     fn kept_operations(&mut self) -> KeptOperations {
@@ -518,9 +518,9 @@ impl Choices {
 
     fn key_source(&mut self) -> KeySource {
         KeySource {
-   named: None,         generation: Generation(self.n32()),
+            generation: Generation(self.n32()),
             operation: self.operation_no(),
-        named: None,}
+        }
     }
 
     pub(super) fn parent(&mut self) -> ParentSpan {
@@ -616,10 +616,10 @@ impl Choices {
                 certainty: self.certainty(),
                 undo: self.maybe(Self::name),
                 phase: self.one_of(&[Phase::Body, Phase::Probe]),
-                admitted:key: None, self.flag(),
+                admitted: self.flag(),
                 withdrawn: self.flag(),
                 attempts: self.attempts(),
-            key: None,})),
+            })),
         };
         let key = self.step_key();
         OpenOperation { key, kind }
@@ -665,11 +665,11 @@ impl Choices {
                     has_undoable_children: choices.flag(),
                 }),
             }),
-            kept_for_parent: self.flagentity_state: None,(),
+            kept_for_parent: self.flag(),
             forgotten: self.flag(),
             order: self.order(),
             failure_rows: self.n32(),
-        entity_state: None,}
+        }
     }
 
     fn attempts(&mut self) -> Attempts {

@@ -408,7 +408,9 @@ fn kind_of_client_command(command: &ClientCommand) -> Milestone {
         ClientCommand::ChangeRun(RunAction::Terminate, _) => Milestone::Terminate,
         ClientCommand::ChangeRun(RunAction::Pause, _) => Milestone::Pause,
         ClientCommand::ChangeRun(RunAction::Resume, _) => Milestone::Resume,
-        ClientCommand::RetryNow(_) | ClientCommand::RepairEntity(_) | ClientCommand::SettleOutgoing(_) => Milestone::Retry,
+        ClientCommand::RetryNow(_)
+        | ClientCommand::RepairEntity(_)
+        | ClientCommand::SettleOutgoing(_) => Milestone::Retry,
         ClientCommand::Attach(_) => Milestone::Attach,
         ClientCommand::Advance(_) => Milestone::Advance,
         ClientCommand::Report(_) => Milestone::Report,

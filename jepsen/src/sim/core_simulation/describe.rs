@@ -228,8 +228,8 @@ fn describe_client_command(command: &ClientCommand) -> String {
             format!("withdraw request {} to {}", withdrawal.id, withdrawal.run)
         }
         ClientCommand::RepairEntity(repair) => format!("repair {}", repair.run),
-ClientCommand::SettleOutgoing(sent) => format!("settle a request of {}", sent.sender),
-ClientCommand::Emit(emit) => describe_emit(emit),
+        ClientCommand::SettleOutgoing(sent) => format!("settle a request of {}", sent.sender),
+        ClientCommand::Emit(emit) => describe_emit(emit),
         ClientCommand::Signal(signal) => {
             format!("signal {} {} to {}", signal.name, signal.id, signal.run)
         }
@@ -439,8 +439,8 @@ fn describe_result(result: &StepResult) -> String {
 fn describe_operation(kind: &OperationKind) -> String {
     match kind {
         OperationKind::Step(spec) => describe_step(spec),
-OperationKind::Handle(request) => format!("handle {}", request.id),
-OperationKind::Commit(commit) => format!("commit {} requests", commit.requests.len()),
+        OperationKind::Handle(request) => format!("handle {}", request.id),
+        OperationKind::Commit(commit) => format!("commit {} requests", commit.requests.len()),
         OperationKind::Child(spec) => {
             let detached = if spec.detached { ", detached" } else { "" };
             format!("child {} of {}{detached}", spec.run, spec.workflow)

@@ -655,5 +655,6 @@ pub(super) fn attach(process: &str, session: Option<SessionId>) -> Attach {
         } else {
             Protocol::FIRST
         },
-    entities: Vec::new(),}
+        entities: Vec::new(),
+    }
 }

@@ -98,12 +98,12 @@ impl Delivery {
                 None => self.call(self.send(&request.spec, message.clone())).await,
             };
             let mut next = relay::after_send(&request, answer, now);
-            if let Next::Withdraw(refusal) = next {
+            if let Next::Withdraw(planned) = next {
                 let withdrawal = Request::new(relay::withdrawal(&message));
                 let answer = self
                     .call(Requests::withdraw(&self.requests(), withdrawal))
                     .await;
-                next = relay::after_withdrawal(answer, refusal);
+                next = relay::after_withdrawal(answer, planned);
             }
             if next != Next::Repeat {
                 drop(held.take());

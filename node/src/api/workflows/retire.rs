@@ -183,7 +183,8 @@ mod tests {
                 version: Version(version),
                 open: BTreeMap::new(),
                 shape: "".into(),
-            entity: None,};
+                entity: None,
+            };
             let run = Run::new(id.clone(), Generation(1), &version, Timestamp(0));
             rows.put(Key::Run(id), Row::Run(Arc::new(run)));
         }

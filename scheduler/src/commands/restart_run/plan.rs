@@ -88,7 +88,10 @@ pub fn preview_restart<R: ReadRows>(
     let Some(version) = version_for(rows, &earlier.workflow, run)? else {
         return Ok(Err(views::unknown_workflow(rows, &earlier.workflow)?));
     };
-    let is_requested_again = |operation| operation >= first || lost.contains(&operation);
+    // An entity continues with its state, and handles no request again.
+    let is_entity = earlier.entity_state.is_some();
+    let is_requested_again =
+        |operation| !is_entity && (operation >= first || lost.contains(&operation));
     let children = find_not_started(rows, earlier, &version, is_requested_again)?;
     let is_repeated =
         |operation| is_requested_again(operation) && !children.operations.contains(&operation);
@@ -96,8 +99,9 @@ pub fn preview_restart<R: ReadRows>(
         repeated: operations.repeated(first, is_repeated),
         kept_children: children.kept,
         open_children: children.open,
-        is_incomplete: earlier.restart.is_none()
-            || (plan.kept.is_none() && earlier.last_fold().is_some()),
+        is_incomplete: !is_entity
+            && (earlier.restart.is_none()
+                || (plan.kept.is_none() && earlier.last_fold().is_some())),
         earlier_version: earlier.version,
         version: version.version,
     }))
@@ -117,6 +121,12 @@ pub fn plan_restart<R: ReadRows>(
     };
     if let Some(rejected) = refuse_if_undoable(rows, &earlier)? {
         return Ok(Err(rejected));
+    }
+    if earlier.entity_state.is_some()
+        && !earlier.forgotten
+        && !matches!(from, RestartPoint::EarlierFailure)
+    {
+        return plan_for_entity(rows, earlier, from);
     }
     let ended = Arc::clone(&earlier);
     let kept = match from {
@@ -146,6 +156,27 @@ pub fn plan_restart<R: ReadRows>(
         ended,
         earlier,
         kept: Some(kept),
+    }))
+}
+
+fn plan_for_entity<R: ReadRows>(
+    rows: &R,
+    earlier: Arc<FinishedRun>,
+    from: &RestartPoint,
+) -> Result<Result<RestartPlan, Rejected>, Fault> {
+    if matches!(from, RestartPoint::Step(_)) {
+        let why = "it is an entity, which continues with its state; restart it without a step";
+        return Ok(Err(refuse(&earlier, why)));
+    }
+    let version = version_for(rows, &earlier.workflow, &earlier.id)?;
+    if version.is_some_and(|version| version.entity.is_none()) {
+        let why = "the current version has no handlers, so the state would be lost; first choose another one with `holdfast deploy set`";
+        return Ok(Err(refuse(&earlier, why)));
+    }
+    Ok(Ok(RestartPlan {
+        ended: Arc::clone(&earlier),
+        earlier,
+        kept: None,
     }))
 }
 

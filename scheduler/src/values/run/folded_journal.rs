@@ -83,7 +83,9 @@ mod tests {
             requested: false,
             attempts: None,
             saved_by_step: None,
-        is_request: false,key: None,}
+            is_request: false,
+            key: None,
+        }
     }
 
     #[test]

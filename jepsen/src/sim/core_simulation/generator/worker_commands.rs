@@ -226,7 +226,9 @@ impl Generator {
             undo: self.dice.chance(with_undo).then(|| name("refund")),
             inline: false,
             output_shape: None,
-        key_name: None,request: None,}
+            key_name: None,
+            request: None,
+        }
     }
 
     pub(super) fn random_outcome(&mut self) -> AttemptOutcome {

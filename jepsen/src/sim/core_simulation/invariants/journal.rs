@@ -543,7 +543,9 @@ fn request_of(operation: &Operation, row: &JournalRow) -> OperationRequest {
         | OperationKind::SetAttribute { .. }
         | OperationKind::Withdraw(_)
         | OperationKind::Fold(_)
-        | OperationKind::Complete(_) | OperationKind::Handle(_) | OperationKind::Commit(_)
+        | OperationKind::Complete(_)
+        | OperationKind::Handle(_)
+        | OperationKind::Commit(_)
         | OperationKind::Fail { .. } => OperationRequest::Other,
         OperationKind::UndoTo(mark) => OperationRequest::UndoTo(*mark),
     }
