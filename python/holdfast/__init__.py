@@ -59,6 +59,7 @@ from ._requests import SentRequest
 from ._results import (
     AuditRecord,
     BackfillPreview,
+    EntityDescription,
     ExistingRun,
     Explanation,
     FailedAttempt,
@@ -117,6 +118,7 @@ __all__ = [
     "DetachOptions",
     "Duration",
     "Entity",
+    "EntityDescription",
     "EntityOptions",
     "ErrorKind",
     "ExistingRun",

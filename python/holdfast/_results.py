@@ -135,6 +135,7 @@ class _RunFields(Resource):
         generation: It starts at 1, and grows with each restart.
         retrying: Whether a step or an undo has failed and is retried.
         diverged: Whether the run is quarantined because the code does not fit its journal.
+        queue_full: Whether its queue is full of requests that its function does not receive.
         parent: The ID of the run that has started this one as its child.
         started: When the run started. While it is scheduled, this is the time of the request.
         starts: When a scheduled run will start. It is None after that.
@@ -147,6 +148,7 @@ class _RunFields(Resource):
     status: Status
     retrying: bool
     diverged: bool
+    queue_full: bool
     parent: str | None
     attributes: dict[str, str | int | bool]
     serial_key: str | None
@@ -186,18 +188,20 @@ class ItemCounts(Resource):
 class OpenStep(Resource):
     """A step, a timer, a wait, a map or a child run that has no outcome yet.
 
-    Attributes:
-        entry: Its number in the journal.
-        name: The name of the step or the signal, or "sleep" for a timer.
-        state: Such as "scheduled", "leased", "backoff" or "held" for a step, or "timer", "wait", "receive" or
-            "map".
-        attempt: The number of attempts so far.
-        due: When the next attempt starts, the timer fires or the wait times out.
-        item_counts: The progress of a map. Its key in the dictionary is "items".
-        saved: The value that the step has saved with `Attempt.save`.
-        schema: The JSON Schema of the answer to a wait, if it is known.
-        fence: The fence of the lease.
-        session: The session of the worker that holds the lease.
+        Attributes:
+            entry: Its number in the journal.
+            name: The name of the step or the signal, or "sleep" for a timer.
+            state: Such as "scheduled", "leased", "backoff" or "held" for a step, or "timer", "wait", "receive" or
+                "map". A request to another run is "sent".
+            attempt: The number of attempts so far.
+            due: When the next attempt starts, the timer fires or the wait times out.
+            item_counts: The progress of a map. Its key in the dictionary is "items".
+            saved: The value that the step has saved with `Attempt.save`.
+            schema: The JSON Schema of the answer to a wait, if it is known.
+            fence: The fence of the lease.
+            session: The session of the worker that holds the lease.
+            target_run_id
+    target_run_id: The ID of the run whose reply a request waits for.
     """
 
     _keys: ClassVar = {"item_counts": "items"}
@@ -216,6 +220,10 @@ class OpenStep(Resource):
     schema: Any
     fence: str | None
     session: str | None
+    target_run_id
+
+
+target_run_id: str | None
 
 
 class OwedUndo(Resource):
@@ -289,6 +297,20 @@ class OpenRequests(Resource):
     received: int
 
 
+class EntityDescription(Resource):
+    """What the description of a run has besides if it is an entity.
+
+    Attributes:
+        handlers: The names of the requests that its version handles.
+        revision: It changes whenever the state does.
+        request_in_progress: The ID of the request whose handler has begun an operation.
+    """
+
+    handlers: list[str]
+    revision: str
+    request_in_progress: str | None
+
+
 class RunDescription(_RunFields):
     """All that the cluster knows about a run, except for its journal. `Run.describe` returns it.
 
@@ -311,6 +333,7 @@ class RunDescription(_RunFields):
         crashes: The number of workers that have crashed while they executed the run, since its last progress.
         worker: The name of the worker that executes the workflow function.
         driver_fence: The fence of the lease of that worker.
+        entity: It is None unless the run is an entity with handlers.
     """
 
     input: Any
@@ -335,6 +358,7 @@ class RunDescription(_RunFields):
     crashes: int
     worker: str | None
     driver_fence: str | None
+    entity: EntityDescription | None
 
 
 class FailedAttempt(Resource):

@@ -53,7 +53,7 @@ class Cluster(Client):
         """Starts a worker. If it is killed, another one takes its place.
 
         Args:
-            *code: Workflows and steps, modules that have them, or objects with methods that are steps.
+            *code: Workflows, entities and steps, modules that have them, or objects with methods that are steps.
             queue: The name of the queue that the worker serves.
             **options: See `WorkerOptions`.
 
@@ -62,6 +62,18 @@ class Cluster(Client):
         """
         registry = Registry(code, queue, options, has_codec=self._host.has_codec)
         self._test({"spawn": self._guest.add(registry)})
+
+    def deploy(self, name: str, version: int) -> None:
+        """Makes a version the current one, as `holdfast deploy set` does. Until then, it is the highest one.
+
+        Args:
+            name: The name of a workflow or an entity.
+            version: A version that a worker of this cluster has.
+
+        Raises:
+            ClientError: No worker has registered this version.
+        """
+        self._test({"deploy": {"name": name, "version": version}})
 
     def async_client(self) -> AsyncClient:
         """Returns an async client of this cluster, for example for the handlers of a web application under test.

@@ -15,6 +15,7 @@ PAGE = (ROOT / "docs/internals/sdk-parity.md").read_text()
 ROWS = [[cell.strip() for cell in row.split("|")[1:3]] for row in PAGE.splitlines() if re.match(r"\| `\w+::", row)]
 TYPES = ["Cx", "StepCx", "Call", "MapCall", "Child", "Wait", "FallibleWait", "Branches", "Retry", "Worker", "Client"]
 TYPES += ["Receive", "Received", "Replier", "AnyReceived", "OutgoingRequest", "SentRequest", "Reader", "Watch"]
+TYPES += ["RequestCall"]
 
 
 def methods_in_rust(name: str) -> set[str]:
@@ -35,6 +36,7 @@ def test_each_method_that_the_parity_tables_name_exists_in_python() -> None:
     owners = {"cx": hf.Cx, "attempt": hf.Attempt, "client": hf.Client, "run": hf.Run, "schedule": hf.Schedule}
     owners |= {
         "holdfast": holdfast.testing.Cluster,
+        "entity": hf.Entity,
         "worker": hf.Worker,
         "request": hf.Received,
         "sent": hf.SentRequest,

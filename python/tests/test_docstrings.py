@@ -131,6 +131,7 @@ def test_the_example_of_a_client_works(example: str, shop_node: Node, monkeypatc
 SCHEMAS = json.loads((ROOT / "docs/openapi.json").read_text())["components"]["schemas"]
 IN_API = {
     "BackfillPreview": "RequestedRuns",
+    "EntityDescription": "Entity",
     "Question": "Wait",
     "RunDescription": "Run",
     "RunWarning": "Warning",

@@ -91,7 +91,7 @@ TOPICS = [
         "Except for the first four, each result is a dictionary with the JSON of the [HTTP API](http.md). It also has "
         'the fields as typed attributes: `summary.started` is a `datetime`, and `summary["started"]` is a string.',
         "Status Explanation StreamBatch StreamToken StreamInfo RequestStatus Refusal OpenRequests "
-        "RunSummary RunError RunDescription Failure OpenStep ItemCounts OwedUndo RunWarning "
+        "RunSummary RunError RunDescription EntityDescription Failure OpenStep ItemCounts OwedUndo RunWarning "
         "GivenAnswer AuditRecord FailedAttempt JournalRow Intent Outcome ItemOutcomes Question RestartPreview "
         "RepeatedEffect ScheduleDescription PastTime BackfillPreview ExistingRun",
     ),
