@@ -188,20 +188,19 @@ class ItemCounts(Resource):
 class OpenStep(Resource):
     """A step, a timer, a wait, a map or a child run that has no outcome yet.
 
-        Attributes:
-            entry: Its number in the journal.
-            name: The name of the step or the signal, or "sleep" for a timer.
-            state: Such as "scheduled", "leased", "backoff" or "held" for a step, or "timer", "wait", "receive" or
-                "map". A request to another run is "sent".
-            attempt: The number of attempts so far.
-            due: When the next attempt starts, the timer fires or the wait times out.
-            item_counts: The progress of a map. Its key in the dictionary is "items".
-            saved: The value that the step has saved with `Attempt.save`.
-            schema: The JSON Schema of the answer to a wait, if it is known.
-            fence: The fence of the lease.
-            session: The session of the worker that holds the lease.
-            target_run_id
-    target_run_id: The ID of the run whose reply a request waits for.
+    Attributes:
+        entry: Its number in the journal.
+        name: The name of the step or the signal, or "sleep" for a timer.
+        state: Such as "scheduled", "leased", "backoff" or "held" for a step, or "timer", "wait", "receive" or
+            "map". A request to another run is "sent".
+        attempt: The number of attempts so far.
+        due: When the next attempt starts, the timer fires or the wait times out.
+        item_counts: The progress of a map. Its key in the dictionary is "items".
+        saved: The value that the step has saved with `Attempt.save`.
+        schema: The JSON Schema of the answer to a wait, if it is known.
+        fence: The fence of the lease.
+        session: The session of the worker that holds the lease.
+        target_run_id: The ID of the run whose reply a request waits for.
     """
 
     _keys: ClassVar = {"item_counts": "items"}
@@ -220,10 +219,7 @@ class OpenStep(Resource):
     schema: Any
     fence: str | None
     session: str | None
-    target_run_id
-
-
-target_run_id: str | None
+    target_run_id: str | None
 
 
 class OwedUndo(Resource):
