@@ -30,6 +30,7 @@ pub fn state(state: &str) -> &str {
         "owed" => "will run on failure",
         "withdrawn" => "will run when the run ends",
         "held" => "stuck",
+        "sent" => "waiting for the reply",
         "timer" => "sleeping",
         "wait" | "receive" => "waiting",
         "map" => "in progress",
@@ -50,7 +51,8 @@ pub fn attempts(state: &str, attempt: u32, last_error: &str) -> String {
 /// The state of an open operation. A map has the number of its items in place of attempts.
 pub fn open(open: &wire::OpenStep) -> String {
     let Some(items) = &open.items else {
-        return attempts(&open.state, open.attempt, &open.last_error);
+        return reply_of(&open.target_run_id)
+            .unwrap_or_else(|| attempts(&open.state, open.attempt, &open.last_error));
     };
     let (done, all, in_flight) = (items.done, items.all, items.in_flight);
     let failed = match items.failed {
@@ -61,6 +63,16 @@ pub fn open(open: &wire::OpenStep) -> String {
         "{done} of {all} items done{failed}, {in_flight} in progress: {}",
         open.last_error
     ))
+}
+
+pub fn undo(undo: &wire::OwedUndo) -> String {
+    reply_of(&undo.target_run_id)
+        .unwrap_or_else(|| attempts(&undo.state, undo.attempt, &undo.last_error))
+}
+
+/// The state of a request to another run.
+fn reply_of(target: &str) -> Option<String> {
+    (!target.is_empty()).then(|| one_line(format!("{} of {target}", state("sent"))))
 }
 
 /// What a step or an undo has saved for its next attempts: ` · saved "job-1"`. The value may be left out.

@@ -2,6 +2,8 @@
 //!
 //! Payloads stay as they were recorded, because the worker computes digests of them.
 
+mod entity;
+
 use std::collections::BTreeMap;
 
 use base64::{Engine, prelude::BASE64_STANDARD};
@@ -40,6 +42,7 @@ struct Export {
     /// The digests of the arguments, by the numbers of the operations. Older exports have them only here.
     #[serde(default)]
     digests: BTreeMap<u32, String>,
+    stored_state: Option<entity::StoredState>,
 }
 
 #[derive(Deserialize)]
@@ -48,6 +51,7 @@ struct Run {
     workflow: String,
     version: u32,
     input: Payload,
+    entity: Option<entity::Description>,
 }
 
 /// A payload as it was recorded. None: the payload is `null`.
@@ -114,6 +118,11 @@ struct Intent {
     /// The number of items of a map.
     #[serde(default)]
     items: u32,
+    #[serde(default)]
+    key_name: String,
+    target: Option<entity::Target>,
+    /// The request that an entity begins.
+    request: Option<entity::Request>,
 }
 
 #[derive(Deserialize)]
@@ -146,11 +155,13 @@ pub fn read(document: &str) -> Result<v1::Drive, ExportError> {
         let digest = export.digests.get(&intent.entry);
         intent.digest = intent.digest.take().or_else(|| digest.cloned());
     }
+    let entity = entity::prepare(&mut export)?;
     let rows = export.journal.into_iter().map(Row::into_wire);
     Ok(v1::Drive {
         run: export.run.id,
         workflow: export.run.workflow,
         version: export.run.version,
+        entity,
         input: bytes_of(export.run.input),
         rows: rows.collect::<Result<_, _>>()?,
         ..v1::Drive::default()
@@ -225,6 +236,8 @@ impl Intent {
         use intent::Kind;
         let step = |input| v1::StepIntent {
             input: bytes_of(input),
+            key_name: self.key_name,
+            request: self.target.map(Into::into),
             ..v1::StepIntent::default()
         };
         let kind = match self.kind.as_str() {
@@ -269,6 +282,7 @@ impl Intent {
             }),
             "set_attribute" => Kind::SetAttribute(v1::Attribute::default()),
             "withdraw" => Kind::Withdraw(v1::WithdrawIntent::default()),
+            "handle" => Kind::Handle(v1::HandledRequest::default()),
             "undo_to" => Kind::UndoTo(0),
             "fold" => Kind::Fold(bytes_of(self.state)),
             // The end of the function, which a replay has to reach by itself.

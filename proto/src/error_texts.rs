@@ -1,6 +1,6 @@
 //! Removes values that error texts quote, for people who may not see payloads.
 
-use crate::v1::{self, intent, outcome, reply_intent};
+use crate::v1::{self, handled_request, intent, outcome, reply_intent};
 
 /// A message with error texts. They may quote a part of a payload, such as the one that a workflow could not read.
 pub trait ErrorTexts {
@@ -73,8 +73,19 @@ impl ErrorTexts for v1::JournalRow {
             ) = &mut intent.kind
             {
                 failure.cut_at_quotes();
+            } else if let Some(intent::Kind::Commit(commit)) = &mut intent.kind {
+                commit.requests.cut_at_quotes();
             }
         }
+    }
+}
+
+impl ErrorTexts for v1::HandledRequest {
+    fn cut_at_quotes(&mut self) {
+        if let Some(handled_request::Outcome::Refusal(refusal)) = &mut self.outcome {
+            refusal.cut_at_quotes();
+        }
+        self.traceback.clear();
     }
 }
 

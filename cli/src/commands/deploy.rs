@@ -18,7 +18,7 @@ use crate::{
 
 #[derive(clap::Subcommand)]
 pub enum Deploy {
-    /// Set the default version for new runs; open runs keep theirs
+    /// Set the default version for new runs and entities; other runs keep theirs
     #[command(
         after_help = "Examples:\n  holdfast deploy set order@v2 --ramp 10%\n  holdfast deploy set order@v2"
     )]
@@ -113,6 +113,7 @@ async fn set(
     ramp: Option<u32>,
 ) -> Result<(), Failure> {
     let ended = ramp_of_another_version(client, &name, version).await?;
+    let has_handlers = has_handlers(client, &name, version).await?;
     if let Some(percent) = ramp {
         let request = wire::SetRampRequest {
             name: name.clone(),
@@ -121,8 +122,9 @@ async fn set(
             request_id: Client::request_id(),
         };
         let current = client.set_ramp(request).await?.current;
+        let runs = if has_handlers { "entities" } else { "new runs" };
         let change =
-            format!("{percent}% of the new runs of {name} use v{version}, the others v{current}");
+            format!("{percent}% of the {runs} of {name} use v{version}, the others v{current}");
         let previous = ended.is_none().then_some(current);
         output::eprint(describe_change(&name, change, previous, ended));
         return Ok(());
@@ -133,10 +135,22 @@ async fn set(
         request_id: Client::request_id(),
     };
     let previous = client.set_current(request).await?.previous;
-    let change = format!("New runs of {name} use v{version}");
+    let change = if has_handlers {
+        format!("Entities of {name} use v{version} from their next request on")
+    } else {
+        format!("New runs of {name} use v{version}")
+    };
     let previous = Some(previous).filter(|previous| *previous != version);
     output::eprint(describe_change(&name, change, previous, ended));
     Ok(())
+}
+
+/// Whether the runs of a version are entities.
+async fn has_handlers(client: &Client, name: &str, version: u32) -> Result<bool, Failure> {
+    let reply = client.list_workflows(wire::ListWorkflowsRequest {}).await?;
+    let workflows = reply.workflows.iter().filter(|known| known.name == name);
+    let mut versions = workflows.flat_map(|workflow| &workflow.versions);
+    Ok(versions.any(|known| known.version == version && known.entity))
 }
 
 /// The ramp that ends when this version gets new runs.

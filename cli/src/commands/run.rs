@@ -2,6 +2,7 @@
 
 mod change;
 mod children;
+mod entity;
 mod export;
 mod follow;
 mod journal;
@@ -32,8 +33,17 @@ use crate::{
 const EXPLAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Commands that the help only names, so that it fits on a screen.
-pub const RARE: [&str; 7] = [
-    "export", "reply", "requests", "withdraw", "streams", "token", "delete",
+pub const RARE: [&str; 10] = [
+    "export",
+    "reply",
+    "requests",
+    "withdraw",
+    "streams",
+    "token",
+    "state",
+    "replace-state",
+    "refuse",
+    "delete",
 ];
 
 #[derive(clap::Subcommand)]
@@ -139,6 +149,8 @@ pub enum Run {
         valid_for: Duration,
     },
     #[command(flatten)]
+    Entity(entity::Entity),
+    #[command(flatten)]
     Change(change::Change),
 }
 
@@ -175,6 +187,7 @@ impl Run {
                 stream,
                 valid_for,
             } => streams::print_token(&client.run_json(&run.id), &stream, valid_for, format).await,
+            Self::Entity(entity) => entity.call(&client, format).await,
             Self::Change(change) => change.call(&client).await,
         }
     }

@@ -15,6 +15,7 @@ mod copies;
 mod debug_bundle;
 mod deploys;
 mod dev;
+mod entities;
 mod faults;
 mod jepsen_prove;
 mod jepsen_run;

@@ -64,10 +64,12 @@ pub fn run<R: ReadRows + ?Sized>(rows: &R, run: &AnyRun) -> Result<v1::RunDescri
         AnyRun::Live(run) => live_run(rows, run)?,
         AnyRun::Final(run) => finished_run(run),
     };
+    let entity = wire::entities::describe(rows, run)?;
     let run = run.summary();
     let earlier = earlier_generation::before(rows, &run.id, run.generation)?;
     Ok(v1::RunDescription {
         summary: Some(summary(&run)),
+        entity,
         earlier_generation: earlier.map_or(0, |earlier| earlier.run.generation.0),
         ..description
     })
@@ -144,8 +146,37 @@ fn live_run<R: ReadRows + ?Sized>(rows: &R, run: &Run) -> Result<v1::RunDescript
         timeout_ms: run.timeout.unwrap_or_default().0,
         ..v1::RunDescription::default()
     };
+    add_targets(rows, run, &mut description)?;
     limit_saved_values(&mut description);
     Ok(description)
+}
+
+/// Names the runs whose replies the steps and undos wait for.
+fn add_targets<R: ReadRows + ?Sized>(
+    rows: &R,
+    run: &Run,
+    description: &mut v1::RunDescription,
+) -> Result<(), Fault> {
+    for (operation, key) in run.sent_requests() {
+        let Some(request) = rows.outgoing(key)? else {
+            continue;
+        };
+        let target = request.spec.run.to_string();
+        if let Some(step) = description
+            .open
+            .iter_mut()
+            .find(|step| step.entry == operation.0)
+        {
+            step.target_run_id = target;
+        } else if let Some(undo) = description
+            .undos
+            .iter_mut()
+            .find(|undo| undo.entry == operation.0)
+        {
+            undo.target_run_id = target;
+        }
+    }
+    Ok(())
 }
 
 fn limit_saved_values(run: &mut v1::RunDescription) {
@@ -240,6 +271,7 @@ fn open_step(open: &OpenView) -> v1::OpenStep {
         name: open.name.clone(),
         state: open.state.to_owned(),
         attempt: open.attempt,
+        target_run_id: String::new(),
         due_unix_ms: open.due.map_or(0, |due| due.0),
         last_error: open.last_error.clone(),
         limit: limits.join(", "),
@@ -296,6 +328,7 @@ fn undos(run: &Run) -> Vec<v1::OwedUndo> {
             entry: undo.operation.0,
             step: undo.step.to_string(),
             undo: undo.undo.to_string(),
+            target_run_id: String::new(),
             state: views::undo_state(run, undo).to_owned(),
             attempt: attempts.map_or(0, |attempts| attempts.count),
             last_error: attempts.map_or_else(String::new, |attempts| attempts.last_error.clone()),
@@ -315,6 +348,7 @@ pub fn workflow(partition: u32, workflow: &WorkflowView, now: Timestamp) -> v1::
             queue: row.queue.to_string(),
             open_runs,
             served: *is_served,
+            entity: row.entity.is_some(),
             stranded: open_runs > 0 && !is_served,
             by_state: by_state(&row.open),
             input_shape: row.shape.to_string(),

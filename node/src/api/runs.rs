@@ -44,7 +44,10 @@ pub use self::start::ExactStartTime;
 
 pub struct RunsApi(pub Arc<Api>);
 
-fn change_reply(reply: Reply, position: v1::Position) -> Result<v1::ChangeReply, Status> {
+pub(super) fn change_reply(
+    reply: Reply,
+    position: v1::Position,
+) -> Result<v1::ChangeReply, Status> {
     match reply {
         Reply::Changed(status) => Ok(v1::ChangeReply {
             position: Some(position),
@@ -131,9 +134,11 @@ impl RunsApi {
         let freshness = requested_freshness(&request);
         let id = run_id(&request.into_inner().run_id)?;
         let partition = self.0.partition_of(&id)?;
-        let (queues, now) = (partition.queues(), partition.approximate_now());
         let caller = Caller::current();
-        let reader = caller.reader();
+        let (reader, now) = (caller.reader(), partition.approximate_now());
+        let queues = partition
+            .queues()
+            .across(&self.0.partitions, caller.reader());
         let read = self.read_run(&partition, &id, freshness, move |rows, run| {
             let explanation =
                 explain::run_for(&reader, rows, &queues, run, latest_time(rows, now)?)?;

@@ -20,8 +20,8 @@ use holdfast_proto::{
     tls::NodeTls,
     v1::{
         audit_server::AuditServer, backups_server::BackupsServer, cluster_server::ClusterServer,
-        keys_server::KeysServer, limits_server::LimitsServer, queues_server::QueuesServer,
-        requests_server::RequestsServer, runs_server::RunsServer,
+        entities_server::EntitiesServer, keys_server::KeysServer, limits_server::LimitsServer,
+        queues_server::QueuesServer, requests_server::RequestsServer, runs_server::RunsServer,
         schedules_server::SchedulesServer, steps_server::StepsServer,
         streams_server::StreamsServer, waits_server::WaitsServer, work_server::WorkServer,
         workers_server::WorkersServer, workflows_server::WorkflowsServer,
@@ -37,6 +37,7 @@ use crate::{
         backups::BackupsApi,
         call_counters::{self, CallCounters},
         cluster::ClusterApi,
+        entities::EntitiesApi,
         http::{self, Encrypted, Guard, Http},
         keys::KeysApi,
         limits::LimitsApi,
@@ -225,6 +226,9 @@ async fn grpc_services(api: &Arc<Api>) -> Option<Routes> {
     let runs = RunsServer::new(RunsApi(Arc::clone(api)))
         .max_decoding_message_size(LARGE_MESSAGE_BYTES_MAX)
         .max_encoding_message_size(LARGE_MESSAGE_BYTES_MAX);
+    let entities = EntitiesServer::new(EntitiesApi(Arc::clone(api)))
+        .max_decoding_message_size(LARGE_MESSAGE_BYTES_MAX)
+        .max_encoding_message_size(LARGE_MESSAGE_BYTES_MAX);
     let work = WorkServer::new(WorkApi(Arc::clone(api)))
         .max_decoding_message_size(LARGE_MESSAGE_BYTES_MAX)
         .max_encoding_message_size(LARGE_MESSAGE_BYTES_MAX);
@@ -237,6 +241,7 @@ async fn grpc_services(api: &Arc<Api>) -> Option<Routes> {
     let routes = Routes::new(health_service)
         .add_service(reflection)
         .add_service(runs)
+        .add_service(entities)
         .add_service(waits)
         .add_service(work)
         .add_service(steps)

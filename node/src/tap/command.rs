@@ -97,10 +97,36 @@ impl TapLimit {
 #[derive(Debug, Serialize)]
 #[serde(tag = "operation", rename_all = "kebab-case")]
 pub(super) enum TapOperation {
-    Receive { entry: u32, names: Vec<String> },
-    Reply { entry: u32, request: String },
-    Refuse { entry: u32, request: String },
-    Emit { entry: u32, stream: String },
+    Receive {
+        entry: u32,
+        names: Vec<String>,
+    },
+    Reply {
+        entry: u32,
+        request: String,
+    },
+    Refuse {
+        entry: u32,
+        request: String,
+    },
+    Emit {
+        entry: u32,
+        stream: String,
+    },
+    Handle {
+        entry: u32,
+        request: String,
+    },
+    Commit {
+        entry: u32,
+        replied: Vec<String>,
+        refused: Vec<String>,
+    },
+    Request {
+        entry: u32,
+        run: String,
+        name: String,
+    },
 }
 
 impl TapOperation {
@@ -121,6 +147,30 @@ impl TapOperation {
             OperationKind::Emit { stream, .. } => {
                 let stream = stream.to_string();
                 Self::Emit { entry, stream }
+            }
+            OperationKind::Handle(request) => {
+                let request = request.id.to_string();
+                Self::Handle { entry, request }
+            }
+            OperationKind::Commit(commit) => {
+                let (mut replied, mut refused) = (Vec::new(), Vec::new());
+                for request in &commit.requests {
+                    match request.reply {
+                        Some(RequestReply::Value(_)) => replied.push(request.id.to_string()),
+                        Some(RequestReply::Refusal { .. }) => refused.push(request.id.to_string()),
+                        None => {}
+                    }
+                }
+                Self::Commit {
+                    entry,
+                    replied,
+                    refused,
+                }
+            }
+            OperationKind::Step(step) => {
+                let request = step.request.as_ref()?;
+                let (run, name) = (request.run.to_string(), request.name.to_string());
+                Self::Request { entry, run, name }
             }
             _ => return None,
         })

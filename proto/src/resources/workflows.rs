@@ -45,6 +45,8 @@ pub struct Version {
     /// JSON Schema of the input. `null` if unknown.
     #[schema(value_type = Value)]
     input_schema: Payload,
+    /// Whether its runs are entities with handlers.
+    entity: bool,
 }
 
 /// Converts the status names of the wire to those of this API.
@@ -71,6 +73,7 @@ impl From<v1::VersionInfo> for Version {
             queue: version.queue,
             served: version.served,
             stranded: version.stranded,
+            entity: version.entity,
             open_runs: version.open_runs.to_string(),
             by_status: as_texts(by_status(version.by_state)),
             input_schema: Payload::from_stored(version.input_shape.as_bytes()),

@@ -73,8 +73,13 @@ pub(crate) async fn check(
         output::eprint(describe_fit(&checked, &request.name, replayed, &worker));
         return Ok(());
     }
+    let advice = if super::has_handlers(client, &request.name, version).await? {
+        "entities take a new version at once, so first let it read their states, with `migrate` or `dropped`"
+    } else {
+        "let these finish with their own version"
+    };
     let message = format!(
-        "{checked} does not fit {} of {}; let these finish with their own version",
+        "{checked} does not fit {} of {}; {advice}",
         runs.len(),
         words::count(usize::try_from(replayed).unwrap_or(usize::MAX), "open run")
     );

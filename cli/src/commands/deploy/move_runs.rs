@@ -84,6 +84,12 @@ pub(crate) async fn move_runs(
     } else {
         format!("Moved {moved} to {target}")
     });
+    if refused < runs.len() && matches!(super::has_handlers(client, &name, version).await, Ok(true))
+    {
+        output::eprint(format!(
+            "An entity takes the default version before each request. Set it with: holdfast deploy set {target}"
+        ));
+    }
     let first_refused = runs.iter().find(|run| !run.code.is_empty());
     match (error, first_refused) {
         (Some(error), _) => Err(error),

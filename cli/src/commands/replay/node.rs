@@ -17,8 +17,10 @@ use crate::output::Failure;
 
 /// Workers can replay journals since this version of their protocol.
 const REPLAYS: u32 = 3;
-/// Journals can have requests and streams since this version, which is the newest.
+/// Journals can have requests and streams since this version.
 const REQUESTS_AND_STREAMS: u32 = 6;
+/// Workers can have entities since this version, which is the newest.
+const ENTITIES: u32 = 7;
 /// Messages that wait for a worker. Its stream slows the sender down.
 const QUEUED_MAX: usize = 16;
 const BEAT_MS: u64 = 1_000;
@@ -118,6 +120,14 @@ impl ConnectedWorker {
         {
             return Err(Failure::error(format!(
                 "run {} has requests or streams, which the worker does not know; build it with the SDK of this release",
+                run.run
+            )));
+        }
+        if self.hello.protocol_max < ENTITIES
+            && let Some(run) = runs.iter().find(|run| run.entity.is_some())
+        {
+            return Err(Failure::error(format!(
+                "run {} is an entity, which the worker does not know; build it with the SDK of this release",
                 run.run
             )));
         }
@@ -227,7 +237,7 @@ impl work_server::Work for Services {
         tokio::spawn(read(inbound, to_worker.clone(), forward));
         let welcome = wire::Welcome {
             session: 1,
-            protocol: REQUESTS_AND_STREAMS.min(hello.protocol_max),
+            protocol: ENTITIES.min(hello.protocol_max),
             beat_ms: BEAT_MS,
             term_ms: TERM_MS,
             ..Default::default()

@@ -28,7 +28,7 @@ pub enum Change {
         #[arg(long, value_parser = NonEmptyStringValueParser::new())]
         signal_id: Option<String>,
     },
-    /// Cancel a run and undo its completed steps
+    /// Cancel a run, or the current request of an entity, and undo its steps
     #[command(
         after_help = "Examples:\n  holdfast run cancel order-17\n  holdfast run cancel order-17 --reason 'customer called'"
     )]
@@ -183,7 +183,7 @@ impl Change {
                     return Ok(());
                 }
                 match run.terminate(&change.reason).await? {
-                    status if status.is_final() => format!("Terminated {id}"),
+                    status if status.is_final() => terminated(run).await,
                     _ => format!("Terminating {id} and its child runs"),
                 }
             }
@@ -251,10 +251,26 @@ async fn cancelled(run: &AnyRun, status: Status) -> String {
     }
     // The run is cancelled even if this request fails.
     let description = run.describe_without_large().await.unwrap_or_default();
+    if description.entity.is_some() {
+        return format!(
+            "{id} refuses its request in progress, after any undos. The entity goes on"
+        );
+    }
     match pending_undos(&description).len() {
         0 => format!("Cancelling {id}"),
         steps => format!("Cancelling {id}: undoing {}", words::count(steps, "step")),
     }
+}
+
+async fn terminated(run: &AnyRun) -> String {
+    let (id, operand) = (run.id(), shell_operand(run.id()));
+    let description = run.describe_without_large().await.unwrap_or_default();
+    if description.entity.is_none() {
+        return format!("Terminated {id}");
+    }
+    format!(
+        "Terminated {id}. Until the run expires, continue with its state: holdfast run restart {operand}"
+    )
 }
 
 fn pending_undos(run: &wire::RunDescription) -> Vec<&str> {

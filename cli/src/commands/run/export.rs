@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast::wire;
-use holdfast_proto::resources::{journal::JournalRow, runs::Run};
+use holdfast_proto::resources::{entities::EntityState, journal::JournalRow, runs::Run};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -20,6 +20,8 @@ struct Document {
     redacted: bool,
     run: Run,
     journal: Vec<JournalRow>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    stored_state: Option<EntityState>,
     /// Test kits that compare the arguments of operations read the digests here.
     digests: BTreeMap<u32, String>,
 }
@@ -35,7 +37,12 @@ pub(crate) async fn export(run: &AnyRun, redact: bool, format: Format) -> Result
     if redact {
         output::print_item(format, run.id(), &json::Sorted(redacted(description, rows)));
     } else {
-        output::print_item(format, run.id(), &json::Sorted(document(description, rows)));
+        let is_entity = description.entity.is_some();
+        let mut document = document(description, rows);
+        if is_entity {
+            document.stored_state = Some(run.raw_state().await?.into());
+        }
+        output::print_item(format, run.id(), &json::Sorted(document));
     }
     Ok(())
 }
@@ -48,6 +55,7 @@ fn document(run: wire::RunDescription, rows: Vec<wire::JournalRow>) -> Document 
         redacted: false,
         digests: digests.collect(),
         run: run.into(),
+        stored_state: None,
         journal: rows.into_iter().map(JournalRow::from).collect(),
     }
 }

@@ -7,9 +7,10 @@ use std::collections::HashMap;
 use serde_json::{Map, Value};
 
 /// Fields whose texts come from Holdfast, or from constants in the code of a workflow.
-const KEPT: [&str; 32] = [
+const KEPT: [&str; 36] = [
     "action",
     "after",
+    "arrived",
     "at",
     "certainty",
     "code",
@@ -17,14 +18,17 @@ const KEPT: [&str; 32] = [
     "due",
     "ended",
     "fence",
+    "handlers",
     "kind",
     "name",
     "position",
     "probe",
     "request",
     "requests",
+    "revision",
     "schema",
     "scope",
+    "send_after",
     "session",
     "signal",
     "started",
@@ -77,6 +81,11 @@ impl Redactor {
                     *name = format!("attribute.{}", self.replacement(attribute));
                 }
             }
+            // In an entity, these two fields have the ID of a request.
+            Value::String(scope) if field == "scope" && scope.starts_with('@') => {
+                *scope = format!("@{}", self.replacement(&scope[1..]));
+            }
+            Value::Object(_) if field == "request" => self.redact(value),
             _ if KEPT.contains(&field) => {}
             _ => self.redact(value),
         }

@@ -56,7 +56,18 @@ impl RestartOptions {
         let typed_id = self.request_id.clone();
         let request_id = typed_id.unwrap_or_else(Client::request_id);
         let run = run.clone().under(&request_id);
-        let from = self.restart_point(&run).await?;
+        let is_entity = run
+            .describe_without_large()
+            .await
+            .is_ok_and(|run| run.entity.is_some());
+        if is_entity && (json.is_some() || self.from_beginning) {
+            let message = "an entity continues with its state; restart it without options, and change the state with `holdfast run replace-state`";
+            return Err(Failure::usage(message));
+        }
+        let from = match self.restart_point(&run).await? {
+            RestartFrom::Failure if is_entity => RestartFrom::Beginning,
+            from => from,
+        };
         match run.preview_restart(from).await {
             Ok(preview) if !self.confirm(&run, from, &preview)? => return Ok(None),
             // An older node does not know this restart, and would begin at the beginning.
@@ -82,7 +93,12 @@ impl RestartOptions {
                 None => failure.with_repeat_option("restarting the run twice", option),
             }
         });
-        restarted.map(Some)
+        let message = restarted?;
+        Ok(Some(if is_entity {
+            format!("{message}. The entity continues with its state")
+        } else {
+            message
+        }))
     }
 
     /// Unless the options say where the run begins, a failed one repeats only what has failed.

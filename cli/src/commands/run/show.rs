@@ -152,7 +152,9 @@ fn lines(run: &wire::RunDescription, payloads: bool) -> Vec<String> {
             lines.push(format!("{name}  {}", one_line(text)));
         }
     }
-    if payloads {
+    if let Some(entity) = &run.entity {
+        lines.extend(entity_lines(id, entity));
+    } else if payloads {
         let text = format!("input  {}", json::payload_text(&run.input));
         lines.push(escaped(&text));
     }
@@ -169,7 +171,7 @@ fn lines(run: &wire::RunDescription, payloads: bool) -> Vec<String> {
             lines.push(escaped(&text));
         }
     }
-    lines.extend(run.warnings.iter().map(warning));
+    lines.extend(run.warnings.iter().map(|left_out| warning(run, left_out)));
     lines.extend(words::run_order(&summary.serial_key, summary.priority));
     lines.extend(run.open.iter().map(open_entry));
     lines.extend(run.undos.iter().map(undo));
@@ -183,6 +185,24 @@ fn lines(run: &wire::RunDescription, payloads: bool) -> Vec<String> {
     if run.changes.len() >= CHANGES_MAX {
         let cut = format!("only the first {CHANGES_MAX} changes; `holdfast audit` lists all");
         lines.push(cut);
+    }
+    lines
+}
+
+fn entity_lines(id: &str, entity: &wire::EntityDescription) -> Vec<String> {
+    let (id, revision) = (shell_operand(id), entity.revision);
+    let mut lines = vec![
+        one_line(format!(
+            "entity  with handlers: {}",
+            entity.handlers.join(", ")
+        )),
+        format!("state  revision {revision}; `holdfast run state {id}` prints it"),
+    ];
+    if !entity.request_in_progress.is_empty() {
+        lines.push(one_line(format!(
+            "handling  request {}",
+            entity.request_in_progress
+        )));
     }
     lines
 }
@@ -216,7 +236,7 @@ pub(super) fn ways_to_continue(run: &wire::RunDescription) -> Vec<String> {
     let id = shell_operand(&summary.run_id);
     let resume = format!("holdfast run resume {id}");
     let complete = |stuck: &Stuck| format!("holdfast step complete {id} {}", stuck.arguments);
-    match stuck(run).as_slice() {
+    let mut ways = match stuck(run).as_slice() {
         [] if status == Status::Quarantined => vec![format!("once the cause is fixed: {resume}")],
         [] => vec![format!("to continue it: {resume}")],
         [only] => vec![
@@ -235,7 +255,27 @@ pub(super) fn ways_to_continue(run: &wire::RunDescription) -> Vec<String> {
             });
             iter::once(repeat).chain(record).collect()
         }
+    };
+    match run
+        .entity
+        .as_ref()
+        .map(|entity| entity.request_in_progress.as_str())
+    {
+        Some("") if summary.diverged => ways.push(format!(
+            "to repair its state instead: holdfast run state {id}, then holdfast run replace-state"
+        )),
+        // A request that is being undone is refused already.
+        Some(request)
+            if !request.is_empty() && run.undos.iter().all(|undo| undo.state != "held") =>
+        {
+            ways.push(format!(
+                "to refuse its request instead: holdfast run refuse {id} {}",
+                shell_word(request)
+            ));
+        }
+        Some(_) | None => {}
     }
+    ways
 }
 
 /// A step or an undo that waits for a person.
@@ -285,8 +325,13 @@ fn output_line(id: &str, run: &wire::RunDescription) -> String {
     escaped(&text)
 }
 
-fn warning(warning: &wire::Warning) -> String {
+fn warning(run: &wire::RunDescription, warning: &wire::Warning) -> String {
     let (left_out, reason) = (&warning.left_out, &warning.reason);
+    if left_out.starts_with("sent request ")
+        || (run.entity.is_some() && left_out.starts_with("request "))
+    {
+        return one_line(format!("warning  {left_out}: {reason}"));
+    }
     one_line(format!("warning  {left_out} was left out: {reason}"))
 }
 
@@ -311,7 +356,7 @@ fn open_requests(open: &wire::OpenRequests) -> String {
 }
 
 fn undo(undo: &wire::OwedUndo) -> String {
-    let state = words::attempts(&undo.state, undo.attempt, &undo.last_error);
+    let state = words::undo(undo);
     let saved = words::saved(undo.saved_bytes, &undo.saved);
     format!(
         "undo  {} undoes {} (#{}): {state}{saved}",

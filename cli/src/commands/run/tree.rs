@@ -71,6 +71,7 @@ impl Tree {
                     }
                 }
                 Some(Request::Reply(reply)) => self.add_reply(reply),
+                Some(Request::Commit(commit)) => self.add_commit(intent.entry, commit),
                 Some(Request::Fold(_)) => {
                     self.branches.clear();
                     self.received.clear();
@@ -86,6 +87,7 @@ impl Tree {
                         | Request::Timer(_)
                         | Request::Wait(_)
                         | Request::Receive(_)
+                        | Request::Handle(_)
                         | Request::UndoTo(_)
                 )
             );
@@ -100,6 +102,25 @@ impl Tree {
         }
     }
 
+    /// An entity never ends, so only its last request stays, and the one in progress.
+    fn add_commit(&mut self, entry: u32, commit: &wire::CommitIntent) {
+        let Some(last) = commit.requests.last() else {
+            return;
+        };
+        let outcome = match &last.outcome {
+            Some(wire::handled_request::Outcome::Refusal(refusal)) => describe_refusal(refusal),
+            Some(wire::handled_request::Outcome::Reply(_)) | None => {
+                (Mark::Done, "replied".to_owned())
+            }
+        };
+        let branch = Branch {
+            name: format!("request {}", last.name),
+            is_step: false,
+            outcome: Some(outcome),
+        };
+        self.branches = BTreeMap::from([(entry, branch)]);
+    }
+
     /// A reply is drawn in the branch of its request.
     fn add_reply(&mut self, reply: &wire::ReplyIntent) {
         let entry = self.received.remove(&reply.request_id);
@@ -107,10 +128,7 @@ impl Tree {
             return;
         };
         branch.outcome = Some(match &reply.kind {
-            Some(Reply::Refusal(refusal)) => {
-                let text = format!("refused [{}]: {}", refusal.code, refusal.message);
-                (Mark::Failed, one_line(text))
-            }
+            Some(Reply::Refusal(refusal)) => describe_refusal(refusal),
             Some(Reply::Value(_)) | None => (Mark::Done, "replied".to_owned()),
         });
     }
@@ -154,6 +172,11 @@ impl Tree {
     }
 }
 
+fn describe_refusal(refusal: &wire::Failure) -> (Mark, String) {
+    let text = format!("refused [{}]: {}", refusal.code, refusal.message);
+    (Mark::Failed, one_line(text))
+}
+
 fn describe_outcome(outcome: &Outcome) -> (Mark, String) {
     match outcome {
         Outcome::Done(_) | Outcome::Fired(_) => (Mark::Done, String::new()),
@@ -183,7 +206,7 @@ fn draw_branch(entry: u32, branch: &Branch, run: &wire::RunDescription) -> Strin
 }
 
 fn draw_undo(undo: &wire::OwedUndo) -> String {
-    let state = words::attempts(&undo.state, undo.attempt, &undo.last_error);
+    let state = words::undo(undo);
     let undo_name = terminal::marked(state_mark(&undo.state), &undo.undo);
     format!("{undo_name}  undoes {}: {state}", undo.step)
 }

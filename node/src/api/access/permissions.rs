@@ -157,8 +157,10 @@ const TABLE: &[(Needs, &[&str])] = &[
     (
         ReadState,
         &[
+            "GET /api/v1/runs/{id}/state",
             "GET /api/v1/runs/{id}/views",
             "GET /api/v1/runs/{id}/views/{name}",
+            "holdfast.v1.Entities/GetState",
             "holdfast.v1.Runs/GetView",
             "holdfast.v1.Runs/ListViews",
         ],
@@ -188,6 +190,7 @@ const TABLE: &[(Needs, &[&str])] = &[
             "DELETE /api/v1/schedules/{name}",
             "POST /api/v1/runs/{id}/cancel",
             "POST /api/v1/runs/{id}/pause",
+            "POST /api/v1/runs/{id}/replies/{key}/refuse",
             "POST /api/v1/runs/{id}/restart",
             "POST /api/v1/runs/{id}/resume",
             "POST /api/v1/runs/{id}/retry",
@@ -200,6 +203,9 @@ const TABLE: &[(Needs, &[&str])] = &[
             "POST /api/v1/schedules/{name}/resume",
             "POST /api/v1/schedules/{name}/trigger",
             "POST /api/v1/schedules/{name}/update",
+            "PUT /api/v1/runs/{id}/state",
+            "holdfast.v1.Entities/RefuseRequest",
+            "holdfast.v1.Entities/ReplaceState",
             "holdfast.v1.Requests/WithdrawQueued",
             "holdfast.v1.Runs/Cancel",
             "holdfast.v1.Runs/Pause",

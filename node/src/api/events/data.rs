@@ -214,13 +214,14 @@ impl EventData {
 }
 
 /// The states of `step.attempt`, as returned by `state_word` in the core, and `over`.
-const ATTEMPT_STATES: [&str; 7] = [
+const ATTEMPT_STATES: [&str; 8] = [
     "scheduled",
     "leased",
     "backoff",
     "polling",
     "waits_for_limit",
     "held",
+    "sent",
     "over",
 ];
 

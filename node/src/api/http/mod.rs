@@ -35,9 +35,9 @@ use utoipa_axum::router::OpenApiRouter;
 use holdfast_proto::{
     codes,
     v1::{
-        audit_server, cluster_server, keys_server, limits_server, queues_server, requests_server,
-        runs_server, schedules_server, steps_server, streams_server, waits_server, workers_server,
-        workflows_server,
+        audit_server, cluster_server, entities_server, keys_server, limits_server, queues_server,
+        requests_server, runs_server, schedules_server, steps_server, streams_server, waits_server,
+        workers_server, workflows_server,
     },
 };
 use holdfast_scheduler::bounds::LARGE_PAYLOAD_BYTES_MAX;
@@ -47,6 +47,7 @@ use super::{
     Api,
     audit::AuditApi,
     cluster::{ClusterApi, NoopStream},
+    entities::EntitiesApi,
     keys::KeysApi,
     limits::LimitsApi,
     places::Place,
@@ -98,6 +99,7 @@ pub struct Http {
     pub(super) api: Arc<Api>,
     pub(super) runs: Box<dyn runs_server::Runs<WatchStream = WatchStream>>,
     pub(super) requests: Box<dyn requests_server::Requests>,
+    pub(super) entities: Box<dyn entities_server::Entities>,
     pub(super) streams: Box<dyn streams_server::Streams>,
     pub(super) workflows: Box<dyn workflows_server::Workflows>,
     pub(super) limits: Box<dyn limits_server::Limits>,
@@ -124,6 +126,7 @@ impl Http {
         Self {
             runs: Box::new(RunsApi(Arc::clone(&api))),
             requests: Box::new(RequestsApi(Arc::clone(&api))),
+            entities: Box::new(EntitiesApi(Arc::clone(&api))),
             streams: Box::new(StreamsApi(Arc::clone(&api))),
             workflows: Box::new(WorkflowsApi(Arc::clone(&api))),
             limits: Box::new(LimitsApi(Arc::clone(&api))),
@@ -180,6 +183,7 @@ fn documented_routes() -> OpenApiRouter<Arc<Http>> {
     OpenApiRouter::new()
         .merge(super::runs::routes::routes())
         .merge(super::requests::routes::routes())
+        .merge(super::entities::routes::routes())
         .merge(super::streams::routes::routes())
         .merge(super::waits::routes::routes())
         .merge(super::workflows::routes::routes())

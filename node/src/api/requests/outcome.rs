@@ -153,7 +153,7 @@ impl<'a> WatchedRequest<'a> {
     fn unknown(&self) -> Status {
         let (run, id) = &self.key;
         let message = format!(
-            "run {run} has no request with the ID {id}; it has not arrived, or its outcome is more than 24 hours old"
+            "run {run} has no request with the ID {id}; it has not arrived, or its outcome is more than 24 hours old (for an entity with handlers, 30 days by default)"
         );
         status::with_code(codes::NOT_FOUND, message)
     }

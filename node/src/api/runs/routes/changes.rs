@@ -38,7 +38,7 @@ pub struct Changed {
     pub status: Status,
 }
 
-pub(super) fn changed(
+pub(in crate::api) fn changed(
     id: String,
     reply: tonic::Response<v1::ChangeReply>,
 ) -> JsonResponse<Changed> {

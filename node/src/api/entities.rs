@@ -1,0 +1,106 @@
+//! Implements the `Entities` service, which reads the state of an entity and repairs it.
+
+pub(super) mod routes;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use prost::Message;
+use tonic::{Request, Response, Status};
+
+use holdfast_codec::wire::entities;
+use holdfast_proto::v1;
+use holdfast_scheduler::{
+    bounds,
+    entry::{ClientCommand, RepairEntity},
+    ids::RunId,
+    levels,
+};
+
+use super::{
+    Api, Call,
+    access::Caller,
+    memory::Memory,
+    requested_freshness, run_id,
+    runs::{RunsApi, change_reply},
+    status,
+};
+use crate::partitions::Partition;
+
+pub struct EntitiesApi(pub Arc<Api>);
+
+grpc_service! {
+    entities_server::Entities for EntitiesApi {
+        get_state(v1::GetStateRequest) -> v1::EntityState;
+        replace_state(v1::ReplaceStateRequest) -> v1::ChangeReply;
+        refuse_request(v1::RefuseRequestRequest) -> v1::ChangeReply;
+    }
+}
+
+impl EntitiesApi {
+    async fn get_state(
+        &self,
+        request: Request<v1::GetStateRequest>,
+    ) -> Result<Response<v1::EntityState>, Status> {
+        let freshness = requested_freshness(&request);
+        let id = run_id(&request.into_inner().run_id)?;
+        let partition = self.partition_of(&id).await?;
+        let (runs, run_id) = (RunsApi(Arc::clone(&self.0)), id.clone());
+        let read = runs.read_run(&partition, &id, freshness, move |rows, run| {
+            entities::read_state(rows, &run_id, run)
+        });
+        let (state, position) = read.await?;
+        let mut state = state.map_err(|rejected| status::rejected(&rejected))?;
+        state.position = Some(position);
+        let caller = Caller::current();
+        if !caller.sees_payloads() {
+            state.parts.truncate(1);
+            state.parts.iter_mut().for_each(|part| caller.hide(part));
+        }
+        let bytes = state.parts.iter().map(Bytes::len).sum();
+        if bytes > bounds::INLINE_PAYLOAD_BYTES_MAX {
+            Memory::current().reserve(bytes)?;
+        }
+        Ok(Response::new(state))
+    }
+
+    async fn replace_state(
+        &self,
+        request: Request<v1::ReplaceStateRequest>,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        let call = Call::new(request);
+        let repair = entities::replace_state(&call.message).map_err(status::bad_request)?;
+        self.repair(repair, call).await
+    }
+
+    async fn refuse_request(
+        &self,
+        request: Request<v1::RefuseRequestRequest>,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        let call = Call::new(request);
+        let repair = entities::refuse_request(&call.message).map_err(status::bad_request)?;
+        self.repair(repair, call).await
+    }
+
+    async fn repair<M: Message + Clone + 'static>(
+        &self,
+        repair: RepairEntity,
+        call: Call<M>,
+    ) -> Result<Response<v1::ChangeReply>, Status> {
+        let partition = self.partition_of(&repair.run).await?;
+        self.0.verify_run(&partition, &repair.run).await?;
+        let command = ClientCommand::RepairEntity(repair);
+        self.0
+            .propose(&partition, command, &call, change_reply)
+            .await
+    }
+
+    /// The partition of a run, once it has entities. So no call is forwarded to a leader that lacks this service.
+    async fn partition_of(&self, run: &RunId) -> Result<Arc<Partition>, Status> {
+        let partition = self.0.partition_of(run)?;
+        self.0
+            .verify_level(&partition, levels::RELEASE_0_4_0, "entities need")
+            .await?;
+        Ok(partition)
+    }
+}
