@@ -59,7 +59,7 @@ fix: ## formats the code and applies lints
 
 ## Everything
 ci_parts = test test-newest-python test-typescript test-newest-node test-agent-page test-namespaces test-openapi test-manifests \
-  test-wheels test-console-short test-releases sim-short faults
+  test-wheels test-console-short test-releases sim-short faults test-bank
 ci: lint demo ## runs everything that CI runs
 	@set -m
 	nice -n 19 $(MAKE) ahead >/dev/null 2>&1 </dev/null &
@@ -247,6 +247,11 @@ typescript-faults: ## tests workers in TypeScript under faults, for about ten mi
 	@$(ready)
 	$(harness)
 	FAULTS=long SEED=$(or $(SEED),42) scripts/test/typescript test/faults/under-faults.ts
+test-bank: ## only audits payments through faults, deploys and restores, in all languages (LENGTH=long, SEED=1)
+	@scripts/setup python3
+	$(ready)
+	$(harness)
+	scripts/test/bank $(LENGTH)
 faults: ## only tests real processes with workers in Rust under faults (PROFILE=ci, JOBS=1 at the same time)
 	@scripts/setup ip:iproute2 iptables faketime
 	$(ready)
