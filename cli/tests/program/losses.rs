@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 use holdfast::{
-    ClientError, Cx, Fail, Request, Run, Signal, Status, Step, StepCx, StepResult, Stream, Worker,
-    Workflow, wire,
+    ClientError, Cx, Entity, Fail, Handler, Request, Run, Signal, Status, Step, StepCx, StepResult,
+    Stream, Worker, Workflow, wire,
 };
 use holdfast_local::http;
 use tokio::sync::{Mutex, oneshot};
@@ -19,6 +19,13 @@ const LOOP: Workflow<(), ()> = Workflow::new("loop");
 const SEQUENCE: Workflow<(), ()> = Workflow::new("sequence");
 const UNTRIED: Workflow<(), ()> = Workflow::new("untried");
 const BRANCHES: Workflow<(), ()> = Workflow::new("branches");
+const NAMED_LOOP: Workflow<(), ()> = Workflow::new("named-loop");
+const NAMED_BRANCHES: Workflow<(), ()> = Workflow::new("named-branches");
+const ACCOUNT: Entity<Account> = Entity::new("account");
+const PAY_BILL: Handler<Account, String, ()> = ACCOUNT.handler("pay");
+const PAY_ALL: Handler<Account, Vec<String>, ()> = ACCOUNT.handler("pay-all");
+const GYM: Signal<()> = Signal::new("gym");
+const TAX: Signal<()> = Signal::new("tax");
 const PAY: Request<String, ()> = Request::new("pay");
 const GO: Signal<()> = Signal::new("go");
 const PAID: Stream<String> = Stream::new("paid");
@@ -65,6 +72,48 @@ async fn branches(cx: Cx, (): ()) -> Result<(), Fail> {
     Ok(())
 }
 
+async fn named_loop(cx: Cx, (): ()) -> Result<(), Fail> {
+    loop {
+        let bill = cx.receive(PAY).await?;
+        cx.step(TRANSFER, bill.input.clone())
+            .key_name(&bill.input)
+            .await?;
+        bill.reply(());
+    }
+}
+
+async fn named_branches(cx: Cx, (): ()) -> Result<(), Fail> {
+    let branch = async |due: Signal<()>| {
+        cx.wait(due).await?;
+        Ok::<_, Fail>(
+            cx.step(TRANSFER, due.name().to_owned())
+                .key_name(due.name())
+                .await?,
+        )
+    };
+    cx.join_all([branch(GYM), branch(TAX)]).await?;
+    Ok(())
+}
+
+#[derive(Default, serde::Serialize, serde::Deserialize)]
+struct Account {
+    paid: Vec<String>,
+}
+
+impl Account {
+    async fn pay(&mut self, cx: Cx, bill: String) -> Result<(), Fail> {
+        self.paid.push(bill.clone());
+        Ok(cx.step(TRANSFER, bill).await?)
+    }
+
+    async fn pay_all(&mut self, cx: Cx, bills: Vec<String>) -> Result<(), Fail> {
+        self.paid.extend(bills.clone());
+        cx.join_all(bills.into_iter().map(|bill| cx.step(TRANSFER, bill)))
+            .await?;
+        Ok(())
+    }
+}
+
 /// The worker ends when the returned value is dropped.
 async fn serve(test: &TestCluster, bank: &Bank) -> oneshot::Sender<()> {
     test.wait_newest_level().await;
@@ -74,6 +123,13 @@ async fn serve(test: &TestCluster, bank: &Bank) -> oneshot::Sender<()> {
         .workflow(SEQUENCE, sequence)
         .workflow(UNTRIED, sequence)
         .workflow(BRANCHES, branches)
+        .workflow(NAMED_LOOP, named_loop)
+        .workflow(NAMED_BRANCHES, named_branches)
+        .entity(
+            ACCOUNT
+                .on(PAY_BILL, Account::pay)
+                .on(PAY_ALL, Account::pay_all),
+        )
         .step(TRANSFER, transfer);
     let (stop, stopped) = oneshot::channel();
     tokio::spawn(worker.run_until(async { _ = stopped.await }));
@@ -180,6 +236,89 @@ async fn a_restore_prints_the_time_of_each_partition() {
         )
     });
     restore(&place, &old.folder().join("b"), &[]).exits_with(0, &[&lines[0], &lines[1]]);
+}
+
+/// Loses the payment of the gym, and repeats it after that of the tax. Returns what the bank has paid.
+async fn paid_across_a_restore(
+    flags: &[&str],
+    pay: impl AsyncFn(&TestCluster, &str),
+) -> Vec<String> {
+    let (old, bank) = (TestCluster::one_node().await, Bank::default());
+    let _worker = serve(&old, &bank).await;
+    pay(&old, "rent").await;
+    let place = backup_of(&old);
+    pay(&old, "gym").await;
+    let (_folder, new) = start_restored(1, &place, flags).await;
+    form_restored(&new).await;
+    let _worker = serve(&new, &bank).await;
+    pay(&new, "tax").await;
+    pay(&new, "gym").await;
+    bank.paid().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_entity_is_not_paused_and_pays_each_bill_once_in_any_order() {
+    let paid = paid_across_a_restore(&["--pause-at-risk"], async |test, bill| {
+        let ada = test.client.entity(ACCOUNT, "ada");
+        ada.request(PAY_BILL, bill.to_owned())
+            .id(bill)
+            .await
+            .unwrap();
+    });
+    assert_eq!(paid.await, ["gym", "rent", "tax"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_loop_pays_each_bill_once_in_any_order_only_with_key_names() {
+    for (workflow, expected) in [
+        (NAMED_LOOP, ["gym", "rent", "tax"]),
+        (LOOP, ["gym", "gym", "rent"]),
+    ] {
+        let paid = paid_across_a_restore(&[], async |test, bill| {
+            pay(&test.client.start(workflow, "ada", ()).await.unwrap(), bill).await;
+        });
+        assert_eq!(paid.await, expected);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn parallel_branches_with_key_names_pay_each_bill_once_in_any_order() {
+    let paid = paid_across_a_restore(&[], async |test, bill| {
+        let ada = test.client.start(NAMED_BRANCHES, "ada", ()).await.unwrap();
+        if let Some(due) = [GYM, TAX].into_iter().find(|due| due.name() == bill) {
+            ada.signal(due, ()).await.unwrap();
+        }
+        test.wait_until("the branch has paid", async |_| {
+            matches!(ada.status().await, Ok(Status::Waiting | Status::Completed)).then_some(())
+        })
+        .await;
+    });
+    assert_eq!(paid.await, ["gym", "tax"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_entity_is_listed_only_if_a_handler_has_parallel_operations() {
+    let old = TestCluster::one_node().await;
+    let _worker = serve(&old, &Bank::default()).await;
+    let ada = old.client.entity(ACCOUNT, "ada");
+    let at_risk = |folder| {
+        restore(
+            &backup_of(&old),
+            &old.folder().join(folder),
+            &["-o", "json"],
+        )
+        .json()["at_risk"]
+            .clone()
+    };
+    // So many requests that the oldest ones leave the journal.
+    for bill in 0..120 {
+        ada.request(PAY_BILL, bill.to_string()).await.unwrap();
+    }
+    assert_eq!(at_risk("a"), serde_json::json!([]));
+    ada.request(PAY_ALL, vec!["gym".to_owned(), "tax".to_owned()])
+        .await
+        .unwrap();
+    assert_eq!(at_risk("b")[0]["risk"], "parallel");
 }
 
 /// Where a reader is in the log and in the stream.

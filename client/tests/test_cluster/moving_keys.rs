@@ -1,6 +1,6 @@
 //! `check_keys` names the steps whose idempotency keys depend on the order of events, and no others.
 
-use holdfast::Request;
+use holdfast::{Entity, Handler, Request};
 
 use super::*;
 
@@ -16,7 +16,9 @@ where
 {
     let cluster = TestCluster::new();
     let client = cluster.client();
-    let worker = orders(&client).workflow(BILLS, function);
+    let worker = orders(&client)
+        .workflow(BILLS, function)
+        .entity(VOUCHER.on(REDEEM, Voucher::redeem));
     cluster
         .spawn(worker.step(LOOK_UP, async |_, bill| Ok(bill)))
         .await;
@@ -89,10 +91,7 @@ async fn an_inline_step_without_an_input_in_a_loop_over_signals_is_named() {
         Ok(())
     })
     .await;
-    for bill in ["gym", "tax"] {
-        run.signal(DUE, bill.to_owned()).await.unwrap();
-    }
-    run.result().await.unwrap();
+    send_two_bills(&run).await;
     cluster.check_keys().await;
 }
 
@@ -157,5 +156,80 @@ async fn the_check_executes_no_step() {
 #[should_panic(expected = "no step to compare")]
 async fn a_test_without_steps_does_not_pass() {
     let (cluster, _) = order_cluster().await;
+    cluster.check_keys().await;
+}
+
+#[tokio::test]
+async fn a_loop_with_key_names_from_its_data_passes() {
+    let (cluster, run) = start(|cx, ()| async move {
+        while let Some(bill) = cx.wait(DUE).timeout(DAY).await? {
+            cx.step(PAY, "ada".to_owned()).key_name(bill).await?;
+        }
+        Ok(())
+    })
+    .await;
+    send_two_bills(&run).await;
+    assert_eq!(cluster.check_keys().await, 2);
+}
+
+#[tokio::test]
+#[should_panic(expected = "step pay of run bills")]
+async fn a_key_name_from_a_counter_is_named() {
+    let (cluster, run) = start(|cx, ()| async move {
+        for count in 0..2 {
+            cx.step(PAY, cx.wait(DUE).await?).key_name(count).await?;
+        }
+        Ok(())
+    })
+    .await;
+    send_two_bills(&run).await;
+    cluster.check_keys().await;
+}
+
+async fn send_two_bills(run: &holdfast::Run<()>) {
+    for bill in ["gym", "tax"] {
+        run.signal(DUE, bill.to_owned()).await.unwrap();
+    }
+    run.result().await.unwrap();
+}
+
+#[derive(Default, serde::Serialize, serde::Deserialize)]
+struct Voucher {
+    is_used: bool,
+}
+
+const VOUCHER: Entity<Voucher> = Entity::new("voucher");
+const REDEEM: Handler<Voucher, String, ()> = VOUCHER.handler("redeem");
+
+impl Voucher {
+    async fn redeem(&mut self, cx: Cx, customer: String) -> Result<(), Fail> {
+        if !std::mem::replace(&mut self.is_used, true) {
+            cx.step(PAY, customer).await?;
+        }
+        Ok(())
+    }
+}
+
+#[tokio::test]
+async fn a_handler_passes_although_another_order_lets_another_request_pay() {
+    let (cluster, _) = start(request_loop).await;
+    let voucher = cluster.client().entity(VOUCHER, "voucher-1");
+    for _ in 0..2 {
+        voucher.request(REDEEM, "ada".to_owned()).await.unwrap();
+    }
+    assert_eq!(cluster.check_keys().await, 1);
+}
+
+#[tokio::test]
+#[should_panic(expected = "step request.redeem of run bills")]
+async fn a_request_that_a_loop_sends_is_named() {
+    let (cluster, run) = start(|cx, ()| async move {
+        for _ in 0..2 {
+            cx.request("voucher-1", REDEEM, cx.wait(DUE).await?).await?;
+        }
+        Ok(())
+    })
+    .await;
+    send_two_bills(&run).await;
     cluster.check_keys().await;
 }

@@ -11,10 +11,10 @@ use crate::{
     apply_context::ApplyContext,
     commands::ending::store_or_finish,
     entry::OperationKind,
-    ids::{Generation, LogIndex, Name, RunId, Seq, Version},
+    ids::{LogIndex, Name, RunId, Seq, Version},
     journal::Delivery,
     memory_indexes::MemoryIndexes,
-    reply::{Reply, Status},
+    reply::{JournalRow, Reply, Status},
     rows::{Fault, ReadRows, Rows, TypedRows},
     views::{self, Filter},
 };
@@ -56,6 +56,7 @@ pub struct RunAtRisk {
 struct OpenRuns {
     ids: Vec<RunId>,
     risk: Option<Risk>,
+    are_entities: bool,
 }
 
 /// The open runs whose keys may move, sorted by workflow, version and ID.
@@ -64,6 +65,7 @@ pub fn find<R: ReadRows + ?Sized>(rows: &R) -> Result<Vec<RunAtRisk>, Fault> {
     for ((workflow, version), open) in open_runs_by_version(rows)? {
         let risk = match open.risk {
             Some(risk) => Some(risk),
+            None if open.are_entities => None,
             None => risk_of_completed_runs(rows, &workflow, version)?,
         };
         let Some(risk) = risk else { continue };
@@ -122,8 +124,14 @@ fn open_runs_by_version<R: ReadRows + ?Sized>(
                 .entry((run.workflow.clone(), run.version))
                 .or_default();
             open.ids.push(run.id.clone());
+            open.are_entities = run.entity.is_some();
             if open.risk.is_none() {
-                open.risk = risk_in_journal(rows, &run.id, run.generation)?;
+                let journal = views::journal(rows, &run.id, run.generation, Seq(0), usize::MAX)?;
+                open.risk = if open.are_entities {
+                    risk_in_handlers(&journal)
+                } else {
+                    risk_in_journal(&journal)
+                };
             }
         }
         page = views::open_runs_after(rows, Some(&last.id), RUNS_PER_PAGE)?;
@@ -148,7 +156,13 @@ fn risk_of_completed_runs<R: ReadRows + ?Sized>(
         let Some(run) = rows.finished(&summary.id)?.filter(|run| !run.forgotten) else {
             continue;
         };
-        risk = risk_in_journal(rows, &summary.id, run.generation)?;
+        risk = risk_in_journal(&views::journal(
+            rows,
+            &summary.id,
+            run.generation,
+            Seq(0),
+            usize::MAX,
+        )?);
         if risk.is_some() {
             break;
         }
@@ -156,30 +170,40 @@ fn risk_of_completed_runs<R: ReadRows + ?Sized>(
     Ok(risk)
 }
 
-fn risk_in_journal<R: ReadRows + ?Sized>(
-    rows: &R,
-    run: &RunId,
-    generation: Generation,
-) -> Result<Option<Risk>, Fault> {
+/// The keys in a handler follow from its request, so only the order within one request counts. Earlier rows may be those
+/// of a loop that has become this entity.
+fn risk_in_handlers(journal: &[JournalRow]) -> Option<Risk> {
+    let first = journal.iter().position(|row| {
+        let mut operations = row.operations.iter();
+        operations.any(|operation| matches!(operation.kind, OperationKind::Handle(_)))
+    })?;
+    risk_in_journal(&journal[first..])
+}
+
+fn risk_in_journal(journal: &[JournalRow]) -> Option<Risk> {
     let (mut open, mut signals) = (BTreeSet::new(), BTreeSet::new());
-    for row in views::journal(rows, run, generation, Seq(0), usize::MAX)? {
+    for row in journal {
         for (ended, _) in &row.outcomes {
             open.remove(ended);
         }
         for operation in &row.operations {
             let kind = &operation.kind;
+            if matches!(kind, OperationKind::Commit(_)) {
+                open.clear();
+                signals.clear();
+            }
             let waits_again = matches!(kind, OperationKind::Wait { signal, .. } if !signals.insert(signal.clone()));
             if waits_again || matches!(kind, OperationKind::Receive { .. } | OperationKind::Fold(_))
             {
-                return Ok(Some(Risk::Loop));
+                return Some(Risk::Loop);
             }
             if !open.is_empty() && !operation.is_ending() {
-                return Ok(Some(Risk::Parallel));
+                return Some(Risk::Parallel);
             }
             if operation.opens() {
                 open.insert(operation.number);
             }
         }
     }
-    Ok(None)
+    None
 }

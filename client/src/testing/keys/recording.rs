@@ -1,6 +1,11 @@
 //! `Recording`: what a test has done to its cluster, and how its steps have ended.
 
-use std::{collections::BTreeMap, slice, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    hash::{DefaultHasher, Hash, Hasher},
+    slice,
+    sync::Arc,
+};
 
 use bytes::Bytes;
 use holdfast_scheduler::{
@@ -8,6 +13,7 @@ use holdfast_scheduler::{
     ids::{Digest, Generation, Name, OperationNo, PayloadId, RunId, StepKey},
     rows::TypedRows,
     time::Timestamp,
+    values::outgoing::OutgoingRequest,
     views,
 };
 
@@ -24,6 +30,8 @@ pub(in crate::testing) struct Recording {
     pub(super) events: Vec<(Timestamp, Event)>,
     /// The result of the last attempt of each step.
     pub(super) results: BTreeMap<(RunId, Generation, OperationNo), (StepCall, StepResult<Bytes>)>,
+    /// The requests that workflows have sent, by their IDs, which are made like keys.
+    pub(super) sent: BTreeMap<String, StepCall>,
     pub(super) end: Timestamp,
 }
 
@@ -118,6 +126,24 @@ impl State {
                 self.recording.results.insert(step, (call, ended));
             }
         }
+    }
+
+    pub(in crate::testing) fn record_sent(&mut self, id: &str, request: &OutgoingRequest) {
+        if request.undo_attempt.is_some() || self.recording.sent.contains_key(id) {
+            return;
+        }
+        let mut digest = DefaultHasher::new();
+        (&request.spec.run, &request.input).hash(&mut digest);
+        let call = StepCall {
+            run: request.sender.clone(),
+            generation: request.source.generation,
+            operation: request.source.operation,
+            name: Name::from_stored(&format!("request.{}", request.spec.name)),
+            digest: Digest(digest.finish()),
+            input: request.input.clone(),
+            item: 0,
+        };
+        self.recording.sent.insert(id.to_owned(), call);
     }
 
     pub(super) fn recording_until_now(&self) -> Recording {
