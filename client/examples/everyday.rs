@@ -24,8 +24,8 @@ const UPLOAD: Step<String, String> = Step::new("upload");
 async fn publish(cx: Cx, pages: Vec<String>) -> Result<Vec<String>, Fail> {
     let cx = &cx; // each block copies the reference
     let pages = pages.into_iter().map(|page| async move {
-        let text = cx.step(RENDER, page).await?;
-        cx.step(UPLOAD, text).await
+        let text = cx.step(RENDER, page.clone()).await?;
+        cx.step(UPLOAD, text).key_name(page).await
     });
     Ok(cx.join_all(pages).await?)
 }
@@ -130,6 +130,7 @@ async fn try_all() -> anyhow::Result<()> {
     let client = cluster.client();
     cluster.spawn(worker(&client)).await;
     try_parallel_work(&client).await?;
+    cluster.check_keys().await;
 
     let port = client.start(CONFIGURE, "configure-1", "http".to_owned());
     let error = port.result().await.err().context("it has a port")?;

@@ -163,3 +163,17 @@ test("the kit works under vitest", async (t) => {
   assert.match(await program.succeeded(), /Tests +5 passed/);
   assert.doesNotMatch(program.output, /connected/);
 });
+
+test("checkKeys names the second steps of parallel branches, and executes none", async (t) => {
+  const paid: number[] = [];
+  const pay = step("pay", (cents: number) => void paid.push(cents));
+  const bills = workflow("bills", async (cx) => {
+    await Promise.all([1, 2].map(async (bill) => await cx.step(pay, await cx.step(double, bill))));
+  });
+  const holdfast = await testCluster(t);
+  await holdfast.serve({ workflows: [bills], steps: [double, pay] });
+  await (await holdfast.start(bills, "bills")).result();
+  await assert.rejects(holdfast.checkKeys(), /step pay of run bills/);
+  assert.equal(await holdfast.checkKeys({ ignore: [pay] }), 2);
+  assert.equal(paid.length, 2);
+});

@@ -76,7 +76,8 @@ async fn chat(cx: Cx, (): ()) -> Result<(), Fail> {
     for _ in 0..100 {
         let (prompt, caller) = cx.receive(ASK).await?.split();
         let request = caller.id().to_owned();
-        let text = cx.step(RESPOND, (request.clone(), prompt)).await?;
+        let response = cx.step(RESPOND, (request.clone(), prompt));
+        let text = response.key_name(&request).await?;
         caller.reply(text.clone());
         let piece = Piece {
             request,
@@ -184,7 +185,7 @@ mod tests {
 
     #[tokio::test]
     async fn each_message_of_a_chat_gets_its_own_answer_also_after_a_reload() {
-        let (_cluster, client) = cluster().await;
+        let (cluster, client) = cluster().await;
         for (prompt, id) in [("why?", "m-1"), ("how?", "m-2"), ("why?", "m-1")] {
             let mut shown = String::new();
             let show = |text: &str| text.clone_into(&mut shown);
@@ -192,6 +193,7 @@ mod tests {
             assert_eq!(whole.unwrap(), format!("You asked: {prompt}"));
             assert_eq!(shown, format!("You asked: {prompt}"));
         }
+        cluster.check_keys().await;
     }
 
     #[tokio::test]

@@ -21,7 +21,7 @@ def upload(html: str) -> str:
 async def publish(cx: hf.Cx, pages: list[str]) -> list[str]:
     async def publish_page(page: str) -> str:
         html = await cx.step(render, page)
-        return await cx.step(upload, html)
+        return await cx.step(upload, html, key_name=page)
 
     return await asyncio.gather(*(publish_page(page) for page in pages))
 

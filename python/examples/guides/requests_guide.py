@@ -42,7 +42,7 @@ async def cart(cx: hf.Cx) -> Receipt | None:
         elif not items:
             request.refuse("EMPTY", "the cart is empty")
         elif checkout := request.of(CHECKOUT):
-            return checkout.reply(await cx.step(charge, items))
+            return checkout.reply(await cx.step(charge, items, key_name=checkout.id))
     cx.fold(items)
 
 

@@ -71,3 +71,4 @@ def test_a_trip_keeps_only_the_bookings_of_the_plan_that_works(holdfast: Cluster
     plans = [["flight", "full hotel"], ["train", "hostel"]]
     assert holdfast.start(guide.trip, "trip-1", plans).result() == ["train", "hostel"]
     assert sorted(guide.bookings.values()) == ["hostel", "train"]
+    holdfast.check_keys()

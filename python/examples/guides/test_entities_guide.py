@@ -36,6 +36,7 @@ def test_a_bill_is_paid_once_and_only_with_enough_money(holdfast: Cluster) -> No
     assert [pay_bill(holdfast, "ada", RENT) for _ in range(2)] == ["You have 70 cents left."] * 2
     assert pay_bill(holdfast, "ada", Bill("bill-2", "gym", 71)) == "Sorry, the balance is too low."
     assert (balance_of(holdfast, "ada"), list(paid.values())) == (70, [30])
+    holdfast.check_keys()
 
 
 def test_a_payment_that_fails_halfway_is_recalled(holdfast: Cluster) -> None:
@@ -64,6 +65,7 @@ def test_a_transfer_that_does_not_reach_its_target_is_paid_back(holdfast: Cluste
     bob.resume()
     holdfast.advance()
     assert (balance_of(holdfast, "ada"), balance_of(holdfast, "bob")) == (100, 1)
+    holdfast.check_keys()
 
 
 def test_one_fee_is_charged_each_month_until_the_account_is_closed(holdfast: Cluster) -> None:

@@ -32,6 +32,7 @@ def test_each_account_has_a_rate_of_its_own(holdfast: Cluster) -> None:
     begin = holdfast.now()
     holdfast.start(limits_guide.bill_accounts, "bill-1", ["acct_42", "acct_43", "acct_44", "acct_42"]).result()
     assert holdfast.now() - begin == timedelta(milliseconds=50)
+    holdfast.check_keys()
 
 
 def test_a_small_campaign_does_not_wait_for_a_large_one(holdfast: Cluster) -> None:

@@ -26,6 +26,7 @@ def test_a_cart_counts_each_click_once_and_is_paid_once(holdfast: Cluster) -> No
     with pytest.raises(hf.ClientError):
         add_to_cart(holdfast, "ada", TEA, "three")
     assert holdfast.run("cart-ada").status() == "completed"
+    holdfast.check_keys()
 
 
 def test_an_empty_cart_refuses_the_checkout_and_a_paused_one_lets_it_wait(holdfast: Cluster) -> None:

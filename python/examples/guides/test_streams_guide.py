@@ -46,6 +46,7 @@ def test_a_chat_shows_only_the_answer_to_its_own_message_also_after_a_reload(hol
         texts = list(ask_chat(holdfast, "why?", "second"))
         assert texts == ["You ", "You asked: ", "You asked: why?", "You asked: why?"]
     assert list(ask_chat(holdfast, "how?", "first"))[:2] == ["Hm", "You "]
+    holdfast.check_keys()
 
 
 def events_of(text: str) -> list[dict[str, str]]:

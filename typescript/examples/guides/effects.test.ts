@@ -80,4 +80,5 @@ test("a trip keeps only the bookings of the plan that works", async (t) => {
   ]);
   assert.deepEqual(await run.result(), ["train", "hostel"]);
   assert.deepEqual([...guide.bookings.values()].sort(), ["hostel", "train"]);
+  await holdfast.checkKeys();
 });

@@ -25,6 +25,7 @@ test("a bill is paid once, and only with enough money", async (t) => {
   assert.equal(await payBill(holdfast, "ada", rent), "You have 70 cents left.");
   assert.equal(await payBill(holdfast, "ada", { ...rent, id: "bill-2", cents: 71 }), "Sorry, the balance is too low.");
   assert.deepEqual([await balanceOf(holdfast, "ada"), ...paid.values()], [70, 30]);
+  await holdfast.checkKeys();
 });
 
 test("a payment that fails halfway is recalled", async (t) => {
@@ -53,6 +54,7 @@ test("a transfer that does not reach its target is paid back", async (t) => {
   await bob.resume();
   await holdfast.advance();
   assert.deepEqual([await balanceOf(holdfast, "ada"), await balanceOf(holdfast, "bob")], [100, 1]);
+  await holdfast.checkKeys();
 });
 
 test("one fee is charged each month until the account is closed", async (t) => {

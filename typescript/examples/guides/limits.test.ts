@@ -43,6 +43,7 @@ test("each account has a rate of its own", async (t) => {
   const holdfast = await serveGuide(t, guide.stripeLimits);
   const accounts = ["acct_42", "acct_43", "acct_44", "acct_42"];
   assert.equal(await timeOf(holdfast, () => holdfast.start(guide.billAccounts, "bill-1", accounts)), 50);
+  await holdfast.checkKeys();
 });
 
 test("a small campaign does not wait for a large one", async (t) => {

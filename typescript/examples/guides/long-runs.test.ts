@@ -12,6 +12,7 @@ test("a loop sends each digest once, and keeps only the rounds since its last fo
   assert.equal(await run.result(), 7);
   assert.deepEqual(guide.sent, [0, 1, 2, 3, 4, 5, 6]);
   assert.equal((await holdfast.journal("digest-1")).match(/step send-digest/g)?.length, 1);
+  await holdfast.checkKeys();
 });
 
 test("a value above 256 KiB is passed like any other", async (t) => {

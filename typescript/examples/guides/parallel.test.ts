@@ -16,6 +16,7 @@ async function outputOf<In, Out>(workflow: Workflow<In[], Out>, id: string, inpu
 
 test("the results have the order of the pages", async () => {
   assert.deepEqual(await outputOf(guide.publish, "site-1", ["home", "contact"]), ["13 bytes", "16 bytes"]);
+  await holdfast.checkKeys();
 });
 
 test("a newsletter returns the readers that it has not reached", async () => {
@@ -46,4 +47,8 @@ test("the survey outlives its order", async () => {
 
 test("an order fails with the code of its shipment", async () => {
   await assert.rejects(outputOf(guide.order, "order-2", ["Bonn", ""]), { code: "NO_ADDRESS" });
+});
+
+test("all these runs keep their keys in any order", async () => {
+  await holdfast.checkKeys();
 });

@@ -8,7 +8,7 @@ export const upload = step("upload", (html: string) => `${html.length} bytes`);
 export const publish = workflow("publish", async (cx, pages: string[]) => {
   async function publishPage(page: string) {
     const html = await cx.step(render, page);
-    return await cx.step(upload, html);
+    return await cx.step(upload, html, { keyName: page });
   }
 
   return await Promise.all(pages.map(publishPage));

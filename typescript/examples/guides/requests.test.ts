@@ -19,6 +19,7 @@ test("a cart counts each click once, and is paid once", async (t) => {
   assert.equal(await guide.checkOut(holdfast, "ada", "order-2"), "You have paid 900 cents.");
   assert.equal(await guide.checkOut(holdfast, "ada", "order-3"), "This cart is closed.");
   await assert.rejects(guide.addToCart(holdfast, "ada", tea, "click-3"), /has ended|completed/);
+  await holdfast.checkKeys();
 });
 
 test("a caller withdraws a request that is still queued, and an unused cart ends", async (t) => {

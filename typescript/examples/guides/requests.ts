@@ -41,7 +41,7 @@ export const cart = workflow("cart", async (cx): Promise<Receipt | null> => {
       } else if (items.length === 0) {
         received.refuse("EMPTY", "the cart is empty");
       } else {
-        return received.reply(await cx.step(charge, items));
+        return received.reply(await cx.step(charge, items, { keyName: received.id }));
       }
     }
   } catch (error) {

@@ -31,6 +31,7 @@ test("each message of a chat gets its own answer, also after a reload", async (t
     for await (const text of guide.askChat(holdfast, prompt, `message-${prompt}`)) texts.push(text);
     assert.deepEqual(texts, ["You ", "You said: ", `You said: ${prompt}`, `You said: ${prompt}`]);
   }
+  await holdfast.checkKeys();
 });
 
 test("a route sends server-sent events, and continues after the last one", async (t) => {
