@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast::{
-    Client, ClientError, Cx, Ended, Fail, Request, RequestError, Run, Step, StepCx, StepResult,
+    Client, ClientError, Cx, Entity, Fail, Handler, RequestError, Run, Step, StepCx, StepResult,
     Stream, View, Worker, Workflow,
 };
 use serde::{Deserialize, Serialize};
@@ -53,10 +53,10 @@ struct Piece {
     is_whole: bool,
 }
 
-const ASK: Request<String, String> = Request::new("ask");
 const ANSWERS: Stream<Piece> = Stream::new("answers");
 const RESPOND: Step<(String, String), String> = Step::new("respond");
-const CHAT: Workflow<(), ()> = Workflow::new("chat");
+const CHAT: Entity<Chat> = Entity::new("chat");
+const ASK: Handler<Chat, String, String> = CHAT.handler("ask");
 
 async fn respond(cx: StepCx, (request, prompt): (String, String)) -> StepResult<String> {
     let mut whole = String::new();
@@ -72,21 +72,20 @@ async fn respond(cx: StepCx, (request, prompt): (String, String)) -> StepResult<
     Ok(whole)
 }
 
-async fn chat(cx: Cx, (): ()) -> Result<(), Fail> {
-    for _ in 0..100 {
-        let (prompt, caller) = cx.receive(ASK).await?.split();
-        let request = caller.id().to_owned();
-        let response = cx.step(RESPOND, (request.clone(), prompt));
-        let text = response.key_name(&request).await?;
-        caller.reply(text.clone());
+#[derive(Default, Serialize, Deserialize)]
+struct Chat {}
+
+impl Chat {
+    async fn ask(&mut self, cx: Cx, prompt: String) -> Result<String, Fail> {
+        let text = cx.step(RESPOND, (cx.request_id(), prompt)).await?;
         let piece = Piece {
-            request,
-            text,
+            request: cx.request_id(),
+            text: text.clone(),
             is_whole: true,
         };
         cx.emit(ANSWERS, piece);
+        Ok(text)
     }
-    cx.fold(()).await
 }
 
 async fn ask_chat(
@@ -95,10 +94,9 @@ async fn ask_chat(
     message_id: &str,
     mut show: impl FnMut(&str),
 ) -> Result<String, RequestError> {
-    let chat = client.start(CHAT, "chat-7", ());
-    let ask = chat.if_ended(Ended::NewGeneration).request(ASK, prompt);
-    let sent = ask.id(message_id).send().await?;
-    let answers = client.run(CHAT, "chat-7").read(ANSWERS);
+    let chat = client.entity(CHAT, "chat-7");
+    let sent = chat.request(ASK, prompt).id(message_id).send().await?;
+    let answers = chat.run().read(ANSWERS);
     let mut answers = answers.after(sent.stream_position().await?);
     let mut text = String::new();
     while let Some(batch) = answers.next().await? {
@@ -152,7 +150,7 @@ async fn show_progress(run: &Run<()>, mut show: impl FnMut(u32)) -> Result<(), C
 fn worker(client: &Client) -> Worker {
     Worker::new(client, "answers")
         .workflow(ANSWER, answer)
-        .workflow(CHAT, chat)
+        .entity(CHAT.on(ASK, Chat::ask))
         .workflow(CONVERT, convert)
         .step(GENERATE, generate)
         .step(RESPOND, respond)
