@@ -466,7 +466,7 @@ class Cx:
         """Sends a request to an entity or to another run, and returns the reply. It needs no worker while it waits.
 
         At its timeout, at a cancellation or after a lost race, the request is withdrawn. If it was received before,
-        its real outcome counts, and so does its undo.
+        its real outcome counts. As with a step, the undo of one that has lost a race runs even if the run completes.
 
         Args:
             id: The ID of the entity or the run.
@@ -496,7 +496,7 @@ class Cx:
             # An undo that refuses its input would show only when it is needed.
             self._function.send_result(f"the input of undo {undo.name}", input, undo._input_sender)
             fields["undo"] = undo.name
-        return self._await({"request": fields}, f"request {kind.name}", kind._reply_reader)
+        return self._await({"request": fields}, f"request.{kind.name}", kind._reply_reader)
 
     @overload
     def send(

@@ -15,6 +15,8 @@ _OPTIONS: dict[str, dict[str, Any]] = {
     "open": {"ask": None, "timeout": None, "fallible": False, "heartbeat": None},
     "receive": {"timeout": None},
     "child": {"id": None, "timeout": None, "retry": None},
+    "request": {"to": None, "script": [], "timeout": None, "undo": None, "key_name": None},
+    "send": {"to": None, "script": [], "delay": None},
     "branches": {"rules": {}},
     "map": {"rules": {}},
 }
@@ -38,11 +40,17 @@ def with_all_options(operation: dict[str, Any]) -> dict[str, Any]:
         full["rules"] = {"max_in_flight": None, "enough": None, "tolerate": None, "settle": False, **full["rules"]}
     if kind in ("catch", "child", "map"):
         full[kind] = [with_all_options(inner) for inner in full[kind]]
+    if "script" in full:
+        full["script"] = [with_all_options(inner) for inner in full["script"]]
     if kind in ("race", "branches"):
         full[kind] = [[with_all_options(inner) for inner in script] for script in full[kind]]
     if kind == "value":
-        full[kind] = json.loads(json.dumps(full[kind], sort_keys=True))
+        full[kind] = with_sorted_keys(full[kind])
     return full
+
+
+def with_sorted_keys(value: object) -> Any:
+    return json.loads(json.dumps(value, sort_keys=True))
 
 
 def given(options: dict[str, Any], *names: str) -> Any:
@@ -67,6 +75,7 @@ class Steps:
         self.world, self.prefix = world, prefix
         self.all: list[hf.Step[Any, Any]] = [hf.Step(name, self.execute) for name in ("a", "b", "c", "d", "item")]
         self.all += [hf.Step("undo", self.undo), double]
+        self.letters = self.entity()
 
     def execute(self, input: tuple[dict[str, Any], Any], attempt: hf.Attempt) -> Any:
         spec, value = input
@@ -98,6 +107,23 @@ class Steps:
             return await Interpreter(cx, self).run([with_all_options(operation) for operation in operations], None)
 
         return script
+
+    def entity(self) -> type:
+        def handler(name: str) -> object:
+            @hf.handler(name=name)
+            async def append(state: "Letters", cx: hf.Cx, script: Script) -> Any:
+                state.text += name
+                return await Interpreter(cx, self).run(script, state.text)
+
+            return append
+
+        @hf.entity
+        @dataclass
+        class Letters:
+            text: str = ""
+            a, b, c, d = map(handler, "abcd")
+
+        return Letters
 
 
 def poll(attempt: hf.Attempt, value: object, until: int, every: int) -> object:
@@ -158,6 +184,13 @@ class Interpreter:
                     child, input = hf.Workflow[Script, Any]("script"), [{"value": value}, *inner]
                     id = id and f"{cx.run_id}~{id}"
                     value = await cx.child(child, input, id=id, timeout=timeout, retry=policy(retry))
+                case {"request": name, "to": id, "script": inner, "undo": undo}:
+                    options = given(operation, "timeout", "key_name") | {"undo": undo and self.handler(undo)}
+                    value = await cx.request(id, self.handler(name), with_sorted_keys(inner), **options)
+                case {"send": name, "to": id, "script": inner, "delay": delay}:
+                    cx.send(id, self.handler(name), with_sorted_keys(inner), delay=delay)
+                case {"end_entity": _}:
+                    cx.end_entity()
                 case {"race": scripts}:
                     _, value = await cx.race(*(self.run(inner, value) for inner in scripts))
                 case {"branches": scripts, "rules": rules}:
@@ -165,6 +198,9 @@ class Interpreter:
                 case {"map": items, "rules": rules}:
                     value = await self.map([(item, value) for item in items], rules)
         return value
+
+    def handler(self, name: str) -> Any:
+        return getattr(self.steps.letters, name)
 
     async def step(self, spec: dict[str, Any], value: Any) -> Any:
         chosen: dict[str, dict[str, Any]] = {

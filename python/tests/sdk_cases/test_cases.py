@@ -56,7 +56,7 @@ def play(cluster: Cluster, id: str, case: dict[str, Any]) -> dict[str, Any]:
     """Runs the program of a test case, and returns what it can expect."""
     world = World()
     steps = Steps(world, "")
-    cluster.serve(steps.script(), typed, doubled, *steps.all, queue="main")
+    cluster.serve(steps.script(), steps.letters, typed, doubled, *steps.all, queue="main")
     cluster.serve(*Steps(world, "other ").all, queue="other")
     if "kill_worker_after" in case:
         cluster.crash_worker_after(hf.Step(case["kill_worker_after"]))

@@ -68,6 +68,7 @@ files!(
     branches,
     calls,
     children,
+    entities,
     logs_and_spans,
     maps,
     polling,

@@ -4,9 +4,9 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::{FutureExt, future::LocalBoxFuture};
 use holdfast::{
-    Branches, Call, Child, Client, Cx, Either, Fail, FallibleWait, GiveUp, MapCall, Received,
-    Request, Retry, Signal, Step, StepCx, StepError, StepResult, Stream, Undo, Wait, Worker,
-    Workflow,
+    Branches, Call, Child, Client, Cx, Either, Entity, Fail, FallibleWait, GiveUp, Handler,
+    MapCall, Received, Request, Retry, Signal, Step, StepCx, StepError, StepResult, Stream, Undo,
+    Wait, Worker, Workflow,
 };
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -46,10 +46,22 @@ pub fn workers(client: &Client, world: &Arc<World>) -> [Worker; 2] {
         let steps = NAMES.into_iter().map(Step::new);
         steps.fold(worker, |worker, step| worker.step(step, execute))
     };
+    let append = |name: &'static str| {
+        async move |state: &mut Letters, cx: Cx, script: Vec<Operation>| {
+            state.text += name;
+            run_script(&cx, &script, state.text.clone().into()).await
+        }
+    };
+    let letters = LETTERS
+        .on(handler("a"), append("a"))
+        .on(handler("b"), append("b"))
+        .on(handler("c"), append("c"))
+        .on(handler("d"), append("d"));
     let main = with_steps("main", "")
         .workflow(SCRIPT, async |cx: Cx, script: Vec<Operation>| {
             run_script(&cx, &script, Value::Null).await
         })
+        .entity(letters)
         .workflow(TYPED, typed)
         .workflow(DOUBLED, async |cx: Cx, price| {
             Ok(cx.step(DOUBLE, price).await?)
@@ -107,6 +119,11 @@ enum Operation {
         emit: String,
     },
     Child(ChildSpec),
+    Request(RequestSpec),
+    Send(SendSpec),
+    EndEntity {
+        end_entity: (),
+    },
     Race {
         race: [Vec<Operation>; 2],
     },
@@ -253,6 +270,15 @@ fn run_script<'a>(
                     value
                 }
                 Operation::Child(spec) => call_child(cx, spec, value).await?,
+                Operation::Request(spec) => call_entity(cx, spec).await?,
+                Operation::Send(spec) => {
+                    send_to_entity(cx, spec);
+                    value
+                }
+                Operation::EndEntity { end_entity: () } => {
+                    cx.end_entity();
+                    value
+                }
                 Operation::Race { race: [one, other] } => {
                     let one = run_script(cx, one, value.clone());
                     match cx.race(one, run_script(cx, other, value)).await {
@@ -466,6 +492,63 @@ fn settled(outcome: Option<Result<Value, String>>) -> Value {
         Some(Ok(output)) => output,
         Some(Err(code)) => json!({ "failed": code }),
         None => "not ended".into(),
+    }
+}
+
+// The entity `letters`.
+
+const LETTERS: Entity<Letters> = Entity::new("letters");
+
+#[derive(Default, Serialize, Deserialize)]
+struct Letters {
+    text: String,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RequestSpec {
+    request: String,
+    to: String,
+    #[serde(default)]
+    script: Vec<Operation>,
+    timeout: Option<u64>,
+    undo: Option<String>,
+    key_name: Option<String>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct SendSpec {
+    send: String,
+    to: String,
+    #[serde(default)]
+    script: Vec<Operation>,
+    delay: Option<u64>,
+}
+
+fn handler(text: &str) -> Handler<Letters, Vec<Operation>, Value> {
+    LETTERS.handler(name(text))
+}
+
+async fn call_entity(cx: &Cx, spec: &RequestSpec) -> Outcome {
+    let mut request = cx.request(&spec.to, handler(&spec.request), spec.script.clone());
+    if let Some(timeout) = spec.timeout {
+        request = request.timeout(seconds(timeout));
+    }
+    if let Some(undo) = &spec.undo {
+        request = request.undo(handler(undo));
+    }
+    if let Some(key_name) = &spec.key_name {
+        request = request.key_name(key_name.as_str());
+    }
+    Ok(request.await?)
+}
+
+fn send_to_entity(cx: &Cx, spec: &SendSpec) {
+    let request = cx.request(&spec.to, handler(&spec.send), spec.script.clone());
+    match spec.delay {
+        Some(delay) => request.send_after(seconds(delay)),
+        None => request.send(),
     }
 }
 
