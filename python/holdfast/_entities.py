@@ -43,7 +43,7 @@ class EntityOptions(TypedDict, total=False):
         dropped: Stored fields that the class does not have any more, and that may be deleted. `lines.note` is a field
             of the object `lines`, or of each item in that list. `*` stands for all keys of a dictionary.
         idle_timeout: After this time without a request, the entity ends and its state is deleted. By default it stays.
-        remember_ids: How long a repeated request gets its first outcome, 30 days by default.
+        remember_ids: A repeated request gets its first outcome for at least this long, 30 days by default.
     """
 
     name: str

@@ -232,6 +232,7 @@ class OwedUndo(Resource):
         state: It is "owed" until the undo starts.
         attempt: The number of attempts so far.
         saved: The value that the undo has saved, or else the one that its step has saved.
+        target_run_id: The ID of the run that gets the undo of a request.
     """
 
     entry: int
@@ -242,6 +243,7 @@ class OwedUndo(Resource):
     last_error: str | None
     saved: Any
     saved_bytes: int
+    target_run_id: str | None
 
 
 class RunWarning(Resource):

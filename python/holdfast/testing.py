@@ -64,7 +64,7 @@ class Cluster(Client):
         self._test({"spawn": self._guest.add(registry)})
 
     def deploy(self, name: str, version: int) -> None:
-        """Makes a version the current one, as `holdfast deploy set` does. Until then, it is the highest one.
+        """Makes a version the current one, as `holdfast deploy set` does.
 
         Args:
             name: The name of a workflow or an entity.

@@ -84,6 +84,7 @@ def test_one_fee_is_charged_each_month_until_the_account_is_closed(holdfast: Clu
 def test_version_2_continues_with_the_balance_of_version_1(holdfast: Cluster) -> None:
     open_account(holdfast)
     holdfast.serve(AccountV2)
+    holdfast.deploy("account", 2)
     ada = holdfast.entity(AccountV2, "account-ada")
     assert ada.state() == AccountV2(balance=100)
     assert [ada.request(AccountV2.deposit, 1) for _ in range(2)] == [101, 102]
