@@ -30,6 +30,11 @@ def refund(order: int) -> str:
     return f"Order {order} is refunded."
 
 
+@hf.step
+def break_off(undo: hf.Undo[str, None], attempt: hf.Attempt) -> None:
+    attempt.emit(TOKENS, undo.input)
+
+
 @hf.entity
 @dataclass
 class Chat:
@@ -38,10 +43,9 @@ class Chat:
     @hf.handler
     async def ask(self, cx: hf.Cx, question: str) -> str:
         cx.emit(TOKENS, cx.request_id)  # the tokens of this answer stand between two such marks
-        try:
-            with durable(cx):
-                result = await agent.run(question, message_history=self.history.messages())
-        finally:
-            cx.emit(TOKENS, cx.request_id)
+        await cx.add_undo(break_off, cx.request_id)  # emits the second mark after a failure or a cancellation
+        with durable(cx):
+            result = await agent.run(question, message_history=self.history.messages())
+        cx.emit(TOKENS, cx.request_id)
         self.history = History(result.all_messages())
         return result.output

@@ -19,7 +19,7 @@ from fastapi import Path as InPath
 from fastapi.responses import FileResponse, JSONResponse, StreamingResponse
 
 import holdfast as hf
-from chat import TOKENS, Chat
+from chat import TOKENS, Chat, break_off
 
 Id = Annotated[str, InPath(pattern=r"^[A-Za-z0-9-]{1,64}$")]
 
@@ -28,7 +28,7 @@ client = hf.AsyncClient(os.environ.get("HOLDFAST_ENDPOINTS", "file:./chat-data")
 
 @asynccontextmanager
 async def lifespan(_: FastAPI) -> AsyncIterator[None]:
-    async with client, hf.Worker(Chat, queue="chat", client=client):
+    async with client, hf.Worker(Chat, break_off, queue="chat", client=client):
         yield
 
 
@@ -69,7 +69,7 @@ async def batches_of_answer(run: hf.AsyncRun[None], id: str, position: str) -> A
     """The agent may still have been busy with an earlier question when this one arrived."""
     has_begun = False
     async for batch in run.read(TOKENS, after=position):
-        if batch.step is None and batch.pieces == [id]:
+        if batch.step in (None, break_off.name) and batch.pieces == [id]:
             if has_begun:
                 return
             has_begun = True

@@ -21,7 +21,7 @@ Event = tuple[str, Any]
 
 class App:
     def __init__(self, node: Node) -> None:
-        self._node = node
+        self.node = node
         self._port = free_ports()
         self._process: Process | None = None
         self.url = f"http://127.0.0.1:{self._port}"
@@ -30,13 +30,13 @@ class App:
     def kill_and_start(self, word_delay_s: float) -> None:
         if self._process:
             self._process.kill()
-        ledger = str(self._node.folder / "ledger")
+        ledger = str(self.node.folder / "ledger")
         program = Path(__file__).with_name("chat_app.py")
-        self._process = self._node.start(program, PORT=str(self._port), LEDGER=ledger, WORD_DELAY_S=str(word_delay_s))
+        self._process = self.node.start(program, PORT=str(self._port), LEDGER=ledger, WORD_DELAY_S=str(word_delay_s))
         self._process.wait_for("Uvicorn running")
 
     def ledger(self) -> list[dict[str, Any]]:
-        return [json.loads(line) for line in (self._node.folder / "ledger").read_text().splitlines()]
+        return [json.loads(line) for line in (self.node.folder / "ledger").read_text().splitlines()]
 
     def ask(self, id: str, text: str) -> None:
         self.http.put(f"/chats/1/questions/{id}", json={"text": text}).raise_for_status()
@@ -86,6 +86,16 @@ def test_after_a_kill_in_mid_answer_no_call_is_paid_twice_and_a_reload_gets_the_
     calls = [(call["what"], call["is_paid"]) for call in app.ledger()]
     assert calls == [("model", True), ("refund", True), ("model", True), ("model", False), ("model", True)]
     assert app.ledger()[2]["key"] == app.ledger()[3]["key"]
+
+
+def test_a_cancelled_question_ends_its_answer_and_leaves_the_history_as_it_was(app: App) -> None:
+    app.kill_and_start(0)
+    app.ask("first", "Refund order 7")
+    until(lambda: app.http.get("/chats/1/approvals").json())
+    app.node.client.run("chat-1").cancel("too late")
+    assert app.read("first") == ([""], ("failure", "too late"))
+    app.ask("second", "Hello")
+    assert app.read("second")[1] == ("reply", f"Your question number 1 was: Hello {ADVICE}")
 
 
 def send(tab: Tab, text: str) -> None:
