@@ -1,4 +1,4 @@
-"""A worker for the browser tests, with a workflow that receives requests and one that emits to streams.
+"""A worker for the browser tests, with an entity, loops that receive requests, and a workflow that emits.
 
 Its steps do what `Shop.cue` writes to the folder that is the argument of this program.
 """
@@ -6,6 +6,7 @@ Its steps do what `Shop.cue` writes to the folder that is the argument of this p
 import json
 import sys
 import time
+from dataclasses import dataclass
 from pathlib import Path
 
 import holdfast as hf
@@ -56,5 +57,35 @@ async def basket(cx: hf.Cx, name: str) -> list[str]:
             return checkout.reply(items)
 
 
+@hf.workflow
+async def tally(cx: hf.Cx, name: str) -> None:
+    letters = cx.folded(int) or 0
+    for _ in range(2):
+        request = await cx.receive(ADD)
+        letters += len(request.input)
+        request.reply(letters)
+    await cx.fold(letters)
+
+
+@hf.entity
+@dataclass
+class Account:
+    cents: int = 0
+
+    @hf.handler
+    async def deposit(self, cx: hf.Cx, cents: int) -> int:
+        if cents <= 0:
+            raise hf.Fail("AMOUNT", "the amount has to be positive")
+        self.cents += cents
+        return self.cents
+
+    @hf.handler
+    async def pay(self, cx: hf.Cx, to: str) -> int:
+        self.cents -= 100
+        await cx.step(perform, to)
+        await cx.request(to, Account.deposit, 100)
+        return self.cents
+
+
 if __name__ == "__main__":
-    hf.serve(story, basket, perform, queue="desk")
+    hf.serve(story, basket, tally, Account, perform, queue="desk")

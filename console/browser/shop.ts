@@ -147,7 +147,7 @@ export class Shop {
   }
 
   /** Starts a workflow of `desk.py`. */
-  async startAtDesk(workflow: 'basket' | 'story', id: string) {
+  async startAtDesk(workflow: 'basket' | 'story' | 'tally', id: string) {
     await call(this.api, '/runs', { workflow, id, input: id }, this.key);
   }
 

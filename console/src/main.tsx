@@ -11,6 +11,7 @@ import './style/frame.css';
 import './style/tables.css';
 import './style/parts.css';
 import './style/run.css';
+import './style/requests.css';
 
 restoreSession().then(() => {
   startEvents();

@@ -546,6 +546,40 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/runs/{id}/replies/{key}/refuse": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Refuse an open request of an entity with the code `CANCELLED`, after its undos. */
+        post: operations["refuse_request"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/runs/{id}/requests": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the requests of a run that have no outcome yet. */
+        get: operations["list_requests"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/runs/{id}/requests/{name}": {
         parameters: {
             query?: never;
@@ -557,7 +591,8 @@ export interface paths {
         put?: never;
         /** Send a request to a run, and wait for its reply. */
         post: operations["send_request"];
-        delete?: never;
+        /** Take back all queued requests with one name. */
+        delete: operations["withdraw_queued"];
         options?: never;
         head?: never;
         patch?: never;
@@ -643,6 +678,24 @@ export interface paths {
         put?: never;
         /** Send a signal to a run. The run keeps it until the workflow reads it. */
         post: operations["signal"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/runs/{id}/state": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** Show the state of an entity. This needs no worker. */
+        get: operations["get_state"];
+        /** Replace the state of an entity, if it has not changed since it was read. */
+        put: operations["replace_state"];
+        post?: never;
         delete?: never;
         options?: never;
         head?: never;
@@ -1237,6 +1290,11 @@ export interface paths {
 export type webhooks = Record<string, never>;
 export interface components {
     schemas: {
+        /**
+         * @description What new code may change about the past of a run: the `values` of replies and views, `fields` of the folded state that it does not read, or `outcomes`, where a refusal becomes a reply or the reverse.
+         * @enum {string}
+         */
+        AcceptedChange: "values" | "fields" | "outcomes";
         /** @description The new addresses of a node. */
         AddressRequest: {
             /** @description Address for clients. Defaults to the address that the node itself announces. */
@@ -1383,6 +1441,15 @@ export interface components {
             kind: "fold";
             /** @description State with which the workflow begins again, if requested with `payloads=true`. */
             state: unknown;
+        } | {
+            /** @enum {string} */
+            kind: "handle";
+            request: components["schemas"]["HandledRequest"];
+        } | {
+            /** @description In the order in which they were handled. */
+            handled: components["schemas"]["HandledRequest"][];
+            /** @enum {string} */
+            kind: "commit";
         } | {
             /** @enum {string} */
             kind: "complete";
@@ -1588,6 +1655,8 @@ export interface components {
         };
         /** @description Which runs to check. */
         CheckRequest: {
+            /** @description Changes that do not count as a misfit. */
+            accept?: components["schemas"]["AcceptedChange"][];
             /** @description `next_page_token` of the previous response. Defaults to the first runs. */
             page_token?: string | null;
         };
@@ -1722,7 +1791,7 @@ export interface components {
              * @description `over` if there are no further attempts.
              * @enum {string}
              */
-            state: "scheduled" | "leased" | "backoff" | "polling" | "waits_for_limit" | "held" | "over";
+            state: "scheduled" | "leased" | "backoff" | "polling" | "waits_for_limit" | "held" | "sent" | "over";
             step: string;
             workflow: string;
         } | {
@@ -1850,6 +1919,26 @@ export interface components {
             terminated: number;
             /** Format: u-int32 */
             timed_out: number;
+            workflow: string;
+        };
+        /** @description What a run has besides if it is an entity with handlers. */
+        Entity: {
+            /** @description Names of the requests that its version handles. */
+            handlers: string[];
+            /** @description ID of the request whose handler has begun an operation. */
+            request_in_progress: string | null;
+            /** @description Revision of its state. */
+            revision: string;
+        };
+        /** @description The state of an entity after the last request that has ended. */
+        EntityState: {
+            /** @description Whether nothing is stored. `state` is then `null`, because only workers know the initial state. */
+            initial: boolean;
+            /** @description Empty unless workers use a codec. Only a client with that codec can apply these later changes to `state`. */
+            patches: unknown[];
+            /** @description Changes whenever the state does. */
+            revision: string;
+            state: unknown;
             workflow: string;
         };
         /** @description Errors with the same cause: the same workflow, step and code, or without a code the same message apart from numbers and quoted parts. */
@@ -2074,6 +2163,22 @@ export interface components {
             /** @description The node that reported this state: the leader if it is reachable. */
             told_by: string;
         };
+        /** @description A request in the journal of an entity. */
+        HandledRequest: {
+            /** Format: date-time */
+            arrived?: string | null;
+            id: string;
+            /** @description Input of the request, if requested with `payloads=true`. */
+            input: unknown;
+            name: string;
+            refusal?: components["schemas"]["Refusal"] | null;
+            /** @description The reply, if requested with `payloads=true`. */
+            reply: unknown;
+            /** @description The requests that the handler has sent without waiting for them. */
+            sends: components["schemas"]["StepAsked"][];
+            /** @description Where the handler has failed if it has a bug, and if requested with `payloads=true`. */
+            traceback?: string | null;
+        };
         /** @description A heartbeat of a worker. */
         HeartbeatRequest: {
             /** @description All attempts that the worker executes. */
@@ -2125,7 +2230,7 @@ export interface components {
              * @description Distinguishes operations of the same name and scope, from 0.
              */
             occurrence: number;
-            /** @description Position in the workflow code. Starts with the number of folds. */
+            /** @description Position in the workflow code. Starts with the number of folds. In an entity it is `@` and the ID of the request. */
             scope: string;
         };
         /** @description Items of a map. */
@@ -2360,6 +2465,10 @@ export interface components {
         };
         /** @description The runs to move. */
         MoveRequest: {
+            /** @description Changes that do not count as a misfit. */
+            accept?: components["schemas"]["AcceptedChange"][];
+            /** @description Move each run when it folds the next time, without a replay. Excludes `accept`. */
+            at_fold?: boolean;
             run_ids: string[];
         };
         /** @description A run that has moved, or the reason why it has not. */
@@ -2483,8 +2592,10 @@ export interface components {
             schema: unknown;
             /** @description Session of the worker that holds the lease. */
             session: string | null;
-            /** @description `scheduled`, `leased`, `backoff`, `polling`, `waits_for_limit` or `held` for a step, `timer`, `wait`, `receive`, or `map`. */
+            /** @description `scheduled`, `leased`, `backoff`, `polling`, `waits_for_limit` or `held` for a step, `sent` for a request to another run, `timer`, `wait`, `receive`, or `map`. */
             state: string;
+            /** @description In the state `sent`, the run whose reply it waits for. Missing in lists of steps. */
+            target_run_id: string | null;
         };
         /** @description Outcome of an operation. */
         Outcome: components["schemas"]["Came"] & {
@@ -2532,10 +2643,12 @@ export interface components {
              * @description Size of the value that the undo has saved, or else of the one that its step had saved. 0 if there is none.
              */
             saved_bytes: number;
-            /** @description `owed` (not started), `withdrawn` (runs whenever the run ends), `waits_for_step`, `scheduled`, `leased`, `backoff`, `polling`, `waits_for_limit` or `held`. */
+            /** @description `owed` (not started), `withdrawn` (runs whenever the run ends), `waits_for_step`, `scheduled`, `leased`, `backoff`, `polling`, `waits_for_limit`, `sent` or `held`. */
             state: string;
             /** @description Name of the step to undo. */
             step: string;
+            /** @description In the state `sent`, the run whose reply it waits for. Missing in lists of steps. */
+            target_run_id: string | null;
             /** @description Name of the undo. */
             undo: string;
         };
@@ -2558,6 +2671,24 @@ export interface components {
         PauseScheduleRequest: {
             /** @description Shown with the schedule. */
             reason?: string | null;
+        };
+        /** @description A request that has no outcome yet. */
+        PendingRequest: {
+            id: string;
+            /** @description Whether it is queued while the workflow waits for requests with other names. */
+            ignored: boolean;
+            /**
+             * Format: u-int32
+             * @description Size of the input.
+             */
+            input_bytes: number;
+            name: string;
+            state: components["schemas"]["RequestState"];
+        };
+        /** @description The requests of a run that have no outcome yet. */
+        PendingRequests: {
+            /** @description In the order of their arrival. */
+            requests: components["schemas"]["PendingRequest"][];
         };
         /** @description Why a request failed. */
         Problem: {
@@ -2646,6 +2777,11 @@ export interface components {
             code: string;
             message: string;
         };
+        /** @description Why a request is refused. */
+        RefuseRequest: {
+            /** @description The caller of the request gets this as the message. */
+            reason?: string | null;
+        };
         /** @description A worker for steps of workflows. */
         RegisterRequest: {
             /** @description Name of the worker. Begins with the name of the queue by default. */
@@ -2717,6 +2853,15 @@ export interface components {
             /** @description The step, or the workflow of a child run. */
             name: string;
             state: components["schemas"]["EffectState"];
+        };
+        /** @description The new state of an entity. */
+        ReplaceStateRequest: {
+            /** @description Stored in the journal and the audit log. */
+            reason?: string | null;
+            /** @description The revision that was read. */
+            revision: string;
+            /** @description The whole state, at most 2 MiB. Stored exactly as written. */
+            state: unknown;
         };
         /** @description A replica of a partition. */
         Replica: {
@@ -2793,6 +2938,16 @@ export interface components {
             /** @description Everything that the run has emitted since the request arrived comes after this position of its streams. */
             stream_position: string;
         };
+        /** @description Where a workflow sends a request. */
+        RequestTarget: {
+            /** @description Name of the request. */
+            request: string;
+            run_id: string;
+            /** @description The delay, if the sender does not wait for the outcome. */
+            send_after: string | null;
+            /** @description The workflow with which that run is started if there is none. */
+            workflow: string | null;
+        };
         /** @description Requested runs. Some may have to wait for an earlier one. */
         RequestedRuns: {
             /** @description Those of the runs that existed before. They are not started again. */
@@ -2822,6 +2977,8 @@ export interface components {
         };
         /** @description Where a finished run begins again. */
         RestartRequest: {
+            /** @description With `from_failure`: continue the earlier generation, whose folded state a new start has left behind. */
+            earlier?: boolean;
             /** @description First step that runs again: its name, or `#` and the number of its journal entry, such as `#3`. Defaults to the beginning. */
             from?: string | null;
             /** @description Repeat only what has failed or was undone, and what the workflow requested after it had seen that. Excludes `from`. */
@@ -2846,7 +3003,7 @@ export interface components {
          * @description What a key permits.
          * @enum {string}
          */
-        Role: "viewer" | "operator" | "worker" | "admin" | "starter";
+        Role: "viewer" | "operator" | "worker" | "admin" | "starter" | "client";
         /** @description A run with all its details. */
         Run: {
             /** @description Answers to waits, newest last. */
@@ -2874,6 +3031,7 @@ export interface components {
              * @description End time.
              */
             ended: string | null;
+            entity: components["schemas"]["Entity"] | null;
             failure: components["schemas"]["Failure"] | null;
             /**
              * Format: u-int32
@@ -2916,6 +3074,8 @@ export interface components {
              * @description From -100 to 100. The highest comes first.
              */
             priority: number;
+            /** @description Whether its queue is full of requests that its function does not receive. */
+            queue_full: boolean;
             /** @description Why the run is paused, quarantined, cancelled, terminated or timed out. */
             reason: string | null;
             /** @description Whether a step or an undo has failed and is retried. That includes the time of its next attempt. */
@@ -3038,6 +3198,8 @@ export interface components {
              * @description From -100 to 100. The highest comes first.
              */
             priority: number;
+            /** @description Whether its queue is full of requests that its function does not receive. */
+            queue_full: boolean;
             /** @description Whether a step or an undo has failed and is retried. That includes the time of its next attempt. */
             retrying: boolean;
             /** @description Why the run is in this state, if requested with `explain=true`. */
@@ -3387,11 +3549,14 @@ export interface components {
             inline: boolean;
             /** @description Input of the step, if requested with `payloads=true`. */
             input: unknown;
+            /** @description The name from which the idempotency key follows. */
+            key_name: string | null;
             limits: string[];
             probe: string | null;
             /** @description `null` if the worker that executes the run also executes the step. */
             queue: string | null;
             step: string;
+            target: components["schemas"]["RequestTarget"] | null;
             /** @description Time limit of one attempt. */
             timeout: string | null;
             undo: string | null;
@@ -3518,6 +3683,8 @@ export interface components {
             by_status: {
                 [key: string]: string;
             };
+            /** @description Whether its runs are entities with handlers. */
+            entity: boolean;
             /** @description JSON Schema of the input. `null` if unknown. */
             input_schema: unknown;
             open_runs: string;
@@ -3595,6 +3762,14 @@ export interface components {
          * @enum {string}
          */
         WarningKind: "no_quorum" | "node_down" | "replica_stopped" | "joining_node_silent" | "disk_full" | "cluster_clock" | "node_clock" | "no_worker" | "level_held" | "no_backup";
+        /** @description The result of withdrawing the queued requests with one name. */
+        WithdrawnRequests: {
+            /**
+             * Format: u-int32
+             * @description Number of requests.
+             */
+            withdrawn: number;
+        };
         /** @description A worker process in one partition. */
         Worker: {
             /** @description Whether the worker is connected to the leader. */
@@ -4575,6 +4750,8 @@ export interface operations {
                 activity?: string;
                 /** @description Only runs that are quarantined because the code of their workers does not fit their journals. */
                 diverged?: boolean;
+                /** @description Only runs whose queue is full of requests that their function does not receive. */
+                queue_full?: boolean;
                 /** @description Only runs of this workflow. */
                 workflow?: string;
                 /** @description Only runs of this version. Requires `workflow`. */
@@ -4675,6 +4852,8 @@ export interface operations {
                 activity?: string;
                 /** @description Only runs that are quarantined because the code of their workers does not fit their journals. */
                 diverged?: boolean;
+                /** @description Only runs whose queue is full of requests that their function does not receive. */
+                queue_full?: boolean;
                 /** @description Only runs of this workflow. */
                 workflow?: string;
                 /** @description Only runs of this version. Requires `workflow`. */
@@ -5189,6 +5368,85 @@ export interface operations {
             };
         };
     };
+    refuse_request: {
+        parameters: {
+            query?: never;
+            header?: {
+                "Idempotency-Key"?: string | null;
+            };
+            path: {
+                id: string;
+                /** @description The ID of the request */
+                key: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["RefuseRequest"] | null;
+            };
+        };
+        responses: {
+            /** @description A changed run. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Changed"];
+                };
+            };
+            /** @description The request is not open */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_requests: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The requests of a run that have no outcome yet. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["PendingRequests"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     send_request: {
         parameters: {
             query?: never;
@@ -5270,6 +5528,38 @@ export interface operations {
             };
         };
     };
+    withdraw_queued: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The result of withdrawing the queued requests with one name. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["WithdrawnRequests"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     preview_restart: {
         parameters: {
             query?: {
@@ -5277,6 +5567,8 @@ export interface operations {
                 from?: string;
                 /** @description As in the request that restarts the run. */
                 from_failure?: boolean;
+                /** @description As in the request that restarts the run. */
+                earlier?: boolean;
                 /** @description Return the data of this node, even if it may be out of date. */
                 stale?: boolean;
             };
@@ -5496,6 +5788,88 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["Changed"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    get_state: {
+        parameters: {
+            query?: {
+                /** @description Return the data of this node, even if it may be out of date. */
+                stale?: boolean;
+                /** @description Return data at least as recent as this position, which is the `x-holdfast-position` header of an earlier response. */
+                at_least?: string;
+            };
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description The state of an entity after the last request that has ended. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["EntityState"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    replace_state: {
+        parameters: {
+            query?: never;
+            header?: {
+                "Idempotency-Key"?: string | null;
+            };
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["ReplaceStateRequest"];
+            };
+        };
+        responses: {
+            /** @description A changed run. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["Changed"];
+                };
+            };
+            /** @description The state has another revision, or a request is in progress */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
                 };
             };
             /** @description The request failed */

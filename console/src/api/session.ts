@@ -11,7 +11,7 @@ export interface Session {
   token: string;
   /** The name of the API key. */
   key: string;
-  role: 'viewer' | 'operator' | 'worker' | 'admin' | 'starter';
+  role: 'viewer' | 'operator' | 'worker' | 'admin' | 'starter' | 'client';
   /** Whether the key shows payloads. */
   payloads: boolean;
 }

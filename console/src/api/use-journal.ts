@@ -1,5 +1,5 @@
 /** The newest rows of the journal of a run, and the remembered events about it. Rows never change, so only new ones are read. */
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { type Range, type Rows, withNewRows } from '../lib/journal-pages';
 import { isTemporary, read } from './client';
 import { type ClusterEvent, onEvent, watchedRun } from './events';
@@ -40,12 +40,15 @@ export function useRunEvents(id: string): RunEvents {
 }
 
 export function useJournal(
-  { id, generation }: Run,
+  { id, generation, journal_rows }: Run,
   events: RunEvents,
   payloads: boolean,
   rowsMax: number,
 ): Journal {
   const [journal, setJournal] = useState<Journal>({ rows: undefined, isCut: false, events: [] });
+  const readNewRows = useRef(() => {});
+  // No event says that the state of an entity was replaced.
+  useEffect(() => readNewRows.current(), [journal_rows]);
 
   useEffect(() => {
     const stop = new AbortController();
@@ -78,6 +81,7 @@ export function useJournal(
     const stopListening = onEvent((event) => {
       if (isShownFor(id, event) || event.type === 'reset') updateSoon();
     });
+    readNewRows.current = updateSoon;
     update();
     return () => {
       stop.abort();

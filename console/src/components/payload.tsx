@@ -28,7 +28,7 @@ export function Payload({ value, what }: { value: unknown; what: string }) {
 }
 
 /** What a codec has encoded, once it is decoded. Other payloads stay as they are. */
-function useDecoded(value: unknown): unknown {
+export function useDecoded(value: unknown): unknown {
   const { decoder } = sessionState.value;
   const encoded = decoder && encodedPart(value);
   const [decoded, setDecoded] = useState<{ encoded: string; value: unknown }>();

@@ -11,6 +11,7 @@ const STATE_LABELS: Record<string, string> = {
   backoff: 'retry backoff',
   waits_for_limit: 'waiting for a limit',
   held: 'stuck',
+  sent: 'waiting for the reply',
   timer: 'sleeping',
   wait: 'waiting',
   receive: 'waiting for a request',

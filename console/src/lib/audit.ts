@@ -11,6 +11,8 @@ const RUN_ACTIONS = [
   'fail-step',
   'restart',
   'move',
+  'replace-state',
+  'refuse-request',
   'cancel',
   'terminate',
   'pause',

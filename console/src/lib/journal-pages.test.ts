@@ -40,3 +40,9 @@ test('a fold leaves no earlier rows', async () => {
   const folded = await withNewRows(first, 5_000, journalOf(6_010, 6_005));
   expect(summaryOf(folded)).toEqual([6_005, 6_009, 5, false]);
 });
+
+test('known rows are dropped if an entity has deleted those after them', async () => {
+  const known = await withNewRows(NOTHING, 5_000, journalOf(10));
+  const cut = () => journalOf(80)({ from: 50 });
+  expect(summaryOf(await withNewRows(known, 5_000, cut))).toEqual([50, 79, 30, false]);
+});

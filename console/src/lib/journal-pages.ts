@@ -19,7 +19,10 @@ export async function withNewRows(known: Rows, rowsMax: number, readPage: ReadPa
   while (range) {
     const { rows: page, next, previous } = await readPage(range);
     if (last) {
-      rows = [...rows, ...page];
+      // A busy entity may have deleted the rows in between, with the ends of known requests.
+      const hasGap: boolean = 'from' in range && (page[0]?.seq ?? 0) > range.from;
+      rows = hasGap ? page : [...rows, ...page];
+      isCut &&= !hasGap;
       range = next === null ? null : { from: next };
     } else {
       rows = [...page, ...rows];

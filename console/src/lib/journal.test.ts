@@ -24,6 +24,8 @@ const CHARGE: Intent = {
   probe: 'find-charge',
   undo: 'refund-payment',
   inline: false,
+  key_name: null,
+  target: null,
 };
 const WAIT: Intent = {
   ...common,
@@ -169,9 +171,9 @@ test('the journal names requests, their replies and refusals, and streams', () =
   expect(rows.flatMap((row) => journalLines(row, context)).map(({ text, detail }) => [text, detail])).toEqual(
     [
       ['Waiting for request add or pay', 'expires after 3 d'],
-      ['Request add received', 'ID r1'],
-      ['Replied to request add', 'ID r1'],
-      ['Refused a request', 'EMPTY: no items · ID r0'],
+      ['Request add received', ''],
+      ['Replied to request add', ''],
+      ['Refused a request', 'EMPTY: no items'],
       ['Emitted to stream progress', ''],
       ['No request add or pay arrived in time', ''],
     ],

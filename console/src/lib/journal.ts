@@ -1,5 +1,5 @@
 /** Journal rows as people read them. */
-import type { Intent, JournalRow, Outcome, Run } from '../api/types';
+import type { HandledRequest, Intent, JournalRow, Outcome, RequestTarget, Run } from '../api/types';
 import { attributeFilter } from './filters';
 import type { IconName, Look, Tone } from './status';
 import { capitalize, formatNumber, joined, listOf, plural } from './text';
@@ -70,8 +70,15 @@ export function journalContext(
 export function journalLines(row: JournalRow, context: JournalContext): JournalLine[] {
   const lines = [
     ...(row.items ? [itemsLine(row.items, context)] : []),
-    ...row.outcomes.map((outcome) => outcomeLine(outcome, row, context)),
-    ...row.intents.map((intent) => intentLine(intent, context)),
+    // A request that is not awaited completes at once, whatever becomes of it.
+    ...row.outcomes
+      .filter(({ entry }) => !isSend(context.intents.get(entry)))
+      .map((outcome) => outcomeLine(outcome, row, context)),
+    ...row.intents.flatMap((intent) =>
+      intent.kind === 'commit' && intent.handled.length
+        ? intent.handled.flatMap(handledLines)
+        : [intentLine(intent, context)],
+    ),
   ];
   // The row of a timeout cancels the function, too, and its note says why.
   if (row.cancel !== null && !row.note) lines.push(line('stopped', 'Cancellation requested', row.cancel));
@@ -172,7 +179,7 @@ export function intentName(intent: Intent): string {
   switch (intent.kind) {
     case 'step':
     case 'map':
-      return intent.step;
+      return intent.target ? targetName(intent.target) : intent.step;
     case 'child':
       return intent.run_id;
     case 'wait':
@@ -237,7 +244,7 @@ function outcomeLine(outcome: Outcome, row: JournalRow, context: JournalContext)
       return line('failed', `${name} failed`, joined([plural(outcome.attempts, 'attempt'), error]));
     }
     case 'request':
-      return line('noted', `Request ${outcome.request} received`, `ID ${outcome.request_id}`, outcome.input);
+      return line('noted', `Request ${outcome.request} received`, '', outcome.input);
     case 'fired':
       return line('succeeded', `${name} ended`);
     case 'timed_out':
@@ -261,6 +268,7 @@ function intentLine(
   switch (intent.kind) {
     case 'step':
     case 'map': {
+      if (intent.target) return sentLine(intent.target, intent.input);
       const items = intent.kind === 'map' ? ` for ${plural(intent.items, 'item')}` : '';
       return line('started', `${intent.step} started${items}`, stepDetail(intent), intent.input);
     }
@@ -288,9 +296,7 @@ function intentLine(
       const { request_id, refusal, value } = intent;
       // The row with the request may be earlier than those that the page has.
       const name = requestNames.get(request_id);
-      const [request, id] = [name ? `request ${name}` : 'a request', `ID ${request_id}`];
-      if (!refusal) return line('succeeded', `Replied to ${request}`, id, value);
-      return line('failed', `Refused ${request}`, joined([`${refusal.code}: ${refusal.message}`, id]));
+      return replyLine(name ? `request ${name}` : 'a request', refusal, value);
     }
     case 'emit':
       return line('noted', `Emitted to stream ${intent.stream}`, '', intent.pieces);
@@ -319,11 +325,46 @@ function intentLine(
       return line('started', 'Undoing steps');
     case 'fold':
       return line('noted', 'Journal folded', '', intent.state);
+    case 'handle':
+      return line('started', `Handling request ${intent.request.name}`, '', intent.request.input);
+    case 'commit':
+      return line('noted', 'No request handled');
     case 'complete':
       return line('succeeded', 'Workflow completed', '', intent.output);
     case 'fail':
-      return line('failed', 'Workflow failed', `${intent.code}: ${intent.message}`);
+      return line(
+        'failed',
+        intent.scope.startsWith('@') ? 'Handler failed' : 'Workflow failed',
+        `${intent.code}: ${intent.message}`,
+      );
   }
+}
+
+function replyLine(request: string, refusal: HandledRequest['refusal'], reply: unknown): JournalLine {
+  if (!refusal) return line('succeeded', `Replied to ${request}`, '', reply);
+  return line('failed', `Refused ${request}`, `${refusal.code}: ${refusal.message}`);
+}
+
+function handledLines({ name, refusal, reply, sends }: HandledRequest): JournalLine[] {
+  const sent = sends.flatMap(({ target, input }) => (target ? [sentLine(target, input)] : []));
+  return [replyLine(`request ${name}`, refusal, reply), ...sent];
+}
+
+/** Where a step goes that is a request to another run. */
+export const targetOf = (intent: Intent | undefined) => (intent?.kind === 'step' ? intent.target : null);
+export const isSend = (intent: Intent | undefined) => !!targetOf(intent)?.send_after;
+
+const targetName = ({ request, run_id }: RequestTarget) => `Request ${request} to ${run_id}`;
+
+export function delayText({ send_after }: RequestTarget): string {
+  if (!send_after) return '';
+  return Number.parseFloat(send_after)
+    ? `with a delay of ${formatApiDuration(send_after)}`
+    : 'without waiting';
+}
+
+function sentLine(target: RequestTarget, input: unknown): JournalLine {
+  return line('started', `${targetName(target)} sent`, delayText(target), input);
 }
 
 function expiryText(timeout: string | null): string {

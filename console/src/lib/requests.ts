@@ -53,7 +53,8 @@ export function statusText({ state, refusal, run_status }: RequestStatus): strin
 }
 
 /** The API lists the names of a receive in one string. No name contains a comma. */
-export function awaitedRequests({ open }: Run): string[] {
+export function awaitedRequests({ open, entity }: Run): string[] {
+  if (entity) return entity.handlers;
   const receives = open.filter(({ state }) => state === 'receive');
   return [...new Set(receives.flatMap(({ name }) => name.split(', ')))];
 }

@@ -15,6 +15,7 @@ export async function exportOf(
   version: string,
   run: string,
   readPage: (from?: number) => Promise<string>,
+  readState?: () => Promise<string>,
 ): Promise<string> {
   const parts: string[] = [];
   const digests: Record<number, string> = {};
@@ -31,6 +32,7 @@ export async function exportOf(
     `"journal": [${parts.join(',')}]`,
     '"redacted": false',
     `"run": ${run.trim()}`,
+    ...(readState ? [`"stored_state": ${(await readState()).trim()}`] : []),
     `"version": ${JSON.stringify(version)}`,
   ];
   return `{\n${fields.join(',\n')}\n}\n`;

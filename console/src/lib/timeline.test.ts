@@ -30,6 +30,8 @@ function step(entry: number, name: string, undo: string | null = null): Intent {
     probe: null,
     undo,
     inline: false,
+    key_name: null,
+    target: null,
   };
 }
 

@@ -15,6 +15,7 @@ import {
   endedItems,
   intentName,
   isQuestion,
+  isSend,
   type JournalContext,
   noteText,
 } from './journal';
@@ -103,6 +104,7 @@ export function laneStatus(lane: Lane): BadgeStyle {
   if (isUndone && outcome === 'failed') return { ...statusStyle(outcome), label: 'failed and undone' };
   if (isUndone) return { label: 'undone', icon: 'rewind', tone: 'neutral' };
   if (reopenedAs) return statusStyle(reopenedAs);
+  if (isSend(lane.intent)) return { label: 'sent', icon: 'check', tone: 'neutral' };
   if (lane.kind === 'emit') return { label: 'emitted', icon: 'check', tone: 'success' };
   if (lane.request?.reply) return requestStyle(error === null ? 'replied' : 'refused');
   if (lane.request) return requestStyle(to === null ? 'received' : 'unanswered');
@@ -138,6 +140,7 @@ export function lanesOf(
   const lanes = new Map<number, Lane>();
   const undoNames = new Map<number, string | null>();
   const receives = new Map<string, Lane | undefined>();
+  let sinceCommit: number[] = [];
   for (const row of rows) {
     addItems(lanes, row.items);
     for (const outcome of row.outcomes) {
@@ -148,6 +151,12 @@ export function lanesOf(
     for (const intent of row.intents) {
       const lane = laneOf(intent, row);
       if (lane) lanes.set(intent.entry, lane);
+      if (lane?.to === null) sinceCommit.push(intent.entry);
+      if (intent.kind === 'commit') {
+        // What a handler has left open ends with its request.
+        withdraw(lanes, sinceCommit, row);
+        sinceCommit = [];
+      }
       if (intent.kind === 'step') undoNames.set(intent.entry, intent.undo);
       if (intent.kind === 'reply') addReply(receives.get(intent.request_id), intent, row);
       if (intent.kind === 'withdraw') withdraw(lanes, intent.operations, row);

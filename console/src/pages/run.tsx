@@ -19,8 +19,10 @@ import { RunLink, RunsSection } from '../components/run-table';
 import { Section } from '../components/section';
 import { Ago, Duration } from '../components/time';
 import { useInterval } from '../components/use-interval';
+import { attemptedIn } from '../lib/attempts';
 import { runsHref } from '../lib/filters';
 import { answerText, journalContext } from '../lib/journal';
+import { requestsOf } from '../lib/request-history';
 import { placeFrom, placeHref, type RunPlace } from '../lib/run-link';
 import { scheduleHref, scheduleOf } from '../lib/schedules';
 import { isEnded, shownStatus, statusStyle } from '../lib/status';
@@ -34,6 +36,8 @@ import { JournalSection } from '../run/journal';
 import { OpenRequests } from '../run/open-requests';
 import { Payloads } from '../run/payloads';
 import { Pending } from '../run/pending';
+import { Requests } from '../run/requests';
+import { State } from '../run/state';
 import { StepPanel } from '../run/step-panel';
 import { Streams } from '../run/streams';
 import { Timeline } from '../run/timeline';
@@ -46,6 +50,8 @@ const ROWS_WITH_ANSWERS_MAX = 200;
 /** The timeline needs more rows of the journal than people read. */
 const [ROWS_SHOWN, ROWS_READ] = [200, 5_000];
 const MORE_ROWS_FACTOR = 5;
+/** The timeline has all requests to other runs. */
+const AWAITED_SHOWN_MAX = 3;
 
 export function RunPage() {
   const { params, query } = useRoute();
@@ -113,6 +119,8 @@ function RunDetails({ run, place, allEvents }: { run: Run; place: RunPlace; allE
   const reopened = useReopenedChildren(run.id, rows ?? []);
   const context = journalContext(rows ?? [], run, undoneEntries(rows ?? [], reopened));
   const lanes = lanesOf(rows ?? [], events, run, reopened);
+  const hasRequests =
+    !!run.entity || run.open_requests?.length > 0 || lanes.some(({ kind }) => kind === 'receive');
   const hasPanel = place.step !== undefined;
   return (
     <>
@@ -128,7 +136,18 @@ function RunDetails({ run, place, allEvents }: { run: Run; place: RunPlace; allE
       {refusal && <p class="error">Could not load the journal: {refusal}</p>}
       {rows && (rows.length > 0 || !refusal) ? (
         <div class={hasPanel ? 'run-body with-panel' : 'run-body'}>
-          <Timeline run={run} lanes={lanes} markers={markersOf(rows, events, run, context)} place={place} />
+          <div>
+            {hasRequests && isCurrent && <State run={run} rows={rows} />}
+            {hasRequests && <Requests run={run} received={requestsOf(rows, lanes, run)} place={place} />}
+            {(!run.entity || lanes.length > 0) && (
+              <Timeline
+                run={run}
+                lanes={lanes}
+                markers={markersOf(rows, events, run, context)}
+                place={place}
+              />
+            )}
+          </div>
           {hasPanel && (
             <StepPanel key={place.step} run={run} rows={rows} lanes={lanes} place={place} isCut={isCut} />
           )}
@@ -166,10 +185,17 @@ function RunDetails({ run, place, allEvents }: { run: Run; place: RunPlace; allE
 function Facts({ run, isCurrent }: { run: Run; isCurrent: boolean }) {
   const { id, workflow, version, started, ended, generation, earlier_generation, worker, parent } = run;
   const schedule = scheduleOf(id);
+  const awaited = [...new Set(attemptedIn(run).flatMap((step) => step.target_run_id ?? []))];
   return (
     <>
       <StatusBadge status={shownStatus(run)} />
       <a href={runsHref({ workflow, version })}>{versionOf(run)}</a>
+      {run.entity && <span>entity</span>}
+      {awaited.slice(0, AWAITED_SHOWN_MAX).map((target) => (
+        <span key={target}>
+          waits for <RunLink id={target} />
+        </span>
+      ))}
       <span>
         started <Ago at={started} />
       </span>

@@ -19,7 +19,7 @@ import { workflowHref } from '../lib/versions';
 import { DeleteDialog } from './delete';
 import { OutcomeDialog } from './outcome';
 import { RequestDialog } from './request';
-import { RestartDialog } from './restart';
+import { ContinueDialog, RestartDialog } from './restart';
 import { SignalDialog } from './signal';
 
 export type RunAction = 'pause' | 'resume' | 'retry' | 'cancel' | 'terminate';
@@ -84,7 +84,11 @@ export function Actions({ run, rows = [] }: { run: Run; rows?: JournalRow[] }) {
 function EndedRunActions({ run, rows }: { run: Run; rows: JournalRow[] }) {
   return (
     <>
-      <DialogButton dialog={<RestartDialog run={run} rows={rows} />}>Restart…</DialogButton>
+      <DialogButton
+        dialog={run.entity ? <ContinueDialog id={run.id} /> : <RestartDialog run={run} rows={rows} />}
+      >
+        Restart…
+      </DialogButton>
       <a class="button" href={runAgainHref(run.id)}>
         Run again…
       </a>
@@ -97,7 +101,7 @@ export function StepActions({ run, rows, lane }: { run: Run; rows: JournalRow[];
   const steps = attemptedIn(run).filter(({ entry }) => entry === lane.entry);
   const failing = steps.find(isFailing);
   const settable = steps.filter(canBeSet);
-  const canRestart = isEnded(run.status) && ['step', 'map', 'child'].includes(lane.kind);
+  const canRestart = !run.entity && isEnded(run.status) && ['step', 'map', 'child'].includes(lane.kind);
   // A restart from what has failed keeps the idempotency key of a step that may have taken effect.
   const hasFailed = run.status !== 'completed' && lane.outcome !== 'done';
   const restart = <RestartDialog run={run} rows={rows} entry={hasFailed ? undefined : lane.entry} />;
@@ -139,7 +143,7 @@ function OpenRunActions({ run, onRequest }: { run: Run; onRequest: () => void })
       <DialogButton dialog={<SignalDialog run={run} />}>Send signal…</DialogButton>
       <Button onClick={onRequest}>Send request…</Button>
       {canPause && <Button onClick={() => pause(id, changeRun)}>Pause</Button>}
-      <DialogButton isHidden={status === 'undoing'} dialog={<CancelDialog run={run} />}>
+      <DialogButton isHidden={status === 'undoing' || !!run.entity} dialog={<CancelDialog run={run} />}>
         Cancel…
       </DialogButton>
       <DialogButton dialog={<TerminateDialog run={run} />}>Terminate…</DialogButton>
@@ -159,12 +163,15 @@ function CancelDialog({ run: { id, undos } }: { run: Run }) {
   );
 }
 
-function TerminateDialog({ run: { id, undos } }: { run: Run }) {
+function TerminateDialog({ run: { id, undos, entity } }: { run: Run }) {
   const steps = undos.toReversed().map((pending) => pending.step);
   return (
     <EndDialog id={id} action="terminate" result={`Terminated ${id}.`}>
       The run ends immediately, and nothing is undone.
-      {steps.length > 0 && ` The effects of ${listOf(steps)} remain. To undo them, cancel the run instead.`}
+      {steps.length > 0 &&
+        ` The effects of ${listOf(steps)} remain. To undo them, ${entity ? 'refuse the request' : 'cancel the run'} instead.`}
+      {entity &&
+        ' The entity keeps its state until the run expires, and takes no requests until you restart it.'}
     </EndDialog>
   );
 }

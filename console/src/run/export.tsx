@@ -47,9 +47,12 @@ async function readExport(id: string): Promise<string> {
     readText('/runs/{id}', { id, input: true }),
   ]);
   // A restart in the meantime must not mix the journals of two generations.
-  const { generation } = JSON.parse(run);
-  return exportOf(version, run, (from) =>
-    readText('/runs/{id}/journal', { id, generation, from, payloads: true }),
+  const { generation, entity } = JSON.parse(run);
+  return exportOf(
+    version,
+    run,
+    (from) => readText('/runs/{id}/journal', { id, generation, from, payloads: true }),
+    entity ? () => readText('/runs/{id}/state', { id }) : undefined,
   );
 }
 

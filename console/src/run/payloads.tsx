@@ -17,10 +17,11 @@ const LARGE_BYTES = 256 * 1024;
 export function Payloads({ run, hasViews }: { run: Run; hasViews: boolean }) {
   const { id, status, open } = run;
   const views = useRead(hasViews ? '/runs/{id}/views' : null, { id }, { on: isAbout(id) }).data?.views ?? [];
+  if (run.entity && !views.length && !open.some((step) => step.saved_bytes > 0)) return null;
   return (
     <Section title="Data">
       <dl class="data">
-        <RunEntry run={run} name="Input" part="input" bytes={run.input_bytes} />
+        {!run.entity && <RunEntry run={run} name="Input" part="input" bytes={run.input_bytes} />}
         {views.map((view) => (
           <Entry key={view.name} name={`View ${view.name}`} value={view.value} />
         ))}

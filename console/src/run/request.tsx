@@ -43,7 +43,7 @@ export function RequestDialog({ run }: { run: Run }) {
         spellcheck={false}
         hint={
           awaited.length
-            ? `The run is waiting for ${listOf(awaited, 'or')}.`
+            ? `${run.entity ? 'The entity handles' : 'The run is waiting for'} ${listOf(awaited, run.entity ? 'and' : 'or')}.`
             : 'The run is not waiting for a request at the moment.'
         }
       />

@@ -81,6 +81,20 @@ export function RestartDialog({ run: { id, status }, rows, entry }: Props) {
   );
 }
 
+export function ContinueDialog({ id }: { id: string }) {
+  const restart = () =>
+    perform(
+      `restart ${id}`,
+      () => change('post', '/runs/{id}/restart', { id }, {}),
+      () => `Restarted ${id}.`,
+    );
+  return (
+    <Dialog title={`Restart ${id}?`} action="Restart entity" onSubmit={restart}>
+      <p>The entity continues with its state. No request is handled again.</p>
+    </Dialog>
+  );
+}
+
 /** `items 3, 17`. The preview has only the first positions if many items have failed. */
 function itemsOf(positions: number[], count: number): string {
   const more = positions.length < count ? ', …' : '';

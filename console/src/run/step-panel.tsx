@@ -13,7 +13,7 @@ import { Payload } from '../components/payload';
 import { RunLink } from '../components/run-table';
 import { Ago, Duration, Until } from '../components/time';
 import { itemsText } from '../lib/attempts';
-import { intentDetail } from '../lib/journal';
+import { intentDetail, targetOf } from '../lib/journal';
 import { type PayloadSource, payloadIn, payloadsOf } from '../lib/lane-payloads';
 import { placeHref, type RunPlace } from '../lib/run-link';
 import { type Lane, laneStatus } from '../lib/timeline';
@@ -62,7 +62,7 @@ export function StepPanel({ run, rows, lanes, place, isCut }: Props) {
         <>
           <Status run={run} lane={lane} />
           {undo && <Status run={run} lane={undo} />}
-          {(lane.kind === 'step' || lane.kind === 'map') && (
+          {(lane.kind === 'step' || lane.kind === 'map') && !targetOf(lane.intent) && (
             <>
               <Attempts run={run} lane={lane} undo={undo} />
               {run.earlier_generation && (
@@ -100,6 +100,7 @@ export function StepPanel({ run, rows, lanes, place, isCut }: Props) {
 
 function Status({ run, lane }: { run: Run; lane: Lane }) {
   const { kind, name, intent, items, error } = lane;
+  const target = targetOf(intent);
   const [from, to] = [lane.from, lane.to].map((moment) => moment && new Date(moment).toISOString());
   const open = kind === 'undo' ? undefined : run.open.find(({ entry }) => entry === lane.entry);
   return (
@@ -124,6 +125,7 @@ function Status({ run, lane }: { run: Run; lane: Lane }) {
         )}
         {items && <span>{itemsText(items)}</span>}
         {kind === 'child' && !lane.isRefused && <RunLink id={name} />}
+        {target && <RunLink id={target.run_id} />}
         {lane.request ? <span>ID {lane.request.id}</span> : intent && <span>{intentDetail(intent)}</span>}
       </p>
       {error && (

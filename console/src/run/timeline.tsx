@@ -11,6 +11,7 @@ import { Section } from '../components/section';
 import { type Column, Table } from '../components/table';
 import { now } from '../components/time';
 import { itemsText } from '../lib/attempts';
+import { targetOf } from '../lib/journal';
 import { placeHref, type RunPlace } from '../lib/run-link';
 import { formatNumber, joined, plural } from '../lib/text';
 import { formatDuration } from '../lib/time';
@@ -141,17 +142,29 @@ function Chart({ lanes, markers, run, place }: Props) {
   );
 }
 
-/** The states that the chart shows. */
+const ENDED_LABELS: Record<string, string> = { leased: 'ran', handling: 'handled a request', map: 'map' };
+
+/** Gives the bars of a lane that has ended the colour of its outcome. */
+function colourOf(lane: Lane): string {
+  return lane.to === null ? '' : `ended tone-${laneStatus(lane).tone}`;
+}
+
+/** The states that the chart shows, each as in the last lane that has it. */
 function Legend({ lanes }: { lanes: Lane[] }) {
-  const states = new Set(lanes.flatMap((lane) => lane.periods.map((period) => period.state)));
+  const samples = new Map<string, { state: string; lane: Lane }>();
+  for (const lane of lanes) {
+    for (const { state } of lane.periods) {
+      samples.set((lane.to !== null && ENDED_LABELS[state]) || periodLabel(state), { state, lane });
+    }
+  }
   return (
     <ul class="legend">
-      {[...states].map((state) => (
-        <li key={state}>
-          <span class="sample">
+      {[...samples].map(([label, { state, lane }]) => (
+        <li key={label}>
+          <span class={`sample ${colourOf(lane)}`}>
             <span class={`period ${state}`} />
           </span>
-          {periodLabel(state)}
+          {label}
         </li>
       ))}
       {lanes.some((lane) => lane.isUndone) && (
@@ -198,7 +211,7 @@ function LaneRow({ lane, axis, end, place, depth }: LaneProps) {
   const position = (moment: number | null) => positionOf(axis, moment ?? end);
   return (
     <a
-      class={`lane lane-${kind} ${isUndone ? 'undone' : ''}`}
+      class={`lane lane-${kind} ${isUndone ? 'undone' : ''} ${colourOf(lane)}`}
       style={{ '--depth': depth }}
       {...linkTo(lane, place)}
     >
@@ -266,7 +279,7 @@ function TableView({ lanes, markers, run, place }: Props) {
     const { from, to, kind, name, attempts, error, items } = lane;
     return {
       at: from,
-      event: KIND_LABELS[kind] + name,
+      event: targetOf(lane.intent) ? name : KIND_LABELS[kind] + name,
       lane,
       status: laneStatus(lane).label,
       duration: formatDuration((to ?? now.value) - from),

@@ -16,7 +16,7 @@ export function Undos({ run, context }: { run: Run; context: JournalContext }) {
           <p class="faint">
             {status === 'undoing'
               ? 'Running in this order.'
-              : 'Run in this order if the run fails or is cancelled.'}
+              : `Run in this order if the ${run.entity ? 'request' : 'run'} fails or is cancelled.`}
           </p>
           <ol class="undos">
             {undos.toReversed().map(({ entry, undo, step, state, attempt, last_error }) => (

@@ -59,7 +59,7 @@ function Slider({ workflow, version }: { workflow: Workflow; version: number }) 
       </div>
       <p>
         {describeShares(wanted) !== describeShares(workflow) && <strong>Not applied yet: </strong>}
-        {describeShares(wanted)}. Open runs keep their version.
+        {describeShares(wanted)}. Open runs keep their version. Entities change it with their next request.
       </p>
       {percent > 0 && !isServed && (
         <p class="warning">No worker has v{version}, so its runs would wait for one.</p>

@@ -1,0 +1,135 @@
+/** People read the state and the requests of entities and loops, and repair them. */
+import { readFileSync } from 'node:fs';
+import { expect, type Page, test } from '@playwright/test';
+import { SHORT } from './cluster';
+import { expectGoodLooks } from './looks';
+import { useShop } from './shop';
+
+const shop = useShop();
+test.beforeAll(() => shop.startDeskWorker());
+test.describe.configure({ timeout: 60_000 });
+
+const button = (page: Page, name: string) => page.getByRole('button', { name, exact: true });
+const rows = (page: Page) => page.locator('.request > button');
+const state = (page: Page) => page.locator('.entity-state');
+const steps = (page: Page) => page.locator('.request-steps li');
+const request = (...words: string[]) => shop.holdfast('run', 'request', ...words);
+
+async function openAccount(page: Page, id: string) {
+  await request(id, 'deposit', '500', '--start', 'account');
+  await page.goto(`${shop.api}/runs/${id}`);
+  await expect(state(page)).toContainText('"cents": 500');
+}
+
+test(
+  'an entity shows its state, and each request with its input, outcome and steps',
+  SHORT,
+  async ({ page }) => {
+    await openAccount(page, 'ada');
+    await button(page, 'Send request…').click();
+    await expect(page.getByRole('dialog')).toContainText('The entity handles deposit and pay.');
+    await page.getByLabel('Input', { exact: true }).fill('-5');
+    await button(page, 'Send').click();
+    await expect(page.locator('.request-status')).toContainText('AMOUNT');
+    await button(page, 'Close').click();
+    await request('ada', 'pay', 'bob', '--no-wait');
+    const bar = page.locator('.lane .period.leased');
+    const running = await bar.evaluate((element) => getComputedStyle(element).backgroundColor);
+    shop.cue('bob', 'return');
+    await expect(rows(page)).toHaveText([
+      /^paybobreplied 400\d/,
+      /^deposit-5refused AMOUNT/,
+      /^deposit500replied 500\d/,
+    ]);
+    await expect(bar).not.toHaveCSS('background-color', running);
+    await expect(state(page)).toContainText('"cents": 400');
+    await expect(page.locator('.journal')).not.toContainText(/[0-9a-f]{12}/);
+    await rows(page).first().click();
+    await expect(steps(page)).toHaveText([/^performcompleted/, /^Request deposit to bobcompleted/]);
+    await expectGoodLooks(page, 'entity');
+  },
+);
+
+test('a request links to the run that it waits for, and can be refused', async ({ page }) => {
+  await request('frozen', 'deposit', '1', '--start', 'account');
+  await shop.holdfast('run', 'pause', 'frozen');
+  await openAccount(page, 'payer');
+  shop.cue('frozen', 'return');
+  await request('payer', 'pay', 'frozen', '--no-wait');
+  await request('payer', 'deposit', '7', '--no-wait');
+  await expect(page.locator('.run-facts').getByRole('link', { name: 'frozen' })).toHaveAttribute(
+    'href',
+    '/runs/frozen',
+  );
+  await expect(rows(page).locator('.badge')).toHaveText(['queued', 'received', 'replied']);
+  await rows(page).nth(1).click();
+  await steps(page).last().getByRole('link').first().click();
+  await expectGoodLooks(page, 'entity-waiting');
+  await button(page, 'Refuse…').click();
+  await page.getByLabel('Reason').fill('wrong account');
+  await button(page, 'Refuse request').click();
+  await expect(rows(page).nth(1)).toContainText('CANCELLED: wrong account');
+  await expect(state(page)).toContainText('"cents": 507');
+});
+
+test('a state is replaced with all of its digits, unless it has changed while the dialog was open', async ({
+  page,
+}) => {
+  await openAccount(page, 'wrong');
+  const replace = async () => {
+    await page.getByLabel('State', { exact: true }).fill('{"cents": 9007199254740993}');
+    await page.getByLabel('Reason').fill('ticket 12');
+    await button(page, 'Replace state').click();
+  };
+  await button(page, 'Replace…').click();
+  await request('wrong', 'deposit', '1');
+  await expect(state(page)).toContainText('501');
+  await replace();
+  await expect(page.getByRole('dialog')).toContainText('has changed since it was read');
+  await button(page, 'Cancel').click();
+  await button(page, 'Replace…').click();
+  await replace();
+  await expect(state(page)).toContainText('9007199254740993');
+  await expect(page.locator('.journal')).toContainText('The state was replaced: ticket 12');
+});
+
+test('a terminated entity is exported and restarted with its state', async ({ page }) => {
+  await openAccount(page, 'stopped');
+  await shop.holdfast('run', 'terminate', 'stopped', '--reason', 'audit', '--yes');
+  await button(page, 'Export…').click();
+  const [download] = await Promise.all([page.waitForEvent('download'), button(page, 'Download').click()]);
+  expect(JSON.parse(readFileSync(await download.path(), 'utf8'))).toEqual(
+    JSON.parse(await shop.holdfast('run', 'export', 'stopped')),
+  );
+  await button(page, 'Restart…').click();
+  await button(page, 'Restart entity').click();
+  await expect(page.locator('.run-facts')).toContainText('generation 2');
+  await expect(state(page)).toContainText('"cents": 500');
+});
+
+test('a loop shows its folded state and its requests, and its queue can be cleared', async ({ page }) => {
+  await shop.startAtDesk('tally', 'tally');
+  for (const word of ['tea', 'milk', 'honey']) await request('tally', 'add', word);
+  for (const word of ['a', 'b']) await request('tally', 'ad', word, '--no-wait');
+  await page.goto(`${shop.api}/runs/tally`);
+  await expect(state(page)).toHaveText(/state7$/);
+  await expect(rows(page)).toHaveText([/other names/, /other names/, /^addhoneyreplied 12\d/]);
+  await rows(page).first().click();
+  await expectGoodLooks(page, 'loop');
+  await button(page, 'Withdraw…').click();
+  await page.getByLabel('Withdraw all queued').check();
+  await button(page, 'Withdraw').click();
+  await expect(rows(page)).toHaveCount(1);
+});
+
+test('the request of a loop has the steps between its arrival and its reply', async ({ page }) => {
+  await shop.startAtDesk('basket', 'basket');
+  shop.cue('basket', 'return');
+  await request('basket', 'add', 'tea');
+  await request('basket', 'checkout');
+  await page.goto(`${shop.api}/runs/basket`);
+  await rows(page).first().click();
+  await expect(steps(page)).toHaveText([/^performcompleted/]);
+  await rows(page).last().click();
+  await expect(steps(page)).toHaveCount(0);
+});
