@@ -141,6 +141,7 @@ impl<S: Data> Entity<S> {
     /// Reads a migrated state, and names its fields that are neither read nor dropped.
     pub(crate) fn read(&self, migrated: &[u8]) -> Result<(S, Vec<String>), serde_json::Error> {
         let (state, mut unread) = unread_fields::read(migrated)?;
+        unread.extend(unread_fields::unreported(migrated, &state)?);
         unread.retain(|field| {
             !self
                 .dropped
