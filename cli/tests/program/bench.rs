@@ -33,12 +33,13 @@ fn number(measured: &Value, path: &str) -> f64 {
 
 #[test]
 fn every_workload_reports_throughput_latencies_and_costs() {
-    let workloads: [&[&str]; 11] = [
+    let workloads: [&[&str]; 12] = [
         &["raft", "--conc", "8"],
         &["steps", "--steps", "3", "--conc", "4"],
         &["latency", "--rate", "20"],
         &["signals", "--conc", "4", "--pause-ms", "20"],
         &["requests", "--entities", "100", "--conc", "4"],
+        &["requests", "--handlers", "--entities", "3", "--conc", "8"],
         &["timers", "--conc", "4", "--sleep-ms", "100"],
         &["payload", "--conc", "2", "--steps", "2"],
         &["fanout", "--conc", "1", "--steps", "10"],

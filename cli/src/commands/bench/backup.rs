@@ -14,7 +14,7 @@ use super::load::{self, Pace};
 use super::local::Local;
 use super::results::{self, Measurement};
 use super::scale;
-use super::workload::{Workload, with_worker};
+use super::workload::{Serving, Workload, with_worker};
 use crate::commands::backup::create;
 use crate::output::{self, Failure, Format};
 use crate::words;
@@ -40,7 +40,7 @@ pub(crate) async fn measure(bench: &Bench, finished: u64, output: Format) -> Res
     scale::wait_compacted(&local, scale::COMPACTION_TIMEOUT, bench.duration()).await?;
     let cluster = local.globals(output);
     let client = Client::connect(&cluster.endpoints).await?;
-    let measuring = with_worker(&client, &cluster, None, async |worker| {
+    let measuring = with_worker(&client, &cluster, Serving::Workflows, async |worker| {
         measure_backups(bench, &local, &client, worker, finished).await
     });
     measuring.await

@@ -15,7 +15,7 @@ use holdfast_node::backup::{self, Copies, Place, S3Settings};
 
 use super::local::{self, Local};
 use super::workload::{
-    finish_run, finished_run, sleeper, start_sleeper, wait_until_asleep, with_worker,
+    Serving, finish_run, finished_run, sleeper, start_sleeper, wait_until_asleep, with_worker,
 };
 use crate::commands::backup::create;
 use crate::output::{Failure, Format};
@@ -36,7 +36,7 @@ pub(crate) async fn fill(local: Local, runs: Runs, output: Format) -> Result<Loc
     let backups = folder.path().join("backups");
     let cluster = local.globals(output);
     let client = Client::connect(&cluster.endpoints).await?;
-    let preparing = with_worker(&client, &cluster, None, async |_| {
+    let preparing = with_worker(&client, &cluster, Serving::Workflows, async |_| {
         prepare(&client, runs, &backups).await
     });
     preparing.await?;

@@ -13,7 +13,7 @@ use super::load::{self, Pace};
 use super::local::{self, Local, STOP_TIMEOUT};
 use super::results::{self, Measurement, micros_since, to_ms};
 use super::scale;
-use super::workload::{Workload, with_worker};
+use super::workload::{Serving, Workload, with_worker};
 use crate::commands::cluster::with_progress;
 use crate::local_cluster::sum_metric;
 use crate::output::{self, Failure, Format};
@@ -53,7 +53,7 @@ impl Large {
         let empty = Local::start(nodes, bench.partitions).await?;
         let cluster = empty.globals(output);
         let client = Client::connect(&cluster.endpoints).await?;
-        let measuring = with_worker(&client, &cluster, None, async |worker| {
+        let measuring = with_worker(&client, &cluster, Serving::Workflows, async |worker| {
             self.p99_ms(bench, &empty, &client, worker, (0, 0)).await
         });
         let empty_ms = measuring.await?;
@@ -67,7 +67,7 @@ impl Large {
         let filled = started.elapsed();
         let cluster = local.globals(output);
         let client = Client::connect(&cluster.endpoints).await?;
-        let measuring = with_worker(&client, &cluster, None, async |worker| {
+        let measuring = with_worker(&client, &cluster, Serving::Workflows, async |worker| {
             scale::wait_compacted(&local, COMPACTION_TIMEOUT, bench.duration()).await?;
             scale::print_sizes(&local, "large", ("filled_s", "filled"), filled, bench.json);
             self.measure_full(bench, &mut local, &client, worker, empty_ms)

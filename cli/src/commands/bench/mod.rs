@@ -36,7 +36,7 @@ use requests::Counters;
 use results::Measurement;
 use sleepers::Sleepers;
 use streams::Streams;
-use workload::Workload;
+use workload::{Serving, Workload};
 
 #[derive(clap::Args)]
 #[command(
@@ -124,6 +124,9 @@ enum Benchmark {
         /// Concurrent requests
         #[arg(long, default_value_t = 64)]
         conc: usize,
+        /// Use entities with handlers in place of loops that receive requests
+        #[arg(long)]
+        handlers: bool,
     },
     /// Time from a piece of a stream to its reader, and the bytes that are stored
     Streams {
@@ -254,7 +257,11 @@ enum Benchmark {
     },
     /// Run the worker of the benchmarks
     #[command(hide = true)]
-    Worker,
+    Worker {
+        /// Serve the entity in place of the workflows
+        #[arg(long)]
+        handlers: bool,
+    },
 }
 
 impl Benchmark {
@@ -326,14 +333,14 @@ impl Benchmark {
             | Self::Large(_)
             | Self::Backup { .. }
             | Self::Table { .. }
-            | Self::Worker => return None,
+            | Self::Worker { .. } => return None,
         })
     }
 }
 
 impl Bench {
     pub fn call(self, globals: &Globals) -> Result<(), Failure> {
-        if cfg!(debug_assertions) && !matches!(self.benchmark, Benchmark::Worker) {
+        if cfg!(debug_assertions) && !matches!(self.benchmark, Benchmark::Worker { .. }) {
             output::eprint(
                 "This build is not optimized. Measure with the program that scripts/dist builds.",
             );
@@ -342,9 +349,14 @@ impl Bench {
     }
 
     async fn measure(self, globals: &Globals) -> Result<(), Failure> {
-        if matches!(self.benchmark, Benchmark::Worker) {
+        if let Benchmark::Worker { handlers } = self.benchmark {
             let client = super::client(globals).await?;
-            return Ok(workload::worker(&client).run().await?);
+            let worker = if handlers {
+                requests::entity_worker(&client)
+            } else {
+                workload::worker(&client)
+            };
+            return Ok(worker.run().await?);
         }
         if let Benchmark::Table {
             peer,
@@ -411,11 +423,15 @@ impl Bench {
                 Ok(())
             }
             _ => {
-                let command = match &self.benchmark {
-                    Benchmark::Steps { worker, .. } => worker.as_deref(),
-                    _ => None,
+                let serving = match &self.benchmark {
+                    Benchmark::Steps {
+                        worker: Some(command),
+                        ..
+                    } => Serving::Command(command),
+                    Benchmark::Requests { handlers: true, .. } => Serving::Entity,
+                    _ => Serving::Workflows,
                 };
-                let measuring = workload::with_worker(client, cluster, command, async |worker| {
+                let measuring = workload::with_worker(client, cluster, serving, async |worker| {
                     self.run_with_worker(local, client, worker).await
                 });
                 measuring.await
@@ -430,8 +446,12 @@ impl Bench {
         worker: &Process,
     ) -> Result<(), Failure> {
         match &self.benchmark {
-            Benchmark::Requests { entities, conc } => {
-                let counters = Counters::start(client, *entities).await?;
+            Benchmark::Requests {
+                entities,
+                conc,
+                handlers,
+            } => {
+                let counters = Counters::start(client, *entities, *handlers).await?;
                 let measure = |duration| counters.measure(*conc, duration);
                 let measured = self.repeat(local, Some(worker), measure).await;
                 measured.and(counters.terminate().await)

@@ -1,4 +1,4 @@
-//! `bench requests`: callers add 1 to counters, which are entities, and wait for the replies.
+//! `bench requests`: callers add 1 to counters, and wait for the replies. A counter is a loop or an entity.
 
 use std::{
     cell::RefCell,
@@ -10,15 +10,18 @@ use std::{
 };
 
 use futures::{StreamExt, TryStreamExt, stream};
-use holdfast::{Client, Cx, Fail, Request, Workflow};
+use holdfast::{Client, Cx, Entity, Fail, Handler, Request, Worker, Workflow};
 
 use super::results::{Measurement, histogram, micros_since};
+use super::workload::SLOTS;
 use crate::output::Failure;
 
-/// The input moves the folds, so that entities which get their requests in turn do not all fold at once.
+/// The input moves the folds, so that loops which get their requests in turn do not all fold at once.
 pub const COUNTER: Workflow<u64, ()> = Workflow::new("bench-counts");
 const ADD: Request<u64, u64> = Request::new("bench-add");
 const FOLD_EVERY: u64 = 100;
+const ENTITY: Entity<u64> = Entity::new("bench-counter");
+const INCREASE: Handler<u64, u64, u64> = ENTITY.handler("add");
 /// Entities that are started or terminated at the same time.
 const CHANGES_AT_ONCE: usize = 64;
 
@@ -34,6 +37,16 @@ pub(crate) async fn counter(cx: Cx, offset: u64) -> Result<(), Fail> {
     }
 }
 
+/// It is a worker of its own, so that the other benchmarks also measure clusters whose feature level has no entities.
+pub fn entity_worker(client: &Client) -> Worker {
+    let increase = async |count: &mut u64, _: Cx, amount: u64| {
+        *count += amount;
+        Ok(*count)
+    };
+    let worker = Worker::new(client, "bench-entities").slots(SLOTS);
+    worker.entity(ENTITY.on(INCREASE, increase))
+}
+
 /// The entities of one benchmark, with all replies that they have given.
 pub struct Counters {
     addresses: Arc<Addresses>,
@@ -43,6 +56,7 @@ pub struct Counters {
 struct Addresses {
     client: Client,
     ids: Vec<String>,
+    has_handlers: bool,
     /// The number of the next request. The entities get their requests in turn.
     next: AtomicUsize,
 }
@@ -58,8 +72,13 @@ impl Addresses {
     async fn add_to_next(&self) -> Result<Reply, Failure> {
         let entity = self.next.fetch_add(1, Ordering::Relaxed) % self.ids.len();
         let sent = Instant::now();
-        let start = self.client.start(COUNTER, &self.ids[entity], entity as u64);
-        let count = start.request(ADD, 1).await?;
+        let id = &self.ids[entity];
+        let count = if self.has_handlers {
+            self.client.entity(ENTITY, id).request(INCREASE, 1).await?
+        } else {
+            let start = self.client.start(COUNTER, id, entity as u64);
+            start.request(ADD, 1).await?
+        };
         Ok(Reply {
             entity,
             count,
@@ -78,12 +97,17 @@ impl Addresses {
 
 impl Counters {
     /// Starts each entity with a first request.
-    pub async fn start(client: &Client, entities: u32) -> Result<Self, Failure> {
+    pub async fn start(
+        client: &Client,
+        entities: u32,
+        has_handlers: bool,
+    ) -> Result<Self, Failure> {
         let series = uuid::Uuid::now_v7();
         let ids = (0..entities).map(|number| format!("counter-{series}-{number}"));
         let addresses = Arc::new(Addresses {
             client: client.clone(),
             ids: ids.collect(),
+            has_handlers,
             next: AtomicUsize::new(0),
         });
         let first = stream::iter(0..entities).map(|_| addresses.add_to_next());

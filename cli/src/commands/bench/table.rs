@@ -38,19 +38,23 @@ const LOADS: [(&str, Count, Option<&str>); 22] = [
         Count::Latency,
         Some("signalx1"),
     ),
-    ("requests --conc 1", Count::Latency, Some("counter1x1")),
     (
-        "requests --conc 64",
+        "requests --handlers --conc 1",
+        Count::Latency,
+        Some("counter1x1"),
+    ),
+    (
+        "requests --handlers --conc 64",
         Count::Runs("requests"),
         Some("counter1x64"),
     ),
     (
-        "requests --entities 1000 --conc 1",
+        "requests --handlers --entities 1000 --conc 1",
         Count::Latency,
         Some("counter1000x1"),
     ),
     (
-        "requests --entities 1000 --conc 256",
+        "requests --handlers --entities 1000 --conc 256",
         Count::Runs("requests"),
         Some("counter1000x256"),
     ),

@@ -40,7 +40,7 @@ const CONTINUE: Signal<u32> = Signal::new("bench-go");
 /// Workflows that the worker registers.
 const WORKFLOWS: usize = 13;
 /// More runs and steps than any benchmark has in progress.
-const SLOTS: usize = 1024;
+pub const SLOTS: usize = 1024;
 const MONTH_MS: u64 = 30 * 86_400_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -288,16 +288,25 @@ pub fn worker(client: &Client) -> Worker {
         })
 }
 
-/// Calls `measure` with a worker, which is stopped afterwards. A command replaces the worker of this program.
+/// Which worker a benchmark needs.
+#[derive(Clone, Copy)]
+pub enum Serving<'a> {
+    Workflows,
+    Entity,
+    /// A shell command that starts another worker than those of this program.
+    Command(&'a str),
+}
+
+/// Calls `measure` with a worker, which is stopped afterwards.
 pub(crate) async fn with_worker<T>(
     client: &Client,
     cluster: &Globals,
-    command: Option<&str>,
+    serving: Serving<'_>,
     measure: impl AsyncFnOnce(&Process) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
     let mut folder = tempfile::tempdir()?;
     let log = folder.path().join("worker.log");
-    let worker = start_worker(client, cluster, command, &log).await?;
+    let worker = start_worker(client, cluster, serving, &log).await?;
     let measured = measure(&worker).await;
     let stopped = worker.stop(STOP_TIMEOUT).await;
     folder.disable_cleanup(stopped.is_err()); // The error names the log.
@@ -310,16 +319,22 @@ pub(crate) async fn with_worker<T>(
 async fn start_worker(
     client: &Client,
     cluster: &Globals,
-    command: Option<&str>,
+    serving: Serving<'_>,
     log: &Path,
 ) -> Result<Process, Failure> {
     let endpoints = cluster.endpoints.join(",");
     let args = ["--endpoints", &endpoints, "bench", "worker"];
-    let mut spec = match command {
-        Some(command) => ProcessSpec::new("worker", "sh", log)
+    let own = ProcessSpec::new("worker", std::env::current_exe()?, log).args(args);
+    let mut spec = match serving {
+        Serving::Workflows => own,
+        Serving::Entity => own.args(["--handlers"]),
+        Serving::Command(command) => ProcessSpec::new("worker", "sh", log)
             .args(["-c", &format!("exec env {command}")])
             .env("HOLDFAST_ENDPOINTS", endpoints.as_str()),
-        None => ProcessSpec::new("worker", std::env::current_exe()?, log).args(args),
+    };
+    let expected = match serving {
+        Serving::Workflows => WORKFLOWS,
+        Serving::Entity | Serving::Command(_) => 1,
     };
     let files = [
         ("HOLDFAST_CA", &cluster.ca),
@@ -339,7 +354,7 @@ async fn start_worker(
     for _ in 0..500 {
         let known = client.list_workflows(wire::ListWorkflowsRequest {}).await;
         let known = known.unwrap_or_default().workflows;
-        if known.iter().filter(is_served).count() >= command.map_or(WORKFLOWS, |_| 1) {
+        if known.iter().filter(is_served).count() >= expected {
             return Ok(process);
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
