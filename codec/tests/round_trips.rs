@@ -10,7 +10,10 @@
 
 mod samples;
 
-use std::ops::{Bound, RangeBounds};
+use std::{
+    ops::{Bound, RangeBounds},
+    sync::Arc,
+};
 
 use bytes::Bytes;
 use holdfast_codec::{keys, log, rows, wire};
@@ -99,14 +102,14 @@ fn read_as_requests(bytes: &[u8]) {
 /// Removes what messages cannot express: 0 and the empty text mean "not given" in them, and replies
 /// have no retry policy.
 fn sendable(mut operation: Operation) -> Operation {
-    let nonzero = |span: Option<Millis>| span.filter(|span| span.0 != 0);
     match &mut operation.kind {
         OperationKind::Step(spec) | OperationKind::Map(MapSpec { step: spec, .. }) => {
-            spec.retry = RetryPolicy::default();
-            spec.timeout = nonzero(spec.timeout);
-            spec.heartbeat = nonzero(spec.heartbeat);
-            spec.inline &= spec.queue.is_none();
-            spec.output_shape = None; // the driver knows it from the workflow's code
+            make_step_sendable(spec);
+        }
+        OperationKind::Handle(request) => make_request_sendable(request),
+        OperationKind::Commit(commit) => {
+            commit.state = None; // the journal has none
+            commit.requests.iter_mut().for_each(make_request_sendable);
         }
         OperationKind::Child(spec) => {
             (spec.parent, spec.refusal) = (None, None);
@@ -138,11 +141,34 @@ fn sendable(mut operation: Operation) -> Operation {
         | OperationKind::UndoTo(_)
         | OperationKind::Fold(_)
         | OperationKind::Complete(_)
-        | OperationKind::Handle(_)
-        | OperationKind::Commit(_)
         | OperationKind::Fail { .. } => {}
     }
     operation
+}
+
+fn nonzero(span: Option<Millis>) -> Option<Millis> {
+    span.filter(|span| span.0 != 0)
+}
+
+fn make_step_sendable(spec: &mut StepSpec) {
+    spec.retry = RetryPolicy::default();
+    spec.timeout = nonzero(spec.timeout);
+    spec.heartbeat = nonzero(spec.heartbeat);
+    spec.inline &= spec.queue.is_none();
+    spec.output_shape = None; // the driver knows it from the workflow's code
+    spec.key_name.take_if(|name| name.is_empty());
+    if let Some(request) = &mut spec.request {
+        Arc::make_mut(request).permitted.clear(); // the node sets them
+        (spec.queue, spec.certainty) = (None, Certainty::AtLeastOnce);
+        spec.limits.clear();
+    }
+}
+
+fn make_request_sendable(request: &mut HandledRequest) {
+    (request.input, request.arrived) = (Bytes::new(), Timestamp(0)); // only the journal has them
+    let is_send = |step: &StepSpec| step.request.iter().any(|to| to.send_after.is_some());
+    request.sends.retain(is_send);
+    request.sends.iter_mut().for_each(make_step_sendable);
 }
 
 proptest! {
@@ -190,7 +216,7 @@ proptest! {
             Key::ClusterCall(..) => ClusterCallRow, Key::ClusterCallCount(..) => ClusterCallCountRow,
             Key::CallNumbers(_) => CallNumbersRow, Key::NumberedCall(..) => NumberedCallRow,
             Key::FailedAttempt(..) => FailedAttemptRow, Key::EarlierGeneration(_) => EarlierGenerationRow,
-            Key::Deleted(_) => DeletedRow
+            Key::Deleted(_) => DeletedRow, Key::Sweeps => SweepsRow, Key::Outgoing(_) => OutgoingRow
         }
     }
 

@@ -92,8 +92,8 @@ pub fn commands() -> Vec<Command> {
     commands.chain([unaudited]).collect()
 }
 
-pub fn starter_command() -> Command {
-    let change = KeyChange::Create(new_key(Role::Starter));
+pub fn command_with_role(role: Role) -> Command {
+    let change = KeyChange::Create(new_key(role));
     Command::Client(ClientCommand::ChangeKeys(change))
 }
 
@@ -152,8 +152,8 @@ pub fn rows() -> Vec<(Key, Row)> {
     ]
 }
 
-pub fn starter_row() -> (Key, Row) {
-    let key = api_key("webhook", Role::Starter);
+pub fn row_with_role(role: Role) -> (Key, Row) {
+    let key = api_key("webhook", role);
     let keys = ApiKeys {
         node_secret: NodeSecret([9; 32]),
         open_until: AT,

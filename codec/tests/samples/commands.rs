@@ -25,6 +25,8 @@ fn step(certainty: Certainty, give_up: GiveUp) -> OperationKind {
         undo: Some(name("refund")),
         inline: false,
         output_shape: None,
+        key_name: None,
+        request: None,
     })
 }
 
@@ -45,6 +47,8 @@ pub fn operations() -> Vec<Operation> {
         undo: None,
         inline: true,
         output_shape: None,
+        key_name: None,
+        request: None,
     });
     let kinds = vec![
         step(Certainty::AtLeastOnce, GiveUp::Pause),
@@ -194,6 +198,7 @@ fn attach(session: Option<SessionId>) -> ClientCommand {
         limits: vec![(limit("erp"), limit_spec())],
         slots: 16,
         protocol: Protocol::FIRST,
+        entities: Vec::new(),
     })
 }
 
@@ -404,11 +409,13 @@ fn later_commands() -> Vec<Command> {
         .chain([collect_by_workflow()])
         .chain([Command::Client(RunAction::Delete.command(change()))])
         .chain(super::outside::commands())
-        .chain([super::access::starter_command()])
+        .chain([super::access::command_with_role(Role::Starter)])
         .chain(super::schedules::third_level_commands())
         .chain([super::stops_and_signals::command()])
         .chain(super::requests_and_streams::commands())
         .chain(super::deploys::commands_of_loops())
+        .chain([super::access::command_with_role(Role::Client)])
+        .chain(super::entities::commands())
         .collect()
 }
 

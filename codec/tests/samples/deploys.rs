@@ -123,6 +123,7 @@ pub fn rows_restarted_from_a_failure() -> [(Key, Row); 2] {
     let source = KeySource {
         generation: Generation(1),
         operation: OperationNo(3),
+        named: None,
     };
     let unanswered = |again| UnansweredStep {
         key: step_key(),

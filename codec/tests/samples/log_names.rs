@@ -2,7 +2,7 @@
 
 use holdfast_scheduler::entry::*;
 
-use super::{access, named, schedules};
+use super::{access, entities, named, schedules};
 
 named!(COMMANDS, command(Command),
     Command::Client(ClientCommand::Start(_)) => "start",
@@ -34,6 +34,8 @@ named!(COMMANDS, command(Command),
     Command::Client(ClientCommand::SendRequest(_)) => "send-request",
     Command::Client(ClientCommand::WithdrawRequest(_)) => "withdraw-request",
     Command::Client(ClientCommand::Emit(_)) => "emit",
+    Command::Client(ClientCommand::RepairEntity(_)) => "repair-entity",
+    Command::Client(ClientCommand::SettleOutgoing(_)) => "settle-outgoing",
     Command::Audited(_) => "audited",
     Command::Leader(LeaderCommand::GrantLease(_)) => "grant",
     Command::Leader(LeaderCommand::AdmitWaiters(_)) => "admit",
@@ -78,6 +80,8 @@ named!(OPERATIONS, operation_kind(OperationKind),
     OperationKind::SetAttribute { .. } => "intent set attribute",
     OperationKind::Withdraw(_) => "intent withdraw",
     OperationKind::UndoTo(_) => "intent undo to",
+    OperationKind::Handle(_) => "intent handle",
+    OperationKind::Commit(_) => "intent commit",
     OperationKind::Complete(_) => "intent complete",
     OperationKind::Fail { .. } => "intent fail",
 );
@@ -120,6 +124,8 @@ pub const LOG_NAMES: &[&[&str]] = &[
     WORKS,
     access::KEY_CHANGES,
     access::ROLES,
+    entities::REPAIRS,
+    entities::STATE_CHANGES,
     schedules::SCHEDULE_CHANGES,
     schedules::TIMINGS,
     schedules::OVERLAPS,
@@ -147,6 +153,9 @@ pub fn log_names(entry: &Entry) -> Vec<&'static str> {
                 names.extend(advance.failure.iter().map(workflow_failure));
                 for operation in &advance.operations {
                     names.extend(operation_names(operation));
+                    if let OperationKind::Commit(commit) = &operation.kind {
+                        names.extend(commit.state.iter().map(entities::state_change));
+                    }
                 }
             }
             Command::Client(ClientCommand::ChangeKeys(change)) => {
@@ -161,6 +170,9 @@ pub fn log_names(entry: &Entry) -> Vec<&'static str> {
                     names.push(schedules::timing(&new.spec.timing));
                     names.push(schedules::overlap(&new.spec.overlap));
                 }
+            }
+            Command::Client(ClientCommand::RepairEntity(command)) => {
+                names.push(entities::repair(&command.repair));
             }
             Command::Leader(LeaderCommand::GrantLease(grant)) => names.push(work(&grant.work)),
             _ => {}

@@ -36,6 +36,8 @@ pub fn map_spec() -> MapSpec {
         undo: None,
         inline: false,
         output_shape: None,
+        key_name: None,
+        request: None,
     };
     MapSpec {
         step,

@@ -5,6 +5,7 @@ mod children;
 mod cluster_calls;
 mod commands;
 mod deploys;
+mod entities;
 mod failing_steps;
 mod history;
 mod limit_families;

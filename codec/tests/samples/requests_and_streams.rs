@@ -124,8 +124,13 @@ pub fn rows() -> Vec<(Key, Row)> {
     let input = RequestInput {
         id: request(),
         input: bytes("\"tea\""),
+        arrived: Timestamp(0),
     };
-    let numbers = RequestNumbers { oldest: 3, next: 5 };
+    let numbers = RequestNumbers {
+        oldest: 3,
+        next: 5,
+        remembered_for: None,
+    };
     let settled = SettledRequest {
         at: AT,
         id: request(),

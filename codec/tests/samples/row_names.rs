@@ -66,6 +66,10 @@ named!(KINDS, kind(Key),
     Key::SettledRequest(..) => "settled-request",
     Key::Streams(_) => "streams",
     Key::Batch(..) => "batch",
+    Key::State(..) => "state",
+    Key::Sweeps => "sweeps",
+    Key::Outgoing(_) => "outgoing",
+    Key::KeyRound(..) => "key-round",
 );
 named!(MODES, mode(Mode),
     Mode::Scheduled { .. } => "mode scheduled",
@@ -115,6 +119,7 @@ named!(ATTEMPT_STATES, attempt_state(AttemptState),
     AttemptState::Leased(_) => "attempt leased",
     AttemptState::Backoff { .. } => "attempt backoff",
     AttemptState::Held => "attempt held",
+    AttemptState::Sent(_) => "attempt sent",
 );
 named!(PHASES, phase(Phase),
     Phase::Body => "phase body",
@@ -234,6 +239,8 @@ pub fn row_names(key: &Key, row: &Row) -> Vec<&'static str> {
         | Row::SettledRequest(_)
         | Row::Streams(_)
         | Row::Batch(_)
+        | Row::Sweeps(_)
+        | Row::Outgoing(_)
         | Row::Bytes(_)
         | Row::Signal(_)
         | Row::UndoableChild(_)

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use holdfast_scheduler::{
-    entry::CallKind,
+    entry::{CallKind, Role},
     ids::*,
     levels,
     reply::{Advanced, End, JournalRow, Status},
@@ -14,8 +14,8 @@ use holdfast_scheduler::{
         limit::{Limit, Scope},
         run::{
             Answer, BufferedSignal, Call, CallNumbers, FinishedRun, FoldedJournal, LastAdvance,
-            Mode, NumberedCall, OpenKind, OpenOperation, OpenOperations, PartitionRow, Question,
-            Run, Session, VersionRow, Workflow,
+            LostEntries, Mode, NumberedCall, OpenKind, OpenOperation, OpenOperations, PartitionRow,
+            Question, Run, Session, VersionRow, Workflow,
         },
         step::{LostLease, Phase},
     },
@@ -147,6 +147,7 @@ pub fn rows() -> Vec<(Key, Row)> {
         queue: name("default"),
         open: statuses(),
         shape: "".into(),
+        entity: None,
     };
     let key = Key::Version(name("order"), Version(2));
     rows.push((key, Row::Version(Arc::new(version))));
@@ -206,7 +207,7 @@ pub fn rows() -> Vec<(Key, Row)> {
     rows.push((kept_longer, Row::Mark));
     rows.push((Key::Deleted(run()), Row::Deleted(Status::Cancelled)));
     rows.push(super::outside::row());
-    rows.push(super::access::starter_row());
+    rows.push(super::access::row_with_role(Role::Starter));
     rows.extend(super::schedules::third_level_rows());
     rows.extend(super::failing_steps::rows());
     rows.extend(super::history::rows());
@@ -214,7 +215,20 @@ pub fn rows() -> Vec<(Key, Row)> {
     rows.extend(super::partitions::rows());
     rows.extend(super::requests_and_streams::rows());
     rows.push(super::deploys::row_with_a_last_fold());
+    rows.push(super::access::row_with_role(Role::Client));
+    rows.push(row_with_lost_entries());
+    rows.extend(super::entities::rows());
+    rows.extend(super::entities::rows_of_a_sender());
     rows
+}
+
+fn row_with_lost_entries() -> (Key, Row) {
+    let lost = |after, next_epoch| LostEntries { after, next_epoch };
+    let partition = PartitionRow {
+        lost: vec![lost(40, Some(42)), lost(77, None)],
+        ..PartitionRow::default()
+    };
+    (Key::Partition, Row::Partition(partition))
 }
 
 fn row_with_a_lost_lease() -> (Key, Row) {
@@ -317,6 +331,7 @@ fn second_level_rows() -> [(Key, Row); 8] {
         queue: name("default"),
         open: BTreeMap::new(),
         shape: super::commands::shape().into(),
+        entity: None,
     };
     let request = || RequestId::new("ask-1").unwrap();
     let call = Call {

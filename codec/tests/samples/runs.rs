@@ -79,6 +79,7 @@ fn open_steps() -> Vec<OpenKind> {
             admitted: nth == 2,
             withdrawn: false,
             attempts: attempts(state),
+            key: None,
         }))
     };
     (0..).zip(attempt_states()).map(step).collect()
@@ -241,6 +242,7 @@ pub(super) fn bare_run(mode: Mode) -> Run {
         children_to_end: None,
         order: RunOrder::default(),
         serial_place: None,
+        entity: None,
     }
 }
 
@@ -256,6 +258,8 @@ pub(super) fn full_run() -> Run {
         requested: false,
         attempts,
         saved_by_step: None,
+        key: None,
+        is_request: false,
     };
     Run {
         due: Some(AT),
@@ -351,6 +355,7 @@ pub(super) fn finished() -> Vec<FinishedRun> {
         order: RunOrder::default(),
         kept_for_parent: false,
         forgotten: false,
+        entity_state: None,
     });
     let mut done: Vec<FinishedRun> = done.collect();
     done.push(FinishedRun {

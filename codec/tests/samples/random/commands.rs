@@ -119,6 +119,13 @@ impl Choices {
                 limits: self.list(|choices| (choices.limit_name(), choices.limit_spec())),
                 slots: self.n32(),
                 protocol: Protocol(self.n32()),
+                entities: self.list(|choices| {
+                    (
+                        choices.name(),
+                        Version(choices.n32()),
+                        choices.entity_spec(),
+                    )
+                }),
             }),
             ClientCommand::Advance(_) => ClientCommand::Advance(self.advance()),
             ClientCommand::Report(_) => ClientCommand::Report(Report {
@@ -137,6 +144,10 @@ impl Choices {
                 id: self.request(),
             }),
             ClientCommand::Emit(_) => ClientCommand::Emit(self.emit()),
+            ClientCommand::RepairEntity(_) => ClientCommand::RepairEntity(self.repair_entity()),
+            ClientCommand::SettleOutgoing(_) => {
+                ClientCommand::SettleOutgoing(self.settle_outgoing())
+            }
             ClientCommand::SaveValue(_) => ClientCommand::SaveValue(SaveValue {
                 run: self.run_id(),
                 operation: self.operation_no(),
@@ -413,7 +424,8 @@ impl Choices {
             number: self.operation_no(),
             key: self.step_key(),
             digest: Digest(self.n64()),
-            kind: match self.below(16) {
+            kind: match self.below(18) {
+                16 | 17 => self.entity_operation(),
                 14 | 15 => self.request_or_stream_operation(),
                 13 => OperationKind::Fold(self.bytes()),
                 12 => OperationKind::Map(self.map_spec()),
@@ -486,7 +498,7 @@ impl Choices {
         }
     }
 
-    fn step_spec(&mut self) -> StepSpec {
+    pub(super) fn step_spec(&mut self) -> StepSpec {
         StepSpec {
             step: self.name(),
             queue: self.maybe(Self::name),
@@ -499,6 +511,8 @@ impl Choices {
             undo: self.maybe(Self::name),
             inline: self.flag(),
             output_shape: self.maybe(Self::text).map(Into::into),
+            key_name: self.maybe(Self::text),
+            request: self.maybe(Self::request_spec),
         }
     }
 

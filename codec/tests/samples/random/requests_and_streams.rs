@@ -65,6 +65,7 @@ impl Choices {
                 number: choices.n64(),
                 name: choices.name(),
                 received_by: choices.maybe(Self::operation_no),
+                postponed_until: choices.maybe(Self::time),
             }),
             next: self.n64(),
             bytes: self.n64(),

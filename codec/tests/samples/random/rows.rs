@@ -79,8 +79,13 @@ impl Choices {
                 Key::ByAttribute(self.name(), self.attribute(), newest(self), self.run_id())
             }
             Key::Call(..) => {
-                let kind =
-                    self.one_of(&[CallKind::Start, CallKind::CompleteStep, CallKind::Restart]);
+                let kind = self.one_of(&[
+                    CallKind::Start,
+                    CallKind::CompleteStep,
+                    CallKind::Restart,
+                    CallKind::ReplaceState,
+                    CallKind::RefuseRequest,
+                ]);
                 Key::Call(self.run_id(), self.request(), kind)
             }
             Key::Setting(_) => Key::Setting(self.name()),
@@ -121,6 +126,10 @@ impl Choices {
             Key::OpenRequest(..) => Key::OpenRequest(self.run_id(), self.n64()),
             Key::RequestNumbers(_) => Key::RequestNumbers(self.run_id()),
             Key::SettledRequest(..) => Key::SettledRequest(self.run_id(), self.n64()),
+            Key::State(..) => Key::State(self.run_id(), self.n32()),
+            Key::Sweeps => Key::Sweeps,
+            Key::Outgoing(_) => Key::Outgoing(self.outgoing_key()),
+            Key::KeyRound(..) => Key::KeyRound(self.run_id(), self.key_name()),
             Key::Streams(_) => Key::Streams(self.run_id()),
             Key::Batch(..) => Key::Batch(
                 self.run_id(),
@@ -196,7 +205,7 @@ impl Choices {
                 message: self.text(),
                 traceback: self.text(),
             })),
-            Key::Input(..) | Key::View(..) | Key::Setting(_) | Key::Part(..) => {
+            Key::Input(..) | Key::View(..) | Key::Setting(_) | Key::Part(..) | Key::State(..) => {
                 Row::Bytes(self.bytes())
             }
             Key::Journal(..) => Row::Journal(Arc::new(self.journal())),
@@ -272,6 +281,7 @@ impl Choices {
                     .into_iter()
                     .collect(),
                 shape: self.text().into(),
+                entity: self.maybe(Self::entity_spec).map(Arc::new),
             })),
             Key::ApiKeys => {
                 let keys = self.list(Self::api_key);
@@ -307,7 +317,9 @@ impl Choices {
                     _ => FirstReply::OfNode(self.bytes()),
                 },
             }),
-            Key::ClusterCallCount(..) => Row::Count(self.n32()),
+            Key::Sweeps => Row::Sweeps(self.list(Self::sweep)),
+            Key::Outgoing(_) => Row::Outgoing(Arc::new(self.outgoing())),
+            Key::ClusterCallCount(..) | Key::KeyRound(..) => Row::Count(self.n32()),
             Key::CallNumbers(_) => Row::CallNumbers(CallNumbers {
                 oldest: self.n32(),
                 next: self.n32(),
@@ -321,10 +333,12 @@ impl Choices {
             Key::OpenRequest(..) => Row::OpenRequest(RequestInput {
                 id: self.request(),
                 input: self.bytes(),
+                arrived: self.time(),
             }),
             Key::RequestNumbers(_) => Row::RequestNumbers(RequestNumbers {
                 oldest: self.n64(),
                 next: self.n64(),
+                remembered_for: self.maybe(Self::span),
             }),
             Key::SettledRequest(..) => Row::SettledRequest(SettledRequest {
                 at: self.time(),
@@ -356,7 +370,13 @@ impl Choices {
             Key::NumberedCall(..) => Row::NumberedCall(NumberedCall {
                 at: self.time(),
                 request: self.request(),
-                kind: self.one_of(&[CallKind::Start, CallKind::CompleteStep, CallKind::Restart]),
+                kind: self.one_of(&[
+                    CallKind::Start,
+                    CallKind::CompleteStep,
+                    CallKind::Restart,
+                    CallKind::ReplaceState,
+                    CallKind::RefuseRequest,
+                ]),
             }),
         }
     }
@@ -434,6 +454,7 @@ impl Choices {
                 ticket: (choices.n64(), choices.n32()),
                 is_first: choices.flag(),
             }),
+            entity: self.maybe(Self::entity).map(Box::new),
         }
     }
 
@@ -497,6 +518,8 @@ impl Choices {
             requested: self.flag(),
             attempts: self.maybe(Self::attempts),
             saved_by_step: self.maybe(Self::bytes),
+            key: self.maybe(Self::named_key),
+            is_request: self.flag(),
         }
     }
 
@@ -516,10 +539,11 @@ impl Choices {
         }
     }
 
-    fn key_source(&mut self) -> KeySource {
+    pub(super) fn key_source(&mut self) -> KeySource {
         KeySource {
             generation: Generation(self.n32()),
             operation: self.operation_no(),
+            named: self.maybe(Self::named_key),
         }
     }
 
@@ -619,6 +643,7 @@ impl Choices {
                 admitted: self.flag(),
                 withdrawn: self.flag(),
                 attempts: self.attempts(),
+                key: self.maybe(Self::named_key),
             })),
         };
         let key = self.step_key();
@@ -669,12 +694,13 @@ impl Choices {
             forgotten: self.flag(),
             order: self.order(),
             failure_rows: self.n32(),
+            entity_state: self.maybe(Self::stored_state),
         }
     }
 
     fn attempts(&mut self) -> Attempts {
         Attempts {
-            state: match self.below(5) {
+            state: match self.below(6) {
                 0 => AttemptState::Scheduled { since: self.time() },
                 1 => AttemptState::WaitingForLimit {
                     since: self.time(),
@@ -689,6 +715,7 @@ impl Choices {
                     until: self.time(),
                     since: self.time(),
                 },
+                4 => AttemptState::Sent(self.outgoing_key()),
                 _ => AttemptState::Held,
             },
             count: self.n32(),
