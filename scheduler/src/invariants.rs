@@ -120,7 +120,9 @@ fn check_run(run: &Run, violations: &mut Vec<String>) {
     if matches!(run.mode, Mode::Quarantined { .. }) && run.drive.is_some() {
         violations.push(format!("run {id} is quarantined and has a driver"));
     }
-    let is_idle = |step: &Step| step.withdrawn && step.attempts.lease().is_none();
+    let is_idle = |step: &Step| {
+        step.withdrawn && step.attempts.lease().is_none() && step.attempts.sent().is_none()
+    };
     if run.steps().any(|(_, step)| is_idle(step)) {
         violations.push(format!(
             "run {id} keeps a withdrawn step that no worker executes"

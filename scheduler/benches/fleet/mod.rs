@@ -56,7 +56,6 @@ impl Fleet {
             slots: 1_000,
             protocol: Protocol::FIRST,
             entities: Vec::new(),
-            entities: Vec::new(),
         }))
     }
 
@@ -195,9 +194,7 @@ fn step() -> StepSpec {
         certainty: Certainty::AtLeastOnce,
         undo: None,
         inline: false,
-        outkey_name: None,
-        request: None,
-        put_shape: None,
+        output_shape: None,
         key_name: None,
         request: None,
     }

@@ -38,7 +38,7 @@ fn move_run<R: Rows>(
     let Some(version) = context.version(&run.workflow, command.version)? else {
         return Ok(unknown_version(context, &run.workflow, command.version)?.into());
     };
-    if let Some(why) = why_not_now(&run, command, option) {
+    if let Some(why) = why_not_now(&run, &version, command, option) {
         let (run, status) = (run.id.clone(), run.status());
         let why = why.to_owned();
         return Ok(Rejected::NotNow { run, status, why }.into());
@@ -101,12 +101,23 @@ pub fn pin<R: Rows>(
 
 /// The other version has replayed exactly the rows that the command names. A step that the driver
 /// executes has to be reported first, because the next driver would execute it again.
-fn why_not_now(run: &Run, command: &MoveRun, option: Option<MoveOption>) -> Option<&'static str> {
+fn why_not_now(
+    run: &Run,
+    version: &VersionRow,
+    command: &MoveRun,
+    option: Option<MoveOption>,
+) -> Option<&'static str> {
     if run.is_ending() {
         return Some("its function has ended, so it stays at its version");
     }
+    if run.entity.is_some() && version.entity.is_none() {
+        return Some("it is an entity, and that version has no handlers");
+    }
     if option == Some(MoveOption::AtFold) {
         return None;
+    }
+    if run.entity.is_none() && version.entity.is_some() {
+        return Some("it can become an entity only at a fold; move it with `--at-fold`");
     }
     if (run.generation, run.next_seq) != (command.generation, command.journal_rows) {
         return Some("it has continued since its journal was replayed; repeat the move");

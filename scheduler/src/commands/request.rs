@@ -131,10 +131,12 @@ fn send_to_ended_entity<R: Rows>(
     run: &FinishedRun,
 ) -> Result<Reply, Fault> {
     if !matches!(run.end, End::Completed(_)) {
-        let why =
+        let why = if run.forgotten {
+            "the retention period of the entity is over, and its state is deleted; use another ID, or start it as a new generation"
+        } else {
             "the entity takes no requests until `holdfast run restart` continues it with its state"
-                .to_owned();
-        let (run, status) = (run.id.clone(), run.end.status());
+        };
+        let (run, status, why) = (run.id.clone(), run.end.status(), why.to_owned());
         return Ok(Rejected::NotNow { run, status, why }.into());
     }
     let start = Start {

@@ -28,6 +28,7 @@ const POSTPONED_MIN: Millis = Millis::from_secs(1);
 /// Refuses operations that do not fit the kind of the run, or their place in the Advance.
 pub fn check(run: &Run, advance: &Advance) -> Result<(), Rejected> {
     let mut in_progress = !run.is_between_requests();
+    let mut handle = run.request_in_progress().and_then(|open| open.received_by);
     let last = advance.operations.last();
     let commits = last.is_some_and(|last| matches!(last.kind, OperationKind::Commit(_)));
     for operation in &advance.operations {
@@ -40,7 +41,16 @@ pub fn check(run: &Run, advance: &Advance) -> Result<(), Rejected> {
                 | OperationKind::Complete(_),
                 Some(_),
             ) => false,
-            (OperationKind::Handle(_), Some(_)) => !std::mem::replace(&mut in_progress, true),
+            (OperationKind::Handle(_), Some(_)) => {
+                handle = Some(operation.number);
+                !std::mem::replace(&mut in_progress, true)
+            }
+            // It would queue the request again, as if a receive had lost a race.
+            (OperationKind::Withdraw(withdrawal), Some(_))
+                if withdrawal.all().any(|number| Some(number) == handle) =>
+            {
+                false
+            }
             (OperationKind::Commit(commit), Some(entity)) => {
                 let is_last = last.is_some_and(|last| last.number == operation.number);
                 let is_patch = matches!(commit.state, Some(StateChange::Patch(_)));

@@ -128,19 +128,17 @@ pub fn sweep<R: Rows>(context: &mut ApplyContext<'_, R>) -> Result<bool, Fault> 
     if context.level < levels::RELEASE_0_4_0 {
         return Ok(false);
     }
-    let mut sweeps = context.sweeps()?.unwrap_or_default();
-    let Some(mut sweep) = sweeps.pop() else {
-        return Ok(false);
-    };
-    let runs = next_runs(context, &mut sweep)?;
-    for id in &runs {
-        context.with_run_savepoint(id, |context| sweep_run(context, id))?;
-    }
-    if runs.len() == bounds::RUNS_PER_COMMAND_MAX {
-        sweeps.push(sweep);
-    }
-    let has_more = !sweeps.is_empty();
+    let (mut runs, mut has_more) = (Vec::new(), false);
     context.with_savepoint(|context| {
+        let mut sweeps = context.sweeps()?.unwrap_or_default();
+        let Some(mut sweep) = sweeps.pop() else {
+            return Ok(Reply::NothingToDo);
+        };
+        runs = next_runs(context, &mut sweep)?;
+        if runs.len() == bounds::RUNS_PER_COMMAND_MAX {
+            sweeps.push(sweep);
+        }
+        has_more = !sweeps.is_empty();
         if has_more {
             context.put(Key::Sweeps, Row::Sweeps(sweeps));
         } else {
@@ -148,6 +146,9 @@ pub fn sweep<R: Rows>(context: &mut ApplyContext<'_, R>) -> Result<bool, Fault> 
         }
         Ok(Reply::Done)
     })?;
+    for id in &runs {
+        context.with_run_savepoint(id, |context| sweep_run(context, id))?;
+    }
     Ok(has_more)
 }
 
