@@ -13,6 +13,7 @@ import inspect
 import os
 import random
 import sys
+import threading
 import time
 import traceback
 import uuid
@@ -78,6 +79,13 @@ _FIRST_CALLS = 50_000
 _warn_once = cache(log.warning)
 _is_unchecked = ContextVar("holdfast_unchecked", default=False)
 _allows_clocks = ContextVar("holdfast_allows_clocks", default=False)
+_changing_profiler = threading.RLock()
+
+
+def _set_profiler(profiler: Callable[[FrameType, str, Any], object] | None) -> None:
+    """Python 3.11 raises if two threads do this at once, and it can switch threads in the audit hook of the call."""
+    with _changing_profiler:
+        sys.setprofile(profiler)
 
 
 class running:
@@ -95,11 +103,11 @@ class running:
         asyncio._set_running_loop(function)
         sys.set_asyncgen_hooks(finalizer=function.close_generator)
         if self._is_watched:
-            sys.setprofile(_on_call)
+            _set_profiler(_on_call)
 
     def __exit__(self, *_: object) -> None:
         if self._is_watched:
-            sys.setprofile(self._earlier_profiler)
+            _set_profiler(self._earlier_profiler)
         sys.set_asyncgen_hooks(*self._earlier_hooks)
         asyncio._set_running_loop(None)
         this_thread.function = None
@@ -130,13 +138,13 @@ class unwatched:
     def __enter__(self) -> None:
         self._is_watched = sys.getprofile() is _on_call
         if self._is_watched:
-            sys.setprofile(None)
+            _set_profiler(None)
         self._token = _is_unchecked.set(True)
 
     def __exit__(self, *_: object) -> None:
         _is_unchecked.reset(self._token)
         if self._is_watched:
-            sys.setprofile(_on_call)
+            _set_profiler(_on_call)
 
 
 @contextmanager
@@ -149,14 +157,14 @@ def watching_first_calls() -> Iterator[None]:
 
     def on_call(frame: FrameType, event: str, called: Any) -> None:
         if next(calls) >= _FIRST_CALLS:
-            sys.setprofile(None)
+            _set_profiler(None)
         _on_call(frame, event, called)
 
-    sys.setprofile(on_call)
+    _set_profiler(on_call)
     try:
         yield
     finally:
-        sys.setprofile(_on_call)
+        _set_profiler(_on_call)
 
 
 def is_inside(frame: FrameType, packages: frozenset[str]) -> bool:
@@ -252,11 +260,11 @@ def may_vary(create: Callable[[], object]) -> bool:
     """Calls a function twice, and returns whether it reads a clock or a random number, or returns different values."""
     findings = []
     earlier_profiler = sys.getprofile()
-    sys.setprofile(lambda frame, event, called: findings.append(_finding_of(frame, event, called)))
+    _set_profiler(lambda frame, event, called: findings.append(_finding_of(frame, event, called)))
     try:
         first, second = create(), create()
     finally:
-        sys.setprofile(earlier_profiler)
+        _set_profiler(earlier_profiler)
     is_comparable = has_own_method(type(first), "__eq__")
     return _CLOCK in findings or _CHANCE in findings or (is_comparable and bool(first != second))
 
