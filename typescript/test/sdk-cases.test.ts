@@ -77,6 +77,7 @@ function pick(observed: Record<string, unknown>, names: string[]): Record<string
 async function journalOf(run: string): Promise<string> {
   return (await holdfast.journal(run))
     .trim()
+    .replaceAll(`${run}@`, "")
     .replaceAll(/panicked: AssertionError: (.*?) \(\S+\.ts:\d+\)/g, "panicked: $1")
     .replaceAll(/[0-9a-f]{32}/g, "TOKEN");
 }

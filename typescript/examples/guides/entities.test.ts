@@ -74,6 +74,7 @@ test("version 2 continues with the balance of version 1", async (t) => {
   const holdfast = await testCluster(t);
   await openAccount(holdfast);
   await holdfast.serve({ workflows: [accountV2] });
+  await holdfast.deploy("account", 2);
   const ada = holdfast.entity(accountV2, "account-ada");
   assert.deepEqual(await ada.state(), { balance: 100 });
   assert.equal(await ada.request(accountV2.handlers.deposit, 1), 101);

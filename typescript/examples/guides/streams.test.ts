@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { Fail } from "holdfast";
 import { testCluster } from "holdfast/testing";
 import { TestNode } from "../../test/support/cluster.ts";
 import * as guide from "./streams.ts";
@@ -32,6 +33,13 @@ test("each message of a chat gets its own answer, also after a reload", async (t
     assert.deepEqual(texts, ["You ", "You said: ", `You said: ${prompt}`, `You said: ${prompt}`]);
   }
   await holdfast.checkKeys();
+});
+
+test("the reader of a message that is refused gets the refusal", async (t) => {
+  const holdfast = await testCluster(t);
+  await holdfast.serve(code);
+  holdfast.failTimes(guide.respond, 1, new Fail("TOO_LONG"));
+  await assert.rejects(guide.askChat(holdfast, "hi", "message-1").next(), { code: "TOO_LONG" });
 });
 
 test("a route sends server-sent events, and continues after the last one", async (t) => {

@@ -67,8 +67,10 @@ export const chat = entity("chat", {
 export async function* askChat(client: Client, prompt: string, messageId: string): AsyncGenerator<string> {
   const run = client.entity(chat, "chat-7");
   const sent = await run.sendRequest(chat.handlers.ask, prompt, { id: messageId });
+  const refusal = new AbortController(); // a request that is refused has no last piece
+  sent.result({ timeout: Infinity }).catch((error) => refusal.abort(error));
   let text = "";
-  for await (const batch of run.read(answers, { after: await sent.streamPosition() })) {
+  for await (const batch of run.read(answers, { after: await sent.streamPosition(), signal: refusal.signal })) {
     if (batch.isRetry) text = "";
     // Other pieces belong to the answers to earlier requests.
     for (const piece of batch.pieces.filter((piece) => piece.request === sent.id)) {

@@ -35,6 +35,7 @@ export type { RequestStatus } from "./results/requests.ts";
 export type { RepeatedEffect, RestartPreview } from "./results/restarts.ts";
 export type {
   AuditRecord,
+  EntityDescription,
   Explanation,
   FailedAttempt,
   Failure,

@@ -66,7 +66,7 @@ export interface EntitySettings<State, Initial = State> {
   dropped?: readonly string[] | undefined;
   /** The entity ends, and its state is deleted, after this long without a request. By default it stays. */
   idleTimeout?: Duration | undefined;
-  /** How long a repeated request ID gets its first outcome, 30 days by default. */
+  /** A repeated request ID gets its first outcome for at least this long, 30 days by default. */
   rememberIds?: Duration | undefined;
 }
 

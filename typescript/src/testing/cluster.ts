@@ -75,6 +75,15 @@ export class TestCluster extends Client {
     await this.control({ advance: { duration_ms: ms(duration) } });
   }
 
+  /**
+   * Makes a version of a workflow or an entity the current one, as `holdfast deploy set` does.
+   *
+   * @throws {ClientError} No worker has registered this version.
+   */
+  async deploy(name: string, version: number): Promise<void> {
+    await this.control({ deploy: { name, version: count("version", version) } });
+  }
+
   /** Returns the time of the cluster. */
   async now(): Promise<Date> {
     return new Date(await this.control<number>({ now: {} }));

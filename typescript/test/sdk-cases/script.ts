@@ -5,6 +5,7 @@ import {
   type Attempt,
   type BranchOptions,
   type Cx,
+  entity,
   Fail,
   log,
   NotYet,
@@ -23,6 +24,7 @@ import {
 } from "holdfast";
 import { z } from "zod";
 
+type Letter = "a" | "b" | "c" | "d";
 type Policy = { attempts: number | null; delay: number | null; factor: number | null };
 type Rules = { max_in_flight: number | null; enough: number | null; tolerate: number | null; settle: boolean };
 type Open = { open: string; ask: string | null; timeout: number | null; fallible: boolean; heartbeat: number | null };
@@ -52,6 +54,16 @@ type Operation =
   | { refuse: string }
   | { emit: string }
   | { child: Script; id: string | null; timeout: number | null; retry: Policy | null }
+  | {
+      request: Letter;
+      to: string;
+      script: Script;
+      timeout: number | null;
+      undo: Letter | null;
+      key_name: string | null;
+    }
+  | { send: Letter; to: string; script: Script; delay: number | null }
+  | { end_entity: null }
   | { race: Script[] }
   | { branches: Script[]; rules: Rules }
   | { map: StepSpec[]; rules: Rules };
@@ -62,6 +74,8 @@ const DEFAULTS: Record<string, object> = {
   open: { ask: null, timeout: null, fallible: false, heartbeat: null },
   receive: { timeout: null },
   child: { id: null, timeout: null, retry: null },
+  request: { to: null, script: [], timeout: null, undo: null, key_name: null },
+  send: { to: null, script: [], delay: null },
   branches: { rules: {} },
   map: { rules: {} },
 };
@@ -90,6 +104,7 @@ function withAllOptions<T extends Operation>(operation: T): T {
   if (full.rules) full.rules = { max_in_flight: null, enough: null, tolerate: null, settle: false, ...full.rules };
   if (["catch", "child", "map"].includes(kind)) full[kind] = (argument as Script).map(withAllOptions);
   if (["race", "branches"].includes(kind)) full[kind] = (argument as Script[]).map((one) => one.map(withAllOptions));
+  if (full.script) full.script = (full.script as Script).map(withAllOptions);
   if (kind === "value") full.value = withSortedKeys(argument);
   return full as T;
 }
@@ -151,6 +166,17 @@ export function scriptOf(worlds: Worlds) {
   );
 }
 
+export function lettersOf(worlds: Worlds) {
+  const append = (letter: Letter) => (cx: Cx, state: { text: string }, script: Script) => {
+    state.text += letter;
+    return new Interpreter(cx, worlds(cx.runId)).run(script, state.text);
+  };
+  return entity("letters", {
+    state: () => ({ text: "" }),
+    handlers: { a: append("a"), b: append("b"), c: append("c"), d: append("d") },
+  });
+}
+
 /** Runs one script. The scripts within it have waits and requests of their own. */
 class Interpreter {
   readonly #cx: Cx;
@@ -187,6 +213,11 @@ class Interpreter {
       const script = workflow<Script, unknown>("script");
       return cx.child(script, [{ value }, ...op.child], { ...options, retry: retryOf(op.retry) });
     }
+    if ("request" in op) {
+      const undo = op.undo ? this.#handler(op.undo) : undefined;
+      const options = { timeout: seconds(op.timeout), undo, keyName: op.key_name ?? undefined };
+      return cx.request(this.#entityId(op.to), this.#handler(op.request), withSortedKeys(op.script) as Script, options);
+    }
     if ("branches" in op) {
       const [branches, options] = [op.branches.map(branchOf), optionsOf(op.rules)];
       if (!op.rules.settle) return cx.branches(branches, options);
@@ -201,8 +232,22 @@ class Interpreter {
     else if ("sleep" in op) await cx.sleep(op.sleep * 1000);
     else if ("reply" in op) entryOf(this.#requests, op.reply).reply(value);
     else if ("refuse" in op) entryOf(this.#requests, op.refuse).refuse("REFUSED", "as demanded");
+    else if ("send" in op)
+      cx.send(this.#entityId(op.to), this.#handler(op.send), withSortedKeys(op.script) as Script, {
+        delay: seconds(op.delay),
+      });
+    else if ("end_entity" in op) cx.endEntity();
     else cx.emit(stream(op.emit), value);
     return value;
+  }
+
+  #handler(letter: Letter) {
+    return lettersOf(() => this.#world).handlers[letter];
+  }
+
+  /** The test cases share a cluster, so each has entities of its own. */
+  #entityId(id: string): string {
+    return `${this.#cx.runId.split(/[~@]/)[0]}@${id}`;
   }
 
   #step(spec: StepSpec, value: unknown): Promise<unknown> {

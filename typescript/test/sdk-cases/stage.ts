@@ -14,7 +14,7 @@ import {
   workflow,
 } from "holdfast";
 import type { TestCluster } from "holdfast/testing";
-import { scriptOf, stepsOf, type World } from "./script.ts";
+import { lettersOf, scriptOf, stepsOf, type World } from "./script.ts";
 import { double, doubled, typed } from "./typed.ts";
 
 type Action =
@@ -40,7 +40,7 @@ export class Stage {
   static async setUp(cluster: TestCluster): Promise<Stage> {
     const stage = new Stage(cluster);
     const worlds = (run: string) => stage.#worldOf(run);
-    const workflows = [scriptOf(worlds), typed, doubled];
+    const workflows = [scriptOf(worlds), lettersOf(worlds), typed, doubled];
     await cluster.serve({ queue: "main", workflows, steps: [...stepsOf(worlds, ""), double] });
     await cluster.serve({ queue: "other", steps: [...stepsOf(worlds, "other "), double] });
     return stage;
@@ -77,7 +77,7 @@ export class Stage {
   }
 
   #worldOf(run: string): World {
-    const [root = run] = run.split("~");
+    const [root = run] = run.split(/[~@]/);
     const world = this.#worlds.get(root) ?? { executions: [], tokens: new Map() };
     this.#worlds.set(root, world);
     return world;

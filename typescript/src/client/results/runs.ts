@@ -68,6 +68,8 @@ export interface RunInfo {
   starts: Date | null;
   /** When it has ended. */
   ended: Date | null;
+  /** Whether its queue is full of requests that its function does not receive. */
+  queueFull: boolean;
 }
 
 /** A run in the list of {@link Client.runs}. */
@@ -122,6 +124,18 @@ export interface OpenStep {
   fence: string | null;
   /** The session of the worker that holds the lease. */
   session: string | null;
+  /** The ID of the run whose reply a request waits for. */
+  targetRunId: string | null;
+}
+
+/** The part of a {@link RunDescription} that only an entity has. */
+export interface EntityDescription {
+  /** The names of the requests that its version handles. */
+  handlers: string[];
+  /** It changes whenever the state does. */
+  revision: string;
+  /** The ID of the request whose handler has begun an operation. */
+  requestInProgress: string | null;
 }
 
 /** An undo that runs if its run does not complete. */
@@ -142,6 +156,8 @@ export interface OwedUndo {
   saved: unknown;
   /** The size of that value. */
   savedBytes: number;
+  /** The ID of the run that gets the undo of a request. */
+  targetRunId: string | null;
 }
 
 /** Something that a run has left out, such as a view that is too large. */
@@ -238,6 +254,8 @@ export interface RunDescription extends RunInfo {
   worker: string | null;
   /** The fence of the lease of that worker. */
   driverFence: string | null;
+  /** It is `null` unless the run is an entity with handlers. */
+  entity: EntityDescription | null;
 }
 
 /** An attempt that has thrown an error, has timed out or was lost. {@link Run.failedAttempts} returns them. */
@@ -304,6 +322,7 @@ export const readRunSummary = reader<RunSummary>({
 export const readRunDescription = reader<RunDescription>({
   ...runTimes,
   open: listOf(reader<OpenStep>({ due: date, itemCounts: reader<ItemCounts>({}) }, { items: "itemCounts" })),
+  entity: reader<EntityDescription>({}),
   undos: listOf(reader<OwedUndo>({})),
   warnings: listOf(reader<RunWarning>({})),
   answers: listOf(reader<GivenAnswer>({ at: date })),
