@@ -1,10 +1,11 @@
-"""Accounts for `jepsen bank` as loops, written as the manual of release 0.3.0 advises. They show that the audit can fail.
+"""Accounts for `jepsen bank` as loops, written as the manual of release 0.3.0 advises.
 
-They take the payments `deposit`, `withdraw`, `pay` and `call`, and also run with the SDK of that release.
+They show that the audit can fail. They take the payments `deposit`, `withdraw`, `pay` and `call`.
 """
 
-import holdfast as hf
 from outside_bank import Booking, Payment, Statement, Wire, look_up, send_wire
+
+import holdfast as hf
 
 CREDIT = hf.Request[Payment, int]("credit")
 DEBIT = hf.Request[Payment, int]("debit")

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shlex
 import subprocess
 import sys
@@ -42,3 +43,27 @@ def test_orders_survive_leaders_hosts_and_guests_that_die_at_random_times(tmp_pa
     logs = [log.read_text() for log in (tmp_path / "latest").glob("w*.log")]
     assert len(logs) == 3
     assert [log for log in logs if "Traceback" in log] == []
+
+
+def bank_of_loops(store: Path, *args: str) -> subprocess.CompletedProcess[str]:
+    worker = command_of(ROOT / "jepsen/python/bank_loops.py")
+    return jepsen(store, "bank", "--worker-cmd", worker, "--nemesis=none", "--accounts=2", "--duration=5s", *args)
+
+
+def violated(ended: subprocess.CompletedProcess[str]) -> set[str]:
+    assert ended.returncode == 1
+    return set(re.findall(r"^(B\d) .* violated$", ended.stdout, re.MULTILINE))
+
+
+def test_the_bank_finds_the_keys_of_a_loop_that_move_after_a_restore(tmp_path: Path) -> None:
+    assert violated(bank_of_loops(tmp_path, "--payments=deposit,pay,pay,pay", "--operator=restore")) >= {"B2", "B5"}
+
+
+def test_the_bank_finds_the_money_that_a_step_creates_if_it_gives_up_on_a_request(tmp_path: Path) -> None:
+    assert violated(bank_of_loops(tmp_path, "--payments=deposit,call", "--operator")) == {"B1", "B3"}
+
+
+def test_no_move_lets_a_loop_carry_out_a_withdrawal_that_it_has_refused(tmp_path: Path) -> None:
+    ended = bank_of_loops(tmp_path, "--payments=deposit,withdraw", "--operator=move", "--nemesis-interval=1s")
+    assert ended.returncode == 0
+    assert "may not move to account@v3" in ended.stderr

@@ -15,7 +15,7 @@ pub mod selftest;
 mod summary;
 mod verdict;
 
-pub use self::bank::Bank;
+pub use self::bank::{Bank, BankWorker};
 pub use self::doctor::Doctor;
 pub use self::list::List;
 pub use self::part::{PartArgs, SinkArgs};

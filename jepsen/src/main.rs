@@ -49,6 +49,8 @@ enum Command {
     Run(Box<cli::Run>),
     Prove(Box<cli::Prove>),
     Bank(Box<cli::Bank>),
+    #[command(hide = true)]
+    BankWorker(cli::BankWorker),
     List(cli::List),
     Doctor(cli::Doctor),
     #[command(hide = true)]
@@ -98,6 +100,7 @@ fn main() -> ExitCode {
         Command::Run(run) => runtime.block_on(run.run()),
         Command::Prove(prove) => runtime.block_on(prove.run()),
         Command::Bank(bank) => runtime.block_on(bank.run()),
+        Command::BankWorker(worker) => runtime.block_on(worker.run()),
         Command::List(list) => list.run(),
         Command::Doctor(doctor) => doctor.run(),
         Command::Part(part) => runtime.block_on(part.run()),

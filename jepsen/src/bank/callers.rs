@@ -19,8 +19,8 @@ const START: Workflow<(), ()> = Workflow::new(ACCOUNT);
 const STATEMENT: Request<(), Statement> = Request::new("statement");
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 /// A slow cluster gets fewer payments, because no more than these calls are in progress.
-const CALLS_MAX: usize = 24;
-const OPEN_PAYMENTS_MAX: usize = 64;
+const CALLS_MAX: usize = 16;
+const OPEN_PAYMENTS_MAX: usize = 40;
 /// The accounts refuse more than 300 cents, and their newest version more than 350.
 const CENTS_MAX: u64 = 380;
 /// Deposits are this much larger than other payments, so that most of those are covered.

@@ -66,7 +66,8 @@ impl Bank {
         self.start_node(&survivor).await?;
         for member in &members {
             self.start_node(member).await?;
-            self.command_with_retries(&["cluster", "add", "--peer", &member.peer()])
+            let (peer, api) = (member.peer(), survivor.direct_api());
+            self.command_with_retries(&["cluster", "add", "--peer", &peer, "--endpoints", &api])
                 .await?;
         }
         self.wait_for_outcomes().await;

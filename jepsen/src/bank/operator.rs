@@ -1,6 +1,6 @@
 //! What an operator does to the bank while it works, with the commands of the manual.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::ACCOUNT;
 use super::callers::Target;
@@ -17,8 +17,8 @@ pub(super) const DEPLOYS: [u32; 4] = [NEWEST_VERSION, 2, NEWEST_VERSION, 1];
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 const COMMAND_ATTEMPTS: u32 = 10;
 const RETRY_DELAY: Duration = Duration::from_millis(500);
-/// The error code of a move to code that does not fit the run.
-const DOES_NOT_FIT: &str = "HF2004";
+/// What `deploy move` prints if the cluster has refused the move.
+const NOT_MOVED: &str = "did not move";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum OperatorAction {
@@ -61,8 +61,12 @@ impl Bank {
         let mut dice = self.dice(action.name());
         let interval = self.testbed.options.fault_interval * action.interval_percent() / 100;
         let mut times_done = 0;
+        let end = Instant::now() + self.testbed.options.duration;
+        // Deploys go on in the overtime, because accounts wait for them after a rollback.
+        let is_needed =
+            || action == OperatorAction::Deploy || self.testbed.lacks_fault(action.name());
         self.wait_for_outcomes().await;
-        while self.testbed.is_fault_phase() {
+        while self.testbed.is_fault_phase() && (Instant::now() < end || is_needed()) {
             let done = match action {
                 OperatorAction::Deploy => self.deploy(DEPLOYS[times_done % DEPLOYS.len()]).await,
                 OperatorAction::Move => self.move_run(&mut dice).await,
@@ -125,8 +129,8 @@ impl Bank {
         let _ = self.command(&["run", "resume", &run]).await;
         match moved {
             Ok(_) => Ok(format!("{run} to {version}")),
-            Err(error) if error.contains(DOES_NOT_FIT) => {
-                Ok(format!("{version} does not fit {run}"))
+            Err(error) if error.contains(NOT_MOVED) => {
+                Ok(format!("{run} may not move to {version}"))
             }
             Err(error) => Err(error),
         }
@@ -156,13 +160,16 @@ impl Bank {
         runs.collect()
     }
 
-    /// Executes `holdfast` with the addresses of the nodes that no fault affects.
+    /// Executes `holdfast`, by default with the addresses of the nodes that no fault affects.
     pub(super) async fn command(&self, args: &[&str]) -> Result<String, String> {
         let mut members = self.testbed.members();
         members.sort_by_key(|member| !member.process.is_running());
         let endpoints: Vec<String> = members.iter().map(|member| member.direct_api()).collect();
         let endpoints = endpoints.join(",");
-        let args = [args, &["--endpoints", &endpoints]].concat();
+        let mut args = args.to_vec();
+        if !args.contains(&"--endpoints") {
+            args.extend(["--endpoints", &endpoints]);
+        }
         holdfast(&self.testbed, &args, COMMAND_TIMEOUT).await
     }
 

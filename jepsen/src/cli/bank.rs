@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use clap::{ValueEnum, value_parser};
 use holdfast_jepsen::bank::{
-    BOOKS, BankOptions, Books, OperatorAction, PaymentKind, audit, conduct,
+    BOOKS, BankOptions, Books, OperatorAction, PaymentKind, audit, conduct, run_worker,
 };
 use holdfast_jepsen::load::BANK;
 use holdfast_jepsen::nemesis::FaultKind;
 use holdfast_jepsen::run::{ChildCommand, Options};
 
 use super::run::{holdfast_beside, quote, watch_interrupts, with_causes};
-use super::{BAD_ARGUMENTS, HARNESS_FAILED, UNKNOWN, parse_time, print_error, print_line};
+use super::{BAD_ARGUMENTS, HARNESS_FAILED, UNKNOWN, VALID, parse_time, print_error, print_line};
 
 /// Let accounts pay each other and an outside bank under faults, deploys and restores, and audit the money
 #[derive(clap::Args)]
@@ -122,6 +122,22 @@ impl Bank {
             kinds,
             actions: self.operator,
         })
+    }
+}
+
+/// Run as a worker of `jepsen bank`
+#[derive(clap::Args)]
+pub struct BankWorker {}
+
+impl BankWorker {
+    pub async fn run(self) -> u8 {
+        match run_worker().await {
+            Ok(()) => VALID,
+            Err(message) => {
+                print_error(&message);
+                HARNESS_FAILED
+            }
+        }
     }
 }
 
