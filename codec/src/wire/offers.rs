@@ -309,7 +309,19 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
         Ok(drive.map(|drive| (run, drive.session)))
     }
 
+    /// A receive that has got a request and is open again has refused it as unreadable. A replay does not get this request,
+    /// because other code may be able to read it, and would carry it out.
     fn journal(&self, run: &Run, first: Seq) -> Result<Vec<JournalRow>, Fault> {
+        let mut rows = self.stored_journal(run, first)?;
+        for row in &mut rows {
+            row.outcomes.retain(|(operation, outcome)| {
+                !(matches!(outcome, Outcome::Request { .. }) && run.open.contains_key(operation))
+            });
+        }
+        Ok(rows)
+    }
+
+    fn stored_journal(&self, run: &Run, first: Seq) -> Result<Vec<JournalRow>, Fault> {
         let mut rows = Vec::new();
         let first = first.max(run.first_replayed_row());
         if run.next_seq.0.saturating_sub(first.0) <= SINGLE_READS_MAX {

@@ -12,7 +12,7 @@ use holdfast_scheduler::{
     bounds::RUN_ID_BYTES_MAX,
     entry::RequestReply,
     time::Timestamp,
-    values::outgoing::{OutgoingRequest, TIMED_OUT},
+    values::outgoing::{OutgoingRequest, RUN_ENDED, TIMED_OUT, UNANSWERED},
 };
 
 use super::{KeyPurpose, hex_digest, idempotency_key};
@@ -104,7 +104,7 @@ pub fn after_send(request: &OutgoingRequest, answer: Answer, now: Timestamp) -> 
             return match status.state() {
                 RequestState::Queued if is_given_up => withdraw(withdrawn()),
                 RequestState::NotReceived => withdraw(refusal(
-                    "RUN_ENDED",
+                    RUN_ENDED,
                     format!("{run} has ended without receiving request {name}"),
                 )),
                 _ => after_status(status, withdrawn()),
@@ -121,7 +121,7 @@ pub fn after_send(request: &OutgoingRequest, answer: Answer, now: Timestamp) -> 
             withdraw(refusal("REFUSED", failed.message))
         }
         Some(codes::RUN_ENDED | codes::RUN_FORGOTTEN) => {
-            withdraw(refusal("RUN_ENDED", failed.message))
+            withdraw(refusal(RUN_ENDED, failed.message))
         }
         // With a start, the request waits for a deploy that registers the workflow.
         Some(codes::NOT_FOUND) if request.spec.workflow.is_none() => {
@@ -162,7 +162,7 @@ fn after_status(status: v1::RequestStatus, if_withdrawn: RequestReply) -> Next {
         RequestState::Unanswered => {
             let (run, name) = (status.run_id, status.name);
             refusal(
-                "UNANSWERED",
+                UNANSWERED,
                 format!(
                     "{run} has received request {name}, and has ended or folded without a reply"
                 ),

@@ -17,7 +17,7 @@ use crate::{
         run_status,
         stopping_attempts::keep_places,
     },
-    commands::{entities, outgoing},
+    commands::{entities, named_keys, outgoing},
     effect::Effect,
     entry::{ChangeRun, RunAction},
     ids::OperationNo,
@@ -183,6 +183,13 @@ pub fn terminate_run<R: Rows>(
         steps.map(|undo| format!("{} (entry {}, by {})", undo.step, undo.operation, undo.undo));
     let mut not_undone: Vec<String> = steps.collect();
     not_undone.extend(completed_children::describe(context, &run)?);
+    outgoing::forget_refused_undos(&mut run);
+    // An undo in flight still takes effect, so a restart must not use the key of its step again.
+    named_keys::retire(
+        context,
+        &run.id,
+        run.running_undo().and_then(|undo| undo.key),
+    )?;
     let open: Vec<OperationNo> = run.open.keys().copied().collect();
     for operation in open {
         outgoing::withdraw(context, &run, operation)?;

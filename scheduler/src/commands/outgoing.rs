@@ -3,10 +3,13 @@
 //! To its run, a request is a step in the state `Sent`. Only its real outcome ends it, so that a run never goes on, or ends,
 //! without knowing whether the request was handled.
 
+mod terminated;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
 
+pub use self::terminated::{forget_refused_undos, has_undecided_undo};
 use crate::{
     apply_context::ApplyContext,
     commands::{
@@ -20,7 +23,7 @@ use crate::{
     reply::{Outcome, Reply},
     rows::{Fault, Key, Row, Rows, TypedRows},
     values::{
-        outgoing::{OutgoingKey, OutgoingRequest, TIMED_OUT},
+        outgoing::{OutgoingKey, OutgoingRequest, RUN_ENDED, TIMED_OUT},
         run::{KeySource, Run},
         warning::{Warning, add_warnings},
     },
@@ -154,26 +157,46 @@ pub fn settle<R: Rows>(
     };
     context.delete(Key::Outgoing(command.key));
     if request.spec.send_after.is_some() {
-        warn_of_refusal(context, &request, &command.reply)?;
+        settle_send(context, &request, &command.reply)?;
         return Ok(Reply::Done);
     }
-    let Some(mut run) = context.run(&request.sender)?.map(Arc::unwrap_or_clone) else {
-        return Ok(Reply::Done); // it was terminated
+    let awaiting = context.run(&request.sender)?.and_then(|run| {
+        let (operation, _) = run.sent_requests().find(|(_, key)| *key == command.key)?;
+        Some((Arc::unwrap_or_clone(run), operation))
+    });
+    let Some((mut run, operation)) = awaiting else {
+        terminated::settle(context, &request, &command.reply)?;
+        return Ok(Reply::Done);
     };
     let outcome = match command.reply.clone() {
         RequestReply::Value(reply) => AttemptOutcome::Done(reply),
         RequestReply::Refusal { code, message } => AttemptOutcome::Terminal { code, message },
     };
-    let awaiting = run.sent_requests().find(|(_, key)| *key == command.key);
-    match awaiting {
-        Some((operation, _)) if request.undo_attempt.is_some() => {
-            finish_undo_attempt(context, &mut run, operation, &outcome)?;
+    if request.undo_attempt.is_some() {
+        finish_undo_attempt(context, &mut run, operation, &outcome)?;
+    } else {
+        retire_if_withdrawn(context, &request, &command.reply)?;
+        if terminated::has_withdrawn(&run, operation, &request, &command.reply, context.now) {
+            terminated::send_again(context, &mut run, operation, &request)?;
+        } else {
+            settle_step(context, &mut run, operation, &outcome)?;
         }
-        Some((operation, _)) => settle_step(context, &mut run, operation, &outcome)?,
-        None => return Ok(Reply::Done),
     }
     store_or_finish(context, run)?;
     Ok(Reply::Done)
+}
+
+/// An ID stays withdrawn, so another try with the same key name needs another one.
+fn retire_if_withdrawn<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    request: &OutgoingRequest,
+    reply: &RequestReply,
+) -> Result<(), Fault> {
+    if matches!(reply, RequestReply::Refusal { code, .. } if code == TIMED_OUT || code == RUN_ENDED)
+    {
+        named_keys::retire(context, &request.sender, request.source.named)?;
+    }
+    Ok(())
 }
 
 fn settle_step<R: Rows>(
@@ -182,12 +205,8 @@ fn settle_step<R: Rows>(
     operation: OperationNo,
     outcome: &AttemptOutcome,
 ) -> Result<(), Fault> {
-    if let AttemptOutcome::Terminal { code, .. } = outcome {
+    if matches!(outcome, AttemptOutcome::Terminal { .. }) {
         run.remove_undo(operation);
-        if code == TIMED_OUT {
-            // The ID stays withdrawn, so another try needs another one.
-            named_keys::retire(context, &run.id, run.key_source(operation).named)?;
-        }
     }
     // A restart has to know also of a withdrawn request whether it was handled.
     if let Some(seen) = finish_attempt(context, run, operation, outcome)? {
@@ -196,7 +215,8 @@ fn settle_step<R: Rows>(
     Ok(())
 }
 
-fn warn_of_refusal<R: Rows>(
+/// Nothing waits for the outcome, so a refusal becomes a warning.
+fn settle_send<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     request: &OutgoingRequest,
     reply: &RequestReply,
@@ -215,6 +235,8 @@ fn warn_of_refusal<R: Rows>(
     {
         add_warnings(&mut Arc::make_mut(&mut run).warnings, &warnings);
         context.put(Key::Finished(run.id.clone()), Row::Finished(run));
+    } else {
+        return Ok(()); // it was deleted
     }
-    Ok(())
+    retire_if_withdrawn(context, request, reply)
 }

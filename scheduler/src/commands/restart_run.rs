@@ -7,6 +7,7 @@
 mod children;
 mod fold;
 pub mod plan;
+mod unreadable;
 
 use std::{collections::BTreeMap, sync::Arc};
 

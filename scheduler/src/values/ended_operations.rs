@@ -8,7 +8,7 @@ use crate::{
     entry::{MapSpec, Operation, OperationKind},
     ids::{DeliveryNo, Digest, Name, OperationNo, RunId, Seq, StepKey},
     reply::{JournalRow, Outcome},
-    values::map::Map,
+    values::{map::Map, outgoing::UNANSWERED},
 };
 
 /// Codes of failures after which the step may have happened nevertheless.
@@ -55,6 +55,7 @@ enum Kind {
     Step {
         step: Name,
         has_undo: bool,
+        is_request: bool,
     },
     Child {
         workflow: Name,
@@ -185,6 +186,7 @@ impl EndedOperations {
             OperationKind::Step(spec) => Kind::Step {
                 step: spec.step.clone(),
                 has_undo: spec.undo.is_some(),
+                is_request: spec.request.is_some(),
             },
             OperationKind::Child(spec) => Kind::Child {
                 workflow: spec.workflow.clone(),
@@ -239,8 +241,21 @@ impl EndedOperations {
 
     fn end(&mut self, operation: OperationNo, outcome: &Outcome) {
         self.unfinished_undos.remove(&operation);
-        if let Some(known) = self.all.get_mut(&operation) {
-            known.result = state_after(outcome);
+        let Some(known) = self.all.get_mut(&operation) else {
+            return;
+        };
+        known.result = state_after(outcome);
+        if let Kind::Step {
+            has_undo,
+            is_request: true,
+            ..
+        } = &mut known.kind
+            && let Outcome::Failed { code, .. } = outcome
+        {
+            *has_undo = false; // only a request with a reply is undone
+            if code == UNANSWERED {
+                known.result = EffectState::Unclear;
+            }
         }
     }
 

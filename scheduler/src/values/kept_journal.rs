@@ -149,6 +149,12 @@ impl KeptJournal {
         {
             self.completed_children.insert(operation, spec.run.clone());
         }
+        if let (Some(OperationKind::Step(spec)), Outcome::Failed { .. }) =
+            (opened.as_ref().map(|opened| &opened.kind), outcome)
+            && spec.request.is_some()
+        {
+            self.undoable.remove(&operation); // only a request with a reply is undone
+        }
         opened.is_some()
     }
 

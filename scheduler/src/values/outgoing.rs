@@ -13,6 +13,10 @@ use crate::{
 
 /// The code with which a request fails that was withdrawn before it was received.
 pub const TIMED_OUT: &str = "TIMED_OUT";
+/// The same if it was withdrawn because the other run had ended.
+pub const RUN_ENDED: &str = "RUN_ENDED";
+/// The code of a request that was received and has no reply, so that it may have had effects.
+pub const UNANSWERED: &str = "UNANSWERED";
 
 /// Orders the outgoing requests of a partition as they have to be delivered.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -4,10 +4,10 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use super::children::find_not_started;
+use super::{children::find_not_started, unreadable::UnreadableRequests};
 use crate::{
     bounds,
-    commands::{completed_children::refuse_if_undoable, earlier_generation, start::version_for},
+    commands::{completed_children::refuse_if_undoable, earlier_generation, outgoing, start::version_for},
     entry::{Operation, OperationKind, RestartPoint, StepSelector},
     ids::{Name, OperationNo, RunId, Seq, Version},
     levels,
@@ -127,6 +127,10 @@ pub fn plan_restart<R: ReadRows>(
         && !matches!(from, RestartPoint::EarlierFailure)
     {
         return plan_for_entity(rows, earlier, from);
+    }
+    if outgoing::has_undecided_undo(rows, &earlier)? {
+        let why = "a request that it has sent has no outcome yet; restart it once the other run has answered";
+        return Ok(Err(not_now(id, earlier.end.status(), why)));
     }
     let ended = Arc::clone(&earlier);
     let kept = match from {
@@ -261,7 +265,11 @@ fn keep_despite_failure<R: ReadRows>(
     };
     // A run that was waiting when it ended has failed there.
     let was_waiting = !matches!(earlier.end, End::Completed(_)) && !journal.open.is_empty();
-    if !has_failed && !was_waiting && !is_folded {
+    // A request or a step can still succeed while its run is being stopped. Any other restart would repeat it.
+    let was_stopped = !matches!(earlier.end, End::Completed(_) | End::Failed { .. })
+        && operations.last_call().is_some()
+        && rows.partition()?.unwrap_or_default().level >= levels::RELEASE_0_4_0;
+    if !has_failed && !was_waiting && !was_stopped && !is_folded {
         let from = operations.last_call();
         let from = from.map_or(String::new(), |step| {
             format!("a step, such as #{step}, or from ")
@@ -356,8 +364,9 @@ fn read_kept<R: ReadRows>(
     data: &RestartData,
     mut journal: KeptJournal,
 ) -> Result<Result<KeptJournal, Rejected>, Fault> {
+    let unreadable = UnreadableRequests::find(rows, earlier)?;
     scan_journal(rows, earlier, &mut |row| {
-        journal.add(row);
+        journal.add(&unreadable.leave_out(row));
         if is_last_fold(earlier, row) {
             journal.begin_at_fold(&data.undos);
         }
