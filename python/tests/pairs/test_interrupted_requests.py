@@ -68,11 +68,24 @@ def test_a_restart_repeats_a_request_whose_undo_was_in_flight(holdfast: Cluster,
     assert end_of(holdfast, run) == ("completed", 10)
 
 
-@pytest.mark.parametrize("seconds_until_restart", [1, 100])
+def test_a_restart_keeps_a_request_whose_undo_was_refused(holdfast: Cluster) -> None:
+    @hf.workflow
+    async def fine(cx: hf.Cx) -> None:
+        await cx.request("till", Till.debit, 500, undo=Till.credit)
+        await cx.sleep(600)
+
+    holdfast.serve(Till, fine)
+    run = holdfast.start(fine, "fine")
+    holdfast.advance(100)
+    run.cancel()
+    assert end_of(holdfast, run) == ("paused", -500)
+    run.terminate("test")
+    run.restart(from_failure=True)
+    assert end_of(holdfast, run) == ("completed", -500)
+
+
 @pytest.mark.parametrize("cents", [10, 500], ids=["handled", "refused"])
-def test_a_restart_undoes_the_loser_of_a_race_only_if_it_was_handled(
-    holdfast: Cluster, cents: int, seconds_until_restart: int
-) -> None:
+def test_a_restart_undoes_the_loser_of_a_race_only_if_it_was_handled(holdfast: Cluster, cents: int) -> None:
     @hf.workflow
     async def hurry(cx: hf.Cx) -> None:
         await cx.race(cx.request("till", Till.credit, cents, undo=Till.debit), cx.sleep(1))
@@ -82,7 +95,9 @@ def test_a_restart_undoes_the_loser_of_a_race_only_if_it_was_handled(
     run = holdfast.start(hurry, "hurry")
     holdfast.advance(10)
     run.terminate("test")
-    holdfast.advance(seconds_until_restart)
+    with pytest.raises(hf.ClientError, match="has no outcome yet"):
+        run.restart(from_failure=True)
+    holdfast.advance(100)
     run.restart(from_failure=True)
     assert end_of(holdfast, run) == ("completed", 0)
 
