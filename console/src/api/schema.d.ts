@@ -2166,18 +2166,18 @@ export interface components {
         /** @description A request in the journal of an entity. */
         HandledRequest: {
             /** Format: date-time */
-            arrived?: string | null;
+            arrived: string | null;
             id: string;
             /** @description Input of the request, if requested with `payloads=true`. */
             input: unknown;
             name: string;
-            refusal?: components["schemas"]["Refusal"] | null;
+            refusal: components["schemas"]["Refusal"] | null;
             /** @description The reply, if requested with `payloads=true`. */
             reply: unknown;
             /** @description The requests that the handler has sent without waiting for them. */
             sends: components["schemas"]["StepAsked"][];
             /** @description Where the handler has failed if it has a bug, and if requested with `payloads=true`. */
-            traceback?: string | null;
+            traceback: string | null;
         };
         /** @description A heartbeat of a worker. */
         HeartbeatRequest: {
@@ -2594,7 +2594,7 @@ export interface components {
             session: string | null;
             /** @description `scheduled`, `leased`, `backoff`, `polling`, `waits_for_limit` or `held` for a step, `sent` for a request to another run, `timer`, `wait`, `receive`, or `map`. */
             state: string;
-            /** @description In the state `sent`, the run whose reply it waits for. Missing in lists of steps. */
+            /** @description In the state `sent`, the run whose reply it waits for. `null` in lists of steps. */
             target_run_id: string | null;
         };
         /** @description Outcome of an operation. */
@@ -2647,7 +2647,7 @@ export interface components {
             state: string;
             /** @description Name of the step to undo. */
             step: string;
-            /** @description In the state `sent`, the run whose reply it waits for. Missing in lists of steps. */
+            /** @description In the state `sent`, the run whose reply it waits for. `null` in lists of steps. */
             target_run_id: string | null;
             /** @description Name of the undo. */
             undo: string;

@@ -252,10 +252,8 @@ pub struct StepIntent {
     /// Whether the step is a closure in the workflow code.
     inline: bool,
     /// The name from which the idempotency key follows.
-    #[serde(skip_serializing_if = "Option::is_none")]
     key_name: Option<String>,
     /// Set if the step is a request to another run.
-    #[serde(skip_serializing_if = "Option::is_none")]
     target: Option<RequestTarget>,
 }
 

@@ -193,8 +193,7 @@ pub struct Run {
     changes: Vec<AuditRecord>,
     /// Attributes and views that cannot be stored, and signals that the workflow code cannot read. The first 8, oldest first.
     warnings: Vec<Warning>,
-    /// Present if the run is an entity with handlers.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// `null` unless the run is an entity with handlers.
     entity: Option<Entity>,
 }
 
@@ -323,8 +322,7 @@ pub struct OpenStep {
     saved: Payload,
     /// Progress of a map.
     items: Option<ItemCounts>,
-    /// In the state `sent`, the run whose reply it waits for. Missing in lists of steps.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// In the state `sent`, the run whose reply it waits for. `null` in lists of steps.
     target_run_id: Option<String>,
 }
 
@@ -388,8 +386,7 @@ pub struct OwedUndo {
     /// That value. `null` if the run has more than 1 MiB of them.
     #[schema(value_type = Value)]
     saved: Payload,
-    /// In the state `sent`, the run whose reply it waits for. Missing in lists of steps.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// In the state `sent`, the run whose reply it waits for. `null` in lists of steps.
     target_run_id: Option<String>,
 }
 

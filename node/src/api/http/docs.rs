@@ -84,7 +84,9 @@ pub fn openapi() -> OpenApi {
 
 /// Whether clients send this type. Fields with a default value are optional there.
 fn is_request(schema: &str) -> bool {
-    schema.ends_with("Request") || ["StartSignal", "HeldAttempt", "SavedValue"].contains(&schema)
+    let is_response = ["HandledRequest", "PendingRequest"].contains(&schema);
+    (schema.ends_with("Request") && !is_response)
+        || ["StartSignal", "HeldAttempt", "SavedValue"].contains(&schema)
 }
 
 /// Marks all fields of a response as required, because
