@@ -118,8 +118,7 @@ struct Intent {
     /// The number of items of a map.
     #[serde(default)]
     items: u32,
-    #[serde(default)]
-    key_name: String,
+    key_name: Option<String>,
     target: Option<entity::Target>,
     /// The request that an entity begins.
     request: Option<entity::Request>,
@@ -236,7 +235,7 @@ impl Intent {
         use intent::Kind;
         let step = |input| v1::StepIntent {
             input: bytes_of(input),
-            key_name: self.key_name,
+            key_name: self.key_name.unwrap_or_default(),
             request: self.target.map(Into::into),
             ..v1::StepIntent::default()
         };
