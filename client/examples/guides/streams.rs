@@ -99,7 +99,13 @@ async fn ask_chat(
     let answers = chat.run().read(ANSWERS);
     let mut answers = answers.after(sent.stream_position().await?);
     let mut text = String::new();
-    while let Some(batch) = answers.next().await? {
+    loop {
+        let next = tokio::select! {
+            next = answers.next() => next?,
+            // A request that is refused has no last piece.
+            Err(refused) = sent.reply_within(Duration::MAX) => return Err(refused),
+        };
+        let Some(batch) = next else { break };
         if batch.is_retry {
             text.clear();
         }
@@ -192,6 +198,18 @@ mod tests {
             assert_eq!(shown, format!("You asked: {prompt}"));
         }
         cluster.check_keys().await;
+    }
+
+    #[tokio::test]
+    async fn the_reader_of_a_chat_learns_that_its_message_has_failed() {
+        let (cluster, client) = cluster().await;
+        cluster.fail_times(
+            RESPOND,
+            1,
+            holdfast::StepError::terminal("DOWN", "no model"),
+        );
+        let failed = ask_chat(&client, "why?".to_owned(), "m-1", |_| {}).await;
+        assert!(matches!(failed, Err(RequestError::Refused { .. })));
     }
 
     #[tokio::test]

@@ -401,8 +401,7 @@ impl State {
             self.kill(&process);
             return None;
         }
-        self.record_results(&command);
-        let (reply, effects) = self.append(Command::Client(command));
+        let (reply, effects) = self.append_and_record(command);
         if is_killed == Some(Moment::After) {
             self.kill(&process);
             self.lead(Input::Effects(effects));

@@ -233,3 +233,21 @@ async fn a_request_that_a_loop_sends_is_named() {
     send_two_bills(&run).await;
     cluster.check_keys().await;
 }
+
+#[tokio::test]
+async fn a_step_that_was_retried_until_it_lost_its_race_loses_it_again() {
+    let (cluster, run) = start(|cx, ()| async move {
+        cx.wait(APPROVAL).await?;
+        let look_up = cx.step(LOOK_UP, "gym".to_owned());
+        if let holdfast::Either::Right(_) = cx.race(look_up, cx.sleep(Duration::from_secs(2))).await
+        {
+            cx.step(PAY, "gym".to_owned()).await?;
+        }
+        Ok(())
+    })
+    .await;
+    cluster.fail_times(LOOK_UP, 1_000, holdfast::StepError::retryable("no answer"));
+    run.signal(APPROVAL, true).await.unwrap();
+    run.result().await.unwrap();
+    assert_eq!(cluster.check_keys().await, 2);
+}

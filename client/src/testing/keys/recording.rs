@@ -9,8 +9,10 @@ use std::{
 
 use bytes::Bytes;
 use holdfast_scheduler::{
-    entry::{AnswerWait, AttemptOutcome, ClientCommand, Operation},
+    effect::Effect,
+    entry::{AnswerWait, AttemptOutcome, ClientCommand, Command, Operation},
     ids::{Digest, Generation, Name, OperationNo, PayloadId, RunId, StepKey},
+    reply::Reply,
     rows::TypedRows,
     time::Timestamp,
     values::outgoing::OutgoingRequest,
@@ -28,7 +30,7 @@ const INPUT_CHARACTERS_SHOWN: usize = 80;
 #[derive(Clone, Default)]
 pub(in crate::testing) struct Recording {
     pub(super) events: Vec<(Timestamp, Event)>,
-    /// The result of the last attempt of each step.
+    /// The result of each step that has ended.
     pub(super) results: BTreeMap<(RunId, Generation, OperationNo), (StepCall, StepResult<Bytes>)>,
     /// The requests that workflows have sent, by their IDs, which are made like keys.
     pub(super) sent: BTreeMap<String, StepCall>,
@@ -111,21 +113,34 @@ impl State {
         self.recording.events.push((self.now, event));
     }
 
-    /// Records the results in a command of a worker, before it is applied.
-    pub(in crate::testing) fn record_results(&mut self, command: &ClientCommand) {
+    /// Applies a command of a worker, and records the results of the steps that it ends.
+    pub(in crate::testing) fn append_and_record(
+        &mut self,
+        command: ClientCommand,
+    ) -> (Reply, Vec<Effect>) {
+        let results = self.results_in(&command);
+        let applied = self.append(Command::Client(command));
+        for (call, result) in results {
+            let is_retried = self.step_call(&call.run, call.operation).is_some();
+            if !is_retried {
+                let step = (call.run.clone(), call.generation, call.operation);
+                self.recording.results.insert(step, (call, result));
+            }
+        }
+        applied
+    }
+
+    fn results_in(&self, command: &ClientCommand) -> Vec<(StepCall, StepResult<Bytes>)> {
         let (run, results) = match command {
             ClientCommand::Advance(advance) => (&advance.run, advance.results.as_slice()),
             ClientCommand::Report(report) => (&report.run, slice::from_ref(&report.result)),
-            _ => return,
+            _ => return Vec::new(),
         };
-        for result in results {
-            if let Some(call) = self.step_call(run, result.operation)
-                && let Some(ended) = final_result(&result.outcome)
-            {
-                let step = (run.clone(), call.generation, call.operation);
-                self.recording.results.insert(step, (call, ended));
-            }
-        }
+        let results = results.iter().filter_map(|result| {
+            self.step_call(run, result.operation)
+                .zip(final_result(&result.outcome))
+        });
+        results.collect()
     }
 
     pub(in crate::testing) fn record_sent(&mut self, id: &str, request: &OutgoingRequest) {
