@@ -71,11 +71,17 @@ async def respond(request: str, prompt: str, attempt: hf.Attempt) -> str:
     return text
 
 
+@hf.step
+def break_off(undo: hf.Undo[str, None], attempt: hf.Attempt) -> None:
+    attempt.emit(ANSWERS, Piece(undo.input, "", is_whole=True))
+
+
 @hf.entity
 @dataclass
 class Chat:
     @hf.handler
     async def ask(self, cx: hf.Cx, prompt: str) -> str:
+        await cx.add_undo(break_off, cx.request_id)  # a request that is refused also needs a last piece
         text = await cx.step(respond, cx.request_id, prompt)
         cx.emit(ANSWERS, Piece(cx.request_id, text, is_whole=True))
         return text
@@ -91,7 +97,7 @@ def ask_chat(client: hf.Client, prompt: str, message_id: str) -> Iterator[str]:
         for piece in batch.pieces:
             if piece.request != sent.id:
                 continue  # it belongs to the answer to an earlier request
-            text = piece.text if piece.is_whole else text + piece.text
+            text = sent.result() if piece.is_whole else text + piece.text  # raises after a refusal
             yield text
             if piece.is_whole:
                 return

@@ -49,6 +49,12 @@ def test_a_chat_shows_only_the_answer_to_its_own_message_also_after_a_reload(hol
     holdfast.check_keys()
 
 
+def test_the_reader_of_a_chat_ends_with_the_refusal_of_its_message(holdfast: Cluster) -> None:
+    holdfast.fail_times(streams_guide.respond, 1, hf.Fail("NO_QUOTA"))
+    with pytest.raises(hf.RequestRefused, match="NO_QUOTA"):
+        list(ask_chat(holdfast, "why?", "first"))
+
+
 def events_of(text: str) -> list[dict[str, str]]:
     return [dict(line.split(": ", 1) for line in event.splitlines()) for event in text.strip().split("\n\n")]
 
