@@ -26,6 +26,8 @@ macro_rules! named {
     };
 }
 
+#[path = "table/entities.rs"]
+mod entities;
 #[path = "table/events.rs"]
 mod events;
 #[path = "table/scene.rs"]
@@ -37,7 +39,7 @@ mod story;
 
 use std::{collections::BTreeSet, fmt::Write as _};
 
-use events::{COMMANDS, Event, attempts, command_name, events, outcomes};
+use events::{COMMANDS, Event, attempts, command_name, event, events, outcomes};
 use holdfast_scheduler::{
     entry::*,
     ids::*,
@@ -95,12 +97,18 @@ named!(ATTEMPT_STATES, attempt_state_name(AttemptState),
     AttemptState::Leased(_) => "leased",
     AttemptState::Backoff { .. } => "in backoff",
     AttemptState::Held => "held",
+    AttemptState::Sent(_) => "sent",
 );
 
 /// What an attempt can be for.
 const ATTEMPT_KINDS: [&str; 4] = ["local step", "step of a queue", "probe", "undo"];
-/// Probes and undos have no limits.
-const IMPOSSIBLE: [(&str, &str); 2] = [("probe", "at its limit"), ("undo", "at its limit")];
+/// Probes and undos have no limits. A request to another run counts as a step of a queue, and has no probe.
+const IMPOSSIBLE: [(&str, &str); 4] = [
+    ("probe", "at its limit"),
+    ("undo", "at its limit"),
+    ("local step", "sent"),
+    ("probe", "sent"),
+];
 
 fn short_reply(reply: &Reply) -> String {
     match reply {
@@ -190,9 +198,13 @@ fn every_state_of_a_run_meets_every_event_as_reviewed() {
     let mut text = String::from(
         "Every state of a run x every event. A line: event, reply, the run after it. (attempts/failures)\n",
     );
-    let events: Vec<Event> = events().into_iter().chain(attempts()).collect();
+    let events: Vec<Event> = events()
+        .into_iter()
+        .chain(attempts())
+        .chain(entities::events())
+        .collect();
     let mut states = BTreeSet::new();
-    for (title, scene) in runs() {
+    for (title, scene) in runs().into_iter().chain(entities::scenes()) {
         states.insert(scene.state());
         write_scene(title, &scene, &events, &mut text);
     }
@@ -214,9 +226,13 @@ fn every_state_of_a_step_meets_every_event_as_reviewed() {
     let mut text = String::from(
         "Every state of a step, a probe and an undo x every event. A line: event, reply, the run after it. (attempts/failures)\n",
     );
-    let events: Vec<Event> = attempts().into_iter().chain(events()).collect();
+    let events: Vec<Event> = attempts()
+        .into_iter()
+        .chain(events())
+        .chain(entities::events())
+        .collect();
     let mut states = BTreeSet::new();
-    for (title, scene) in steps() {
+    for (title, scene) in steps().into_iter().chain(entities::sent_requests()) {
         states.insert(attempt_state(&scene));
         write_scene(title, &scene, &events, &mut text);
     }

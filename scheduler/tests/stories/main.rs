@@ -25,6 +25,7 @@ mod deploys;
 mod earlier_generations;
 mod effects;
 mod endings;
+mod entities;
 mod errors;
 mod evidence;
 mod explanations;

@@ -17,7 +17,10 @@ use holdfast_scheduler::{
     rows::{MemRows, TypedRows},
     schedules,
     time::{Millis, Timestamp},
-    values::run::Run,
+    values::{
+        outgoing::{OutgoingKey, OutgoingRequest},
+        run::Run,
+    },
     views::{self, AnyRun},
 };
 
@@ -192,6 +195,49 @@ impl Story {
             panic!("{reply:?}")
         };
         session
+    }
+
+    /// Attaches a worker for `order@v1` and two versions of the entity `account`. Only the first has an idle timeout.
+    pub fn entity_worker(&mut self, process: &str) -> SessionId {
+        let account = |version, idle_timeout| {
+            let spec = EntitySpec {
+                handlers: vec![name("add")],
+                idle_timeout,
+                remember_ids: None,
+            };
+            (name("account"), Version(version), spec)
+        };
+        let workflows = [("order", 1), ("account", 1), ("account", 2)];
+        let reply = self.send(ClientCommand::Attach(Attach {
+            session: None,
+            process: ProcessId::new(process).unwrap(),
+            worker: name(process),
+            queue: name("q"),
+            workflows: workflows
+                .map(|(workflow, version)| (name(workflow), Version(version)))
+                .into(),
+            shapes: Vec::new(),
+            steps: vec![name("charge"), name("refund")],
+            limits: Vec::new(),
+            slots: 10,
+            protocol: Protocol::ENTITIES,
+            entities: vec![account(1, Some(Millis(60_000))), account(2, None)],
+        }));
+        let Reply::Attached { session, .. } = reply else {
+            panic!("{reply:?}")
+        };
+        session
+    }
+
+    /// Returns the requests that workflows have sent, and that have no outcome yet.
+    pub fn outgoing(&self) -> Vec<(OutgoingKey, Arc<OutgoingRequest>)> {
+        let mut all = Vec::new();
+        views::scan_outgoing(&self.rows, OutgoingKey::default(), |key, request| {
+            all.push((key, request));
+            true
+        })
+        .unwrap();
+        all
     }
 
     pub fn start_with(&mut self, id: &str, input: &str) -> Reply {
@@ -532,6 +578,48 @@ pub fn charge() -> OperationKind {
         undo: Some(name("refund")),
         ..step("charge")
     })
+}
+
+/// Returns a request to another run. With `send_after` it is not awaited.
+pub fn request_step(run: &str, send_after: Option<Millis>) -> StepSpec {
+    let request = RequestSpec {
+        run: run_id(run),
+        workflow: None,
+        name: name("add"),
+        send_after,
+        permitted: Vec::new(),
+    };
+    StepSpec {
+        request: Some(Arc::new(request)),
+        ..step("request.add")
+    }
+}
+
+pub fn refusal(code: &str) -> RequestReply {
+    RequestReply::Refusal {
+        code: code.into(),
+        message: "no".into(),
+    }
+}
+
+pub fn handled(id: &str, reply: Option<RequestReply>) -> HandledRequest {
+    HandledRequest {
+        id: RequestId::new(id).unwrap(),
+        name: name("add"),
+        reply,
+        input: Bytes::new(),
+        arrived: Timestamp(0),
+        sends: Vec::new(),
+        traceback: String::new(),
+    }
+}
+
+pub fn handle(id: &str) -> OperationKind {
+    OperationKind::Handle(Box::new(handled(id, None)))
+}
+
+pub fn commit(requests: Vec<HandledRequest>, state: Option<StateChange>) -> OperationKind {
+    OperationKind::Commit(Box::new(Commit { requests, state }))
 }
 
 pub fn complete() -> OperationKind {

@@ -33,6 +33,8 @@ named!(COMMANDS, command_name(Command),
     Command::Client(ClientCommand::SendRequest(_)) => "request",
     Command::Client(ClientCommand::WithdrawRequest(_)) => "withdraw request",
     Command::Client(ClientCommand::Emit(_)) => "emit",
+    Command::Client(ClientCommand::RepairEntity(_)) => "repair entity",
+    Command::Client(ClientCommand::SettleOutgoing(_)) => "settle outgoing",
     Command::Audited(_) => "audited",
     Command::Leader(LeaderCommand::GrantLease(_)) => "grant",
     Command::Leader(LeaderCommand::AdmitWaiters(_)) => "admit",
@@ -75,7 +77,7 @@ pub fn outcomes() -> Vec<AttemptOutcome> {
 /// The name of an event, and the command that it sends to a scene.
 pub type Event = (String, Box<dyn Fn(&Scene) -> Command>);
 
-fn event(name: &str, command: impl Fn(&Scene) -> Command + 'static) -> Event {
+pub fn event(name: &str, command: impl Fn(&Scene) -> Command + 'static) -> Event {
     (name.to_owned(), Box::new(command))
 }
 

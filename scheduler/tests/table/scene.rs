@@ -167,6 +167,7 @@ impl Scene {
                 if run.buffered.0 > 0 {
                     write!(line, "; {} buffered", run.buffered.0).unwrap();
                 }
+                line += &entities::describe(&run);
             }
         }
         line
