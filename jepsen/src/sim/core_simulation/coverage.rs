@@ -19,6 +19,9 @@ use holdfast_scheduler::{
     },
 };
 
+/// Their random histories are in `scheduler/tests/stories/entities`.
+const NOT_GENERATED: &str = "no seed generates entities, or requests that workflows send";
+
 macro_rules! milestones {
     ($($name:ident $text:literal,)*) => {
         /// A situation that a campaign has to reach.
@@ -395,7 +398,8 @@ impl Coverage {
             WakeSource::Limit => Milestone::WaitsForLimit,
             WakeSource::SerialKey => Milestone::WaitsForTurn,
             WakeSource::Held => Milestone::WaitsForPerson,
-            WakeSource::Child | WakeSource::Reply => Milestone::WaitsForChild,
+            WakeSource::Child => Milestone::WaitsForChild,
+            WakeSource::Reply => unreachable!("{NOT_GENERATED}"),
         });
     }
 }
@@ -408,9 +412,10 @@ fn kind_of_client_command(command: &ClientCommand) -> Milestone {
         ClientCommand::ChangeRun(RunAction::Terminate, _) => Milestone::Terminate,
         ClientCommand::ChangeRun(RunAction::Pause, _) => Milestone::Pause,
         ClientCommand::ChangeRun(RunAction::Resume, _) => Milestone::Resume,
-        ClientCommand::RetryNow(_)
-        | ClientCommand::RepairEntity(_)
-        | ClientCommand::SettleOutgoing(_) => Milestone::Retry,
+        ClientCommand::RetryNow(_) => Milestone::Retry,
+        ClientCommand::RepairEntity(_) | ClientCommand::SettleOutgoing(_) => {
+            unreachable!("{NOT_GENERATED}")
+        }
         ClientCommand::Attach(_) => Milestone::Attach,
         ClientCommand::Advance(_) => Milestone::Advance,
         ClientCommand::Report(_) => Milestone::Report,
