@@ -31,6 +31,17 @@ use crate::{
 /// How often a call stores its payloads before the client has to repeat it.
 const UPLOADS_PER_CALL: usize = 3;
 
+/// Each request to an entity has a start, but only the first one begins a run.
+fn is_request_to_open_run(partition: &Partition, command: &ClientCommand) -> bool {
+    let ClientCommand::SendRequest(send) = command else {
+        return false;
+    };
+    let run = partition
+        .replica
+        .look(|rows| SnapshotRows(rows).run(&send.run));
+    matches!(run, Ok(Some(_)))
+}
+
 impl Api {
     /// Proposes a command and converts its reply. If another node leads the partition, that node
     /// answers the whole call.
@@ -113,7 +124,12 @@ impl Api {
     ) -> Result<(), Status> {
         // Another leader checks its own disk. Below the soft mark, this node has given its leadership away.
         if partition.replica.watch_leader().borrow().is_self {
-            self.disk.verify_command(command)?;
+            match self.disk.verify_command(command) {
+                Err(_) if is_request_to_open_run(partition, command) => {
+                    self.disk.verify_proposals()?
+                }
+                verdict => verdict?,
+            }
         }
         if partition.replica.is_cut_off() {
             return Err(status::not_leader(partition.number, None));
