@@ -20,7 +20,6 @@ async def handle(function: Function, entity: EntityType, local_steps: Container[
             state = entity.state.load(stored)
     except Exception as cause:  # `migrate` and constructors may raise anything
         return function.end({"unreadable_state": {"why": _explain(function, cause)}})
-    attributes = set(getattr(state, "__dict__", ()))
 
     reply_text, at = "null", ""
     if request is not None:  # otherwise the host only checks the state
@@ -36,7 +35,7 @@ async def handle(function: Function, entity: EntityType, local_steps: Container[
             reply_text = function.send_value(f"the reply of {handler._what}", reply, handler._reply_reader)
 
     with _refusing(function, "STATE_TYPE", "the new state cannot be stored"), _guard.unwatched():
-        entity.state.refuse_attributes(set(getattr(state, "__dict__", ())) - attributes)
+        entity.state.refuse_attributes(getattr(state, "__dict__", ()))
         state_text = entity.state.store(state, has_codec=function.has_codec)
     function.end({"handled": {"reply": reply_text, "state": state_text}}, at)
 

@@ -97,11 +97,13 @@ class StateFormat:
             encode(state, self.converter, has_codec=has_codec)  # raises if the state itself is the cause
             why = "would be changed by `migrate` or `dropped`, which have to leave a state of this version as it is"
             raise BadValue(why, cause.path) from cause
+        if encoded.losses:
+            raise encoded.losses[0]
         warn_of_losses(self._what, encoded)
         return encoded.text
 
     def refuse_attributes(self, names: Iterable[str]) -> None:
-        """Gets the attributes that a handler has added. `cents = 0` without a type is no field, and is not stored."""
+        """Gets the attributes of a state. `cents = 0` without a type is no field, and is not stored."""
         for name in sorted(names):
             is_cache = isinstance(getattr(self.cls, name, None), cached_property)
             if not is_cache and all(field.name != name for field in fields_of(self.cls)):

@@ -249,6 +249,33 @@ def test_a_model_stores_only_what_its_validators_accept(holdfast: Cluster) -> No
     asyncio.run(main())
 
 
+def test_a_state_that_would_come_back_changed_is_refused(holdfast: Cluster) -> None:
+    @hf.entity
+    @dataclass
+    class Debts:
+        by_user: Any = None
+
+        @hf.handler
+        async def lend(self, cx: hf.Cx) -> None:
+            self.by_user = {7: 300}  # the key would become a string
+
+    @hf.entity
+    @dataclass
+    class Visits:
+        def __post_init__(self) -> None:
+            self.seen: list[int] = []
+
+        @hf.handler
+        async def visit(self, cx: hf.Cx) -> None:
+            self.seen.append(7)
+
+    holdfast.serve(Debts, Visits)
+    with pytest.raises(hf.RequestRefused, match=r"STATE_TYPE.*by_user"):
+        holdfast.entity(Debts, "debts").request(Debts.lend)
+    with pytest.raises(hf.RequestRefused, match=r"STATE_TYPE.*seen"):
+        holdfast.entity(Visits, "visits").request(Visits.visit)
+
+
 def test_each_change_of_a_state_is_stored_exactly(holdfast: Cluster) -> None:
     @hf.entity
     @dataclass
