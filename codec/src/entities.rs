@@ -32,6 +32,7 @@ message! {
         8 => is_ending,
         9 => next_cut,
         10 => requests_since_cut,
+        11 => jumped,
     }
     StoredState { 1 => revision, 2 => parts }
     Sweep { 1 => workflow, 2 => version, 3 => after }

@@ -168,7 +168,8 @@ impl Function {
         let why = self
             .state
             .hide_cause(format_args!("the stored state does not fit"), why);
-        self.state.misfit("a stored state", "this code", why);
+        self.state
+            .misfit("a stored state", "a state of another type", why);
         pending::<()>().await;
     }
 }

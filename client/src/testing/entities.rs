@@ -128,6 +128,7 @@ impl State {
         let send = run_requests::send(message).map_err(bad_request)?;
         if let Ok(known) = self.request(run, id)
             && known.record.digest == send.digest
+            && known.record.outcome.is_none()
         {
             return Ok(run_requests::status(run, id, &known));
         }

@@ -50,6 +50,7 @@ async fn spend(account: &mut Account, cx: Cx, script: String) -> Result<i64, Fai
             ("sleep", _) => cx.sleep(HOUR).await?,
             ("credit", to) => _ = cx.request(to, DEPOSIT, 10).undo(WITHDRAW).await?,
             ("send", to) => cx.request(to, DEPOSIT, 10).send(),
+            ("flood", to) => (0..1_001).for_each(|_| cx.request(to, DEPOSIT, 1).send()),
             ("charge", to) => cx.request(to, WITHDRAW, 10).send(),
             ("later", to) => cx.request(to, DEPOSIT, 10).send_after(DAY),
             ("refuse", _) => return Err(Fail::new("NO", "not today")),

@@ -133,7 +133,7 @@ pub fn idempotency_key(
         KeyPurpose::Undo => ":undo",
     };
     if let Some(named) = named {
-        let round = named.round.unwrap_or(0).to_be_bytes();
+        let round = named.round.to_be_bytes();
         let parts = [
             namespace.as_bytes(),
             run.as_str().as_bytes(),

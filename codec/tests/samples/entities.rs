@@ -47,7 +47,7 @@ named!(REPAIRS, repair(EntityRepair),
     EntityRepair::RefuseRequest(_) => "refuse-request",
 );
 
-fn named_key(round: Option<u32>) -> NamedKey {
+fn named_key(round: u32) -> NamedKey {
     NamedKey {
         name: KEY_NAME,
         round,
@@ -180,6 +180,7 @@ fn entity() -> Run {
         first_row: Seq(12),
         first_operation: OperationNo(20),
         idle_since: AT,
+        jumped: Millis(500),
         idle_timeout: Some(Millis(60_000)),
         remember_ids: Millis(86_400_000),
         last_batch: 4,
@@ -259,15 +260,15 @@ pub fn rows_of_a_sender() -> [(Key, Row); 3] {
     let mut sender = full_run();
     let step = sender.step_mut(OperationNo(1)).unwrap();
     step.attempts.state = AttemptState::Sent(SENT);
-    step.key = Some(named_key(None));
-    sender.undos[0].key = Some(named_key(Some(0)));
+    step.key = Some(named_key(0));
+    sender.undos[0].key = Some(named_key(0));
     sender.undos[0].is_request = true;
     let outgoing = OutgoingRequest {
         sender: run(),
         spec: request_spec(Some(Millis(500))),
         input: bytes("10"),
         source: KeySource {
-            named: Some(named_key(Some(2))),
+            named: Some(named_key(2)),
             ..KeySource::numbered(Generation(1), OperationNo(4))
         },
         undo_attempt: Some(1),

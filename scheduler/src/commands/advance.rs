@@ -205,7 +205,9 @@ fn record_changes<R: Rows>(
         fold_journal(context, run, row)?;
         upgrade(context, run, advance, state)?;
         // A loop that has become an entity cleans up as a request does.
-        changes.end = run.entity.is_some().then(entities::completed);
+        if run.entity.is_some() {
+            changes.end = Some(entities::completed());
+        }
     }
     if let Some(state) = &changes.state {
         entities::state::change(context, run, state)?;

@@ -67,6 +67,13 @@ pub fn start_child<R: Rows>(
             return Ok(Some(refusal.into_outcome()));
         }
     };
+    if version.entity.is_some() && !spec.detached {
+        let why = format!(
+            "{} is an entity, which has no result; send it a request",
+            spec.workflow
+        );
+        return Ok(Some(ChildRefusal::new("REFUSED", why).into_outcome()));
+    }
     let mut earlier = None;
     if generation > Generation(1) {
         earlier = context.finished(&spec.run)?;

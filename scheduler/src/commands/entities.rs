@@ -18,6 +18,7 @@ use crate::{
     ids::{DeliveryNo, OperationNo, Seq},
     reply::End,
     rows::{Fault, Rows},
+    time::Millis,
     values::{
         entity::Entity,
         run::{Mode, Run},
@@ -135,6 +136,13 @@ pub fn prepare_next<R: Rows>(
 
 /// Tries postponed requests again, or ends an entity that has been idle for too long.
 pub fn fire<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run) -> Result<(), Fault> {
+    // A clock that jumps deletes nothing, so jumps do not count as idle time.
+    if let Some(entity) = &mut run.entity {
+        let jumped = context.now.since(context.steady_now);
+        let skipped = Millis(jumped.0.saturating_sub(entity.jumped.0));
+        entity.idle_since = entity.idle_since.after(skipped).min(context.now);
+        entity.jumped = jumped;
+    }
     prepare_next(context, run)?; // the code may have another idle timeout by now
     if run.entity_due().is_some_and(|due| due <= context.now) {
         state::change(context, run, &StateChange::Delete)?;

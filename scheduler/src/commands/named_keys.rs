@@ -52,10 +52,10 @@ pub fn of_handler<R: Rows>(
         Occurrence::Send(call) => format!("send {call}"),
     };
     let parts = [request.as_str(), spec.step.as_str(), &occurrence];
-    Ok(NamedKey {
-        name: KeyName::of(&parts.map(str::as_bytes)),
-        round: None,
-    })
+    let name = KeyName::of(&parts.map(str::as_bytes));
+    // A request that was undone is handled again if it is repeated after its outcome is forgotten.
+    let round = context.key_round(&run.id, name)?.unwrap_or(0);
+    Ok(NamedKey { name, round })
 }
 
 fn chosen<R: Rows>(
@@ -78,7 +78,7 @@ fn chosen<R: Rows>(
     {
         retire(context, &run.id, undo.key.filter(|key| key.name == name))?;
     }
-    let round = context.key_round(&run.id, name)?.or(Some(0));
+    let round = context.key_round(&run.id, name)?.unwrap_or(0);
     Ok(Some(NamedKey { name, round }))
 }
 
@@ -88,10 +88,7 @@ pub fn retire<R: Rows>(
     run: &RunId,
     key: Option<NamedKey>,
 ) -> Result<(), Fault> {
-    if let Some(NamedKey {
-        name,
-        round: Some(round),
-    }) = key
+    if let Some(NamedKey { name, round }) = key
         && context.key_round(run, name)? <= Some(round)
     {
         context.put(Key::KeyRound(run.clone(), name), Row::Count(round + 1));

@@ -43,7 +43,7 @@ pub fn send<R: Rows>(
     {
         return Ok(Rejected::IdConflict(request.run.clone()).into());
     }
-    let first = context.request(&request.run, &request.id)?;
+    let first = settled_requests::remembered(context, &request.run, &request.id)?;
     if let Some(first) = &first {
         let is_same = |name| (name, first.digest) == (&request.name, request.digest);
         if !first.name.as_ref().is_none_or(is_same) {

@@ -54,6 +54,27 @@ pub fn store<R: Rows>(
     Ok(())
 }
 
+/// The record that makes a request a repeat. An entity ignores an expired one that is still stored. Otherwise a quiet account
+/// would take its half of a transfer for a repeat, while a busy one carries out the other half.
+pub fn remembered<R: Rows>(
+    context: &ApplyContext<'_, R>,
+    run: &RunId,
+    id: &RequestId,
+) -> Result<Option<Arc<RequestRecord>>, Fault> {
+    let record = context.request(run, id)?;
+    if let Some(record) = record.as_ref().filter(|record| record.outcome.is_some())
+        && let Some(period) = context
+            .request_numbers(run)?
+            .unwrap_or_default()
+            .remembered_for
+        && let Some(settled) = context.settled_request(run, record.number)?
+        && settled.at.after(period) <= context.steady_now
+    {
+        return Ok(None);
+    }
+    Ok(record)
+}
+
 /// Sets how long a run remembers outcomes, also after its end.
 pub fn remember_for<R: Rows>(
     context: &mut ApplyContext<'_, R>,

@@ -187,6 +187,14 @@ fn start_or_attach_to<R: Rows>(
     let Some(version) = version_for(context, &command.workflow, &command.run)? else {
         return Ok(views::unknown_workflow(context, &command.workflow)?.into());
     };
+    if let Some(earlier) = &earlier
+        && earlier.entity_state.is_some_and(|state| state.parts > 0)
+        && (version.entity.is_none() || earlier.workflow != command.workflow)
+    {
+        let why = "it is an entity, whose state this start would lose; restart it with its handlers, or use another ID";
+        let (run, status, why) = (earlier.id.clone(), earlier.end.status(), why.to_owned());
+        return Ok(Rejected::NotNow { run, status, why }.into());
+    }
     let payloads = large_payload::started_with(command);
     if let Some(rejected) = store_part::find_incomplete(context, &command.run, payloads)? {
         return Ok(rejected.into());

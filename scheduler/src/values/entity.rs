@@ -24,6 +24,8 @@ pub struct Entity {
     pub first_operation: OperationNo,
     /// When the last request has ended.
     pub idle_since: Timestamp,
+    /// How far the group clock had jumped in total by then.
+    pub jumped: Millis,
     /// As in `EntitySpec`, like the next field.
     pub idle_timeout: Option<Millis>,
     pub remember_ids: Millis,

@@ -23,6 +23,6 @@ impl KeyName {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NamedKey {
     pub name: KeyName,
-    /// How often the effect with this name was undone before. `None` if the name follows from a request, which uses it once.
-    pub round: Option<u32>,
+    /// How often the effect with this name was undone before.
+    pub round: u32,
 }

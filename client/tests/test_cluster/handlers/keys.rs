@@ -56,3 +56,13 @@ async fn a_repeat_after_weeks_gets_the_first_outcome() {
     bank.spend("map").await.unwrap();
     assert_eq!(bank.spend("wire").await, Ok(90));
 }
+
+#[tokio::test]
+async fn a_repeat_after_the_outcome_has_expired_is_handled_and_has_new_keys_for_what_was_undone() {
+    let bank = Bank::on(TestCluster::new(), ACCOUNT.remember_ids(DAY)).await;
+    bank.begin("wire sleep").await;
+    bank.ada.run().cancel("not today").await.unwrap();
+    bank.cluster.advance(2 * DAY).await;
+    assert_eq!(bank.spend("wire sleep").await, Ok(90));
+    assert_eq!(bank.wired(), 10);
+}

@@ -98,3 +98,35 @@ async fn a_state_is_replaced_only_if_it_is_unchanged_and_no_request_is_in_progre
         .unwrap();
     assert_eq!(bank.ada.request(DEPOSIT, 1).await.unwrap(), 8);
 }
+
+#[tokio::test]
+async fn a_start_of_another_workflow_does_not_delete_the_state_of_a_terminated_entity() {
+    let bank = Bank::open().await;
+    bank.ada.run().terminate("fraud").await.unwrap();
+    let start = bank.client.start(WIRING, "ada", ());
+    assert!(
+        start
+            .if_ended(holdfast::Ended::NewGeneration)
+            .await
+            .is_err()
+    );
+    assert_eq!(bank.cents("ada").await, 100);
+}
+
+#[tokio::test]
+async fn a_parent_cannot_wait_for_an_entity_as_its_child() {
+    const PARENT: Workflow<(), ()> = Workflow::new("parent");
+    const AS_WORKFLOW: Workflow<(), ()> = Workflow::new("account");
+    let bank = Bank::open().await;
+    let worker = bank
+        .worker()
+        .workflow(PARENT, async |cx, ()| Ok(cx.child(AS_WORKFLOW, ()).await?));
+    bank.cluster.spawn(worker).await;
+    let failed = bank
+        .client
+        .start(PARENT, "p", ())
+        .result()
+        .await
+        .unwrap_err();
+    assert!(failed.to_string().contains("send it a request"), "{failed}");
+}

@@ -173,3 +173,69 @@ async fn a_request_that_cannot_be_received_fails_with_the_reason() {
         "RUN_ENDED"
     );
 }
+
+#[tokio::test]
+async fn a_restart_does_not_repeat_a_request_whose_undo_was_refused() {
+    const GIFT: Workflow<(), i64> = Workflow::new("gift");
+    let bank = Bank::open().await;
+    let worker = bank.worker().workflow(GIFT, async |cx, ()| {
+        cx.request("bob", DEPOSIT, 10).undo(WITHDRAW).await?;
+        cx.sleep(HOUR).await?;
+        Ok(cx.request("ada", WITHDRAW, 200).await?)
+    });
+    bank.cluster.spawn(worker).await;
+    let run = bank.client.start(GIFT, "gift", ()).await.unwrap();
+    bank.settle().await;
+    let bob = bank.client.entity(ACCOUNT, "bob");
+    bob.request(WITHDRAW, 10).await.unwrap();
+    bank.cluster.advance(DAY).await;
+    assert_eq!(run.status().await.unwrap(), Status::Paused);
+    run.terminate("Bob has spent it").await.unwrap();
+    bank.ada.request(DEPOSIT, 100).await.unwrap();
+    run.restart_from_failure().await.unwrap();
+    bank.cluster.advance(DAY).await;
+    assert_eq!((bank.cents("ada").await, bank.cents("bob").await), (0, 0));
+}
+
+#[tokio::test]
+async fn a_restart_needs_the_outcome_of_a_request_that_has_lost_a_race() {
+    let bank = Bank::open().await;
+    let run = call(&bank, "race").await;
+    bank.cluster.advance(HOUR / 2).await;
+    run.terminate("too slow").await.unwrap();
+    let refused = run.restart_from_failure().await.err().unwrap();
+    assert!(refused.to_string().contains("no outcome yet"), "{refused}");
+    bank.cluster.advance(HOUR).await;
+    run.restart_from_failure().await.unwrap();
+    bank.cluster.advance(DAY).await;
+    assert_eq!(bank.cents("ada").await, 100);
+}
+
+#[tokio::test]
+async fn a_send_that_met_a_terminated_entity_does_not_use_up_its_key_name() {
+    const SENDER: Workflow<(), ()> = Workflow::new("sender");
+    let bank = Bank::open().await;
+    let worker = bank.worker().workflow(SENDER, async |cx, ()| {
+        for _ in 0..3 {
+            cx.request("ada", DEPOSIT, 10).key_name("bonus").send();
+            cx.sleep(HOUR).await?;
+        }
+        Ok(())
+    });
+    bank.cluster.spawn(worker).await;
+    bank.ada.run().terminate("fraud").await.unwrap();
+    let run = bank.client.start(SENDER, "sender", ()).await.unwrap();
+    bank.settle().await;
+    bank.ada.run().restart().await.unwrap();
+    run.result().await.unwrap();
+    assert_eq!(bank.cents("ada").await, 110);
+}
+
+#[tokio::test]
+async fn a_handler_that_sends_too_many_requests_is_refused_and_sends_none() {
+    let bank = Bank::open().await;
+    let refused = bank.spend("flood:bob").await.unwrap_err();
+    assert_eq!(refused, "SENDS_TOO_LARGE");
+    bank.settle().await;
+    assert_eq!((bank.cents("ada").await, bank.cents("bob").await), (100, 0));
+}

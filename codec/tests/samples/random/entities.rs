@@ -80,6 +80,7 @@ impl Choices {
             first_row: Seq(self.n32()),
             first_operation: self.operation_no(),
             idle_since: self.time(),
+            jumped: self.span(),
             idle_timeout: self.maybe(Self::span),
             remember_ids: self.span(),
             last_batch: self.n32(),
@@ -147,7 +148,7 @@ impl Choices {
     pub(super) fn named_key(&mut self) -> NamedKey {
         NamedKey {
             name: self.key_name(),
-            round: self.maybe(Self::n32),
+            round: self.n32(),
         }
     }
 }

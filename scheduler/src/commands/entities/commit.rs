@@ -216,6 +216,7 @@ fn settle<R: Rows>(
     }
     let entity = entity_of(run);
     entity.idle_since = context.now;
+    entity.jumped = context.now.since(context.steady_now);
     entity.requests_since_cut += 1;
     Ok(())
 }

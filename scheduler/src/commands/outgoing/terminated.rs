@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{retire_if_withdrawn, store};
-use crate::{views,
+use crate::{
     apply_context::ApplyContext,
     entry::RequestReply,
     ids::OperationNo,
@@ -14,14 +14,16 @@ use crate::{views,
         run::{FinishedRun, KeySource, Run},
         step::PendingUndo,
     },
+    views,
 };
 
 /// A restart counts an undo that has begun as done. But one that the other run has refused has changed nothing.
 pub fn forget_refused_undos(run: &mut Run) {
     let unanswered = format!("[{UNANSWERED}]");
     for undo in run.undos.iter_mut().filter(|undo| undo.is_request) {
-        undo.attempts
-            .take_if(|attempts| attempts.is_held() && !attempts.last_error.starts_with(&unanswered));
+        undo.attempts.take_if(|attempts| {
+            attempts.is_held() && !attempts.last_error.starts_with(&unanswered)
+        });
     }
 }
 

@@ -7,7 +7,9 @@ use std::{collections::BTreeSet, sync::Arc};
 use super::{children::find_not_started, unreadable::UnreadableRequests};
 use crate::{
     bounds,
-    commands::{completed_children::refuse_if_undoable, earlier_generation, outgoing, start::version_for},
+    commands::{
+        completed_children::refuse_if_undoable, earlier_generation, outgoing, start::version_for,
+    },
     entry::{Operation, OperationKind, RestartPoint, StepSelector},
     ids::{Name, OperationNo, RunId, Seq, Version},
     levels,
