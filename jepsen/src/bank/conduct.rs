@@ -226,6 +226,11 @@ impl Bank {
                 missing.push(format!("no payment of the kind {kind:?} was accepted"));
             }
         }
+        let books = self.books.lock();
+        let is_judged = |record| !super::audit::is_excused(&books, record);
+        if !books.payments.iter().any(is_judged) {
+            missing.push("losses excuse all payments".to_owned());
+        }
         missing
     }
 
