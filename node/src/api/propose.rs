@@ -126,7 +126,7 @@ impl Api {
         if partition.replica.watch_leader().borrow().is_self {
             match self.disk.verify_command(command) {
                 Err(_) if is_request_to_open_run(partition, command) => {
-                    self.disk.verify_proposals()?
+                    self.disk.verify_proposals()?;
                 }
                 verdict => verdict?,
             }

@@ -116,7 +116,7 @@ async fn print_state(run: &AnyRun, format: Format) -> Result<(), Failure> {
             "{id} has its initial state, which only its workers know"
         )),
         [whole] if whole.first() != Some(&0) => {
-            print_payload(Payload::from_stored(whole).text(), format)
+            print_payload(Payload::from_stored(whole).text(), format);
         }
         _ => {
             return Err(Failure::error(format!(

@@ -106,6 +106,12 @@ fn disk_is_full<T>(result: Result<T, ClientError>) -> Option<String> {
     }
 }
 
+fn assert_only_open_runs_take_requests(test: &TestCluster) {
+    let request = |id| format!("run request {id} ping --start shop --start-input \"x\" --no-wait");
+    test.call(&request("waits")).exits_with(0, &[]);
+    test.call(&request("new")).exits_with(1, &["HF1004"]);
+}
+
 /// Asserts that `cluster status` names the node, the mark and what to do. The cluster still has a quorum.
 fn assert_status_names(test: &TestCluster, mark: &str) {
     let mark = format!("is below the {mark} mark (disk.{mark})");
@@ -151,6 +157,7 @@ async fn a_full_disk_refuses_starts_and_then_changes_until_space_is_freed() {
         .await;
     assert_low_space(&message, 15, "new starts are");
     assert_status_names(&test, "soft");
+    assert_only_open_runs_take_requests(&test);
     waits.signal(GO, true).id("go").await.unwrap();
     assert_eq!(waits.result_within(TIMEOUT).await.unwrap(), "shop");
     for id in started {

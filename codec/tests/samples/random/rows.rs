@@ -386,7 +386,6 @@ impl Choices {
         holdfast_codec::rows::status_from_number(number).unwrap()
     }
 
-    #[expect(clippy::too_many_lines, reason = "one line for each field")]
     fn run(&mut self) -> Run {
         let open = self.list(|choices| (choices.operation_no(), choices.open()));
         Run {

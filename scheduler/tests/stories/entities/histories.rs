@@ -174,21 +174,21 @@ impl History {
         let age = self.below(4);
         let recent = format!("r{}", self.requests.saturating_sub(age));
         match self.below(17) {
-            0 | 1 => self.send(withdraw_request(&recent)),
-            2 => self.send(send_request("ada", &recent)),
-            3 | 4 => self.repair(EntityRepair::RefuseRequest(request(&recent))),
-            5 => self.replace_state(),
-            6 | 7 => self.send(change_run(&self.story, RunAction::Cancel)),
-            8 => self.send(change_run(&self.story, RunAction::Pause)),
-            9 => self.send(change_run(&self.story, RunAction::Terminate)),
-            10 => self.send(change_run(&self.story, RunAction::Delete)),
-            11 => self.send(deploy(&self.story, 1)),
-            12 => self.send(deploy(&self.story, 2)),
-            13 => self.propose(collect(&self.story)),
-            14 => self.replace_worker(),
-            15 => return self.story.elect_leader(),
-            _ => return self.continue_run(),
-        };
+            0 | 1 => _ = self.send(withdraw_request(&recent)),
+            2 => _ = self.send(send_request("ada", &recent)),
+            3 | 4 => _ = self.repair(EntityRepair::RefuseRequest(request(&recent))),
+            5 => _ = self.replace_state(),
+            6 | 7 => _ = self.send(change_run(&self.story, RunAction::Cancel)),
+            8 => _ = self.send(change_run(&self.story, RunAction::Pause)),
+            9 => _ = self.send(change_run(&self.story, RunAction::Terminate)),
+            10 => _ = self.send(change_run(&self.story, RunAction::Delete)),
+            11 => _ = self.send(deploy(&self.story, 1)),
+            12 => _ = self.send(deploy(&self.story, 2)),
+            13 => _ = self.propose(collect(&self.story)),
+            14 => _ = self.replace_worker(),
+            15 => self.story.elect_leader(),
+            _ => self.continue_run(),
+        }
     }
 
     fn repair(&mut self, repair: EntityRepair) -> Reply {

@@ -63,7 +63,7 @@ impl Ledger {
                 }
             }
             Command::Client(ClientCommand::SettleOutgoing(settled)) => {
-                self.record_settled(before, settled)
+                self.record_settled(before, settled);
             }
             Command::Client(ClientCommand::Advance(advance)) if advance.run == ada() => {
                 let done = advance.results.iter().filter(|result| is_done(result));
@@ -166,10 +166,10 @@ impl Ledger {
             }
             RequestOutcome::Withdrawn if !was_in_progress => self.reach("withdrawn"),
             RequestOutcome::NotReceived(Status::Terminated) if !was_in_progress => {
-                self.reach("not received")
+                self.reach("not received");
             }
             RequestOutcome::Unanswered(Status::Terminated) if was_in_progress => {
-                self.reach("unanswered")
+                self.reach("unanswered");
             }
             wrong => panic!("{id} has the outcome {wrong:?}"),
         }

@@ -127,6 +127,10 @@ impl History {
         }
     }
 
+    #[expect(
+        clippy::same_functions_in_if_condition,
+        reason = "each call is a new draw"
+    )]
     fn next_operations(&mut self, lease: &mut Lease) -> Vec<OperationKind> {
         if let Some((id, first)) = lease.in_progress.clone() {
             return if self.one_in(3) {
@@ -156,6 +160,10 @@ impl History {
         vec![self.commit(lease, batch)]
     }
 
+    #[expect(
+        clippy::same_functions_in_if_condition,
+        reason = "each call is a new draw"
+    )]
     fn quick_outcome(&mut self, id: &str) -> HandledRequest {
         if self.one_in(8) {
             handled(id, None)
