@@ -1,4 +1,6 @@
-//! Entities on real nodes. This file has their worker and what the tests share.
+//! Entities on real nodes.
+//!
+//! This file has their worker and what the tests share.
 
 mod access;
 mod commands;

@@ -1,4 +1,6 @@
-//! Decides how a request of a workflow is delivered. Nodes and test clusters make the calls.
+//! Decides how a request of a workflow is delivered.
+//!
+//! Nodes and test clusters make the calls.
 //!
 //! Each call can be repeated, by any node. The sender learns that its request was not handled only after a withdrawal has made
 //! that final, because the call of an earlier leader may still be on its way.

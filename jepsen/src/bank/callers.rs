@@ -1,4 +1,6 @@
-//! The callers of the bank. They make new payments, and repeat in a random order those whose outcome is missing or lost.
+//! The callers of the bank.
+//!
+//! They make new payments, and repeat in a random order those whose outcome is missing or lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

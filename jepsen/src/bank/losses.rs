@@ -1,4 +1,6 @@
-//! Restores and recoveries that lose acknowledged payments. Workers and callers keep running, and find the new cluster.
+//! Restores and recoveries that lose acknowledged payments.
+//!
+//! Workers and callers keep running, and find the new cluster.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,6 @@
-//! The outside bank. It honours idempotency keys, answers after a random time, and loses some of its answers.
+//! The outside bank.
+//!
+//! It honours idempotency keys, answers after a random time, and loses some of its answers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

@@ -1,4 +1,6 @@
-//! What the callers and the outside bank record. Times are nanoseconds of the machine's monotonic clock.
+//! What the callers and the outside bank record.
+//!
+//! Times are nanoseconds of the machine's monotonic clock.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,6 @@
-//! The worker of the bank in Rust, with three versions of the accounts. Handlers and workflows reply with the fee.
+//! The worker of the bank in Rust, with three versions of the accounts.
+//!
+//! Handlers and workflows reply with the fee.
 //!
 //! `jepsen/python/bank.py` and `typescript/test/faults/bank.ts` do the same.
 

@@ -1,4 +1,6 @@
-//! `bench requests`: callers add 1 to counters, and wait for the replies. A counter is a loop or an entity.
+//! `bench requests`: callers add 1 to counters, and wait for the replies.
+//!
+//! A counter is a loop or an entity.
 
 use std::{
     cell::RefCell,

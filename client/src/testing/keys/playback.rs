@@ -1,4 +1,6 @@
-//! Plays a recording in a new cluster. Steps do not run there: they get their recorded results, one at a time.
+//! Plays a recording in a new cluster.
+//!
+//! Steps do not run there: they get their recorded results, one at a time.
 
 use std::{
     collections::BTreeMap,

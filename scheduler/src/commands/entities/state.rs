@@ -1,4 +1,6 @@
-//! The rows with the state of an entity. They belong to no generation, so a restart continues with them.
+//! The rows with the state of an entity.
+//!
+//! They belong to no generation, so a restart continues with them.
 
 use bytes::Bytes;
 

@@ -1,4 +1,6 @@
-//! The requests that were in flight when their sender was terminated. Their outcomes matter to its restart.
+//! The requests that were in flight when their sender was terminated.
+//!
+//! Their outcomes matter to its restart.
 
 use std::sync::Arc;
 

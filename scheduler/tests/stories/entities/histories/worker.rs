@@ -1,4 +1,6 @@
-//! The worker of a random history. It computes new states from what it has read when it got its lease.
+//! The worker of a random history.
+//!
+//! It computes new states from what it has read when it got its lease.
 
 use super::*;
 
