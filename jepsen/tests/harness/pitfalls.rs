@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 /// The number of rows in docs/internals/pitfalls.md.
 const PITFALLS: usize = 55;
 /// The number of rows in docs/internals/catalogue.md.
-const CATALOGUE_BUGS: usize = 49;
+const CATALOGUE_BUGS: usize = 53;
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
