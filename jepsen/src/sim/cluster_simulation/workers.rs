@@ -67,6 +67,7 @@ async fn run_worker_process(
         limits: Vec::new(),
         slots: 8,
         protocol: Protocol::FIRST,
+        entities: Vec::new(),
     });
     let attached = partition.replica.propose(Proposal::from(attach)).await;
     let Ok((Reply::Attached { session, .. }, _)) = attached else {
