@@ -1,5 +1,6 @@
 /** The state of an entity, which operators can replace, or that of a loop at its last fold. */
 import { useState } from 'preact/hooks';
+import { refreshReads } from '../api/cached-read';
 import { change } from '../api/client';
 import { isAbout } from '../api/refresh';
 import { permits, sessionState } from '../api/session';
@@ -17,7 +18,7 @@ import { sizeOf } from '../lib/encoded';
 import { stringify, typedJson } from '../lib/json';
 import { plural } from '../lib/text';
 
-/** No event says that somebody else has replaced the state. */
+/** No event says that the state was replaced. */
 const REFRESH_INTERVAL_MS = 10_000;
 
 const foldIn = (row?: JournalRow) => row?.intents.find((intent) => intent.kind === 'fold');
@@ -110,7 +111,7 @@ function ReplaceDialog({ id, stored }: { id: string; stored: EntityState }) {
           { state: typedJson(text), revision, reason: textOf(form, 'reason') },
         ),
       () => `Replaced the state of ${id}.`,
-    );
+    ).finally(refreshReads);
   return (
     <Dialog title={`Replace the state of ${id}?`} action="Replace state" isDangerous onSubmit={replace}>
       <p>The old state is not kept. Nothing is replaced if it has changed since you opened this dialog.</p>
