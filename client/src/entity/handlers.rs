@@ -173,7 +173,7 @@ impl<S: Data + Default> Handlers<S> {
         }
         if !matches!(self.entity.migrated(&written.json), Ok(None)) {
             return Err(
-                "the migration would change it again; let it convert only older states".to_owned(),
+                "the migration would change it again; it may convert only older states".to_owned(),
             );
         }
         self.read_all(&written.json)?;

@@ -115,7 +115,7 @@ pub fn after_send(request: &OutgoingRequest, answer: Answer, now: Timestamp) -> 
         Err(failed) => failed,
     };
     match failed.code {
-        // A withdrawal would concern the request or the run of somebody else.
+        // A withdrawal would concern the request or the run of another sender.
         Some(codes::KEY_REUSED | codes::ID_CONFLICT | codes::OUTSIDE_LIMITS) => {
             Next::Settle(refusal("REFUSED", failed.message))
         }

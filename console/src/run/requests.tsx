@@ -39,7 +39,7 @@ export function Requests({ run, received, place }: Props & { received: ListedReq
   const queued = useQueue(run).filter(({ id }) => !known.has(id));
   // Of a long queue, the requests that come next matter most.
   const shown = [...received.slice(-most), ...queued.slice(0, most)].reverse();
-  // A busy entity must not push away the request that somebody reads.
+  // A busy entity must not push away the request that the user is reading.
   if (opened && !shown.some(({ id }) => id === opened.id)) {
     const latest = received.find(({ id }) => id === opened.id) ?? (opened.to && opened);
     if (latest) shown.push(latest);

@@ -74,7 +74,7 @@ pub(crate) async fn check(
         return Ok(());
     }
     let advice = if super::has_handlers(client, &request.name, version).await? {
-        "entities take a new version at once, so first let it read their states, with `migrate` or `dropped`"
+        "entities take a new version at once, so that version has to read their states; use `migrate` or `dropped`"
     } else {
         "let these finish with their own version"
     };
