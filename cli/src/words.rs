@@ -92,11 +92,12 @@ pub fn reason(stored: &str) -> &str {
     }
 }
 
-/// A line for the serial key, and one for the priority, as far as a run has them.
-pub fn run_order(serial_key: &str, priority: i32) -> Vec<String> {
+/// A line each for the serial key, the priority and the tenant, as far as a run has them.
+pub fn run_order(serial_key: &str, priority: i32, tenant: &str) -> Vec<String> {
     let key = (!serial_key.is_empty()).then(|| format!("serial key  {serial_key}"));
     let priority = (priority != 0).then(|| format!("priority  {priority}"));
-    key.into_iter().chain(priority).collect()
+    let tenant = (!tenant.is_empty()).then(|| format!("tenant  {tenant}"));
+    key.into_iter().chain(priority).chain(tenant).collect()
 }
 
 /// Writes a number with its noun, such as `1 step` or `3 steps`.

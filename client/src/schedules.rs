@@ -199,7 +199,7 @@ impl NewSchedule {
         self
     }
 
-    /// Lets an update give a field its default: `timeout`, `attributes`, `serial_key`, `from` or `jitter`, for example.
+    /// Lets an update give a field its default: `timeout`, `attributes`, `serial_key`, `tenant`, `from` or `jitter`, for example.
     pub fn unset(self, field: &str) -> Self {
         self.changes(field)
     }
@@ -306,6 +306,12 @@ impl NewSchedule {
     pub fn priority(mut self, priority: i32) -> Self {
         self.start.priority = priority;
         self.changes("priority")
+    }
+
+    /// Sets the tenant of each run. See [`Start::tenant`](crate::Start::tenant).
+    pub fn tenant(mut self, tenant: impl Into<String>) -> Self {
+        self.start.tenant = Some(tenant.into());
+        self.changes("tenant")
     }
 
     /// Creates or changes the schedule, and returns it as the cluster describes it, with its next ten times.

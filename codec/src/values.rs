@@ -9,7 +9,7 @@ use holdfast_scheduler::{
     ids::{
         AdvanceNo, BatchPlace, DeliveryNo, Digest, Epoch, FeatureLevel, Fence, Generation,
         LimitName, Name, NodeId, OperationNo, ParentSpan, PayloadId, Priority, ProcessId, Protocol,
-        RequestId, RunId, Seq, SerialKey, SessionId, Token, Version,
+        RequestId, RunId, Seq, SerialKey, SessionId, Tenant, Token, Version,
     },
     time::{Millis, Timestamp},
     values::named_key::KeyName,
@@ -303,7 +303,8 @@ macro_rules! names {
 }
 names!(
     LimitName: interned, Name: interned, ProcessId: Arc::from, RequestId: Arc::from, RunId: Arc::from,
-    SerialKey: Arc::from
+    SerialKey: Arc::from,
+    Tenant: Arc::from
 );
 
 const INTERNED_NAMES: usize = 1 << 10;

@@ -1,4 +1,4 @@
-//! The rule for names that may come from data: run ids, serial keys, limits, queues and attributes.
+//! The rule for names that may come from data: run ids, serial keys, tenants, limits, queues and attributes.
 //!
 //! Clients and the API of nodes bring such a name into one form. The replicated core only compares bytes, because the
 //! tables of Unicode differ between releases.

@@ -352,6 +352,8 @@ names! {
     RequestId("request id", bounds::RUN_ID_BYTES_MAX, Symbols::Printable);
     /// Runs of one key run one after the other.
     SerialKey("serial key", bounds::RUN_ID_BYTES_MAX, Symbols::Text);
+    /// The customer or team that a run works for. Tenants take turns at workers and at limits.
+    Tenant("tenant", bounds::RUN_ID_BYTES_MAX, Symbols::Text);
     /// Each worker process mints one when it starts.
     ProcessId("process id", bounds::NAME_BYTES_MAX, Symbols::Listed("._-:@/"));
 }

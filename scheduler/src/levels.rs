@@ -122,6 +122,7 @@ pub const RELEASE_0_3_0: FeatureLevel = FeatureLevel(6);
 /// - a full queue admits a request that its run waits for;
 /// - API keys can have the role `client`, and partitions remember which log entries they have lost (`LostEntries`);
 /// - runs can be entities, which have a stored state and handle requests (`commands::entities`);
+/// - runs have tenants, which their children and the entities that they create inherit;
 /// - workflows send requests, which nodes deliver (`OutgoingRequest`);
 /// - the idempotency key of a step can follow from a name (`KeyName`).
 pub const RELEASE_0_4_0: FeatureLevel = FeatureLevel(7);

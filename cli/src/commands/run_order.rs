@@ -1,4 +1,4 @@
-//! The options for the order of runs: their serial key and their priority.
+//! The options for the order of runs: their serial key, their priority and their tenant.
 
 use clap::builder::NonEmptyStringValueParser;
 
@@ -10,4 +10,7 @@ pub struct RunOrder {
     /// From -100 to 100; the highest gets workers first
     #[arg(long, allow_negative_numbers = true, default_value_t = 0, value_parser = clap::value_parser!(i32).range(-100..=100))]
     pub priority: i32,
+    /// Customer or team of the run; tenants take turns
+    #[arg(long, hide_short_help = true, value_parser = NonEmptyStringValueParser::new())]
+    pub tenant: Option<String>,
 }

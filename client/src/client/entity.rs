@@ -28,6 +28,7 @@ impl Client {
             client: self.clone(),
             entity,
             id: id.into(),
+            tenant: None,
         }
     }
 }
@@ -37,17 +38,28 @@ pub struct EntityHandle<S> {
     client: Client,
     entity: Entity<S>,
     id: String,
+    tenant: Option<String>,
 }
 
 show_fields!(EntityHandle<S>, |handle| id: handle.id);
 
 impl<S> Clone for EntityHandle<S> {
     fn clone(&self) -> Self {
-        self.client.entity(self.entity, &self.id)
+        Self {
+            tenant: self.tenant.clone(),
+            ..self.client.entity(self.entity, &self.id)
+        }
     }
 }
 
 impl<S: Data + Default> EntityHandle<S> {
+    /// Sets the tenant that the entity gets if a request of this handle creates it. See [`Start::tenant`](crate::Start::tenant).
+    #[must_use]
+    pub fn tenant(mut self, tenant: impl Into<String>) -> Self {
+        self.tenant = Some(tenant.into());
+        self
+    }
+
     /// Sends a request, and waits for the reply of its handler, as [`Run::request`] does.
     pub fn request<I: Data, O: Data>(
         &self,
@@ -55,7 +67,10 @@ impl<S: Data + Default> EntityHandle<S> {
         input: I,
     ) -> OutgoingRequest<O> {
         // The run may still be a loop with this name, which would begin again without its state.
-        let start = self.client.start(self.entity.workflow, &self.id, ());
+        let mut start = self.client.start(self.entity.workflow, &self.id, ());
+        if let Some(tenant) = &self.tenant {
+            start = start.tenant(tenant);
+        }
         start
             .if_ended(Ended::Reject)
             .request(handler.request, input)

@@ -59,6 +59,8 @@ pub struct RunSummary {
     pub serial_key: Option<String>,
     /// The priority of the run. See [`Start::priority`](crate::Start::priority).
     pub priority: i32,
+    /// The tenant of the run. See [`Start::tenant`](crate::Start::tenant).
+    pub tenant: Option<String>,
     /// Whether a step or an undo has failed and is retried. That includes the time of its next attempt.
     pub is_retrying: bool,
     /// The error that the run has now, or has failed with. Of several, it is one that the filters select.
@@ -309,6 +311,7 @@ fn summary(run: v1::RunSummary) -> RunSummary {
         parent: (!run.parent_run_id.is_empty()).then_some(run.parent_run_id),
         serial_key: Some(run.serial_key).filter(|key| !key.is_empty()),
         priority: run.priority,
+        tenant: Some(run.tenant).filter(|tenant| !tenant.is_empty()),
         is_retrying: run.retrying,
         error: run.error.map(|error| ListedError {
             step: Some(error.step).filter(|step| !step.is_empty()),

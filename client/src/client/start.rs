@@ -200,6 +200,23 @@ impl<O> Start<O> {
         self
     }
 
+    /// Names the customer or team that the run works for, with any printable text of at most 200 bytes.
+    ///
+    /// Within a priority, tenants take turns at workers and at limits, so the backlog of one does not hold up the others.
+    /// All runs without a tenant count as one. The children of the run, and the entities that it creates, inherit it.
+    ///
+    /// ```no_run
+    /// # use holdfast::{Client, ClientError, Workflow};
+    /// # const IMPORT: Workflow<String, ()> = Workflow::new("import");
+    /// # async fn demo(client: Client) -> Result<(), ClientError> {
+    /// client.start(IMPORT, "import-2019", "archive".to_string()).tenant("acme").await?;
+    /// # Ok(()) }
+    /// ```
+    pub fn tenant(mut self, tenant: impl Into<String>) -> Self {
+        self.request.tenant = Some(tenant.into());
+        self
+    }
+
     /// Makes the run a part of the caller's trace.
     ///
     /// `header` is the `traceparent` header of W3C Trace Context, as

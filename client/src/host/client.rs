@@ -72,6 +72,8 @@ pub(super) struct NewRun {
     attributes: BTreeMap<String, Attribute>,
     serial_key: Option<String>,
     priority: Option<i32>,
+    #[serde(default, deserialize_with = "holdfast_proto::json::optional_id")]
+    tenant: Option<String>,
     traceparent: Option<String>,
     if_ended: Ended,
     request: Option<String>,
@@ -304,6 +306,7 @@ impl NewRun {
             .with_ms(self.timeout_ms, Start::timeout)
             .with(self.serial_key, Start::serial_key)
             .with(self.priority, Start::priority)
+            .with(self.tenant, Start::tenant)
             .with(self.traceparent.as_deref(), Start::traceparent)
             .with(self.request, Start::under)
             .with(self.signal_id, Start::signal_id)

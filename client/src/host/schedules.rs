@@ -57,6 +57,8 @@ pub(super) struct Settings {
     attributes: BTreeMap<String, Attribute>,
     serial_key: Option<String>,
     priority: Option<i32>,
+    #[serde(default, deserialize_with = "holdfast_proto::json::optional_id")]
+    tenant: Option<String>,
 }
 
 impl Call {
@@ -111,6 +113,7 @@ impl Settings {
             .with_ms(self.timeout_ms, NewSchedule::timeout)
             .with(self.serial_key, NewSchedule::serial_key)
             .with(self.priority, NewSchedule::priority)
+            .with(self.tenant, NewSchedule::tenant)
             .with_each(self.attributes, |new, (name, value)| {
                 new.attribute(&name, value)
             })

@@ -310,11 +310,12 @@ impl Part for Attribute {
     }
 }
 
-/// Starts, open runs and finished runs have the same two fields for it.
+/// Starts, open runs and finished runs have the same fields for it.
 impl Part for RunOrder {
     fn read(order: &mut Option<Self>, number: u32, field: Field<'_>) -> Result<(), DecodeError> {
         let order = order.get_or_insert_default();
         match number {
+            79 => order.tenant = Value::read(field)?,
             80 => order.serial_key = Value::read(field)?,
             81 => order.priority = Value::read(field)?,
             _ => {}
@@ -323,6 +324,7 @@ impl Part for RunOrder {
     }
 
     fn write(&self, out: &mut Writer) {
+        out.field(79, &self.tenant);
         out.field(80, &self.serial_key);
         out.field(81, &self.priority);
     }

@@ -49,8 +49,14 @@ pub fn summary(run: &Summary) -> v1::RunSummary {
         error: run.error.as_ref().map(wire::lists::run_error),
         serial_key: serial_key(&run.order),
         priority: run.order.priority.0,
+        tenant: tenant(&run.order),
         starts_unix_ms: run.starts.map_or(0, |starts| starts.0),
     }
+}
+
+/// Empty if the run has none.
+pub fn tenant(order: &RunOrder) -> String {
+    optional_text(order.tenant.as_ref(), ToString::to_string)
 }
 
 /// Empty if the run has none.

@@ -60,6 +60,7 @@ pub fn message(namespace: &str, request: &OutgoingRequest) -> v1::SendRequest {
             workflow: workflow.to_string(),
             input: Bytes::from_static(b"null"),
             if_ended: v1::IfEnded::Reject.into(),
+            tenant: request.tenant.as_ref().map(ToString::to_string),
             ..v1::StartRequest::default()
         }),
     }
@@ -204,6 +205,7 @@ mod tests {
             source: KeySource::numbered(Generation(1), OperationNo(0)),
             undo_attempt: None,
             withdraw_at: Some(Timestamp(1)),
+            tenant: None,
         };
         let failed = |code| {
             Err(CallFailed {

@@ -167,7 +167,7 @@ pub fn start(request: &v1::StartRequest) -> Checked<Start> {
         parent: SpanContext::parse(&request.traceparent)
             .map(|parent| ParentSpan(parent.to_bytes())),
         request: optional_request_id(&request.request_id)?,
-        order: run_order(request.serial_key.as_deref(), request.priority)?,
+        order: run_order(request)?,
     })
 }
 

@@ -21,7 +21,7 @@ const CATCH_UP: Millis = Millis::from_secs(600);
 /// An election and the first proposals of a new leader must fit in.
 const CATCH_UP_MIN: Millis = Millis::from_secs(10);
 /// What an update can change.
-const FIELDS: &str = "workflow, input, timeout, attributes, serial_key, priority, cron, zone, every, from, overlap, catch_up or jitter";
+const FIELDS: &str = "workflow, input, timeout, attributes, serial_key, priority, tenant, cron, zone, every, from, overlap, catch_up or jitter";
 
 /// The time zone, the cron expression and the first time are not checked, because that needs the data of time zones.
 pub fn schedule(request: v1::CreateScheduleRequest) -> Checked<ScheduleSpec> {
@@ -137,6 +137,7 @@ fn copy_fields(
             }
             "serial_key" => start.serial_key.clone_from(&new_start.serial_key),
             "priority" => start.priority = new_start.priority,
+            "tenant" => start.tenant.clone_from(&new_start.tenant),
             "cron" => to.cron.clone_from(&new.cron),
             "zone" => to.zone.clone_from(&new.zone),
             "every" => to.every_ms = new.every_ms,
@@ -173,6 +174,7 @@ fn request_for(spec: &ScheduleSpec) -> v1::CreateScheduleRequest {
                 .as_ref()
                 .map(|key| key.as_str().to_owned()),
             priority: start.order.priority.0,
+            tenant: start.order.tenant.as_ref().map(ToString::to_string),
             ..v1::StartRequest::default()
         }),
         cron: spec.timing.cron().to_owned(),
@@ -339,6 +341,7 @@ mod tests {
         (full.zone, full.input_is_template) = ("Europe/Berlin".to_owned(), true);
         let start = full.start.get_or_insert_default();
         (start.timeout_ms, start.priority) = (7, 9);
+        start.tenant = Some("acme".to_owned());
         (start.input, start.serial_key) = (r#""{{date}}""#.into(), Some("shop".to_owned()));
         start.attributes.push(v1::Attribute {
             name: "shop".to_owned(),

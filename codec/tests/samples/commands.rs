@@ -416,6 +416,7 @@ fn later_commands() -> Vec<Command> {
         .chain(super::deploys::commands_of_loops())
         .chain([super::access::command_with_role(Role::Client)])
         .chain(super::entities::commands())
+        .chain([super::run_order::command_with_tenant()])
         .collect()
 }
 

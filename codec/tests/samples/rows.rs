@@ -219,6 +219,7 @@ pub fn rows() -> Vec<(Key, Row)> {
     rows.push(row_with_lost_entries());
     rows.extend(super::entities::rows());
     rows.extend(super::entities::rows_of_a_sender());
+    rows.extend(super::run_order::rows_with_tenant());
     rows
 }
 

@@ -339,6 +339,7 @@ fn summary(schedule: &Schedule, overdue: Option<Overdue>) -> v1::ScheduleInfo {
         recent: recent.collect(),
         serial_key: wire::describe::serial_key(&spec.start.order),
         priority: spec.start.order.priority.0,
+        tenant: wire::describe::tenant(&spec.start.order),
         overdue_since_unix_ms: overdue.as_ref().map_or(0, |overdue| overdue.since.0),
         blocking_run_id: overdue
             .and_then(|overdue| overdue.blocking_run)

@@ -65,6 +65,8 @@ pub(super) enum TapEvent {
         work: TapWork,
         needs: String,
         priority: i32,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        tenant: Option<String>,
         exclusive: bool,
     },
     NotReady {
@@ -145,6 +147,7 @@ fn events(rows: &dyn ReadRows, entry: &Entry, applied: &Applied) -> Vec<TapEvent
                 work: work.into(),
                 needs,
                 priority: priority.0,
+                tenant: tenant_of(rows, work.run()),
                 exclusive: *exclusive,
             },
             None => TapEvent::NotReady { work: work.into() },
@@ -183,6 +186,11 @@ fn events(rows: &dyn ReadRows, entry: &Entry, applied: &Applied) -> Vec<TapEvent
         _ => None,
     };
     applied.effects.iter().filter_map(event).collect()
+}
+
+fn tenant_of(rows: &dyn ReadRows, id: &RunId) -> Option<String> {
+    let run = rows.run(id).ok()??;
+    run.order.tenant.as_ref().map(ToString::to_string)
 }
 
 fn changed(run: &RunId, status: Status) -> TapEvent {

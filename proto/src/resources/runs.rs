@@ -47,6 +47,8 @@ pub struct RunSummary {
     serial_key: Option<String>,
     /// From -100 to 100. The highest comes first.
     priority: i32,
+    /// The customer or team that the run works for.
+    tenant: Option<String>,
     /// The error that the run has now, or has failed with. Of several, it is one that the filters select.
     error: Option<RunError>,
     /// Why the run is in this state, if requested with `explain=true`.
@@ -68,6 +70,7 @@ impl From<v1::RunSummary> for RunSummary {
             parent: format::optional_text(run.parent_run_id),
             serial_key: format::optional_text(run.serial_key),
             priority: run.priority,
+            tenant: format::optional_text(run.tenant),
             retrying: run.retrying,
             diverged: run.diverged,
             queue_full: run.queue_full,
@@ -149,6 +152,8 @@ pub struct Run {
     serial_key: Option<String>,
     /// From -100 to 100. The highest comes first.
     priority: i32,
+    /// The customer or team that the run works for.
+    tenant: Option<String>,
     /// Input of the workflow function, if requested with `input=true`.
     #[schema(value_type = Value)]
     input: Payload,
@@ -217,6 +222,7 @@ impl From<v1::RunDescription> for Run {
             parent: summary.parent,
             serial_key: summary.serial_key,
             priority: summary.priority,
+            tenant: summary.tenant,
             input: Payload::from_stored(&run.input),
             input_bytes: run.input_bytes,
             output: Payload::from_stored(&run.output),

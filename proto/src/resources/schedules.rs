@@ -110,6 +110,8 @@ pub struct Schedule {
     serial_key: Option<String>,
     /// Priority of the runs.
     priority: i32,
+    /// Tenant of the runs.
+    tenant: Option<String>,
     /// Such as `0 9 * * MON-FRI`. `null` if the schedule has an interval.
     cron: Option<String>,
     /// Time zone of `cron` or `from`.
@@ -160,6 +162,7 @@ impl From<v1::ScheduleInfo> for Schedule {
             attributes: attributes::from_wire(schedule.attributes),
             serial_key: format::optional_text(schedule.serial_key),
             priority: schedule.priority,
+            tenant: format::optional_text(schedule.tenant),
             cron: format::optional_text(schedule.cron),
             zone: format::optional_text(schedule.zone),
             every: format::optional_duration(schedule.every_ms),

@@ -86,7 +86,7 @@ pub fn start_child<R: Rows>(
         parent_run: Some(ParentRun::new(parent, operation.number, spec.detached)),
         order: RunOrder {
             serial_key: None, // with that of its parent, both would wait for each other
-            priority: parent.order.priority,
+            ..parent.order.clone()
         },
         ..Run::new(spec.run.clone(), generation, &version, context.now)
     };

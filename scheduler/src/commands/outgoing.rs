@@ -73,6 +73,7 @@ pub fn send<R: Rows>(
         source,
         undo_attempt: None,
         withdraw_at: step.timeout.map(|timeout| due.after(timeout)),
+        tenant: run.order.tenant.clone(),
     };
     let ticket = context.next_ticket();
     let key = OutgoingKey { due, ticket };
@@ -118,6 +119,7 @@ pub fn send_undo<R: Rows>(
         source,
         undo_attempt: Some(attempts.count),
         withdraw_at: None,
+        tenant: run.order.tenant.clone(),
     };
     store(context, key, request);
     Ok(())

@@ -134,13 +134,21 @@ pub fn digest_of(command: &Start, order: &RunOrder) -> Digest {
     if order.priority != Priority::default() {
         arguments.extend([&b"priority"[..], &priority[..]]);
     }
+    if let Some(tenant) = &order.tenant {
+        arguments.extend([&b"tenant"[..], tenant.as_str().as_bytes()]);
+    }
     idempotency::digest(&arguments)
 }
 
 /// The order that a start asks for. Earlier releases do not know it.
 fn order_of(command: &Start, level: FeatureLevel) -> RunOrder {
-    if level >= levels::RELEASE_0_1_1 {
+    if level >= levels::RELEASE_0_4_0 {
         command.order.clone()
+    } else if level >= levels::RELEASE_0_1_1 {
+        RunOrder {
+            tenant: None,
+            ..command.order.clone()
+        }
     } else {
         RunOrder::default()
     }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::{
     entry::RequestSpec,
-    ids::{RunId, Ticket},
+    ids::{RunId, Tenant, Ticket},
     time::Timestamp,
     values::run::KeySource,
 };
@@ -37,4 +37,6 @@ pub struct OutgoingRequest {
     pub undo_attempt: Option<u32>,
     /// From this time on it is withdrawn, unless it has been received.
     pub withdraw_at: Option<Timestamp>,
+    /// The tenant of the sender, which an entity gets if this request creates it.
+    pub tenant: Option<Tenant>,
 }

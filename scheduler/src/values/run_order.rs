@@ -1,8 +1,8 @@
-//! The order of runs among others: serial keys, priorities, and places in queues.
+//! The order of runs among others: serial keys, priorities, tenants, and places in queues.
 
 use std::cmp::Reverse;
 
-use crate::ids::{Priority, SerialKey, Ticket};
+use crate::ids::{Priority, SerialKey, Tenant, Ticket};
 
 /// What a start says about the order of its run among others.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -11,6 +11,8 @@ pub struct RunOrder {
     pub serial_key: Option<SerialKey>,
     /// Work of a higher priority gets workers, and places at limits, before all other work.
     pub priority: Priority,
+    /// Within a priority, tenants take turns. All runs without one count as one tenant.
+    pub tenant: Option<Tenant>,
 }
 
 /// The place of an open run in the queue of its serial key.

@@ -170,6 +170,7 @@ fn a_run_that_moves_before_its_turn_keeps_its_place_and_its_priority() {
     let order = RunOrder {
         serial_key: Some(SerialKey::new("ada").unwrap()),
         priority: Priority(5),
+        tenant: Some(Tenant::new("acme").unwrap()),
     };
     story.send(ClientCommand::Start(Start {
         order: order.clone(),

@@ -121,6 +121,7 @@ fn a_list_shows_the_same_facts_of_a_run_before_and_after_its_end() {
     let order = RunOrder {
         serial_key: Some(SerialKey::new("ada").unwrap()),
         priority: Priority(5),
+        tenant: Some(Tenant::new("acme").unwrap()),
     };
     story.send(ClientCommand::Start(Start {
         attributes: vec![customer.clone()],

@@ -119,3 +119,31 @@ fn a_start_writes_a_row_about_its_call_only_if_it_has_a_key_and_begins_a_run() {
     story.send(with_key("order-2", "click-8"));
     assert_eq!(calls(&story), 1);
 }
+
+#[test]
+fn a_tenant_is_stored_and_belongs_to_the_key_of_a_start_only_if_all_nodes_know_tenants() {
+    let start_for = |tenant| {
+        ClientCommand::Start(Start {
+            request: Some(request("click-7")),
+            order: RunOrder {
+                tenant: Some(Tenant::new(tenant).unwrap()),
+                ..RunOrder::default()
+            },
+            ..start("order-1", "1")
+        })
+    };
+    for (level, stored) in [
+        (levels::RELEASE_0_3_0, None),
+        (levels::RELEASE_0_4_0, Some("acme")),
+    ] {
+        let mut story = Story::with_level(level);
+        story.worker("w1");
+        assert_eq!(started(&story.send(start_for("acme"))), (1, true));
+        assert_eq!(started(&story.send(start_for("acme"))), (1, false));
+        let reply = story.send(start_for("globex"));
+        let is_reused = matches!(reply, Reply::Rejected(Rejected::KeyReused { .. }));
+        assert_eq!(is_reused, stored.is_some(), "{reply:?}");
+        let run = story.live_run(&run_id("order-1"));
+        assert_eq!(run.order.tenant.as_ref().map(Tenant::as_str), stored);
+    }
+}

@@ -136,12 +136,13 @@ fn a_restarted_run_gets_the_last_place_of_its_key() {
 }
 
 #[test]
-fn a_child_runs_in_the_turn_and_with_the_priority_of_its_parent() {
+fn a_child_runs_in_the_turn_and_with_the_priority_and_the_tenant_of_its_parent() {
     let mut story = Story::new();
     let worker = story.worker("w1");
     let order = RunOrder {
         serial_key: Some(SerialKey::new("ada").unwrap()),
         priority: Priority(5),
+        tenant: Some(Tenant::new("acme").unwrap()),
     };
     story.send(ClientCommand::Start(Start {
         order,
@@ -150,7 +151,9 @@ fn a_child_runs_in_the_turn_and_with_the_priority_of_its_parent() {
     let next = story.start_with_key("next", "ada");
     let mut driver = story.drive(&run_id("parent"), worker);
     story.advance(&mut driver, vec![], vec![child("child")]);
-    assert_eq!(story.live_run(&run_id("child")).order.priority, Priority(5));
+    let inherited = story.live_run(&run_id("child")).order.clone();
+    assert_eq!(inherited.priority, Priority(5));
+    assert_eq!(inherited.tenant.unwrap().as_str(), "acme");
     for id in ["child", "parent"] {
         assert_eq!(story.status(&next), Status::Waiting, "before {id}");
         let mut driver = story.drive(&run_id(id), worker);

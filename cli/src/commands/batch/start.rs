@@ -27,7 +27,7 @@ use std::{
 use clap::builder::NonEmptyStringValueParser;
 use encoding_rs::Encoding;
 use holdfast::{Client, ClientError, wire};
-use holdfast_proto::{forms, shape::Shape};
+use holdfast_proto::{forms, names, shape::Shape};
 
 use crate::{
     commands::listing::correct_workflow,
@@ -87,6 +87,9 @@ struct Layout {
     /// Column that becomes an attribute (repeatable)
     #[arg(long, value_name = "COLUMN")]
     attr_column: Vec<String>,
+    /// Column with the tenant of each run
+    #[arg(long, value_name = "COLUMN", hide_short_help = true)]
+    tenant_column: Option<String>,
     /// Column to leave out of the input (repeatable)
     #[arg(long, value_name = "COLUMN")]
     ignore_column: Vec<String>,
@@ -128,6 +131,9 @@ struct RunOptions {
     /// From -100 to 100; the highest gets workers first
     #[arg(long, allow_negative_numbers = true, default_value_t = 0, value_parser = clap::value_parser!(i32).range(-100..=100), hide_short_help = true)]
     priority: i32,
+    /// Tenant of the runs that have none in --tenant-column
+    #[arg(long, value_parser = tenant, hide_short_help = true)]
+    tenant: Option<String>,
 }
 
 impl Start {
@@ -184,6 +190,10 @@ impl Start {
         };
         terminal::confirm_runs(action, at_most, "--dry-run")
     }
+}
+
+fn tenant(text: &str) -> Result<String, String> {
+    names::parse("a tenant", text).map(String::from)
 }
 
 fn read(file: &Path) -> std::io::Result<Vec<u8>> {

@@ -94,6 +94,7 @@ mod tests {
             summary: Some(wire::RunSummary {
                 attributes: vec![attribute()],
                 serial_key: "secret".to_owned(),
+                tenant: "secret".to_owned(),
                 ..Default::default()
             }),
             input: b"\"secret\"".as_slice().into(),

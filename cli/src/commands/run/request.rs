@@ -54,6 +54,9 @@ pub struct Request {
     /// What that start does if the run has ended, as for `run start`
     #[arg(long, value_enum, ignore_case = true, requires = "start")]
     if_ended: Option<IfEnded>,
+    /// Tenant of the run, if the request starts it
+    #[arg(long, requires = "start", hide_short_help = true, value_parser = NonEmptyStringValueParser::new())]
+    tenant: Option<String>,
 }
 
 impl Request {
@@ -95,6 +98,9 @@ impl Request {
         let mut start = client.start_text(workflow, &self.run.id, &start_input);
         if let Some(if_ended) = self.if_ended {
             start = start.if_ended(if_ended.into());
+        }
+        if let Some(tenant) = &self.tenant {
+            start = start.tenant(tenant);
         }
         Ok(start.request_text(&self.name, &input))
     }

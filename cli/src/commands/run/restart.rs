@@ -271,6 +271,9 @@ async fn start_again(
         attributes.filter_map(|attribute| Some((&attribute.name, Attribute::of(attribute)?)));
     let start = attributes.fold(start, |start, (name, value)| start.attribute(name, value));
     let mut start = start.priority(summary.priority);
+    if !summary.tenant.is_empty() {
+        start = start.tenant(summary.tenant);
+    }
     if !summary.serial_key.is_empty() {
         start = start.serial_key(summary.serial_key);
     }

@@ -172,7 +172,11 @@ fn lines(run: &wire::RunDescription, payloads: bool) -> Vec<String> {
         }
     }
     lines.extend(run.warnings.iter().map(|left_out| warning(run, left_out)));
-    lines.extend(words::run_order(&summary.serial_key, summary.priority));
+    lines.extend(words::run_order(
+        &summary.serial_key,
+        summary.priority,
+        &summary.tenant,
+    ));
     lines.extend(run.open.iter().map(open_entry));
     lines.extend(run.undos.iter().map(undo));
     if run.signals_buffered > 0 {

@@ -153,6 +153,9 @@ impl Start {
         let input = parse::optional_json(self.input.as_deref())?;
         let start = client.start_text(&self.workflow, id, &input);
         let mut start = start.priority(self.order.priority);
+        if let Some(tenant) = &self.order.tenant {
+            start = start.tenant(tenant);
+        }
         if let Some(key) = &self.order.serial_key {
             start = start.serial_key(key);
         }
@@ -202,6 +205,7 @@ impl Start {
             ("--attr", !self.attr.is_empty()),
             ("--serial-key", self.order.serial_key.is_some()),
             ("--priority", self.order.priority != 0),
+            ("--tenant", self.order.tenant.is_some()),
         ];
         let typed = options.into_iter().filter(|(_, is_typed)| *is_typed);
         typed.map(|(option, _)| option).collect()

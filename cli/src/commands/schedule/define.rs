@@ -91,6 +91,9 @@ struct Fields {
     /// From -100 to 100; the highest gets workers first
     #[arg(long, hide_short_help = true, allow_negative_numbers = true, value_parser = clap::value_parser!(i32).range(-100..=100))]
     priority: Option<i32>,
+    /// Customer or team of the runs; tenants take turns
+    #[arg(long, hide_short_help = true, value_parser = NonEmptyStringValueParser::new())]
+    tenant: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
@@ -98,6 +101,7 @@ enum Removable {
     From,
     Attr,
     SerialKey,
+    Tenant,
 }
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
@@ -147,6 +151,7 @@ impl Update {
                 Removable::From => "from",
                 Removable::Attr => "attributes",
                 Removable::SerialKey => "serial_key",
+                Removable::Tenant => "tenant",
             });
         }
         self.fields.send(update, format).await
@@ -212,6 +217,9 @@ impl Fields {
         }
         if let Some(priority) = self.priority {
             schedule = schedule.priority(priority);
+        }
+        if let Some(tenant) = self.tenant {
+            schedule = schedule.tenant(tenant);
         }
         let attributes = self.attr.into_iter();
         Ok(attributes.fold(schedule, |schedule, attribute| {

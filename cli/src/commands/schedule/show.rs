@@ -83,7 +83,11 @@ fn lines(schedule: &wire::ScheduleInfo) -> Vec<String> {
             lines.push(format!("attribute  {}={value}", attribute.name));
         }
     }
-    lines.extend(words::run_order(&schedule.serial_key, schedule.priority));
+    lines.extend(words::run_order(
+        &schedule.serial_key,
+        schedule.priority,
+        &schedule.tenant,
+    ));
     if schedule.waiting > 0 {
         lines.push(format!("waiting  {}", waiting_runs(schedule)));
     }

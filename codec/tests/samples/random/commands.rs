@@ -74,6 +74,7 @@ impl Choices {
         RunOrder {
             serial_key: self.maybe(|choices| SerialKey::new(&choices.word()).unwrap()),
             priority: Priority(self.n32().cast_signed()),
+            tenant: self.maybe(|choices| Tenant::new(&choices.word()).unwrap()),
         }
     }
 

@@ -130,6 +130,7 @@ impl Choices {
             source: self.key_source(),
             undo_attempt: self.maybe(Self::n32),
             withdraw_at: self.maybe(Self::time),
+            tenant: self.order().tenant,
         }
     }
 

@@ -38,7 +38,14 @@ use crate::{
 };
 
 /// The fields of a start that the service names without `start.`.
-const START_FIELDS: [&str; 5] = ["workflow", "at", "timeout", "serial_key", "priority"];
+const START_FIELDS: [&str; 6] = [
+    "workflow",
+    "at",
+    "timeout",
+    "serial_key",
+    "priority",
+    "tenant",
+];
 
 pub fn routes() -> OpenApiRouter<Arc<Http>> {
     OpenApiRouter::new()

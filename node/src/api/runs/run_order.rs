@@ -1,4 +1,4 @@
-//! Refuses serial keys and priorities to which the cluster cannot keep.
+//! Refuses serial keys, priorities and tenants to which the cluster cannot keep.
 
 use holdfast_scheduler::{
     entry::{RunOrder, Start},
@@ -39,6 +39,10 @@ impl Api {
                 );
                 return Err(status::invalid("serial_key", why));
             }
+        }
+        if start.order.tenant.is_some() {
+            self.verify_level(partition, levels::RELEASE_0_4_0, "tenants need")
+                .await?;
         }
         let what = "serial keys and priorities need";
         self.verify_level(partition, levels::RELEASE_0_1_1, what)

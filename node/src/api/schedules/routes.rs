@@ -107,6 +107,9 @@ pub struct ScheduleRequest {
     /// From -100 to 100. Work of a higher priority gets workers, and places at limits, before all other work.
     #[serde(default, deserialize_with = "format::deserialize_or_default")]
     priority: i32,
+    /// The customer or team that the runs work for. Within a priority, tenants take turns at workers and at limits.
+    #[serde(default, deserialize_with = "holdfast_proto::json::optional_id")]
+    tenant: Option<String>,
     /// Minute, hour, day of the month, month and day of the week, such as `0 9 * * MON-FRI`.
     cron: Option<String>,
     /// Time zone of `cron` or `from`, such as `Europe/Berlin`. Defaults to UTC.
@@ -171,6 +174,10 @@ pub struct UpdateScheduleRequest {
     #[schema(value_type = Option<String>)]
     serial_key: Option<Nullable<String>>,
     priority: Option<i32>,
+    /// `null` removes it.
+    #[serde(default, deserialize_with = "given_id")]
+    #[schema(value_type = Option<String>)]
+    tenant: Option<Nullable<String>>,
     /// Replaces an interval.
     cron: Option<String>,
     zone: Option<String>,
@@ -198,6 +205,13 @@ fn given<'de, D: Deserializer<'de>, T: Deserialize<'de>>(field: D) -> Result<Opt
     T::deserialize(field).map(Some)
 }
 
+/// Works like `given`, for a string that may be written as an integer.
+fn given_id<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<Nullable<String>>, D::Error> {
+    holdfast_proto::json::optional_id(deserializer).map(Some)
+}
+
 /// Change a schedule. It keeps its pause, its waiting runs and its history.
 #[utoipa::path(
     post, operation_id = "update_schedule", path = "/schedules/{name}/update", tag = "schedules",
@@ -223,6 +237,7 @@ async fn update(
         ("attributes", new.attributes.is_some()),
         ("serial_key", new.serial_key.is_some()),
         ("priority", new.priority.is_some()),
+        ("tenant", new.tenant.is_some()),
         ("cron", new.cron.is_some()),
         ("zone", new.zone.is_some()),
         ("every", new.every.is_some()),
@@ -241,6 +256,7 @@ async fn update(
         attributes: new.attributes.unwrap_or_default(),
         serial_key: new.serial_key.flatten(),
         priority: new.priority.unwrap_or_default(),
+        tenant: new.tenant.flatten(),
         cron: new.cron,
         zone: new.zone,
         every: new.every,
@@ -274,6 +290,7 @@ fn to_message(
         warnings, // the service refuses a schedule with any
         serial_key: request.serial_key,
         priority: request.priority,
+        tenant: request.tenant,
         ..v1::StartRequest::default()
     };
     Ok(v1::CreateScheduleRequest {

@@ -23,6 +23,7 @@ struct Columns<'a> {
     /// Whether the input is an object of the fields. Otherwise it is the only field, or null.
     is_object: bool,
     attributes: Vec<(&'a str, usize)>,
+    tenant: Option<usize>,
 }
 
 /// A column that is a part of the input.
@@ -70,6 +71,7 @@ impl<'a> Columns<'a> {
         verify_names(table)?;
         let attributes = layout.attr_column.iter();
         let attributes = attributes.map(|name| Ok((name.as_str(), position(header, name)?)));
+        let tenant = layout.tenant_column.as_ref();
         let mut columns = Self {
             header,
             layout,
@@ -77,6 +79,7 @@ impl<'a> Columns<'a> {
             fields: Vec::new(),
             is_object: layout.input_column.is_none() && plan::takes_object(shape),
             attributes: attributes.collect::<Result<_, String>>()?,
+            tenant: tenant.map(|name| position(header, name)).transpose()?,
         };
         let types = layout.types.iter();
         let types = types.map(|typed| Ok((position(header, &typed.column)?, typed.cell_type)));
@@ -144,7 +147,9 @@ impl<'a> Columns<'a> {
     }
 
     fn has_other_purpose(&self, index: usize) -> bool {
-        index == self.id || self.attributes.iter().any(|(_, other)| *other == index)
+        index == self.id
+            || self.tenant == Some(index)
+            || self.attributes.iter().any(|(_, other)| *other == index)
     }
 
     /// The column with the whole input, if the workflow takes one. `others` are those without another purpose.
@@ -229,11 +234,17 @@ impl<'a> Columns<'a> {
             let value = values.get(index).cloned().unwrap_or_else(text);
             attributes.extend(plan::attribute(name, &value)?);
         }
+        let mut tenant = None;
+        if let Some(index) = self.tenant {
+            verify_intact(record.cell(index)).map_err(|why| in_column(index, why))?;
+            tenant = plan::tenant(record.cell(index))?;
+        }
         Ok(Row {
             line: record.line,
             id,
             input: self.input(&values),
             attributes,
+            tenant,
         })
     }
 

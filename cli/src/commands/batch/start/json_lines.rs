@@ -69,7 +69,8 @@ fn verify_lines(text: &str) -> Result<(), String> {
 /// A line may lack a field that an option names. If all of them do, the name is misspelled.
 fn verify_named_fields(text: &str, layout: &Layout) -> Result<(), String> {
     let objects = || text.lines().filter_map(|line| Object::parse(line).ok());
-    let mut named = layout.attr_column.iter().chain(&layout.ignore_column);
+    let named = layout.attr_column.iter().chain(&layout.ignore_column);
+    let mut named = named.chain(&layout.tenant_column);
     let is_missing = |name: &&String| objects().all(|object| object.position(name).is_none());
     match named.find(is_missing) {
         None => Ok(()),
@@ -92,11 +93,13 @@ fn row(line: usize, content: &str, layout: &Layout, shape: &Shape) -> Result<Row
         }
     }
     let input = object.input(layout, shape).map_err(refused)?;
+    let tenant = object.tenant(layout).map_err(refused)?;
     Ok(Row {
         line,
         input: without_white_space(&input),
         id,
         attributes,
+        tenant,
     })
 }
 
@@ -152,6 +155,21 @@ impl<'a> Object<'a> {
         }
     }
 
+    fn tenant(&self, layout: &Layout) -> Result<Option<String>, String> {
+        let name = layout.tenant_column.as_ref();
+        let Some(value) = name.and_then(|name| self.value(name)) else {
+            return Ok(None);
+        };
+        match serde_json::from_str::<Option<String>>(value) {
+            Ok(text) => plan::tenant(&text.unwrap_or_default()),
+            Err(_) if is_digits(value) => plan::tenant(value),
+            Err(_) => Err(format!(
+                "its tenant is {}; write a text or a whole number",
+                plan::shortened(value)
+            )),
+        }
+    }
+
     /// Has the same fields as the input for a row of a table.
     fn input(&self, layout: &Layout, shape: &Shape) -> Result<String, String> {
         if let Some(name) = &layout.input_column {
@@ -169,7 +187,10 @@ impl<'a> Object<'a> {
             positions(&layout.attr_column),
         );
         let id = self.position(&layout.id_column);
-        let has_other_purpose = |index: &usize| id == Some(*index) || attributes.contains(index);
+        let tenant = positions(layout.tenant_column.as_slice());
+        let has_other_purpose = |index: &usize| {
+            id == Some(*index) || attributes.contains(index) || tenant.contains(index)
+        };
         let used = (0..self.names.len()).filter(|index| !ignored.contains(index));
         if plan::takes_object(shape) {
             let is_field = |index: &usize| {

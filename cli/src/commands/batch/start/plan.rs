@@ -31,6 +31,7 @@ pub(super) struct Row {
     /// JSON on one line.
     pub input: String,
     pub attributes: BTreeMap<String, Attribute>,
+    pub tenant: Option<String>,
 }
 
 #[derive(Debug, Clone)]
@@ -126,7 +127,9 @@ impl Plan {
 impl Row {
     fn has_same_values(&self, other: &Self) -> bool {
         let digest = |row: &Self| exact_digest(row.input.as_bytes());
-        digest(self) == digest(other) && self.attributes == other.attributes
+        digest(self) == digest(other)
+            && self.attributes == other.attributes
+            && self.tenant == other.tenant
     }
 }
 
@@ -171,6 +174,15 @@ pub(super) fn run_id(cell: &str, layout: &Layout) -> Result<String, String> {
         ));
     }
     names::parse(&what, &id).map(String::from)
+}
+
+/// The tenant for this cell, in the form in which nodes compare tenants. There is none for an empty cell.
+pub(super) fn tenant(cell: &str) -> Result<Option<String>, String> {
+    if names::normalize(cell).is_empty() {
+        return Ok(None);
+    }
+    let tenant = names::parse(&format!("the tenant {}", quoted(cell)), cell)?;
+    Ok(Some(tenant.into_owned()))
 }
 
 /// The attribute for a value in JSON. There is none for `null` and for an empty text.

@@ -87,6 +87,7 @@ fn describe_row(row: &Row) -> String {
     ];
     let attributes = row.attributes.iter();
     parts.extend(attributes.map(|(name, value)| format!("{name}={value}")));
+    parts.extend(row.tenant.iter().map(|tenant| format!("tenant {tenant}")));
     parts.join("  ")
 }
 
@@ -96,6 +97,8 @@ struct PlannedRun<'a> {
     id: &'a str,
     input: Option<&'a RawValue>,
     attributes: &'a BTreeMap<String, Attribute>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tenant: Option<&'a str>,
 }
 
 /// Prints all runs for programs. People have seen the first ones.
@@ -108,6 +111,7 @@ pub(super) fn print_rows(rows: &[Row], format: Format) {
         id: &row.id,
         input: serde_json::from_str(&row.input).ok(),
         attributes: &row.attributes,
+        tenant: row.tenant.as_deref(),
     });
     let runs: Vec<PlannedRun<'_>> = runs.collect();
     output::print_rows(format, &["ID"], &runs, |run| vec![run.id.to_owned()]);

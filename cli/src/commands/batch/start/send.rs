@@ -99,6 +99,9 @@ async fn start(
     let options = &command.options;
     let start = client.start_text(&command.workflow, &row.id, &row.input);
     let mut start = start.priority(options.priority);
+    if let Some(tenant) = row.tenant.as_ref().or(options.tenant.as_ref()) {
+        start = start.tenant(tenant);
+    }
     if let Some(timeout) = options.timeout.filter(|timeout| !timeout.is_zero()) {
         start = start.timeout(timeout);
     }

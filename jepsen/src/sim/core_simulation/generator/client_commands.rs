@@ -11,7 +11,7 @@ use holdfast_scheduler::{
     },
     ids::{
         AdvanceNo, DeliveryNo, Digest, Name, OperationNo, Priority, Protocol, RequestId, SerialKey,
-        Token, Version,
+        Tenant, Token, Version,
     },
     rows::{Key, Row},
     time::Millis,
@@ -319,13 +319,18 @@ impl Generator {
         }
     }
 
-    /// Some runs have the same serial key, and some a higher priority. The dice do not decide which,
-    /// so that fewer seeds change their meaning.
+    /// Some runs have the same serial key, some a higher priority, and some one of two tenants. The dice do not
+    /// decide which, so that fewer seeds change their meaning.
     pub(super) fn run_order(&self) -> RunOrder {
         let index = self.group().next_index().0;
         RunOrder {
             serial_key: (index % 8 == 1).then(|| SerialKey::from_stored("k")),
             priority: Priority(if index % 4 == 3 { 5 } else { 0 }),
+            tenant: match index % 5 {
+                0 | 1 => Some(Tenant::from_stored("large")),
+                2 => Some(Tenant::from_stored("small")),
+                _ => None,
+            },
         }
     }
 

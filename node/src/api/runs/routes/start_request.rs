@@ -55,6 +55,9 @@ pub struct StartRequest {
     /// From -100 to 100. Work of a higher priority gets workers, and places at limits, before all other work.
     #[serde(default, deserialize_with = "format::deserialize_or_default")]
     priority: i32,
+    /// The customer or team that the run works for. Within a priority, tenants take turns at workers and at limits.
+    #[serde(default, deserialize_with = "holdfast_proto::json::optional_id")]
+    tenant: Option<String>,
 }
 
 impl StartRequest {
@@ -121,6 +124,7 @@ impl StartRequest {
             traceparent: String::new(), // taken from the header by the handler
             serial_key: self.serial_key,
             priority: self.priority,
+            tenant: self.tenant,
             warnings, // the service adds others
         })
     }
