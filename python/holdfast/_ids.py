@@ -4,14 +4,14 @@ from typing import overload
 from uuid import UUID
 
 Id = str | int | UUID
-"""The ID of a run or of a request, or the name of a key. An integer or a `UUID` stands for its text."""
+"""The ID of a run or of a request, a tenant, or the name of a key. An integer or a `UUID` stands for its text."""
 
 
 @overload
-def id_text(id: Id) -> str: ...
+def id_text(id: Id, what: str = ...) -> str: ...
 @overload
-def id_text(id: None) -> None: ...
-def id_text(id: Id | None) -> str | None:
+def id_text(id: None, what: str = ...) -> None: ...
+def id_text(id: Id | None, what: str = "an ID or a key_name") -> str | None:
     """The text of other objects may have their address, and so would differ in a repeat."""
     if id is None or isinstance(id, str):
         return id
@@ -19,4 +19,4 @@ def id_text(id: Id | None) -> str | None:
         return str(id)
     if isinstance(id, int) and not isinstance(id, bool):
         return str(int(id))
-    raise TypeError(f"an ID or a key_name is a string, an integer or a UUID, and not of type {type(id).__name__}")
+    raise TypeError(f"{what} is a string, an integer or a UUID, and not of type {type(id).__name__}")

@@ -198,12 +198,15 @@ class StartOptions(TypedDict, total=False):
         attributes: Up to eight values by which `Client.runs` finds the run.
         serial_key: Runs with the same key run one after another, in the order of their starts.
         priority: If workers are busy, runs with a higher number go first. It is from -100 to 100, and 0 by default.
+        tenant: The customer or team that the run works for. Within a priority, tenants take turns at workers and at
+            limits. The children of the run, and the entities that it creates, inherit it.
     """
 
     timeout: Duration
     attributes: Attributes
     serial_key: str
     priority: int
+    tenant: Id | None
 
 
 class ScheduleChanges(TypedDict, total=False):
@@ -224,6 +227,7 @@ class ScheduleChanges(TypedDict, total=False):
         attributes: The attributes of each run.
         serial_key: The serial key of each run.
         priority: The priority of each run.
+        tenant: The tenant of each run.
     """
 
     input: Any
@@ -239,6 +243,7 @@ class ScheduleChanges(TypedDict, total=False):
     attributes: Attributes | None
     serial_key: str | None
     priority: int | None
+    tenant: Id | None
 
 
 class RunFilter(TypedDict, total=False):
@@ -292,6 +297,8 @@ def options_for_host(options: Mapping[str, Any]) -> dict[str, Any]:
             raise ValueError("key_name is empty; take it from your data, such as the number of a bill")
         elif name in ("id", "key_name") and value is not None:
             request[name] = id_text(value)
+        elif name == "tenant" and value is not None:
+            request[name] = id_text(value, "a tenant")
         elif isinstance(value, Retry):
             request[name] = value._request()
         elif isinstance(value, Mapping):

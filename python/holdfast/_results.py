@@ -153,6 +153,7 @@ class _RunFields(Resource):
     attributes: dict[str, str | int | bool]
     serial_key: str | None
     priority: int
+    tenant: str | None
     started: datetime
     starts: datetime | None
     ended: datetime | None
@@ -601,6 +602,7 @@ class ScheduleDescription(Resource):
     attributes: dict[str, str | int | bool]
     serial_key: str | None
     priority: int
+    tenant: str | None
     created: datetime
     paused: bool
     pause_reason: str | None

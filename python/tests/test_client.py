@@ -9,12 +9,13 @@ from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from pathlib import Path
 from typing import Any
+from uuid import UUID
 
 import httpx
 import pytest
 
 import holdfast as hf
-from holdfast.testing import replay
+from holdfast.testing import Cluster, replay
 from support import PACKAGE, Node, echo, marked_line, refuse, run_python, until
 
 JSON = {"Content-Type": "application/json"}
@@ -180,6 +181,19 @@ def test_the_time_of_a_scheduled_run_has_the_zone_of_its_schedule(node: Node) ->
     replay(node.command("run", "export", run).stdout, tomorrow)
 
 
+def test_a_tenant_is_a_string_an_integer_or_a_uuid() -> None:
+    with Cluster() as cluster:
+        cluster.serve(order, report, echo, refuse)
+        tenants: list[Any] = ["Müller GmbH", "ada+1@example.com", 0, 2**70, UUID(int=7)]
+        for index, tenant in enumerate(tenants):
+            assert cluster.start(order, index, "A", tenant=tenant).describe().tenant == str(tenant)
+        assert cluster.start(order, "none", "A", tenant=None).describe().tenant is None
+        with pytest.raises(TypeError, match="a tenant is a string, an integer or a UUID, and not of type bool"):
+            cluster.start(order, "wrong", "A", tenant=True)
+        with pytest.raises(hf.ClientError, match="a tenant must not be empty"):
+            cluster.start(order, "wrong", "A", tenant=" ")
+
+
 def test_an_update_of_a_schedule_keeps_what_it_does_not_name(node: Node) -> None:
     with serving(node.client):
         options: Any = {"zone": "Asia/Tokyo", "priority": 3, "timeout": 60, "attributes": {"team": "a"}}
@@ -194,6 +208,7 @@ def test_an_update_of_a_schedule_keeps_what_it_does_not_name(node: Node) -> None
         )
         updated = schedule.update(input="B", attributes=None, every=timedelta(days=1), starting="2027-01-08T09:00:00")
         assert (updated.input, updated.attributes, updated.cron, updated.priority) == ("B", {}, None, 3)
+        assert (schedule.update(tenant=0).tenant, schedule.update(tenant=None).tenant) == ("0", None)
         with pytest.raises(hf.BadValue, match="the input of schedule daily cannot be sent"):
             schedule.update(input=7)
 

@@ -132,15 +132,16 @@ describe("with a node", async () => {
       report,
       "all",
       { my_key: 1 },
-      { every: "1d", ...resettable, ...others },
+      { every: "1d", tenant: 7, ...resettable, ...others },
     );
     const kept = await schedule.update({ every: "2d", jitter: undefined });
     assert.deepEqual({ ...kept, ...resettable, attributes: others.attributes, serialKey: "key", priority: 3 }, kept);
     assert.deepEqual([kept.every, kept.input, kept.next[0]], ["2d", { my_key: 1 }, new Date("2040-01-08T08:00:00Z")]);
     assert.match(kept.starting ?? "", /^2040-01-08/);
+    assert.equal(kept.tenant, "7");
 
     const nulls = Object.fromEntries(Object.keys({ ...resettable, ...others }).map((name) => [name, null]));
-    const reset = await schedule.update({ ...nulls, input: null });
+    const reset = await schedule.update({ ...nulls, tenant: null, input: null });
     const plain = await (await client.createSchedule(report, "plain", null, { every: "2d" })).describe();
     assert.deepEqual(reset, { ...plain, name: "all", created: kept.created });
   });

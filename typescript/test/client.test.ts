@@ -121,6 +121,16 @@ describe("runs", () => {
     await assert.rejects(holdfast.start(waiting, "run", { a: 2 }), { kind: "id_conflict" });
   });
 
+  test("a tenant is a string or an integer", async (t) => {
+    const holdfast = await cluster(t);
+    for (const [id, tenant] of ["Müller GmbH", "ada+1@example.com", 0, 2n ** 70n].entries()) {
+      const run = await holdfast.start(waiting, id, 1, { tenant });
+      assert.equal((await run.describe()).tenant, String(tenant));
+    }
+    await assert.rejects(holdfast.start(waiting, "run", 1, { tenant: 0.5 }), /tenant has to be a string/);
+    await assert.rejects(holdfast.start(waiting, "run", 1, { tenant: "" }), /a tenant must not be empty/);
+  });
+
   test("a start takes all its options", async (t) => {
     const holdfast = await cluster(t);
     const at = new Date("2026-02-01");

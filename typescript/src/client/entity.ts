@@ -8,7 +8,7 @@ import { type EntityOptions, only, startFields } from "./options.ts";
 import { Run } from "./run.ts";
 
 /** The options of {@link Client.entity} for an {@link Entity}. They apply if a request begins it. */
-export type EntityRunOptions = Pick<EntityOptions, "attributes" | "priority" | "traceparent">;
+export type EntityRunOptions = Pick<EntityOptions, "attributes" | "priority" | "tenant" | "traceparent">;
 
 /**
  * The entity with one ID, which {@link Client.entity} returns.
@@ -22,7 +22,7 @@ export class EntityRun<State = unknown> extends Run {
 
   /** @internal */
   constructor(connection: Connection, id: string, entity: AnyEntity, options: EntityRunOptions) {
-    only("client.entity", options, "attributes", "priority", "traceparent");
+    only("client.entity", options, "attributes", "priority", "tenant", "traceparent");
     super(connection, id, { start: startFields(entity, id, null, { ...options, ifEnded: "new_generation" }) });
     this.#connection = connection;
     this.#entity = entity;

@@ -4,7 +4,7 @@ import type { AnyEntity } from "../definitions/entity.ts";
 import { checkKind, type Signal } from "../definitions/names.ts";
 import type { AnyWorkflow } from "../definitions/workflow.ts";
 import { type Duration, epochMs, ms } from "../duration.ts";
-import { type Id, idOf } from "../ids.ts";
+import { type Id, idOf, optionalIdOf } from "../ids.ts";
 import { count, refuseUnknown } from "../options.ts";
 import { encode, encodeInput } from "../values/index.ts";
 import type { Status } from "./status.ts";
@@ -32,6 +32,11 @@ export interface RunSettings {
   serialKey?: string | undefined;
   /** If workers are busy, runs with a higher number go first. It is from -100 to 100, and 0 by default. */
   priority?: number | undefined;
+  /**
+   * The customer or team that the run works for. Within a priority, tenants take turns at workers and at limits. The
+   * children of the run, and the entities that it creates, inherit it.
+   */
+  tenant?: string | number | bigint | undefined;
 }
 
 /** The options of {@link Client.entity} for a workflow. */
@@ -136,12 +141,18 @@ export function reasonOf(reason: string): string {
 
 /** @internal */
 export function runFields(what: string, settings: RunSettings): object {
-  const { timeout, attributes, serialKey, priority, ...rest } = settings;
+  const { timeout, attributes, serialKey, priority, tenant, ...rest } = settings;
   refuseUnknown(what, rest);
   if (priority !== undefined && !Number.isInteger(priority)) {
     throw new TypeError(`priority is ${String(priority)}, and has to be a whole number from -100 to 100`);
   }
-  return { timeout_ms: ms(timeout), attributes: checkAttributes(attributes), serial_key: serialKey, priority };
+  return {
+    timeout_ms: ms(timeout),
+    attributes: checkAttributes(attributes),
+    serial_key: serialKey,
+    priority,
+    tenant: optionalIdOf("tenant", tenant),
+  };
 }
 
 /** @internal */

@@ -46,6 +46,7 @@ const RESETTABLE = new Map([
   ["attributes", "attributes"],
   ["serialKey", "serial_key"],
   ["priority", "priority"],
+  ["tenant", "tenant"],
 ]);
 
 /** One schedule, which {@link Client.createSchedule} or {@link Client.schedule} returns. */

@@ -62,6 +62,8 @@ export interface RunInfo {
   serialKey: string | null;
   /** Its priority. */
   priority: number;
+  /** Its tenant. */
+  tenant: string | null;
   /** When the run started. While it is scheduled, this is the time of the request. */
   started: Date;
   /** When a scheduled run will start. It is `null` after that. */

@@ -60,6 +60,8 @@ export interface ScheduleDescription {
   serialKey: string | null;
   /** The priority of each run. */
   priority: number;
+  /** The tenant of each run. */
+  tenant: string | null;
   /** When the schedule was created. */
   created: Date;
   /** Whether it is paused. */
