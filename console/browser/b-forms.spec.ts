@@ -164,7 +164,7 @@ test('a run with 300 order lines is run again, and only its changes are marked',
   request,
 }) => {
   const input = JSON.stringify({ ...CART, lines: LINES }).replace('{', '{"cents":9007199254740993,');
-  const rest = '"attributes":{"sku":"4711"},"serial_key":"ada","priority":5,"timeout":"3d"';
+  const rest = '"attributes":{"sku":"4711"},"serial_key":"ada","priority":5,"tenant":"acme","timeout":"3d"';
   const data = Buffer.from(`{"workflow":"checkout","id":"large","input":${input},${rest}}`);
   await request.post(`${shop.api}/api/v1/runs`, { data, headers: { 'content-type': 'application/json' } });
   await page.goto(shop.api + runAgainHref('large'));
@@ -188,6 +188,7 @@ test('a run with 300 order lines is run again, and only its changes are marked',
   const run = await shownRun(page);
   const lines = LINES.slice(1).with(211, { sku: 'sku-212', units: 7 });
   expect(run).toMatchObject({ attributes: { sku: '4711' }, serial_key: 'ada', priority: 5, timeout: '3d' });
+  await expect(page.locator('.run-facts')).toContainText('tenant acme');
   expect(run.input).toMatchObject({ delivery: 'Express', lines });
   const stored = await request.get(`${shop.api}/api/v1/runs/${run.id}?input=true`);
   expect(await stored.text()).toContain('"cents":9007199254740993');

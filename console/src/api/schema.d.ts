@@ -3098,6 +3098,8 @@ export interface components {
              */
             starts: string | null;
             status: components["schemas"]["Status"];
+            /** @description The customer or team that the run works for. */
+            tenant: string | null;
             /** @description Time limit of the whole run. */
             timeout: string | null;
             /** @description Undos that have to run before the run ends. */
@@ -3217,6 +3219,8 @@ export interface components {
              */
             starts: string | null;
             status: components["schemas"]["Status"];
+            /** @description The customer or team that the run works for. */
+            tenant: string | null;
             /**
              * Format: u-int32
              * @description 0 for a child run that waits for the first worker of its workflow.
@@ -3283,6 +3287,8 @@ export interface components {
             recent: components["schemas"]["PastTime"][];
             /** @description Serial key of the runs. */
             serial_key: string | null;
+            /** @description Tenant of the runs. */
+            tenant: string | null;
             /** @description Time limit of each run. */
             timeout: string | null;
             /**
@@ -3325,6 +3331,8 @@ export interface components {
             priority?: number;
             /** @description The runs wait for each other and for all other runs with the same serial key. */
             serial_key?: string | null;
+            /** @description The customer or team that the runs work for. Within a priority, tenants take turns at workers and at limits. */
+            tenant?: string | null;
             /** @description Time limit of each run, such as `3d`. `0` for no limit. */
             timeout?: string | null;
             /** @description Workflow of the runs. Each run uses the version that is current when it starts. */
@@ -3502,6 +3510,8 @@ export interface components {
             /** @description Runs with the same serial key run one after the other, in the order of their starts. */
             serial_key?: string | null;
             signal?: components["schemas"]["StartSignal"] | null;
+            /** @description The customer or team that the run works for. Within a priority, tenants take turns at workers and at limits. */
+            tenant?: string | null;
             /** @description Time limit of the whole run, such as `3d`. `0` for no limit. */
             timeout?: string | null;
             /** @description Workflow name. The run uses its current version. */
@@ -3672,6 +3682,8 @@ export interface components {
             priority?: number | null;
             /** @description `null` removes it. */
             serial_key?: string | null;
+            /** @description `null` removes it. */
+            tenant?: string | null;
             /** @description `null` removes it. */
             timeout?: string | null;
             workflow?: string | null;

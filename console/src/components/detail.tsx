@@ -70,11 +70,12 @@ export function DetailHead({ facts, actions }: HeadProps) {
 }
 
 /** The last facts of a run, and those that a schedule gives to its runs. */
-export function CommonFacts({ of }: { of: Pick<Run, 'serial_key' | 'priority' | 'attributes'> }) {
+export function CommonFacts({ of }: { of: Pick<Run, 'serial_key' | 'priority' | 'tenant' | 'attributes'> }) {
   return (
     <>
       {of.serial_key && <span>serial key {of.serial_key}</span>}
       {of.priority !== 0 && <span>priority {of.priority}</span>}
+      {of.tenant && <span>tenant {of.tenant}</span>}
       {Object.entries(of.attributes).map(([name, value]) => (
         <a key={name} class="filter" href={runsHref({ attribute: attributeFilter(name, value) })}>
           {name} <strong>{String(value)}</strong>

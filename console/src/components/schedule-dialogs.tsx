@@ -141,6 +141,7 @@ function DefinitionFields({ definition, before = definition, onChange }: FieldsP
           hint="From -100 to 100. The highest comes first."
           {...bound('priority')}
         />
+        <TextField label="Tenant" hint="A customer or a team. Tenants take turns." {...bound('tenant')} />
         <TextField
           label="Serial key"
           hint="Runs with the same key run one after the other."

@@ -56,7 +56,7 @@ export function StartForm({ workflows, initial = {}, original, onAddress }: Prop
   const isEncoded = sizeOf(original?.input) !== null;
   const originalInput = isEncoded ? undefined : original?.input;
   const originalAttributes = attributeLines(original?.attributes ?? {});
-  const { attributes = originalAttributes } = values;
+  const { attributes = originalAttributes, tenant = original?.tenant ?? '' } = values;
   const newId = `${name}-${suffix}`;
   const { serial_key, priority, timeout } = original ?? {};
   const kept = joined([
@@ -86,7 +86,7 @@ export function StartForm({ workflows, initial = {}, original, onAddress }: Prop
     setIsBusy(true);
     try {
       const input = valueFrom(schema, form);
-      const order = { serial_key, priority, timeout };
+      const order = { serial_key, priority, timeout, tenant: tenant.trim() || undefined };
       const body = { workflow: name, id, input, attributes: attributesOf(attributes), ...order };
       const started = await change('post', '/runs', {}, body);
       const isNew = started.created || id !== values.id?.trim();
@@ -137,6 +137,14 @@ export function StartForm({ workflows, initial = {}, original, onAddress }: Prop
             spellcheck={false}
             value={values.id ?? ''}
             onInput={(event) => set({ id: event.currentTarget.value })}
+          />
+          <TextField
+            label="Tenant"
+            hint="Optional. A customer or a team. Tenants take turns."
+            isChanged={original && tenant.trim() !== (original.tenant ?? '')}
+            spellcheck={false}
+            value={tenant}
+            onInput={(event) => set({ tenant: event.currentTarget.value })}
           />
           <AttributesField
             hint={`Optional. One on each line, such as customer=ada.${kept && ` The run keeps: ${kept}.`}`}

@@ -16,6 +16,7 @@ const DAILY = definitionOf({
   jitter: '5m',
   timeout: '2h',
   priority: 5,
+  tenant: 'acme',
   serial_key: 'reports',
   attributes: { team: '007', floor: 3 },
 } as unknown as Schedule);
@@ -30,6 +31,7 @@ test('an edit sends only what was changed', () => {
 
 test('a field that was emptied removes its value, or gets its default', () => {
   const emptied = { jitter: '', timeout: '', serialKey: '', priority: '', attributes: '', catchUp: '' };
+  expect(sentFor({ tenant: ' ' })).toEqual({ tenant: null });
   expect(sentFor(emptied)).toEqual({
     jitter: null,
     timeout: null,

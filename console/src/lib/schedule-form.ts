@@ -18,6 +18,7 @@ export interface Definition {
   jitter: string;
   timeout: string;
   priority: string;
+  tenant: string;
   serialKey: string;
   attributes: string;
 }
@@ -31,6 +32,7 @@ export function newDefinition(zone: string): Definition {
     jitter: '',
     timeout: '',
     priority: '',
+    tenant: '',
     serialKey: '',
     attributes: '',
   };
@@ -50,6 +52,7 @@ export function definitionOf(schedule: Schedule): Definition {
     jitter: schedule.jitter ?? '',
     timeout: schedule.timeout ?? '',
     priority: schedule.priority ? String(schedule.priority) : '',
+    tenant: schedule.tenant ?? '',
     serialKey: schedule.serial_key ?? '',
     attributes: attributeLines(schedule.attributes),
   };
@@ -70,6 +73,7 @@ function partsOf(definition: Definition): Changes[] {
     { jitter: jitter.trim() || null },
     { timeout: timeout.trim() || null },
     { priority: Number(priority) },
+    { tenant: definition.tenant.trim() || null },
     { serial_key: serialKey.trim() || null },
     { attributes: attributesOf(attributes) },
   ];

@@ -8,6 +8,7 @@ export interface StartValues {
   input?: string;
   /** The ID of the new run. */
   id?: string;
+  tenant?: string;
   /** Lines such as `customer=ada`. */
   attributes?: string;
   /** The ID of a run that supplies the missing values, and with which the others are compared. */
