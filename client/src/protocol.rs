@@ -42,6 +42,9 @@ pub(crate) const REQUESTS_AND_STREAMS: u32 = 6;
 /// From this version on, workers serve entities, functions send requests, and steps have named keys.
 pub(crate) const ENTITIES: u32 = 7;
 
+/// From this version on, a worker can correct how much of its credit for runs is unused.
+pub(crate) const CORRECTS_CREDIT: u32 = 7;
+
 /// The versions that this SDK supports. The node chooses one of them for each work stream.
 pub(crate) const SUPPORTED: RangeInclusive<u32> = FIRST..=ENTITIES;
 

@@ -353,6 +353,9 @@ impl LeaderTask {
                 drives,
                 steps,
             },
+            ToLeader::UnusedDrives {
+                session, unused, ..
+            } => Input::UnusedDrives(session, unused),
             ToLeader::Alive(fence) => Input::AttemptAlive(fence),
             ToLeader::Delayed(session) => Input::Delayed(session),
             ToLeader::Inspect(reply) => {

@@ -196,6 +196,7 @@ impl State {
                 steps,
                 forgotten_fence,
                 leaving,
+                unused_drives: _, // its workers have a fixed credit
             }) => {
                 if let Some(link) = self.links.get(&session) {
                     link.held

@@ -189,6 +189,7 @@ impl DriverThread {
         let tracker = Arc::<PollTracker>::default();
         let (shared, thread_tracker) = (Arc::clone(shared), Arc::clone(&tracker));
         start_thread(move || {
+            thread_tracker.track_this_thread();
             let mut thread = Self {
                 shared,
                 tracker: thread_tracker,

@@ -21,15 +21,20 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::time::MissedTickBehavior;
 
-use super::{driver::WorkflowFuture, messages::RunKey, stuck::end_process};
+use super::{
+    driver::WorkflowFuture, messages::RunKey, panic_hook, stuck::end_process,
+    thread_clock::ThreadClock,
+};
 use crate::{cx::Stopwatch, error::Fail, notice};
 
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 /// A function blocks its thread if more checks than this find it at work before it waits for the next event. Checks are
-/// counted instead of time, because a process that was frozen finds its threads where it left them.
+/// counted instead of time, because a process that was frozen finds its threads where it left them. Those at which
+/// the thread has only waited for a processor are left out.
 const CHECKS_MAX: u32 = 10;
 /// The same for the conversion of one value to or from JSON, and for the payloads of one message in the codec. The
-/// largest ones take far less than this minute, but a type or the codec of the program may wait forever.
+/// largest ones take far less than this minute, but a type or the codec of the program may wait forever. The panic
+/// hook has the same time.
 const CONVERSION_CHECKS_MAX: u32 = 600;
 /// The number of replaced threads at which the process ends. Each of them keeps its memory, and may keep a processor busy.
 const REPLACED_MAX: u32 = 4;
@@ -38,6 +43,8 @@ const REPLACED_MAX: u32 = 4;
 #[derive(Default)]
 pub(super) struct PollTracker {
     current: Mutex<CurrentPoll>,
+    /// The thread sets it when it starts.
+    clock: Mutex<Option<ThreadClock>>,
     /// The library converts values for the function.
     is_converting: AtomicBool,
     /// The checks that have found the function at work since its last event, without those during conversions.
@@ -80,6 +87,11 @@ impl Drop for InsideProgram<'_> {
 }
 
 impl PollTracker {
+    pub(super) fn track_this_thread(&self) {
+        *self.clock.lock() = Some(ThreadClock::of_this_thread());
+        panic_hook::watch();
+    }
+
     fn enter(&self, run: &Arc<RunKey>) -> InsideProgram<'_> {
         let mut current = self.current.lock();
         current.run = Some(Arc::clone(run));
@@ -97,7 +109,10 @@ impl PollTracker {
 
     pub(super) fn control(&self, change: Stopwatch) {
         match change {
-            Stopwatch::Restart => self.checks.store(0, Ordering::Relaxed),
+            Stopwatch::Restart => {
+                self.checks.store(0, Ordering::Relaxed);
+                self.conversion_checks.store(0, Ordering::Relaxed);
+            }
             Stopwatch::Pause => {
                 self.conversion_checks.store(0, Ordering::Relaxed);
                 self.is_converting.store(true, Ordering::Relaxed);
@@ -109,10 +124,18 @@ impl PollTracker {
     /// Notes where a check finds the thread, and returns what blocks it. If this is a function, the thread counts as
     /// replaced from now on.
     fn check(&self) -> Option<Blocked> {
+        self.current.lock().run.as_ref()?; // the lock is released again, or the thread could sleep because of it
+        let mut is_in_panic_hook = false;
+        if let Some(clock) = &mut *self.clock.lock() {
+            if !clock.has_spent(CHECK_EVERY) {
+                return None;
+            }
+            is_in_panic_hook = panic_hook::is_running();
+        }
         let mut current = self.current.lock();
         let run = current.run.clone()?;
         let is_converting = self.is_converting.load(Ordering::Relaxed);
-        let (checks, max) = if current.is_in_codec || is_converting {
+        let (checks, max) = if current.is_in_codec || is_converting || is_in_panic_hook {
             (&self.conversion_checks, CONVERSION_CHECKS_MAX)
         } else {
             (&self.checks, CHECKS_MAX)

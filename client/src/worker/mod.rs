@@ -10,11 +10,14 @@ pub(crate) mod emitter;
 mod executor;
 mod failures;
 mod function_watchdog;
+mod intake;
 pub(crate) mod lease;
 mod lease_watchdog;
 mod limit;
+mod memory;
 mod messages;
 mod metrics;
+mod panic_hook;
 mod registry;
 mod replay_requests;
 mod running;
@@ -27,6 +30,7 @@ mod stuck;
 pub(crate) mod test_process;
 #[cfg(feature = "testing")]
 pub(crate) mod test_replay;
+mod thread_clock;
 mod undecodable;
 
 use std::{pin::pin, rc::Rc, sync::Arc, time::Duration};

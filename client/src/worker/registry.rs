@@ -52,6 +52,8 @@ pub(super) struct Registry {
     pub(super) steps: HashMap<String, CreateStepBody>,
     /// The shapes of the outputs of steps. Nodes refuse an output that a person states and that does not have it.
     pub(super) step_outputs: HashMap<String, String>,
+    /// The number of runs that the worker accepts from each partition at once. Without it, `Intake` decides.
+    pub(super) fixed_credit: Option<u64>,
     pub(super) limits: Vec<v1::NamedLimit>,
     pub(super) name: String,
     /// The SDK of the program in another language that executes the functions, such as `python/0.2.0`.
@@ -76,6 +78,7 @@ impl Registry {
             workflows: HashMap::new(),
             steps: HashMap::new(),
             step_outputs: HashMap::new(),
+            fixed_credit: None,
             limits: Vec::new(),
             name: name_of_process(queue, std::process::id()),
             guest: None,
@@ -104,6 +107,8 @@ impl Registry {
                 .map(|(name, create)| (name.clone(), wrap(name, create)))
                 .collect(),
             step_outputs: self.step_outputs.clone(),
+            // Virtual time would pass while runs wait for a gradual intake.
+            fixed_credit: self.fixed_credit.or(Some(super::intake::RUNS_MAX)),
             limits: self.limits.clone(),
             name: self.name.clone(),
             guest: self.guest.clone(),

@@ -9,6 +9,7 @@ use std::{
 
 use futures::FutureExt;
 use holdfast_proto::spans::Spans;
+use parking_lot::Mutex;
 use tokio::{
     runtime::{Handle, Runtime},
     sync::{
@@ -22,6 +23,7 @@ use super::{
     driver_thread,
     executor::Executor,
     function_watchdog::FunctionWatchdog,
+    intake::Intake,
     lease::{LeaseTimes, STOP_GRACE},
     lease_watchdog::{LeaseWatchdog, OnOverrun},
     messages::{DriverSender, LeftSteps, NodeSender, ToDriver, ToNode},
@@ -68,6 +70,7 @@ struct Parts {
     executor: Executor,
     drivers: DriverSender,
     lease_times: LeaseTimes,
+    intake: Arc<Mutex<Intake>>,
     /// Cancelled when the worker stops taking new work.
     shutting_down: CancellationToken,
     /// Cancelled when nodes have recorded everything that the worker has begun.
@@ -107,6 +110,7 @@ impl Parts {
             all_recorded: self.all_recorded.clone(),
             closed: self.closed.clone(),
             failure: self.failure.clone(),
+            intake: Arc::clone(&self.intake),
             session: 0,
             held_runs: HeldRuns::default(),
             reports: HashMap::new(),
@@ -175,6 +179,7 @@ impl RunningWorker {
             executor,
             drivers,
             lease_times,
+            intake: Arc::new(Mutex::new(Intake::new(partitions))),
             shutting_down,
             all_recorded: CancellationToken::new(),
             closed: CancellationToken::new(),

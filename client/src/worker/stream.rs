@@ -11,6 +11,7 @@ mod attach;
 mod held_runs;
 mod open_stream;
 mod pending_saves;
+mod run_credit;
 mod search;
 
 use std::{collections::HashMap, ops::ControlFlow, pin::pin, sync::Arc, time::Duration};
@@ -20,6 +21,7 @@ use holdfast_proto::{
     codes,
     v1::{self, from_worker::Message as FromWorker, to_worker::Message as ToWorker},
 };
+use parking_lot::Mutex;
 use tokio::{
     sync::{mpsc, oneshot},
     time::{Instant, sleep_until},
@@ -31,6 +33,7 @@ use tonic::Status;
 use super::{
     assignment::{self, Assignment},
     executor::Executor,
+    intake::Intake,
     lease::LeaseTimes,
     messages::{DriverSender, ToDriver, ToNode},
     registry::Registry,
@@ -73,6 +76,8 @@ pub(super) struct PartitionStream {
     /// The session at the node. 0: none.
     pub(super) session: u64,
     pub(super) held_runs: HeldRuns,
+    /// The streams of all partitions share it.
+    pub(super) intake: Arc<Mutex<Intake>>,
     /// Reports that the node has not answered, by fence.
     pub(super) reports: HashMap<u64, v1::Report>,
     pub(super) saves: PendingSaves,
@@ -158,6 +163,7 @@ impl PartitionStream {
             return RECONNECT;
         }
         let mut newest_leader = pin!(Fuse::terminated());
+        let mut intake_ticks = run_credit::ticks();
         loop {
             let credit_sent = self.send_credit(&mut stream).await;
             if credit_sent.is_err() || stream.send_waiting().await.is_err() {
@@ -193,6 +199,7 @@ impl PartitionStream {
                         return RECONNECT;
                     }
                 }
+                _ = intake_ticks.tick(), if stream.is_gradual => self.tick_intake(),
                 leader = &mut newest_leader => {
                     let other = leader.filter(|leader| leader != address);
                     let must_leave = other.is_some() || stream.has_expired();
@@ -240,11 +247,14 @@ impl PartitionStream {
         if self.shutting_down.is_cancelled() {
             return stream.leave().await;
         }
+        self.update_run_credit(stream);
         if !stream.is_credit_due {
             return Ok(());
         }
         stream.is_credit_due = false;
-        stream.send(FromWorker::Credit(stream.credit)).await
+        let credit = stream.credit;
+        stream.credit.unused_drives = None; // it is true only now
+        stream.send(FromWorker::Credit(credit)).await
     }
 
     /// Sends this message and those that are queued behind it, up to a limit.
@@ -295,6 +305,7 @@ impl PartitionStream {
                     .await
             }
             ToNode::Emit(emit, answer) => {
+                self.note_batch(&emit);
                 let (fence, number, emit) = (emit.fence, emit.number, FromWorker::Emit(emit));
                 stream
                     .send(self.batches.add(fence, number, emit, answer))
@@ -306,14 +317,13 @@ impl PartitionStream {
             }
             ToNode::DriveEnded(fence) => {
                 self.held_runs.remove(fence);
-                stream.credit.drives += 1;
-                stream.is_credit_due = true;
+                self.note_end_of_drive(stream);
                 Ok(())
             }
             ToNode::Forgotten(fence) => {
                 self.forgotten = self.forgotten.max(fence);
                 stream.credit.forgotten_fence = self.forgotten;
-                Ok(()) // sent with the credit after the next `DriveEnded`
+                Ok(()) // sent with the next credit
             }
         }
     }
@@ -346,6 +356,7 @@ impl PartitionStream {
         match message {
             ToWorker::Drive(drive) => {
                 self.held_runs.add(&drive);
+                self.note_drive(&drive);
                 self.drivers.send(ToDriver::Drive(partition, drive));
             }
             ToWorker::News(news) => self.drivers.send(ToDriver::News(partition, news)),

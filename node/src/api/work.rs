@@ -417,6 +417,7 @@ impl StreamReader {
                 steps,
                 forgotten_fence,
                 leaving,
+                unused_drives,
             }) => {
                 let held = &self.stream.worker().leases;
                 held.forget_functions(Fence::from_wire(forgotten_fence));
@@ -430,6 +431,15 @@ impl StreamReader {
                     steps,
                 })
                 .await;
+                if let Some(unused) = unused_drives {
+                    let stream = self.stream.id();
+                    let message = ToLeader::UnusedDrives {
+                        session,
+                        stream,
+                        unused,
+                    };
+                    self.notify_leader(message).await;
+                }
             }
             FromWorker::Report(report) => self.report(report).await?,
             FromWorker::Progress(progress) => self.progress(progress).await,

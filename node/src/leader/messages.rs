@@ -29,6 +29,12 @@ pub enum ToLeader {
         drives: u64,
         steps: u64,
     },
+    /// How many more runs the worker accepts on this stream, whatever was counted before.
+    UnusedDrives {
+        session: SessionId,
+        stream: u64,
+        unused: u64,
+    },
     /// A worker without a stream waits for this many steps, besides those that it has. With 0, it waits no more.
     Poll {
         session: SessionId,
@@ -73,6 +79,9 @@ impl ToLeader {
     pub(super) fn is_outdated(&self, streams: &Streams) -> bool {
         match self {
             Self::Credit {
+                session, stream, ..
+            }
+            | Self::UnusedDrives {
                 session, stream, ..
             } => streams.of(*session).is_none_or(|open| open.id() != *stream),
             _ => false,

@@ -53,6 +53,8 @@ pub enum Input {
         /// Steps outside of drives.
         steps: u64,
     },
+    /// The worker accepts exactly this many more runs, whatever was counted before.
+    UnusedDrives(SessionId, u64),
     /// A worker without a stream asks for this many steps, besides those that it has. Each request
     /// replaces the one before, and 0 withdraws it.
     Polled {

@@ -197,6 +197,7 @@ impl LeaderCore {
                 self.sessions.grant_credit(session, drives, steps);
                 self.view.match_queues_of(session);
             }
+            Input::UnusedDrives(session, unused) => self.set_unused_drives(session, unused),
             Input::Polled {
                 session,
                 held,
@@ -219,6 +220,16 @@ impl LeaderCore {
             self.propose_due_commands(mono, now);
         }
         std::mem::take(&mut self.outputs)
+    }
+
+    fn set_unused_drives(&mut self, session: SessionId, unused: u64) {
+        // The worker cannot know of the grants that are not committed yet.
+        let proposed = self.proposals.values().filter(|proposal| {
+            matches!(proposal, Proposal::Grant(_, credit) if credit.is_drive_of(session))
+        });
+        let free = unused.saturating_sub(proposed.count() as u64);
+        self.sessions.set_free_drives(session, free);
+        self.view.match_queues_of(session);
     }
 
     fn handle_outcome(&mut self, id: u64, outcome: CommandOutcome, mono: u64) {

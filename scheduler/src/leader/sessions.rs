@@ -69,6 +69,12 @@ pub(super) struct UsedCredit {
     stream: u64,
 }
 
+impl UsedCredit {
+    pub(super) fn is_drive_of(self, session: SessionId) -> bool {
+        self.session == session && self.kind == CreditKind::Drive
+    }
+}
+
 impl Sessions {
     /// Begins a new lease term for a session.
     pub(super) fn renew(&mut self, session: SessionId, mono: u64) {
@@ -166,6 +172,13 @@ impl Sessions {
         if let Some(state) = self.0.get_mut(&session) {
             state.drives.granted = state.drives.granted.max(drives);
             state.steps.granted = state.steps.granted.max(steps);
+        }
+    }
+
+    /// Sets how many more runs the worker may get. The total stays, because the worker continues to count from it.
+    pub(super) fn set_free_drives(&mut self, session: SessionId, free: u64) {
+        if let Some(state) = self.0.get_mut(&session) {
+            state.drives.used = state.drives.granted.saturating_sub(free);
         }
     }
 

@@ -17,6 +17,7 @@ use crate::{
     error::ClientError,
     notice, protocol,
     worker::{
+        intake::RUNS_MAX,
         messages::ToDriver,
         replay_requests::IncompleteReplays,
         stream_message::{StreamCodec, StreamMessage},
@@ -25,8 +26,6 @@ use crate::{
 
 /// The path of the call that opens a work stream. The generated client has it too, but cannot send a `StreamMessage`.
 const ATTACH: &str = "/holdfast.v1.Work/Attach";
-/// The number of runs that are driven at the same time. Suspended runs do not count.
-const DRIVES_MAX: u64 = 2_048;
 /// The number of messages that wait for the connection.
 const OUT_MAX: usize = 4_096;
 
@@ -80,7 +79,8 @@ impl PartitionStream {
         match first.and_then(|reply| reply.message) {
             Some(ToWorker::Welcome(welcome)) => {
                 let streams = (out, replies);
-                let stream = OpenStream::new(&welcome, streams, hello_sent_at, credit);
+                let mut stream = OpenStream::new(&welcome, streams, hello_sent_at, credit);
+                self.begin_intake(&mut stream, welcome.protocol);
                 self.start_session(address, &welcome, &stream);
                 Ok(Attached::Open(Box::new(stream)))
             }
@@ -110,10 +110,14 @@ impl PartitionStream {
     fn remaining_credit(&self, hello: &v1::Hello) -> v1::Credit {
         let (runs, steps) = (hello.runs.len() as u64, hello.held_steps.len() as u64);
         v1::Credit {
-            drives: DRIVES_MAX.saturating_sub(runs),
+            drives: self
+                .registry
+                .fixed_credit
+                .unwrap_or(RUNS_MAX)
+                .saturating_sub(runs),
             steps: u64::from(self.registry.slots).saturating_sub(steps),
             forgotten_fence: self.forgotten,
-            leaving: false,
+            ..v1::Credit::default()
         }
     }
 

@@ -35,6 +35,10 @@ impl HeldRuns {
         self.0.remove(&fence);
     }
 
+    pub(super) fn count(&self) -> u64 {
+        self.0.len() as u64
+    }
+
     /// Each run with its newest lease. The driver thread may not have dropped an older one yet.
     pub(super) fn list(&self) -> Vec<v1::HeldRun> {
         let mut newest = BTreeMap::new();

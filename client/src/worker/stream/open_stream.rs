@@ -43,6 +43,8 @@ pub(super) struct OpenStream {
     /// The number of runs and steps that the node may assign on this stream, counted from its start.
     pub(super) credit: v1::Credit,
     pub(super) is_credit_due: bool,
+    /// Whether `Intake` decides the credit for runs. Otherwise each run that ends makes room for the next one.
+    pub(super) is_gradual: bool,
     /// Whether the node knows that this worker shuts down.
     pub(super) is_leaving: bool,
     /// Answers with the outcome `UNKNOWN`, and when the message that each of them answers is sent again.
@@ -74,6 +76,7 @@ impl OpenStream {
             echoed_at: hello_sent_at,
             credit,
             is_credit_due: true,
+            is_gradual: false,
             is_leaving: false,
             to_resend: VecDeque::new(),
         }

@@ -343,3 +343,36 @@ async fn a_worker_ends_when_it_is_told_to_even_if_a_step_blocks_all_threads_of_i
     drop(release);
     program.join().unwrap();
 }
+
+/// Runs in a process of its own, because it sets the panic hook. The next test starts it.
+#[tokio::test]
+#[ignore = "started by another test"]
+async fn a_function_panics_with_a_slow_hook() {
+    let print = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        std::thread::sleep(Duration::from_secs(2));
+        print(panic);
+    }));
+    let mut node = Node::start().await;
+    let worker = Worker::new(&node.client().await, "shop");
+    let worker = worker.workflow(ORDER, async |_: Cx, _: u32| panic!("no such table"));
+    let running = RunningWorker::start(worker);
+    let mut stream = node.welcomed(3).await;
+    stream.send(To::Drive(drive("order-1", 5)));
+    let report = stream.advance().await;
+    let text = &report.panicked.as_ref().unwrap().message;
+    assert!(text.contains("no such table"), "{text}");
+    stream.answer_advance(&report, AdvanceOutcome::StaleFence, vec![]);
+    tokio::join!(running.end(), answer_until_goodbye(stream));
+}
+
+#[test]
+fn a_backtrace_that_takes_long_to_print_does_not_count_as_blocking() {
+    let mut worker = in_own_process("blocked_threads::a_function_panics_with_a_slow_hook");
+    let output = worker.output().unwrap();
+    let log = String::from_utf8_lossy(&output.stderr);
+    assert!(
+        output.status.success() && log.contains("no such table"),
+        "{log}"
+    );
+}

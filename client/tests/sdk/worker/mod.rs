@@ -160,8 +160,6 @@ fn in_own_process(test: &str) -> Command {
     program
         .args(["--exact", &format!("{module}::{test}")])
         .args(["--ignored", "--nocapture"])
-        // On a busy machine, printing a backtrace takes so long that a function which panics counts as blocked.
-        .env("RUST_BACKTRACE", "0")
         .stdout(Stdio::null());
     program
 }

@@ -80,6 +80,18 @@ fn a_long_queue_does_not_delay_the_others() {
 }
 
 #[test]
+fn a_worker_takes_back_unused_credit_and_replaces_credit_that_was_lost() {
+    let mut core = leader_with_worker(8);
+    step(&mut core, Input::UnusedDrives(SESSION, 1), 4);
+    let grants = granted(&step(&mut core, starting("order-1"), 5));
+    step(&mut core, Input::UnusedDrives(SESSION, 1), 6); // the grant is on its way
+    assert_eq!(granted(&step(&mut core, starting("order-2"), 7)), []);
+    step(&mut core, done(grants[0].0, CommandOutcome::Unknown), 8);
+    step(&mut core, Input::UnusedDrives(SESSION, 1), 9);
+    assert_eq!(granted(&step(&mut core, starting("order-3"), 10)).len(), 1);
+}
+
+#[test]
 fn a_grant_that_may_have_been_applied_uses_the_credit_of_its_worker() {
     for (outcome, count) in [(CommandOutcome::Unknown, 0), (CommandOutcome::Refused, 1)] {
         let mut core = leader_with_worker(1);
