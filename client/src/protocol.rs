@@ -39,7 +39,8 @@ pub(crate) const ACCEPTS_WIDE_NAMES: u32 = 4;
 /// From this version on, functions receive requests, and steps and functions emit to streams.
 pub(crate) const REQUESTS_AND_STREAMS: u32 = 6;
 
-/// From this version on, workers serve entities, functions send requests, and steps have named keys.
+/// From this version on, workers serve entities and have a capacity, functions send requests, and steps have named keys
+/// or are movable.
 pub(crate) const ENTITIES: u32 = 7;
 
 /// From this version on, a worker can correct how much of its credit for runs is unused.

@@ -465,6 +465,7 @@ impl LeaderTask {
                 | Output::Execute { .. }
                 | Output::News { .. }
                 | Output::Stop { .. }
+                | Output::Demand { .. }
                 | Output::ConfirmStop { .. } => offers.push(Offer::Output(output)),
                 Output::SessionEnded(session) => {
                     self.partition.drains.forget(session);

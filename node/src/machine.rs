@@ -269,7 +269,7 @@ impl Machine for Engine {
     fn dirty(effect: &Effect) -> Dirty {
         match effect {
             Effect::EpochStarted { .. } => Dirty::Epoch,
-            Effect::Ready { work, .. }
+            Effect::Ready(work, _)
             | Effect::NotReady(work)
             | Effect::Granted { work, .. }
             | Effect::LeaseBegan { work, .. }
@@ -285,9 +285,9 @@ impl Machine for Engine {
             | Effect::JournalGrew { run, .. }
             | Effect::RunChanged { run, .. } => Dirty::Run(run.clone()),
             Effect::MissedCancel(run) => Dirty::Run(run.id.clone()),
-            Effect::SessionAttached { session, .. } | Effect::SessionEnded(session) => {
-                Dirty::Session(*session)
-            }
+            Effect::SessionAttached { session, .. }
+            | Effect::CapacityChanged(session, _)
+            | Effect::SessionEnded(session) => Dirty::Session(*session),
             Effect::Due(_)
             | Effect::LimitWaits { .. }
             | Effect::ScheduleDue { .. }

@@ -9,8 +9,8 @@ use crate::{
         expire_leases, fire_due, grant_lease,
         idempotency::{self, CallIdentity},
         jump_clock, move_run, progress, ramp_version, repair, report, request, restart_run,
-        retire_version, retry_now, return_leases, run_schedule, save_value, set_limit, set_setting,
-        signal, start, store_part,
+        retire_version, retry_now, return_leases, room, run_schedule, save_value, set_limit,
+        set_setting, signal, start, store_part,
     },
     commands::{entities, outgoing},
     effect::Effect,
@@ -144,6 +144,9 @@ fn apply_client_command<R: Rows>(
         }
         ClientCommand::SaveValue(save) => on_run(context, &save.run, save, save_value::apply),
         ClientCommand::ReturnLeases(leases) => return_leases::apply(context, leases),
+        ClientCommand::SetShare(set) => {
+            context.with_savepoint(|context| room::set_share(context, set))
+        }
         ClientCommand::Detach(session) => expire_leases::detach(context, *session),
         ClientCommand::Deploy(deploy) => on_cluster(context, command, deploy, deploy::apply),
         ClientCommand::SetLimit(limit) => on_cluster(context, command, limit, set_limit::apply),

@@ -67,6 +67,7 @@ impl ClientCommand {
             Self::Emit(emit) => of_run("emit", &emit.run),
             Self::StorePart(part) => of_run("store-part", &part.run),
             Self::ReturnLeases(_) => of_other("return").frees_space(),
+            Self::SetShare(_) => of_other("set-share").frees_space(),
             Self::Detach(_) => of_other("detach").frees_space(),
             Self::Noop(_) => of_other("noop"),
         }

@@ -8,11 +8,10 @@ use std::sync::Arc;
 
 use crate::{
     entry::Work,
-    ids::{Fence, LimitName, Name, Priority, Protocol, RequestId, RunId, SessionId, Version},
+    ids::{Fence, LimitName, Name, Protocol, RequestId, RunId, SessionId, Version},
     reply::{JournalRow, Status, StepGrant},
     time::{Millis, Timestamp},
-    values::outgoing::OutgoingKey,
-    values::run::Run,
+    values::{capacity::Capacity, outgoing::OutgoingKey, ready_work::ReadyWork, run::Run},
 };
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,19 +19,7 @@ pub enum Effect {
     /// A `BecomeLeader` was applied. Its boot id says whether this process proposed it.
     EpochStarted { epoch: u64, boot: Name },
     /// A run or a step waits for a worker.
-    Ready {
-        work: Work,
-        workflow: Name,
-        needs: Needs,
-        priority: Priority,
-        since: Timestamp,
-        /// The session that still has the workflow of this run in memory.
-        preferred_session: Option<SessionId>,
-        /// Only a worker without other work may get it, because workers died while they had it.
-        exclusive: bool,
-        /// These workers do not get the run, because their code cannot replay its journal.
-        refused_by: Vec<SessionId>,
-    },
+    Ready(Work, ReadyWork),
     /// The work no longer waits for a worker.
     NotReady(Work),
     /// A lease began, and the leader has to watch its end. Every lease has this effect.
@@ -108,6 +95,8 @@ pub enum Effect {
         slots: u32,
         protocol: Protocol,
     },
+    /// This also follows each `SessionAttached` of a worker with a capacity.
+    CapacityChanged(SessionId, Capacity),
     /// A session ended, or its worker has left and its leases are still to be ended.
     SessionEnded(SessionId),
     /// A request has its outcome.

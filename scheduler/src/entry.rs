@@ -30,7 +30,7 @@ pub use self::{
         ChangeSchedule, NewSchedule, PassedTime, RunSchedule, ScheduleChange, ScheduleUpdate,
     },
     worker_commands::{
-        Advance, Attach, AttemptOutcome, Emit, Progress, Report, ReturnLeases, SaveValue,
+        Advance, Attach, AttemptOutcome, Emit, Progress, Report, ReturnLeases, SaveValue, SetShare,
         StepResult, StorePart, WorkflowFailure,
     },
 };
@@ -146,6 +146,7 @@ pub enum ClientCommand {
     ReturnLeases(ReturnLeases),
     /// A worker leaves for good. Its leases end, and no failure is counted.
     Detach(SessionId),
+    SetShare(SetShare),
     Deploy(Deploy),
     SetLimit(SetLimit),
     /// Changes nothing. For measuring the log.

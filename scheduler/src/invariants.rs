@@ -12,7 +12,7 @@ use std::{
 
 use crate::{
     bounds,
-    commands::stopping_attempts,
+    commands::{room, stopping_attempts},
     entry::CallKind,
     ids::{Generation, LimitName, Name, OperationNo, RequestId, RunId, SerialKey, Ticket, Version},
     index_rows,
@@ -57,6 +57,7 @@ pub fn check<R: ReadRows + ?Sized>(
     check_run_indexes(rows, &runs, &mut violations)?;
     check_questions(rows, &runs, &mut violations)?;
     check_limits(rows, &runs, &mut violations)?;
+    check_capacities(rows, indexes, &mut violations)?;
     history::check(rows, &mut violations)?;
     requests::check(rows, &runs, &mut violations)?;
     entities::check(rows, &runs, &mut violations)?;
@@ -94,6 +95,30 @@ fn build_indexes<R: ReadRows + ?Sized>(
     let active = indexed().filter(|(_, run)| run.is_active);
     let active: Vec<RunId> = active.map(|(id, _)| id).collect();
     MemoryIndexes::build(rows, deadlines, &active)
+}
+
+fn check_capacities<R: ReadRows + ?Sized>(
+    rows: &R,
+    indexes: &MemoryIndexes,
+    violations: &mut Vec<String>,
+) -> Result<(), Fault> {
+    let stopping = stopping_attempts::all(rows)?;
+    for session in views::sessions(rows)? {
+        let Some(capacity) = session.capacity else {
+            continue;
+        };
+        let id = session.id;
+        if room::places_of(indexes, id).attempts > capacity.total {
+            violations.push(format!("session {id} has more attempts than its capacity"));
+        }
+        let own = stopping.iter().filter(|(_, attempt)| attempt.session == id);
+        if own.count() != capacity.stopping as usize {
+            violations.push(format!(
+                "session {id} has a wrong count of stopping attempts"
+            ));
+        }
+    }
+    Ok(())
 }
 
 fn check_run(run: &Run, violations: &mut Vec<String>) {

@@ -5,6 +5,7 @@
 //! without reading the runs that only wait.
 
 mod deadlines;
+mod ready;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,13 +16,15 @@ use crate::{
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, TypedRows},
     time::Timestamp,
     values::{
-        run::{LimitWaiter, LiveLease, ReadyWork, Run},
+        ready_work::ReadyWork,
+        run::{LimitWaiter, LiveLease, Run},
         run_order::QueuePlace,
         step::{AttemptState, Attempts},
     },
 };
 
 pub use deadlines::Deadlines;
+pub use ready::{ClassCounts, ReadyIndex};
 
 /// Positions in queues are counted no further than this, because nothing is applied meanwhile.
 const POSITIONS_COUNTED_MAX: usize = 10_000;
@@ -29,9 +32,11 @@ const POSITIONS_COUNTED_MAX: usize = 10_000;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MemoryIndexes {
     /// Work that waits for a worker.
-    pub ready: BTreeMap<Work, ReadyWork>,
+    pub ready: ReadyIndex,
     /// The live leases of each session, the oldest first.
     pub leases: BTreeMap<SessionId, BTreeMap<Fence, (Work, LiveLease)>>,
+    /// The places that these leases take at each worker.
+    pub places: BTreeMap<SessionId, Places>,
     /// The steps that wait for each limit: the highest priority first, and of one priority the
     /// longest waiting first. The leader finds those that may pass without reading their runs, each of
     /// which may have a thousand other steps.
@@ -44,6 +49,14 @@ pub struct MemoryIndexes {
     pub suspects: BTreeMap<ProcessId, BTreeSet<RunId>>,
     /// The runs that wait for a worker whose code fits their journal (`Run::refused_by`).
     pub diverged: BTreeSet<RunId>,
+}
+
+/// What counts against the capacity of a worker.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Places {
+    pub attempts: u32,
+    /// Each keeps a place for the step that its function may request (`Run::idle_driver`).
+    pub idle_drivers: u32,
 }
 
 /// What the indexes have of an open run, for a replica that stores it.
@@ -122,6 +135,7 @@ impl MemoryIndexes {
     /// Follows a change of a run's row, and adds the effects of the change.
     pub fn update(&mut self, old: Option<&Run>, new: Option<&Run>, effects: &mut Vec<Effect>) {
         self.update_leases(old, new, effects);
+        self.update_idle_drivers(old, new);
         self.update_ready(old, new, effects);
         self.update_limit_queues(old, new);
         self.update_serial_queues(old, new);
@@ -178,6 +192,9 @@ impl MemoryIndexes {
                 self.leases.remove(&session);
             }
         }
+        if !matches!(work, Work::Run(_)) {
+            self.change_places(session, |places| places.attempts -= 1);
+        }
         effects.push(Effect::LeaseEnded {
             work,
             session,
@@ -186,6 +203,9 @@ impl MemoryIndexes {
     }
 
     fn add_lease(&mut self, work: Work, lease: LiveLease, effects: &mut Vec<Effect>) {
+        if !matches!(work, Work::Run(_)) {
+            self.change_places(lease.session, |places| places.attempts += 1);
+        }
         effects.push(Effect::LeaseBegan {
             work: work.clone(),
             session: lease.session,
@@ -197,30 +217,37 @@ impl MemoryIndexes {
         held.insert(lease.fence, (work, lease));
     }
 
+    fn update_idle_drivers(&mut self, old: Option<&Run>, new: Option<&Run>) {
+        if let Some(session) = old.and_then(Run::idle_driver) {
+            self.change_places(session, |places| places.idle_drivers -= 1);
+        }
+        if let Some(session) = new.and_then(Run::idle_driver) {
+            self.change_places(session, |places| places.idle_drivers += 1);
+        }
+    }
+
+    fn change_places(&mut self, session: SessionId, change: impl FnOnce(&mut Places)) {
+        let places = self.places.entry(session).or_default();
+        change(places);
+        if *places == Places::default() {
+            self.places.remove(&session);
+        }
+    }
+
     fn update_ready(&mut self, old: Option<&Run>, new: Option<&Run>, effects: &mut Vec<Effect>) {
         let before = old.map(Run::work_to_grant).unwrap_or_default();
         let after = new.map(Run::work_to_grant).unwrap_or_default();
         for (work, _) in &before {
-            if !after.iter().any(|(other, _)| other == work) {
+            if find_ready(&after, work).is_none() {
                 self.ready.remove(work);
                 effects.push(Effect::NotReady(work.clone()));
             }
         }
         for (work, ready) in after {
-            if before.iter().any(|(w, r)| *w == work && *r == ready) {
-                continue;
+            if find_ready(&before, &work) != Some(&ready) {
+                let ready = self.ready.insert(work.clone(), ready);
+                effects.push(Effect::Ready(work, ready));
             }
-            effects.push(Effect::Ready {
-                work: work.clone(),
-                workflow: ready.workflow.clone(),
-                needs: ready.needs.clone(),
-                priority: ready.priority,
-                since: ready.since,
-                preferred_session: ready.preferred_session,
-                exclusive: ready.exclusive,
-                refused_by: ready.refused_by.clone(),
-            });
-            self.ready.insert(work, ready);
         }
     }
 
@@ -314,6 +341,13 @@ impl MemoryIndexes {
                 .insert(id.clone());
         }
     }
+}
+
+/// A run may have a thousand steps that wait for room.
+fn find_ready<'a>(sorted: &'a [(Work, ReadyWork)], work: &Work) -> Option<&'a ReadyWork> {
+    let position = sorted.binary_search_by(|(other, _)| other.cmp(work)).ok()?;
+    let (_, ready) = &sorted[position];
+    Some(ready)
 }
 
 fn position_in<K: Ord, V>(queue: &BTreeMap<K, V>, place: K) -> Option<usize> {

@@ -208,6 +208,33 @@ impl<I: Data, O: Data> Call<I, O> {
             .with_output_shape()
     }
 
+    /// Lets another worker of the same queue execute the step if the worker of its run has no room for it. So the parallel
+    /// steps of one run can use the [capacity](crate::Worker::capacity) of all workers. The step must not need files or
+    /// memory that an earlier step has left on its worker.
+    ///
+    /// ```
+    /// # use holdfast::{Cx, Fail, Step};
+    /// const RENDER: Step<u32, String> = Step::new("render");
+    /// async fn book(cx: Cx, pages: u32) -> Result<Vec<String>, Fail> {
+    ///     let steps = (0..pages).map(|page| cx.step(RENDER, page).movable());
+    ///     Ok(futures::future::try_join_all(steps).await?)
+    /// }
+    /// ```
+    ///
+    /// # Panics
+    /// The step is an inline one ([`Cx::run`](crate::Cx::run)), which no other worker has.
+    pub fn movable(self) -> Self {
+        let call = self.change(|step| {
+            assert!(
+                !step.inline,
+                "inline step {} runs on the worker of its workflow; register it to make it movable",
+                step.step
+            );
+            step.movable = true;
+        });
+        call.with_output_shape()
+    }
+
     /// Names the step that undoes this one if the run fails or is cancelled.
     ///
     /// The undo runs if an attempt of this step was ever started, whether it succeeded or not. The one exception is a

@@ -39,6 +39,7 @@ pub(super) struct Spec {
     limits: BTreeMap<String, Limit>,
     name: Option<String>,
     slots: Option<usize>,
+    capacity: Option<std::num::NonZeroUsize>,
     grace_ms: Option<Ms>,
     frozen_after_ms: Option<Ms>,
 }
@@ -127,6 +128,7 @@ impl Host {
             .of_guest(spec.sdk)
             .with(spec.name.as_deref(), Worker::name)
             .with(spec.slots, Worker::slots)
+            .with(spec.capacity.map(usize::from), Worker::capacity)
             .with_ms(spec.grace_ms, Worker::grace)
             .with_each(&spec.limits, |worker, (name, limit)| {
                 worker.limit(name, limit.spec())

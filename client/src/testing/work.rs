@@ -237,8 +237,11 @@ impl State {
                 self.links.remove(&session);
                 self.lead(Input::StreamClosed(session));
             }
-            // A test cluster uses neither replays nor parts.
-            FromWorker::Replayed(_) | FromWorker::Part(_) | FromWorker::PartReceived(_) => {}
+            // A test cluster uses neither replays nor parts, and has one partition.
+            FromWorker::Share(_)
+            | FromWorker::Replayed(_)
+            | FromWorker::Part(_)
+            | FromWorker::PartReceived(_) => {}
             FromWorker::Hello(_) => {
                 return Err(BadRequest::Invalid {
                     field: "hello",

@@ -23,7 +23,10 @@ use holdfast_proto::{
     v1::{self, attempt_outcome::Kind},
 };
 use parking_lot::Mutex;
-use tokio::{runtime::Handle, sync::Notify};
+use tokio::{
+    runtime::Handle,
+    sync::{Notify, Semaphore},
+};
 use tokio_util::sync::CancellationToken;
 use tracing::{Instrument, field};
 
@@ -82,6 +85,9 @@ struct Shared {
     /// Notified when a node has answered the report of an attempt.
     answered: Notify,
     free_slots: Arc<AtomicI64>,
+    /// The free places of a worker with a capacity. Nodes grant no more, but they cannot count the attempts of a session
+    /// that has ended, which may still be stopping.
+    places: OnceLock<Semaphore>,
     lease_times: LeaseTimes,
     nodes: NodeSender,
     drivers: Mutex<Option<DriverSender>>,
@@ -115,6 +121,7 @@ impl Executor {
             last_ended: Notify::new(),
             answered: Notify::new(),
             free_slots,
+            places: OnceLock::new(),
             lease_times,
             nodes,
             drivers: Mutex::new(Some(drivers)),
@@ -123,6 +130,13 @@ impl Executor {
             spans,
             payloads,
         }))
+    }
+
+    /// Sets the capacity. Call this before the first attempt starts.
+    pub(super) fn limit_to(&self, capacity: u32) {
+        self.0
+            .places
+            .get_or_init(|| Semaphore::new(capacity as usize));
     }
 
     /// Drops the sender to the driver thread, which ends when all senders are dropped.
@@ -218,7 +232,8 @@ impl Executor {
         let saver = Arc::clone(&cx.0.saver);
         let attempt_cx = cx.clone();
         let running = async {
-            let outcome = in_step_of(run.clone(), run_body(assignment, cx, stop, protocol)).await;
+            let body = run_body(assignment, cx, stop, protocol, self.0.places.get());
+            let outcome = in_step_of(run.clone(), body).await;
             self.encode_output(outcome, assignment, protocol)
         };
         #[cfg(feature = "testing")]
@@ -562,12 +577,24 @@ async fn run_body(
     cx: StepCx,
     stop: CancellationToken,
     protocol: u32,
+    places: Option<&Semaphore>,
 ) -> Kind {
     // Blocking work that the body has started learns from its `StepCx` that the attempt is over.
     let _ended = stop.drop_guard_ref();
     let attempt = cx.clone();
     // The body is created inside the future, so that a panic before its first await is caught as well.
-    let body = AssertUnwindSafe(async move { assignment.body.start(cx).await }).catch_unwind();
+    let body = async {
+        let _place = match places {
+            Some(places) => Some(
+                stop.run_until_cancelled(places.acquire())
+                    .await
+                    .ok_or(StepError::Stopped)?,
+            ),
+            None => None,
+        };
+        assignment.body.start(cx).await
+    };
+    let body = AssertUnwindSafe(body).catch_unwind();
     let mut body = pin!(body.map(|ended| match ended {
         Ok(result) => outcome_of(result, &attempt, assignment.read_output, protocol),
         Err(panic) => panicked(&*panic),

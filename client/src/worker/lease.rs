@@ -73,6 +73,12 @@ impl LeaseWatch {
         })
     }
 
+    /// Whether the leases have ended, so that no attempt runs under them.
+    pub(super) fn has_ended(&self) -> bool {
+        let time = *self.times.of(self.partition).borrow();
+        time.is_some_and(|time| time.ends_at <= Instant::now())
+    }
+
     /// Whether it is too late to start an attempt.
     pub(crate) fn is_over(&self) -> bool {
         self.remaining(std::time::Instant::now()) <= STOP_GRACE

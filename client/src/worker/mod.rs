@@ -23,6 +23,7 @@ mod replay_requests;
 mod running;
 mod runtime_watchdog;
 pub(crate) mod saver;
+mod shares;
 mod stream;
 mod stream_message;
 mod stuck;
@@ -127,10 +128,33 @@ impl Worker {
         self
     }
 
-    /// Sets how many steps of runs that other workers drive are executed at the same time. The default is 64. Steps of
-    /// the runs that this worker drives begin at once. To protect a service from too many calls, use a limit.
+    /// Sets how many steps, probes and undos this worker executes at the same time. It takes runs only while it has room,
+    /// so a backlog stays in the cluster, where other workers, priorities and metrics reach it.
+    ///
+    /// A step that waits for room has not begun, and its timeout does not run. A run that waits for a timer, a signal, a
+    /// child or a reply takes no room. Without a capacity, the steps of the worker's own runs begin at once.
+    ///
+    /// ```
+    /// # fn worker(client: &holdfast::Client) -> holdfast::Worker {
+    /// holdfast::Worker::new(client, "reports").capacity(8)
+    /// # }
+    /// ```
+    ///
+    /// # Panics
+    /// The capacity is 0.
+    pub fn capacity(mut self, n: usize) -> Self {
+        assert!(n > 0, "the capacity of a worker must be at least 1");
+        let capacity = u32::try_from(n).unwrap_or(u32::MAX);
+        self.registry.capacity = Some(capacity);
+        // Nodes decide what fits. The credit must also allow for the runs that wait for room between two steps.
+        self.registry.fixed_credit = Some(intake::RUNS_MAX.max(2 * u64::from(capacity)));
+        self
+    }
+
+    /// Sets how many steps of runs that other workers drive are executed at the same time. The default is the
+    /// [capacity](Self::capacity), or 64 without one. To protect a service from too many calls, use a limit.
     pub fn slots(mut self, n: usize) -> Self {
-        self.registry.slots = u32::try_from(n.max(1)).unwrap_or(u32::MAX);
+        self.registry.slots = Some(u32::try_from(n.max(1)).unwrap_or(u32::MAX));
         self
     }
 

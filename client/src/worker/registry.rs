@@ -32,6 +32,8 @@ const STEP_OUTPUTS_BYTES_MAX: usize = 512 * 1024;
 
 /// Creates the body of a step for an input.
 pub(crate) type CreateStepBody = Arc<dyn Fn(Bytes) -> StepBody + Send + Sync>;
+const DEFAULT_SLOTS: u32 = 64;
+
 /// Calls a workflow function with its state and input.
 pub(crate) type CallWorkflow =
     Arc<dyn Fn(Rc<WorkflowState>, Bytes) -> WorkflowFuture + Send + Sync>;
@@ -46,7 +48,8 @@ pub(super) struct RegisteredWorkflow {
 
 pub(super) struct Registry {
     pub(super) queue: String,
-    pub(super) slots: u32,
+    pub(super) slots: Option<u32>,
+    pub(super) capacity: Option<u32>,
     /// Workflows by name and version.
     pub(super) workflows: HashMap<(String, u32), RegisteredWorkflow>,
     pub(super) steps: HashMap<String, CreateStepBody>,
@@ -74,7 +77,8 @@ impl Registry {
     pub(super) fn new(queue: &str) -> Self {
         Self {
             queue: queue.to_owned(),
-            slots: 64,
+            slots: None,
+            capacity: None,
             workflows: HashMap::new(),
             steps: HashMap::new(),
             step_outputs: HashMap::new(),
@@ -102,6 +106,7 @@ impl Registry {
         Self {
             queue: self.queue.clone(),
             slots: self.slots,
+            capacity: self.capacity,
             workflows: self.workflows.clone(),
             steps: steps
                 .map(|(name, create)| (name.clone(), wrap(name, create)))
@@ -118,6 +123,10 @@ impl Registry {
             process,
             drain_end: watch::Sender::new(None),
         }
+    }
+
+    pub(super) fn slots(&self) -> u32 {
+        self.slots.or(self.capacity).unwrap_or(DEFAULT_SLOTS)
     }
 
     /// Creates the body of a step. None: the step is not registered.
@@ -188,10 +197,10 @@ impl Registry {
         workflows.sort_by(|a, b| (&a.name, a.version).cmp(&(&b.name, b.version)));
         let mut steps: Vec<String> = self.steps.keys().cloned().collect();
         steps.sort();
-        // An older node would take an entity for a workflow.
+        // An older node would take an entity for a workflow, and ignore a capacity.
         let has_entities = workflows.iter().any(|workflow| workflow.entity.is_some());
         v1::Hello {
-            protocol_min: if has_entities {
+            protocol_min: if has_entities || self.capacity.is_some() {
                 protocol::ENTITIES
             } else {
                 protocol::FIRST
@@ -204,7 +213,8 @@ impl Registry {
             step_outputs: self.outputs_of(&steps),
             steps,
             limits: self.limits.clone(),
-            slots: self.slots,
+            slots: self.slots(),
+            capacity: self.capacity.unwrap_or(0),
             ..Default::default()
         }
     }

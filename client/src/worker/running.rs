@@ -30,6 +30,7 @@ use super::{
     registry::Registry,
     replay_requests::IncompleteReplays,
     runtime_watchdog,
+    shares::Shares,
     stream::{HeldRuns, PartitionStream, PendingSaves},
     stuck::{Stuck, end_after_panic},
 };
@@ -71,6 +72,7 @@ struct Parts {
     drivers: DriverSender,
     lease_times: LeaseTimes,
     intake: Arc<Mutex<Intake>>,
+    shares: Option<Arc<Mutex<Shares>>>,
     /// Cancelled when the worker stops taking new work.
     shutting_down: CancellationToken,
     /// Cancelled when nodes have recorded everything that the worker has begun.
@@ -111,6 +113,7 @@ impl Parts {
             closed: self.closed.clone(),
             failure: self.failure.clone(),
             intake: Arc::clone(&self.intake),
+            shares: self.shares.clone(),
             session: 0,
             held_runs: HeldRuns::default(),
             reports: HashMap::new(),
@@ -150,7 +153,7 @@ impl RunningWorker {
         let unattached = (1..=partitions).collect();
         registry.unattached.send_replace(Some(unattached));
         let spans = Spans::from_env(&registry.queue).map(Arc::new);
-        let free_slots = Arc::new(AtomicI64::new(i64::from(registry.slots)));
+        let free_slots = Arc::new(AtomicI64::new(i64::from(registry.slots())));
         let lease_times = LeaseTimes::new(partitions);
         let (nodes, inboxes) = NodeSender::new(partitions);
         let (drivers, driver_inbox) = DriverSender::new();
@@ -163,6 +166,9 @@ impl RunningWorker {
             spans.clone(),
             settings.caller.payloads().clone(),
         );
+        if let Some(capacity) = registry.capacity {
+            executor.limit_to(capacity);
+        }
         let shutting_down = CancellationToken::new();
         let (function_watchdog, driver_ended) = driver_thread::start(
             driver_inbox,
@@ -174,7 +180,9 @@ impl RunningWorker {
             shutting_down.clone(),
         );
         let (failure, failures) = unbounded_channel();
+        let divided = registry.capacity.filter(|_| partitions > 1);
         let parts = Parts {
+            shares: divided.map(|capacity| Arc::new(Mutex::new(Shares::new(capacity, partitions)))),
             registry,
             executor,
             drivers,

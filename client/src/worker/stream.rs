@@ -38,6 +38,7 @@ use super::{
     messages::{DriverSender, ToDriver, ToNode},
     registry::Registry,
     replay_requests::{IncompleteReplays, Replayer},
+    shares::Shares,
     stream_message::StreamMessage,
 };
 use crate::{backoff::Backoff, call::Caller, error::ClientError, notice};
@@ -73,6 +74,8 @@ pub(super) struct PartitionStream {
     pub(super) closed: CancellationToken,
     /// Ends the worker with an error.
     pub(super) failure: mpsc::UnboundedSender<ClientError>,
+    /// `None` without a capacity, or with only one partition.
+    pub(super) shares: Option<Arc<Mutex<Shares>>>,
     /// The session at the node. 0: none.
     pub(super) session: u64,
     pub(super) held_runs: HeldRuns,
@@ -392,7 +395,9 @@ impl PartitionStream {
             ToWorker::Beat(echo) => {
                 stream.take_echo(echo.number);
                 self.renew_leases(stream);
+                self.divide_capacity(None); // the leases of another partition may have ended
             }
+            ToWorker::Demand(demand) => self.divide_capacity(Some(demand)),
             ToWorker::Stop(stop) => {
                 self.executor.stop(partition, stop.fence);
                 self.drivers.send(ToDriver::Stop(partition, stop));
@@ -418,6 +423,20 @@ impl PartitionStream {
             ToWorker::Welcome(_) => {}
         }
         ControlFlow::Continue(())
+    }
+
+    /// Notes the demand of this partition, and sends new shares to all that get one.
+    fn divide_capacity(&self, demand: Option<v1::Demand>) {
+        let Some(shares) = &self.shares else { return };
+        let mut shares = shares.lock();
+        if let Some(demand) = demand {
+            shares.note_demand(self.partition, demand);
+        }
+        let is_lost = |partition| self.lease_times.watch(partition).has_ended();
+        for (partition, share) in shares.divide(is_lost) {
+            let message = ToNode::Message(FromWorker::Share(share).into());
+            self.executor.send_to_node(partition, message);
+        }
     }
 
     fn stop_if_stale(&self, answer: &v1::Saved) {

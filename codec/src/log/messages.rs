@@ -8,11 +8,17 @@ use holdfast_scheduler::{
         MapSpec, MoveOption, MoveRun, Operation, OperationKind, Progress, RampVersion,
         RememberCall, Report, RequestReply, RestartPoint, RestartRun, RetireVersion, RetryNow,
         RetryPolicy, ReturnLeases, RunAction, RunOrder, SaveValue, SendRequest, SetLimit,
-        SetSetting, Signal, Start, StatedOutcome, StepResult, StepSelector, StepSpec, StorePart,
-        TimerSpec, Warning, WithdrawRequest, Withdrawal, Work, WorkflowCutoff, WorkflowFailure,
+        SetSetting, SetShare, Signal, Start, StatedOutcome, StepResult, StepSelector, StepSpec,
+        StorePart, TimerSpec, Warning, WithdrawRequest, Withdrawal, Work, WorkflowCutoff,
+        WorkflowFailure,
     },
     ids::{Fence, LimitName, Name, OperationNo, RequestId, RunId, StepKey, Version},
-    values::{attribute::Attribute, child::ChildRefusal, limit::LimitShare},
+    values::{
+        attribute::Attribute,
+        capacity::{Capacity, Share},
+        child::ChildRefusal,
+        limit::LimitShare,
+    },
 };
 
 use bytes::Bytes;
@@ -64,6 +70,7 @@ one_of! {
         132 => Emit(emit),
         140 => RepairEntity(repair),
         141 => SettleOutgoing(settled),
+        150 => SetShare(share),
     }
 
     LeaderCommand {
@@ -213,6 +220,7 @@ message! {
         11 => output_shape,
         100 => key_name,
         101 => request,
+        110 => movable,
     }
     RetryPolicy {
         1 => initial,
@@ -375,7 +383,8 @@ impl Message for Attach {
             8 => slots,
             9 => protocol,
             10 => shapes,
-            100 => entities
+            100 => entities,
+            110 => capacity
         });
         let mut shapes: Vec<String> = shapes;
         if shapes.iter().all(String::is_empty) {
@@ -391,6 +400,7 @@ impl Message for Attach {
             steps,
             limits,
             slots,
+            capacity,
             protocol,
             entities,
         })
@@ -412,7 +422,14 @@ impl Message for Attach {
             out.field(10, &self.shapes);
         }
         out.field(100, &self.entities);
+        out.field(110, &self.capacity);
     }
+}
+
+message! {
+    Capacity { 1 => total, 2 => share, 3 => stopping }
+    Share { 1 => places, 2 => number }
+    SetShare { 1 => session, 2 => share }
 }
 
 impl Message for LimitSpec {

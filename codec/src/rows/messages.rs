@@ -317,6 +317,7 @@ message! {
         8 => since,
         9 => leaving,
         10 => protocol,
+        110 => capacity,
     }
     Limit {
         1 => spec,

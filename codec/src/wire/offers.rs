@@ -169,6 +169,14 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
                 let request = ToWorker::ConfirmStop(v1::ConfirmStop { fence });
                 Ok(vec![Offer::Message(request)])
             }
+            Output::Demand { demand, .. } => {
+                let demand = v1::Demand {
+                    share: demand.share,
+                    used: demand.used,
+                    waiting: demand.waiting,
+                };
+                Ok(vec![Offer::Message(ToWorker::Demand(demand))])
+            }
             Output::SessionEnded(session) => {
                 let ended = v1::SessionEnded {
                     session: session.0,

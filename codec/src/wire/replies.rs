@@ -364,6 +364,7 @@ fn step_spec_to_wire(spec: &StepSpec, payloads: bool) -> v1::StepIntent {
         probe,
         undo: spec.undo.as_ref().map(Name::to_string).unwrap_or_default(),
         inline: spec.inline,
+        movable: spec.movable,
         key_name: spec.key_name.clone().unwrap_or_default(),
         request: spec.request.as_ref().map(|request| v1::RequestTarget {
             run_id: request.run.to_string(),

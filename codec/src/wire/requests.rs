@@ -26,6 +26,7 @@ use holdfast_scheduler::{
         Protocol, RequestId, RunId, SessionId, Token, Version,
     },
     time::{Millis, Timestamp},
+    values::capacity::{Capacity, Share},
     values::step::truncated,
     values::step::truncated_to,
 };
@@ -404,8 +405,27 @@ pub fn attach(hello: &v1::Hello, protocol: Protocol) -> Checked<Attach> {
         steps,
         limits,
         slots: hello.slots,
+        capacity: capacity(hello, protocol)?,
         protocol,
     })
+}
+
+fn capacity(hello: &v1::Hello, protocol: Protocol) -> Checked<Option<Capacity>> {
+    if hello.capacity == 0 {
+        return Ok(None);
+    }
+    if protocol < Protocol::ENTITIES {
+        return Err(invalid("capacity", "needs protocol 7"));
+    }
+    let share = share(hello.share.unwrap_or_default());
+    Ok(Some(Capacity::undivided(hello.capacity).with_newest(share)))
+}
+
+pub fn share(share: v1::Share) -> Share {
+    Share {
+        places: share.places,
+        number: share.number,
+    }
 }
 
 fn entity_spec(entity: &v1::EntityRegistration, protocol: Protocol) -> Checked<EntitySpec> {

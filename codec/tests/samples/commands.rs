@@ -26,6 +26,7 @@ fn step(certainty: Certainty, give_up: GiveUp) -> OperationKind {
         inline: false,
         output_shape: None,
         key_name: None,
+        movable: false,
         request: None,
     })
 }
@@ -48,6 +49,7 @@ pub fn operations() -> Vec<Operation> {
         inline: true,
         output_shape: None,
         key_name: None,
+        movable: false,
         request: None,
     });
     let kinds = vec![
@@ -197,6 +199,7 @@ fn attach(session: Option<SessionId>) -> ClientCommand {
         steps: vec![name("charge"), name("refund")],
         limits: vec![(limit("erp"), limit_spec())],
         slots: 16,
+        capacity: None,
         protocol: Protocol::FIRST,
         entities: Vec::new(),
     })
@@ -417,6 +420,7 @@ fn later_commands() -> Vec<Command> {
         .chain([super::access::command_with_role(Role::Client)])
         .chain(super::entities::commands())
         .chain([super::run_order::command_with_tenant()])
+        .chain(super::capacity::commands())
         .collect()
 }
 

@@ -86,6 +86,7 @@ fn request_step(send_after: Option<Millis>) -> StepSpec {
         inline: false,
         output_shape: None,
         key_name: Some("bill-1".into()),
+        movable: false,
         request: Some(request_spec(send_after)),
     }
 }
@@ -143,6 +144,7 @@ pub fn commands() -> Vec<Command> {
         steps: Vec::new(),
         limits: Vec::new(),
         slots: 1,
+        capacity: None,
         protocol: Protocol::ENTITIES,
         entities: vec![(name("account"), Version(2), entity_spec())],
     });

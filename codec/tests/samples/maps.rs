@@ -37,6 +37,7 @@ pub fn map_spec() -> MapSpec {
         inline: false,
         output_shape: None,
         key_name: None,
+        movable: false,
         request: None,
     };
     MapSpec {

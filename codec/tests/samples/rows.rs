@@ -61,7 +61,7 @@ fn statuses() -> BTreeMap<Status, u64> {
     all.into_iter().zip(1..).collect()
 }
 
-fn session(leaving: bool) -> Session {
+pub fn session(leaving: bool) -> Session {
     Session {
         id: SessionId(5 << 16),
         process: ProcessId::new("host-1:77:abc").unwrap(),
@@ -70,6 +70,7 @@ fn session(leaving: bool) -> Session {
         workflows: vec![(name("order"), Version(1))],
         steps: vec![name("charge")],
         slots: 16,
+        capacity: None,
         since: AT,
         leaving,
         protocol: Protocol::FIRST,
@@ -220,6 +221,7 @@ pub fn rows() -> Vec<(Key, Row)> {
     rows.extend(super::entities::rows());
     rows.extend(super::entities::rows_of_a_sender());
     rows.extend(super::run_order::rows_with_tenant());
+    rows.push(super::capacity::row());
     rows
 }
 

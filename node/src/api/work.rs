@@ -36,7 +36,7 @@ use holdfast_proto::{
 use holdfast_raft::{GroupId, Position, ProposeError};
 use holdfast_scheduler::{
     bounds::NAME_BYTES_MAX,
-    entry::{Advance, ClientCommand, ReturnLeases},
+    entry::{Advance, ClientCommand, SetShare},
     ids::{Fence, Protocol, SessionId},
     large_payload, levels,
     reply::{Rejected, Reply},
@@ -104,6 +104,15 @@ impl WorkApi {
         {
             self.0
                 .verify_level(&partition, levels::RELEASE_0_4_0, "entities need")
+                .await?;
+        }
+        if hello.capacity > 0 {
+            self.0
+                .verify_level(
+                    &partition,
+                    levels::RELEASE_0_4_0,
+                    "a worker with a capacity needs",
+                )
                 .await?;
         }
         // The worker tries again after this refusal. `greet` refuses for good what is invalid.
@@ -448,8 +457,10 @@ impl StreamReader {
             FromWorker::Replayed(replayed) => self.partition.replays.complete(replayed),
             FromWorker::Return(leases) => {
                 let returned = wire::return_leases(leases, session)?;
-                self.return_leases(returned).await;
+                self.propose_unanswered(ClientCommand::ReturnLeases(returned))
+                    .await;
             }
+            FromWorker::Share(share) => self.set_share(session, share).await?,
             FromWorker::NeedJournal(drive) => {
                 let (run, fence) = (wire::run_id(&drive.run)?, Fence::from_wire(drive.fence));
                 self.notify_leader(ToLeader::NeedJournal(session, run, fence))
@@ -479,11 +490,25 @@ impl StreamReader {
         Ok(())
     }
 
-    async fn return_leases(&self, returned: ReturnLeases) {
+    async fn set_share(&self, session: SessionId, share: v1::Share) -> Result<(), BadRequest> {
+        if self.protocol < Some(Protocol::ENTITIES) {
+            return Err(BadRequest::Invalid {
+                field: "share",
+                why: "needs protocol 7".to_owned(),
+            });
+        }
+        let share = wire::share(share);
+        self.propose_unanswered(ClientCommand::SetShare(SetShare { session, share }))
+            .await;
+        Ok(())
+    }
+
+    /// Proposes a command that the worker does not send again. If it fails, the worker has to attach again. It then states
+    /// its share, and gets the leases that it has returned once more.
+    async fn propose_unanswered(&self, command: ClientCommand) {
         let (stream, partition) = (self.stream.clone(), Arc::clone(&self.partition));
-        self.propose(ClientCommand::ReturnLeases(returned), move |result| {
+        self.propose(command, move |result| {
             if result.is_err() {
-                // The worker has forgotten these leases. When it attaches again, it gets and returns them once more.
                 stream.end(partition.moved_message());
             }
         })

@@ -290,6 +290,7 @@ impl Partition {
             slots: 0,
             protocol: Protocol::FIRST,
             entities: Vec::new(),
+            capacity: None,
         };
         let mut partition = Self {
             group,

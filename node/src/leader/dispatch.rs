@@ -46,6 +46,7 @@ impl Offer {
         match self {
             Self::Output(
                 Output::Stop { .. }
+                | Output::Demand { .. }
                 | Output::ConfirmStop { .. }
                 | Output::SessionEnded(_)
                 | Output::News { .. },
@@ -76,6 +77,7 @@ impl Offer {
             Self::Output(
                 Output::Propose { .. }
                 | Output::Echo { .. }
+                | Output::Demand { .. }
                 | Output::ConfirmStop { .. }
                 | Output::SessionEnded(_),
             ) => None,

@@ -186,6 +186,7 @@ mod tests {
             slots: 1,
             protocol: Protocol::FIRST,
             entities: Vec::new(),
+            capacity: None,
         });
         let pause = RunAction::Pause.command(ChangeRun {
             run: RunId::from_stored("paused"),

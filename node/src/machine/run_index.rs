@@ -256,6 +256,7 @@ pub(super) mod tests {
             slots: 1,
             protocol: Protocol::FIRST,
             entities: Vec::new(),
+            capacity: None,
         })
     }
 
@@ -310,7 +311,7 @@ pub(super) mod tests {
             .state
             .look(|rows| MemoryIndexes::rebuild(&SnapshotRows(rows)).unwrap());
         assert_eq!(*replica.indexes.read(), rebuilt);
-        assert_eq!(rebuilt.ready.len(), 1);
+        assert_eq!(rebuilt.ready.work().len(), 1);
         replica.state.close();
     }
 

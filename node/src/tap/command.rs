@@ -13,7 +13,7 @@ use holdfast_scheduler::{
     entry::{
         AttemptOutcome, Audited, BecomeLeader, ClientCommand, Command, Deploy, ExpireLeases,
         LeaderCommand, LimitSpec, MoveRun, Operation, OperationKind, Progress, RampVersion,
-        RequestReply, RetireVersion, SaveValue, StepResult, Work,
+        RequestReply, RetireVersion, SaveValue, SetShare, StepResult, Work,
     },
     ids::{Fence, Generation, LimitName, OperationNo, RunId},
     reply::{Reply, Reported},
@@ -355,10 +355,12 @@ fn describe_client_command(
             }
             described
         }
-        ClientCommand::Detach(session) => AppliedCommand {
-            session: Some(session.0),
-            ..described
-        },
+        ClientCommand::Detach(session) | ClientCommand::SetShare(SetShare { session, .. }) => {
+            AppliedCommand {
+                session: Some(session.0),
+                ..described
+            }
+        }
         ClientCommand::Deploy(Deploy { version, .. })
         | ClientCommand::RampVersion(RampVersion { version, .. })
         | ClientCommand::RetireVersion(RetireVersion { version, .. })

@@ -136,19 +136,13 @@ fn events(rows: &dyn ReadRows, entry: &Entry, applied: &Applied) -> Vec<TapEvent
     let attempts = attempts(applied);
     let processes = processes(entry, applied);
     let event = |effect: &Effect| match effect {
-        Effect::Ready {
-            work,
-            needs,
-            priority,
-            exclusive,
-            ..
-        } => Some(match describe_needs(needs) {
+        Effect::Ready(work, ready) => Some(match describe_needs(&ready.class.needs) {
             Some(needs) => TapEvent::Ready {
                 work: work.into(),
                 needs,
-                priority: priority.0,
-                tenant: tenant_of(rows, work.run()),
-                exclusive: *exclusive,
+                priority: ready.class.priority.0,
+                tenant: ready.class.tenant.as_ref().map(ToString::to_string),
+                exclusive: ready.class.exclusive,
             },
             None => TapEvent::NotReady { work: work.into() },
         }),
@@ -186,11 +180,6 @@ fn events(rows: &dyn ReadRows, entry: &Entry, applied: &Applied) -> Vec<TapEvent
         _ => None,
     };
     applied.effects.iter().filter_map(event).collect()
-}
-
-fn tenant_of(rows: &dyn ReadRows, id: &RunId) -> Option<String> {
-    let run = rows.run(id).ok()??;
-    run.order.tenant.as_ref().map(ToString::to_string)
 }
 
 fn changed(run: &RunId, status: Status) -> TapEvent {

@@ -56,6 +56,7 @@ impl Fleet {
             slots: 1_000,
             protocol: Protocol::FIRST,
             entities: Vec::new(),
+            capacity: None,
         }))
     }
 
@@ -197,5 +198,6 @@ fn step() -> StepSpec {
         output_shape: None,
         key_name: None,
         request: None,
+        movable: false,
     }
 }

@@ -34,6 +34,7 @@ use crate::{
         maps::advance_maps,
         open_requests::rename_receives,
         reopen_waits::reopen_waits,
+        room,
         undos::continue_requested_undos,
         upgrade_at_fold::upgrade,
     },
@@ -45,6 +46,7 @@ use crate::{
     large_payload, levels,
     reply::{AdvanceOutcome, Advanced, End, JournalRow, Outcome, Rejected, Reply},
     rows::{Fault, Key, Row, Rows, TypedRows},
+    time::Timestamp,
     values::{
         run::{CachedWorkflow, DriverLease, LastAdvance, Run},
         step::truncated,
@@ -162,14 +164,16 @@ fn advance_run<R: Rows>(
     let mut outcome = decide_outcome(context, run, advance, changes, has_unseen_deliveries)?;
     let grants = match (&outcome, run.drive) {
         (AdvanceOutcome::GoesOn | AdvanceOutcome::DeliveriesWait, Some(drive)) => {
-            grant_local_step_leases(context, run, drive.session, advance.free_slots)
+            let grants = grant_local_step_leases(context, run, drive.session, advance.free_slots)?;
+            room::move_waiting_steps(context, run, &advance.operations);
+            grants
         }
         _ => Vec::new(),
     };
     let has_more = advance.more && context.level >= levels::RELEASE_0_1_1;
-    let has_work = has_more || !deliveries.is_empty() || run.has_local_work();
-    if outcome == AdvanceOutcome::GoesOn && !has_work {
-        suspend(run);
+    let only_waits = outcome == AdvanceOutcome::GoesOn && !has_more && deliveries.is_empty();
+    if only_waits && !must_keep_driver(context, run, advance)? {
+        suspend(run, context.now);
         outcome = AdvanceOutcome::Suspended;
     }
     Ok(Advanced {
@@ -178,6 +182,22 @@ fn advance_run<R: Rows>(
         grants,
         deliveries,
     })
+}
+
+/// Steps that follow each other stay on one worker, because they may share its files. But a run that finds no room for
+/// its first step there can as well go to another one.
+fn must_keep_driver<R: Rows>(
+    context: &ApplyContext<'_, R>,
+    run: &Run,
+    advance: &Advance,
+) -> Result<bool, Fault> {
+    let last = run.last_advance.as_ref();
+    let is_first =
+        last.is_none_or(|last| last.fence != advance.fence) && advance.results.is_empty();
+    if is_first && room::waits_for_room(context, run)? {
+        return Ok(false);
+    }
+    Ok(run.has_local_work())
 }
 
 /// Records the results and the operations, and moves what follows from them: maps, waits and undos. These may
@@ -427,11 +447,14 @@ fn interrupt<R: Rows>(
 }
 
 /// Ends the drive until something wakes the run. The worker keeps the workflow in memory.
-fn suspend(run: &mut Run) {
+fn suspend(run: &mut Run, now: Timestamp) {
     run.cached = run.drive.take().map(|drive| CachedWorkflow {
         session: drive.session,
         shown_from: run.next_seq,
     });
+    if run.has_local_work() {
+        run.wake(now);
+    }
     if run.wake_source().is_none() {
         run.pause_by_system("its function awaits nothing that could wake it".to_owned());
     }

@@ -40,6 +40,11 @@ fn attach<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Attach) -> Resul
     } else {
         Protocol::FIRST
     };
+    let known = context.session(id)?;
+    let capacity = command.capacity.map(|new| {
+        let known = known.as_ref().and_then(|known| known.capacity);
+        known.map_or(new, |known| known.with_newest(new.share))
+    });
     let session = Session {
         id,
         process: command.process.clone(),
@@ -48,11 +53,12 @@ fn attach<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Attach) -> Resul
         workflows: command.workflows.clone(),
         steps: command.steps.clone(),
         slots: command.slots,
+        capacity,
         since,
         leaving: false,
         protocol,
     };
-    let has_changed = context.session(id)?.is_none_or(|known| *known != session);
+    let has_changed = known.is_none_or(|known| *known != session);
     context.put(Key::Session(id), Row::Session(Arc::new(session)));
     let mut warnings = register_versions(context, command)?;
     warnings.extend(register_workflows(context, command)?);
@@ -76,6 +82,9 @@ fn attach<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Attach) -> Resul
         slots: command.slots,
         protocol,
     });
+    if let Some(capacity) = capacity {
+        context.emit(Effect::CapacityChanged(id, capacity));
+    }
     Ok(Reply::Attached {
         session: id,
         warnings,

@@ -67,8 +67,13 @@ pub fn quarantine_refused_runs<R: Rows>(context: &mut ApplyContext<'_, R>) -> Re
     if context.level < levels::RELEASE_0_3_0 {
         return Ok(());
     }
-    let ready = context.indexes().ready.iter();
-    let refused = ready.filter(|(_, ready)| !ready.refused_by.is_empty());
+    let ready = &context.indexes().ready;
+    let mut classes = ready.classes().values().flatten();
+    if classes.all(|(class, _)| class.refused_by.is_empty()) {
+        return Ok(()); // without a look at each run of a backlog
+    }
+    let ready = ready.work().iter();
+    let refused = ready.filter(|(_, ready)| !ready.class.refused_by.is_empty());
     let refused: Vec<RunId> = refused.map(|(work, _)| work.run().clone()).collect();
     for id in &refused {
         context.with_run_savepoint(id, |context| {

@@ -11,6 +11,7 @@ use crate::{
         diverged_runs::quarantine_if_refused,
         limit_queue::{free_unused_places, release_limits},
         maps::advance_maps,
+        room::release_paused_run,
         stopping_attempts::keep_places,
         undos::{continue_requested_undos, schedule_next_undo},
     },
@@ -35,6 +36,7 @@ pub fn store_or_finish<R: Rows>(
 ) -> Result<(), Fault> {
     let mut row = run.into();
     let run = Arc::make_mut(&mut row);
+    release_paused_run(context, run)?;
     if context.level >= levels::RELEASE_0_1_1 {
         free_unused_places(context, run)?;
     }

@@ -13,7 +13,7 @@ use crate::{
         lost_lease::{
             end_step_lease, lose_driver_lease, lose_step_lease, lose_undo_lease, record_lost_worker,
         },
-        stopping_attempts,
+        room, stopping_attempts,
         undos::finish_undo_attempt,
     },
     effect::Effect,
@@ -211,6 +211,9 @@ fn expire_attempt<R: Rows>(
         Work::Run(_) => return Ok(Reply::NothingToDo),
         Work::Undo(_, operation) => finish_undo_attempt(context, &mut run, *operation, &timed_out)?,
         Work::Step(_, operation) => {
+            if room::has_capacity(context, lease.session)? {
+                stopping_attempts::keep_places(context, &mut run, *operation)?;
+            }
             let step = run.step(*operation);
             if step.is_some_and(|step| step.after_lost_lease() == AfterLostLease::Retry) {
                 let outcome = finish_attempt(context, &mut run, *operation, &timed_out)?;
@@ -263,6 +266,10 @@ fn expire_drive<R: Rows>(
         return Ok(Reply::NothingToDo);
     };
     if run.local_steps_in_flight() > 0 {
+        return Ok(Reply::NothingToDo);
+    }
+    if room::waits_for_room(context, &run)? {
+        emit_drive_advanced(context, &run);
         return Ok(Reply::NothingToDo);
     }
     let mut run = Arc::unwrap_or_clone(run);

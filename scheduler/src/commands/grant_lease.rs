@@ -13,7 +13,11 @@ use crate::{
     apply_context::ApplyContext,
     bounds,
     commands::entities,
-    commands::{limit_queue::check_limits_again, start::version_for},
+    commands::{
+        limit_queue::check_limits_again,
+        room::{self, Room},
+        start::version_for,
+    },
     effect::Effect,
     entry::{GrantLease, Work},
     ids::{DeliveryNo, Fence, OperationNo, Protocol, Seq, SessionId, Version},
@@ -22,7 +26,7 @@ use crate::{
     rows::{Fault, Rows, TypedRows},
     values::{
         run::{DriverLease, KeySource, Run},
-        step::{AttemptState, PendingUndo, Phase, Step},
+        step::{PendingUndo, Phase, Step},
     },
 };
 
@@ -39,7 +43,8 @@ pub fn apply<R: Rows>(
     let has_new_version = choose_version(context, &mut row)?;
     let ready_work = row.ready_work();
     let ready = ready_work.iter().find(|(work, _)| *work == command.work);
-    if !ready.is_some_and(|(_, ready)| session.can_take(&ready.needs)) {
+    let can_take = ready.is_some_and(|(_, ready)| session.can_take(&ready.class.needs));
+    if !can_take || !room::has_room(context.indexes(), &session) {
         if has_new_version {
             context.store_run(row); // for a worker of this version
         }
@@ -55,7 +60,7 @@ pub fn apply<R: Rows>(
                 run.queue = session.queue.clone();
                 check_limits_again(context, run); // its workers may execute other steps
             }
-            grant_driver_lease(context, run, command);
+            grant_driver_lease(context, run, command)?;
         }
         Work::Step(_, operation) => {
             let is_local = run.step(*operation).is_some_and(Step::is_local);
@@ -101,7 +106,7 @@ fn grant_driver_lease<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
     command: &GrantLease,
-) {
+) -> Result<(), Fault> {
     let fence = context.next_fence();
     // Any other session replays the run from the start. The cache is used once: the next Advance
     // changes the journal.
@@ -118,31 +123,35 @@ fn grant_driver_lease<R: Rows>(
     });
     run.newest_fence = Some(fence);
     run.ready_since = None;
-    let grants = grant_local_step_leases(context, run, command.session, command.free_slots);
+    let grants = grant_local_step_leases(context, run, command.session, command.free_slots)?;
     emit_granted(context, command, fence, grants, None);
+    Ok(())
 }
 
-/// Grants the driver's session leases on scheduled local steps, as many as it has free slots. The
-/// items of maps need no slots, because the workflow has limited their number itself.
+/// Grants the driver's session leases on scheduled local steps, as many as it has room for.
 pub fn grant_local_step_leases<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
     session: SessionId,
-    mut free_slots: u32,
-) -> Vec<StepGrant> {
+    free_slots: u32,
+) -> Result<Vec<StepGrant>, Fault> {
+    if !run.has_local_work() {
+        return Ok(Vec::new());
+    }
+    let mut room = room::for_driver(context, run, session, free_slots)?;
     let mut scheduled = Vec::new();
     for (operation, step) in run.steps() {
-        if !step.is_local() || !matches!(step.attempts.state, AttemptState::Scheduled { .. }) {
+        if !step.is_local() || step.scheduled_since().is_none() {
             continue;
         }
         if scheduled.len() == bounds::GRANTS_PER_COMMAND_MAX {
             break;
         }
-        if !run.is_item(operation) {
-            if free_slots == 0 {
-                continue;
-            }
-            free_slots -= 1;
+        match &mut room {
+            Room::Slots(_) if run.is_item(operation) => {}
+            Room::Slots(0) => continue,
+            Room::Places(0) => break,
+            Room::Slots(free) | Room::Places(free) => *free -= 1,
         }
         scheduled.push(operation);
     }
@@ -150,7 +159,7 @@ pub fn grant_local_step_leases<R: Rows>(
     for operation in scheduled {
         grants.extend(grant_step_lease(context, run, operation, session));
     }
-    grants
+    Ok(grants)
 }
 
 /// Grants the lease for one attempt at a step. From its first lease on, the step may have happened,

@@ -69,6 +69,7 @@ pub mod restart_run;
 pub mod retire_version;
 pub mod retry_now;
 pub mod return_leases;
+pub mod room;
 pub mod run_schedule;
 pub mod run_status;
 pub mod save_value;

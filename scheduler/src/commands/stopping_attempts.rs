@@ -1,8 +1,8 @@
-//! Keeps the places at limits of attempts whose runs do not wait for them, until these attempts have stopped.
+//! Keeps the places of attempts whose runs do not wait for them, until these attempts have stopped.
 //!
 //! A run that is cancelled waits for its steps. One that is terminated does not, and no run waits for the local steps of a
 //! driver that it has lost. Their workers may still execute them, so a limit would exceed its concurrency if it admitted
-//! others.
+//! others, and a worker its capacity.
 //!
 //! The places are free when the worker reports the attempt, confirms that it has stopped, or loses its session. The leader
 //! frees them when the lease has expired (`StoppingAttempt::has_expired`).
@@ -10,7 +10,7 @@
 use crate::{
     apply_context::ApplyContext,
     bounds,
-    commands::limit_queue::free_places,
+    commands::{limit_queue::free_places, room::change_capacity},
     effect::Effect,
     ids::{Fence, LimitName, OperationNo, Protocol, SessionId},
     levels,
@@ -24,22 +24,31 @@ pub fn keep_places<R: Rows>(
     run: &mut Run,
     operation: OperationNo,
 ) -> Result<(), Fault> {
-    let Some(step) = run.step(operation).filter(|step| step.admitted) else {
+    let Some(step) = run.step(operation) else {
         return Ok(());
     };
     let Some(lease) = step.attempts.lease().copied() else {
         return Ok(());
     };
-    if context.level < levels::RELEASE_0_3_0 || !has_concurrency(context, &step.limits)? {
+    if context.level < levels::RELEASE_0_3_0 {
         return Ok(());
     }
     let Some(session) = context.session(lease.session)? else {
         return Ok(());
     };
+    let is_limited = step.admitted && has_concurrency(context, &step.limits)?;
+    let has_places = is_limited || session.capacity.is_some();
+    if !has_places || context.stopping_attempt(lease.fence)?.is_some() {
+        return Ok(());
+    }
     let timed_out = step.timeout.map(|timeout| lease.since.after(timeout));
     let attempt = StoppingAttempt {
         session: session.id,
-        limits: step.limits.clone(),
+        limits: if step.admitted {
+            step.limits.clone()
+        } else {
+            Vec::new()
+        },
         since: context.now,
         lease_ends: timed_out.map(|at| at.after(bounds::LEASE_AFTER_TIMEOUT)),
         can_be_confirmed: session.protocol >= Protocol::CONFIRMS_STOPS,
@@ -53,7 +62,7 @@ pub fn keep_places<R: Rows>(
     if let Some(step) = run.step_mut(operation) {
         step.admitted = false;
     }
-    Ok(())
+    change_capacity(context, session.id, |capacity| capacity.stopping += 1)
 }
 
 fn has_concurrency(rows: &impl ReadRows, limits: &[LimitName]) -> Result<bool, Fault> {
@@ -72,6 +81,9 @@ pub fn end<R: Rows>(context: &mut ApplyContext<'_, R>, fence: Fence) -> Result<(
         return Ok(());
     };
     context.delete(Key::StoppingAttempt(fence));
+    change_capacity(context, attempt.session, |capacity| {
+        capacity.stopping = capacity.stopping.saturating_sub(1);
+    })?;
     free_places(context, attempt.limits)
 }
 
@@ -88,7 +100,7 @@ pub fn end_all_of<R: Rows>(
     Ok(())
 }
 
-/// There are at most as many as the limits with a concurrency have places.
+/// There are at most as many as the limits with a concurrency and the workers with a capacity have places.
 pub fn all<R: ReadRows + ?Sized>(rows: &R) -> Result<Vec<(Fence, StoppingAttempt)>, Fault> {
     let mut attempts = Vec::new();
     let first = Key::StoppingAttempt(Fence::default());

@@ -128,7 +128,7 @@ impl Operation {
     /// The protocol that a worker needs to replay the operation.
     pub fn protocol(&self) -> Protocol {
         if let OperationKind::Step(step) = &self.kind
-            && (step.key_name.is_some() || step.request.is_some())
+            && (step.movable || step.key_name.is_some() || step.request.is_some())
         {
             return Protocol::ENTITIES;
         }
@@ -319,6 +319,8 @@ pub struct StepSpec {
     pub output_shape: Option<Arc<str>>,
     /// The name from which its idempotency key follows.
     pub key_name: Option<String>,
+    /// Whether a local step goes to any worker of the queue if its driver has no room for it.
+    pub movable: bool,
     pub request: Option<Arc<RequestSpec>>,
 }
 

@@ -9,7 +9,11 @@ use crate::{
         RunId, SessionId, StepKey, Version,
     },
     time::Millis,
-    values::{limit::LimitSpec, warning::Warning},
+    values::{
+        capacity::{Capacity, Share},
+        limit::LimitSpec,
+        warning::Warning,
+    },
 };
 
 use super::Operation;
@@ -29,11 +33,20 @@ pub struct Attach {
     pub steps: Vec<Name>,
     /// Declared only where there is no such limit yet.
     pub limits: Vec<(LimitName, LimitSpec)>,
-    /// How many steps the worker executes at the same time.
+    /// How many steps of other workers' runs the worker executes at the same time.
     pub slots: u32,
+    /// Without one, the steps of its own runs begin at once.
+    pub capacity: Option<Capacity>,
     pub protocol: Protocol,
     /// Those of the workflows that are entities.
     pub entities: Vec<(Name, Version, EntitySpec)>,
+}
+
+/// A worker gives this partition another share of its capacity.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SetShare {
+    pub session: SessionId,
+    pub share: Share,
 }
 
 /// A driver moves its run: results of finished steps, and the next operations of the workflow.

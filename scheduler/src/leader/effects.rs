@@ -64,7 +64,8 @@ impl LeaderCore {
                 self.view.apply_effect(effect, mono);
             }
             Effect::SessionEnded(session) => self.handle_ended_session(session, mono),
-            Effect::Ready { .. }
+            Effect::Ready(..)
+            | Effect::CapacityChanged(..)
             | Effect::NotReady(_)
             | Effect::LeaseBegan { .. }
             | Effect::Progressed { .. }

@@ -15,7 +15,11 @@ use crate::{
     ids::{Fence, Name, OperationNo, RunId, SessionId},
     memory_indexes::MemoryIndexes,
     time::Timestamp,
-    values::run::{LiveLease, ReadyWork, Run, Session},
+    values::{
+        capacity::Capacity,
+        ready_work::ReadyWork,
+        run::{LiveLease, Run, Session},
+    },
 };
 
 use super::{
@@ -24,6 +28,7 @@ use super::{
     limit_watch::LimitWatch,
     schedule_watch::ScheduleWatch,
     waiting_work::WaitingWork,
+    worker_load::WorkerLoad,
 };
 
 /// The time at which work is due that has to be done at once. It lies in the past on every clock.
@@ -53,8 +58,11 @@ pub(super) struct Transient {
     pub(super) reserved: BTreeMap<Work, SessionId>,
     /// Queues to match again.
     pub(super) changed_queues: BTreeSet<Needs>,
-    /// The queue that got the last of the possible grants.
-    pub(super) cut_off: Option<Needs>,
+    /// The queues that got the last of the possible grants. They come last, so that a long one does not delay the others.
+    pub(super) cut_off: BTreeSet<Needs>,
+    pub(super) has_granted_undo_last: bool,
+    /// The sessions that have a capacity.
+    pub(super) loads: BTreeMap<SessionId, WorkerLoad>,
     /// The latest deadline for which `FireDue` was proposed.
     fired_up_to: Timestamp,
 }
@@ -63,18 +71,7 @@ impl Transient {
     /// Adds work that waits for a session, and matches its queue again.
     fn add_waiting(&mut self, work: Work, ready: &ReadyWork) {
         self.waiting.add(work, ready);
-        self.changed_queues.insert(ready.needs.clone());
-    }
-
-    /// The queue that was cut off comes last, so that a long one does not delay the others.
-    pub(super) fn take_changed_queues(&mut self) -> Vec<Needs> {
-        let mut queues = std::mem::take(&mut self.changed_queues);
-        let Some(cut_off) = &self.cut_off else {
-            return queues.into_iter().collect();
-        };
-        let mut first = queues.split_off(cut_off);
-        queues.extend(first.take(cut_off));
-        first.into_iter().chain(queues).collect()
+        self.changed_queues.insert(ready.class.needs.clone());
     }
 }
 
@@ -106,8 +103,11 @@ impl LeaderView {
                 session.protocol,
             );
             view.add_session(session.id, abilities);
+            if let Some(capacity) = session.capacity {
+                view.set_capacity(session.id, capacity);
+            }
         }
-        for (work, ready) in &indexes.ready {
+        for (work, ready) in indexes.ready.work() {
             view.add_ready(work.clone(), ready.clone());
         }
         view.deadlines = indexes.deadlines.times().collect();
@@ -155,29 +155,10 @@ impl LeaderView {
         self.deadlines.len() + self.limits.len()
     }
 
-    #[expect(clippy::too_many_lines, reason = "one arm per effect")]
     pub(super) fn apply_effect(&mut self, effect: Effect, mono: u64) {
         match effect {
-            Effect::Ready {
-                work,
-                workflow,
-                needs,
-                priority,
-                since,
-                preferred_session,
-                exclusive,
-                refused_by,
-            } => {
+            Effect::Ready(work, ready) => {
                 self.remove_ready(&work);
-                let ready = ReadyWork {
-                    workflow,
-                    needs,
-                    priority,
-                    since,
-                    preferred_session,
-                    exclusive,
-                    refused_by,
-                };
                 self.add_ready(work, ready);
             }
             Effect::NotReady(work) => self.remove_ready(&work),
@@ -221,6 +202,7 @@ impl LeaderView {
                     Abilities::new(session, &queue, &workflows, &steps, slots, protocol);
                 self.add_session(session, abilities);
             }
+            Effect::CapacityChanged(session, capacity) => self.set_capacity(session, capacity),
             Effect::SessionEnded(session) => self.remove_session(session),
             Effect::EpochStarted { .. }
             | Effect::Granted { .. }
@@ -281,12 +263,19 @@ impl LeaderView {
         if !self.transient.reserved.contains_key(&work) {
             self.transient.add_waiting(work.clone(), &ready);
         }
+        if let Needs::Session(driver) = ready.class.needs {
+            self.change_load(driver, |load| load.add_waiting_step(&work));
+        }
         self.ready.insert(work, ready);
     }
 
     fn remove_ready(&mut self, work: &Work) {
-        if let Some(ready) = self.ready.remove(work) {
-            self.transient.waiting.remove(work, &ready);
+        let Some(ready) = self.ready.remove(work) else {
+            return;
+        };
+        self.transient.waiting.remove(work, &ready);
+        if let Needs::Session(driver) = ready.class.needs {
+            self.change_load(driver, |load| load.remove_waiting_step(work));
         }
     }
 
@@ -295,7 +284,9 @@ impl LeaderView {
             watch.add(&work, lease, mono);
         }
         let leases = self.leases.entry(lease.session).or_default();
-        leases.insert(lease.fence, (work, lease));
+        if leases.insert(lease.fence, (work.clone(), lease)).is_none() {
+            self.change_load(lease.session, |load| load.add_lease(&work));
+        }
     }
 
     fn remove_lease(&mut self, session: SessionId, fence: Fence) {
@@ -311,7 +302,43 @@ impl LeaderView {
         if let Some(watch) = &mut self.transient.lease_watch {
             watch.remove(&work, &lease);
         }
+        self.change_load(session, |load| load.remove_lease(&work));
         self.match_queues_of(session);
+    }
+
+    /// Does nothing if the session has no capacity.
+    pub(super) fn change_load(&mut self, session: SessionId, change: impl FnOnce(&mut WorkerLoad)) {
+        let Some(load) = self.transient.loads.get_mut(&session) else {
+            return;
+        };
+        change(load);
+        if load.free() > 0 {
+            self.match_queues_of(session);
+        }
+    }
+
+    fn set_capacity(&mut self, session: SessionId, capacity: Capacity) {
+        if self.has_session(session) && !self.transient.loads.contains_key(&session) {
+            let load = self.count_load(session, capacity);
+            self.transient.loads.insert(session, load);
+        }
+        self.change_load(session, |load| load.capacity = capacity);
+    }
+
+    fn count_load(&self, session: SessionId, capacity: Capacity) -> WorkerLoad {
+        let mut load = WorkerLoad::new(capacity);
+        for (work, _) in self.leases_of(session) {
+            load.add_lease(&work);
+            let Work::Run(run) = work else { continue };
+            for step in self.ready_work_of(&run) {
+                if self.ready[&step].class.needs == Needs::Session(session) {
+                    load.add_waiting_step(&step);
+                }
+            }
+        }
+        let reserved = self.transient.reserved.values();
+        load.proposed = reserved.map(|other| u32::from(*other == session)).sum();
+        load
     }
 
     /// An attempt is alive. That does not extend its timeout.
@@ -363,14 +390,17 @@ impl LeaderView {
     /// Prepares for a new epoch: every lease gets its whole time again, and all work is matched
     /// again.
     pub(super) fn begin_epoch(&mut self, mono: u64) {
-        let earlier = std::mem::take(&mut self.transient);
         self.watch_leases(mono);
-        for (work, ready) in &self.ready {
-            self.transient.add_waiting(work.clone(), ready);
+        // Followers keep the order of the waiting work, so a backlog does not prolong a failover.
+        let reserved: Vec<Work> = self.transient.reserved.keys().cloned().collect();
+        for work in &reserved {
+            self.release(work);
         }
+        self.transient.changed_queues = self.transient.waiting.needs().cloned().collect();
         // Commands of the earlier epoch may have changed nothing, and its clock may have been
         // ahead.
-        self.deadlines.extend([AT_ONCE, earlier.fired_up_to]);
+        let fired_up_to = std::mem::take(&mut self.transient.fired_up_to);
+        self.deadlines.extend([AT_ONCE, fired_up_to]);
         self.limits.check_all();
         self.schedules.retry_all();
     }
@@ -411,6 +441,7 @@ impl LeaderView {
         let Some(abilities) = self.sessions.remove(&session) else {
             return;
         };
+        self.transient.loads.remove(&session);
         for needs in abilities.serves {
             if let Some(servers) = self.servers.get_mut(&needs) {
                 servers.remove(&session);
@@ -423,16 +454,18 @@ impl LeaderView {
 
     /// Matches the queues that a session serves again, because it may be able to take work now.
     pub(super) fn match_queues_of(&mut self, session: SessionId) {
-        let Some(abilities) = self.sessions.get(&session) else {
-            return;
-        };
-        let waiting = &self.transient.waiting;
-        if waiting.is_empty() {
-            return; // this is called for each lease that ends, and a worker may serve hundreds of queues
-        }
-        let served = abilities.serves.iter();
-        let queues = served.filter(|needs| waiting.has(needs));
-        self.transient.changed_queues.extend(queues.cloned());
+        let served: Vec<Needs> = self.waiting_needs_of(session).cloned().collect();
+        self.transient.changed_queues.extend(served);
+    }
+
+    /// The needs that a session serves, and for which work waits. Usually nothing waits, while a worker may serve hundreds
+    /// of needs.
+    pub(super) fn waiting_needs_of(&self, session: SessionId) -> impl Iterator<Item = &Needs> {
+        let abilities = self.sessions.get(&session);
+        let needs = self.transient.waiting.needs();
+        needs.filter(move |needs| {
+            abilities.is_some_and(|abilities| abilities.serves.contains(needs))
+        })
     }
 
     /// Ends the reservation of a proposed lease. If the work is still ready, it is matched again.
@@ -441,9 +474,9 @@ impl LeaderView {
         if let Some(ready) = self.ready.get(work) {
             self.transient.add_waiting(work.clone(), ready);
         }
-        // An idle session can take exclusive work.
-        if let Some(session) = session.filter(|session| self.is_idle(*session)) {
-            self.match_queues_of(session);
+        if let Some(session) = session {
+            self.change_load(session, |load| load.proposed -= 1);
+            self.match_queues_of(session); // it may have its credit again, or be idle enough for exclusive work
         }
     }
 

@@ -1,30 +1,39 @@
 //! Matching: decides which session gets which ready work.
 //!
+//! Runs and steps of all queues have one order, that of `waiting_work`, because they share the room of their workers. The
+//! only exception are undos, which get at least every second lease whatever their priority is.
+//!
 //! A run goes to the session that has its workflow in memory, if that has room. Otherwise it goes
 //! to the session with the most room. Exclusive work goes only to an idle session, so that two runs
-//! that kill their workers never share one: each would be suspected for the other's deaths. Within
-//! a queue, the highest priority goes first, and then the work that waits longest. Steps have this
-//! order also among all queues, because they share the slots of their workers. A queue can have
-//! steps of several workflows, and a session gets only those that the API key of its worker permits.
+//! that kill their workers never share one: each would be suspected for the other's deaths. A
+//! session gets only the steps that the API key of its worker permits.
 
-use std::collections::BTreeMap;
+use std::{cmp::Reverse, mem, sync::Arc};
 
 use super::{
     LeaderView, Sessions,
     sessions::{CreditKind, UsedCredit},
-    waiting_work::{Place, Queues},
+    waiting_work::{Head, Queue},
+    worker_load::WorkerLoad,
 };
 use crate::{
     bounds,
     effect::Needs,
     entry::{GrantLease, Work},
     ids::{Name, Priority, Protocol, RunId, SessionId, Version},
-    time::Timestamp,
-    values::run::{ReadyWork, Run},
+    values::{ready_work::WorkClass, run::Run},
 };
 
-/// Work with the session that gets it, and the credit that it uses.
-type Match = (Work, SessionId, UsedCredit);
+/// The first work of a queue, with a session that can take it. The smallest one is next.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Match {
+    goes_first: Reverse<bool>,
+    priority: Reverse<Priority>,
+    was_cut_off: bool,
+    head: Head,
+    session: SessionId,
+    class: Arc<WorkClass>,
+}
 
 impl LeaderView {
     /// Returns at most `max_grants` leases to propose. Their credit is used already.
@@ -34,83 +43,73 @@ impl LeaderView {
         max_grants: usize,
     ) -> Vec<(GrantLease, UsedCredit)> {
         let mut grants = Vec::new();
-        let changed = self.transient.take_changed_queues();
-        let is_step = |needs: &Needs| matches!(needs, Needs::Step { .. });
-        for queues in changed.chunk_by(|one, next| is_step(one) && is_step(next)) {
-            if grants.len() < max_grants {
-                let matches = self.match_queues(queues, sessions, max_grants - grants.len());
-                for (work, session, credit) in matches {
-                    grants.push((self.reserve(work, session), credit));
-                }
-                if grants.len() >= max_grants {
-                    self.transient.cut_off = queues.last().cloned();
-                }
+        while grants.len() < max_grants {
+            let Some(next) = self.next_match(sessions) else {
+                self.transient.cut_off.clear();
+                break;
+            };
+            let Match {
+                head,
+                session,
+                class,
+                ..
+            } = next;
+            let transient = &mut self.transient;
+            if next.was_cut_off {
+                transient.cut_off.clear(); // all others have had their turn
             }
-            if grants.len() >= max_grants {
-                // They may have more work, which is matched after the next outcome.
-                self.transient.changed_queues.extend(queues.iter().cloned());
+            if grants.len() + 1 == max_grants {
+                transient.cut_off.insert(class.needs.clone());
             }
+            transient.has_granted_undo_last = class.is_undo;
+            if let Some(abilities) = self.sessions.get(&session) {
+                transient.waiting.end_turn(&class, &abilities.serves);
+            }
+            let credit = sessions.use_credit(session, credit_kind(&class.needs));
+            grants.push((self.reserve(head.work, session), credit));
         }
         grants
     }
 
-    /// Matches the work of several queues in one order.
-    fn match_queues(
-        &self,
-        queues: &[Needs],
-        sessions: &mut Sessions,
-        max_grants: usize,
-    ) -> Vec<Match> {
-        let mut matches = Vec::new();
-        let mut by_first_work = BTreeMap::new();
-        for needs in queues {
-            let mut queue = self.transient.waiting.queues(needs);
-            if let Some(place) = queue.first() {
-                by_first_work.insert(place, (needs, queue));
-            }
-        }
-        while matches.len() < max_grants
-            && let Some((_, (needs, mut queue))) = by_first_work.pop_first()
-        {
-            let may_continue = self.match_first(needs, &mut queue, sessions, &mut matches);
-            if may_continue && let Some(place) = queue.first() {
-                by_first_work.insert(place, (needs, queue));
-            }
-        }
-        matches
+    /// Finds the next work in the changed queues. Those whose work finds no session count as unchanged from now on.
+    fn next_match(&mut self, sessions: &Sessions) -> Option<Match> {
+        let mut changed = mem::take(&mut self.transient.changed_queues);
+        let mut next = None;
+        changed.retain(|needs| {
+            let queues = self.transient.waiting.queues(needs);
+            let first = queues
+                .filter_map(|queue| self.match_first(queue, sessions))
+                .min();
+            let has_match = first.is_some();
+            next = next.take().into_iter().chain(first).min();
+            has_match
+        });
+        self.transient.changed_queues = changed;
+        next
     }
 
-    /// Matches the first work with these needs. Returns whether the rest may still find a session.
-    fn match_first<'a>(
-        &self,
-        needs: &Needs,
-        queues: &mut Queues<impl Iterator<Item = Place<'a>>>,
-        sessions: &mut Sessions,
-        matches: &mut Vec<Match>,
-    ) -> bool {
-        let Some((work, queue)) = queues.take_first() else {
-            return false;
+    fn match_first(&self, queue: &Queue, sessions: &Sessions) -> Option<Match> {
+        let head = queue.first()?;
+        let class = &self.ready.get(&head.work)?.class;
+        Some(Match {
+            session: self.choose_session(class, sessions)?,
+            goes_first: Reverse(class.is_undo && !self.transient.has_granted_undo_last),
+            priority: head.priority,
+            was_cut_off: self.transient.cut_off.contains(&class.needs),
+            head: head.clone(),
+            class: Arc::clone(class),
+        })
+    }
+
+    /// The amount of waiting work that a session would get if it had the places.
+    pub(super) fn waiting_for(&self, session: SessionId, sessions: &Sessions) -> usize {
+        let may_take = |queue: &&Queue| {
+            let first = queue.first().and_then(|head| self.ready.get(&head.work));
+            first.is_some_and(|first| self.may_take(session, &first.class, sessions))
         };
-        let Some(ready) = self.ready.get(work) else {
-            return true;
-        };
-        let is_idle = |session| {
-            self.is_idle(session) && matches.iter().all(|(_, other, _)| *other != session)
-        };
-        match self.choose_session(work, ready, sessions, is_idle) {
-            Some(session) => {
-                let credit = sessions.use_credit(session, credit_kind(work, needs));
-                matches.push((work.clone(), session, credit));
-                true
-            }
-            None if ready.exclusive || !ready.refused_by.is_empty() => true, // other work may still find a session
-            // The workers that have room may not take steps of this workflow.
-            None if self.has_room(needs, credit_kind(work, needs), sessions) => {
-                queues.leave_out(queue);
-                true
-            }
-            None => false,
-        }
+        let needs = self.waiting_needs_of(session);
+        let queues = needs.flat_map(|needs| self.transient.waiting.queues(needs));
+        queues.filter(may_take).map(Queue::len).sum()
     }
 
     fn reserve(&mut self, work: Work, session: SessionId) -> GrantLease {
@@ -119,6 +118,7 @@ impl LeaderView {
             self.transient.waiting.remove(&work, ready);
         }
         self.transient.reserved.insert(work.clone(), session);
+        self.change_load(session, |load| load.proposed += 1);
         GrantLease {
             work,
             session,
@@ -146,16 +146,7 @@ impl LeaderView {
         };
         // Any worker can drive a run that has no journal yet.
         let needs = needs(*version, Protocol::FIRST);
-        let ready = ReadyWork {
-            workflow: workflow.clone(),
-            needs,
-            priority: Priority::default(),
-            since: Timestamp(0),
-            preferred_session: None,
-            exclusive: false,
-            refused_by: Vec::new(),
-        };
-        self.match_early(sessions, run, &ready)
+        self.match_early(sessions, run, &WorkClass::new(workflow.clone(), needs))
     }
 
     /// Chooses a session for a run that a command is about to wake. `None` if other runs wait already.
@@ -164,55 +155,63 @@ impl LeaderView {
         sessions: &mut Sessions,
         run: &Run,
     ) -> Option<(GrantLease, UsedCredit)> {
-        self.match_early(sessions, &run.id, &run.as_ready_work(Timestamp(0)))
+        self.match_early(sessions, &run.id, &run.driver_class())
     }
 
     fn match_early(
         &mut self,
         sessions: &mut Sessions,
         run: &RunId,
-        ready: &ReadyWork,
+        class: &WorkClass,
     ) -> Option<(GrantLease, UsedCredit)> {
         let work = Work::Run(run.clone());
         let is_known = self.transient.reserved.contains_key(&work) || self.has_run(run);
-        if is_known || self.transient.waiting.has(&ready.needs) {
+        if is_known || self.transient.waiting.has(&class.needs) {
             return None;
         }
-        let is_idle = |session| self.is_idle(session);
-        let session = self.choose_session(&work, ready, sessions, is_idle)?;
+        let session = self.choose_session(class, sessions)?;
         let credit = sessions.use_credit(session, CreditKind::Drive);
         Some((self.reserve(work, session), credit))
     }
 
-    fn choose_session(
-        &self,
-        work: &Work,
-        ready: &ReadyWork,
-        sessions: &Sessions,
-        is_idle: impl Fn(SessionId) -> bool,
-    ) -> Option<SessionId> {
-        let kind = credit_kind(work, &ready.needs);
-        let can_take = |session: &SessionId| {
-            sessions.free_credit(*session, kind) > 0
-                && sessions.permits(*session, kind, &ready.workflow)
-                && (!ready.exclusive || is_idle(*session))
-                && !ready.refused_by.contains(session)
+    fn choose_session(&self, class: &WorkClass, sessions: &Sessions) -> Option<SessionId> {
+        let room = |session: &SessionId| {
+            let credit = sessions.free_credit(*session, credit_kind(&class.needs));
+            let load = self.transient.loads.get(session);
+            load.map_or(credit, |load| credit.min(load.free().into()))
         };
-        let servers = self.servers.get(&ready.needs)?;
-        if let Some(preferred) = ready.preferred_session
+        let can_take =
+            |session: &SessionId| room(session) > 0 && self.may_take(*session, class, sessions);
+        let servers = self.servers.get(&class.needs)?;
+        if let Some(preferred) = class.preferred_session
             && servers.contains(&preferred)
             && can_take(&preferred)
         {
             return Some(preferred);
         }
+        let needs_its_room = |session| self.transient.waiting.has(&Needs::Session(session));
         let able = servers.iter().copied().filter(can_take);
-        able.max_by_key(|session| sessions.free_credit(*session, kind))
+        able.max_by_key(|session| (!needs_its_room(*session), room(session)))
     }
 
-    /// Whether any session that serves these needs can take more work.
-    fn has_room(&self, needs: &Needs, kind: CreditKind, sessions: &Sessions) -> bool {
-        let mut servers = self.servers.get(needs).into_iter().flatten();
-        servers.any(|session| sessions.free_credit(*session, kind) > 0)
+    /// Whether a session that serves the needs of this work may get it once it has a free place.
+    fn may_take(&self, session: SessionId, class: &WorkClass, sessions: &Sessions) -> bool {
+        let kind = credit_kind(&class.needs);
+        sessions.free_credit(session, kind) > 0
+            && sessions.permits(session, kind, &class.workflow)
+            && (!class.exclusive || self.is_idle(session))
+            && !class.refused_by.contains(&session)
+            && !(kind == CreditKind::Drive && self.must_finish_runs_first(session, class.priority))
+    }
+
+    /// Whether a worker has to continue its runs before it takes another one of this priority. With many tenants, their
+    /// turns would otherwise bring the whole backlog to the first worker.
+    fn must_finish_runs_first(&self, session: SessionId, priority: Priority) -> bool {
+        let load = self.transient.loads.get(&session);
+        let own_queues = self.transient.waiting.queues(&Needs::Session(session));
+        let mut own_steps = own_queues.filter_map(Queue::first);
+        load.is_some_and(WorkerLoad::has_enough_runs)
+            && own_steps.any(|step| step.priority.0 >= priority)
     }
 
     /// How many local steps a driver may be granted together with a run.
@@ -224,12 +223,10 @@ impl LeaderView {
     }
 }
 
-fn credit_kind(work: &Work, needs: &Needs) -> CreditKind {
-    match (work, needs) {
-        (Work::Run(_), _) => CreditKind::Drive,
-        (Work::Step(..) | Work::Undo(..), Needs::Session(_)) => CreditKind::None,
-        (Work::Step(..) | Work::Undo(..), Needs::Workflow(..) | Needs::Step { .. }) => {
-            CreditKind::Step
-        }
+fn credit_kind(needs: &Needs) -> CreditKind {
+    match needs {
+        Needs::Workflow(..) => CreditKind::Drive,
+        Needs::Step { .. } => CreditKind::Step,
+        Needs::Session(_) => CreditKind::None,
     }
 }

@@ -11,7 +11,7 @@ use crate::{
     values::run::{Run, Session},
 };
 
-use super::LeaderView;
+use super::{Demand, LeaderView};
 
 #[derive(Debug)]
 pub enum Input {
@@ -192,6 +192,8 @@ pub enum Output {
     ConfirmStop { session: SessionId, fence: Fence },
     /// Tell a worker that its session has ended, and close its stream.
     SessionEnded(SessionId),
+    /// Says how many places of a worker this partition needs.
+    Demand { session: SessionId, demand: Demand },
 }
 
 impl Output {
@@ -206,6 +208,7 @@ impl Output {
             | Self::Reoffer { session, .. }
             | Self::Stop { session, .. }
             | Self::ConfirmStop { session, .. }
+            | Self::Demand { session, .. }
             | Self::SessionEnded(session) => Some(*session),
         }
     }

@@ -8,6 +8,7 @@
 
 mod abilities;
 pub mod clock_rate;
+mod demand;
 mod effects;
 mod heartbeats;
 mod leader_view;
@@ -20,9 +21,11 @@ mod overview;
 mod schedule_watch;
 mod sessions;
 mod waiting_work;
+mod worker_load;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use demand::Demand;
 pub use leader_view::LeaderView;
 pub use messages::{CommandOutcome, Input, Output};
 pub use overview::{Overview, QueueOverview, SessionOverview};
@@ -92,6 +95,9 @@ pub struct LeaderCore {
     is_collecting: bool,
     /// No command is proposed before this time, because the last one has failed.
     paused_until: u64,
+    /// Whether anything has happened since the workers have got the demand.
+    is_demand_outdated: bool,
+    demand_paused_until: u64,
     outputs: Vec<Output>,
 }
 
@@ -110,6 +116,8 @@ impl LeaderCore {
             is_behind: false,
             is_collecting: false,
             paused_until: 0,
+            is_demand_outdated: false,
+            demand_paused_until: 0,
             outputs: Vec::new(),
         }
     }
@@ -142,6 +150,7 @@ impl LeaderCore {
             self.sessions.next_expiry(self.times.term_ms),
             self.view.next_expiry(),
             has_failed.then_some(mono),
+            self.demand_due(),
         ];
         let expiries = expiries.into_iter().flatten();
         let expiry = expiries.min().map(|at| at.saturating_sub(mono));
@@ -163,6 +172,7 @@ impl LeaderCore {
     /// Handles one input, and returns what the node has to do. This is a step of the state machine,
     /// not of a workflow.
     pub fn handle_input(&mut self, input: Input, mono: u64, now: Timestamp) -> Vec<Output> {
+        self.is_demand_outdated |= !matches!(input, Input::Tick);
         match input {
             Input::Rebuild { view, sessions } => self.rebuild(*view, &sessions, mono),
             Input::ReloadRun(id, run) => self.view.reload_run(&id, run.as_deref(), mono),
@@ -218,6 +228,7 @@ impl LeaderCore {
         }
         if self.epoch.is_some() && mono >= self.paused_until {
             self.propose_due_commands(mono, now);
+            self.send_demand(mono);
         }
         std::mem::take(&mut self.outputs)
     }

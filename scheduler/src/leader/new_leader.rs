@@ -73,6 +73,7 @@ impl LeaderCore {
             self.outputs.push(Output::SessionEnded(session));
             return;
         }
+        self.view.change_load(session, |load| load.reported = None);
         let leases = self.view.leases_of(session);
         if !leases.is_empty() {
             self.outputs.push(Output::Reoffer { session, leases });

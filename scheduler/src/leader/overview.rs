@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::LeaderCore;
+use super::{LeaderCore, worker_load::WorkerLoad};
 use crate::{
     effect::Needs,
     entry::Work,
@@ -36,6 +36,8 @@ pub struct SessionOverview {
     pub count: usize,
     /// The number of its leases on runs.
     pub drives: usize,
+    /// The places of its capacity that this partition uses. `None` without a capacity.
+    pub used_places: Option<u32>,
     /// Some of its leases.
     pub leases: Vec<(Work, Fence)>,
 }
@@ -66,6 +68,12 @@ impl LeaderCore {
             silent_ms: self.sessions.silent_ms(session, mono),
             count: leases.len(),
             drives: drives.count(),
+            used_places: self
+                .view
+                .transient
+                .loads
+                .get(&session)
+                .map(WorkerLoad::used),
             leases: leases.into_iter().take(LEASES_NAMED_MAX).collect(),
         }
     }

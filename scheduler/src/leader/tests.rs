@@ -13,7 +13,10 @@ use crate::{
     ids::{OperationNo, Priority, ProcessId, Protocol, RunId, Version},
     memory_indexes::MemoryIndexes,
     time::Millis,
-    values::run::{LiveLease, Session},
+    values::{
+        ready_work::WorkClass,
+        run::{LiveLease, Session},
+    },
 };
 
 const TIMES: LeaseTimes = LeaseTimes {
@@ -55,6 +58,7 @@ fn session() -> Session {
         since: Timestamp(0),
         leaving: false,
         protocol: Protocol::FIRST,
+        capacity: None,
     }
 }
 
@@ -75,16 +79,17 @@ fn lease_began(work: Work, fence: u64) -> Effect {
 }
 
 fn ready_run(run: &str, exclusive: bool) -> Effect {
-    Effect::Ready {
-        work: Work::Run(RunId::from_stored(run)),
-        workflow: Name::from_stored("order"),
-        needs: Needs::Workflow(Name::from_stored("order"), Version(1), Protocol::FIRST),
-        priority: Priority::default(),
-        since: Timestamp(0),
-        preferred_session: None,
-        exclusive,
-        refused_by: vec![],
-    }
+    Effect::Ready(
+        Work::Run(RunId::from_stored(run)),
+        WorkClass {
+            exclusive,
+            ..WorkClass::new(
+                Name::from_stored("order"),
+                Needs::Workflow(Name::from_stored("order"), Version(1), Protocol::FIRST),
+            )
+        }
+        .ready_since(Timestamp(0)),
+    )
 }
 
 fn heartbeat(ack_age_ms: u64) -> Input {

@@ -1,157 +1,259 @@
 //! `WaitingWork`: the ready work for which no lease is proposed, in the order in which it gets workers.
+//!
+//! The highest priority goes first, and within a priority the tenants take turns. Each tenant has a *lane* in a queue, and
+//! only the first work of each lane is compared. So neither a long lane nor many lanes make the next work hard to find.
+//!
+//! Turns are numbers, and the smallest one is next. A tenant that is served gets the largest one in all queues of that
+//! worker. Its other lanes keep their turns, because it has taken nothing from the tenants there.
 
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
-    iter::Peekable,
 };
 
 use crate::{
     effect::Needs,
     entry::Work,
-    ids::{Name, Priority},
+    ids::{Name, Priority, SessionId, Tenant},
     time::Timestamp,
-    values::run::ReadyWork,
+    values::ready_work::{ReadyWork, Stage, WorkClass},
 };
 
-/// Work with the same needs has a queue for each workflow, because the API key of a worker may not permit all of them.
 #[derive(Debug, Default)]
-pub(super) struct WaitingWork(BTreeMap<Needs, BTreeMap<Name, Queue>>);
+pub(super) struct WaitingWork {
+    queues: BTreeMap<Needs, BTreeMap<QueueKey, Queue>>,
+    turns: Turns,
+}
 
-/// The highest priority first, and of one priority the longest waiting first.
-type Queue = BTreeMap<Reverse<Priority>, BTreeSet<(Timestamp, Work)>>;
+/// Divides the work with the same needs, so that a session that cannot take the first work of a queue can take none of it.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct QueueKey {
+    /// The API key of a worker may not permit all workflows.
+    workflow: Name,
+    exclusive: bool,
+    refused_by: Vec<SessionId>,
+    is_undo: bool,
+}
 
-/// Waiting work with what decides when its turn is.
-pub(super) type Place<'a> = (&'a Reverse<Priority>, &'a Timestamp, &'a Work);
+impl QueueKey {
+    fn of(class: &WorkClass) -> Self {
+        Self {
+            workflow: class.workflow.clone(),
+            exclusive: class.exclusive,
+            refused_by: class.refused_by.clone(),
+            is_undo: class.is_undo,
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct LaneKey {
+    priority: Priority,
+    tenant: Option<Tenant>,
+}
+
+impl LaneKey {
+    fn of(class: &WorkClass) -> Self {
+        Self {
+            priority: class.priority,
+            tenant: class.tenant.clone(),
+        }
+    }
+}
+
+/// The first work of a lane. The smallest one is next.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Head {
+    pub(super) priority: Reverse<Priority>,
+    turn: u64,
+    stage: Stage,
+    since: Timestamp,
+    pub(super) work: Work,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Queue {
+    lanes: BTreeMap<LaneKey, Lane>,
+    heads: BTreeSet<Head>,
+    len: usize,
+}
+
+#[derive(Debug, Default)]
+struct Lane {
+    turn: u64,
+    stages: BTreeMap<Stage, BTreeSet<(Timestamp, Work)>>,
+}
+
+impl Lane {
+    fn head(&self, priority: Priority) -> Option<Head> {
+        let (stage, waiting) = self.stages.first_key_value()?;
+        let (since, work) = waiting.first()?.clone();
+        Some(Head {
+            priority: Reverse(priority),
+            turn: self.turn,
+            stage: *stage,
+            since,
+            work,
+        })
+    }
+
+    fn len(&self) -> usize {
+        self.stages.values().map(BTreeSet::len).sum()
+    }
+}
+
+impl Queue {
+    pub(super) fn first(&self) -> Option<&Head> {
+        self.heads.first()
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.len
+    }
+
+    fn oldest(&self) -> Option<Timestamp> {
+        let stages = self.lanes.values().flat_map(|lane| lane.stages.values());
+        let firsts = stages.filter_map(BTreeSet::first);
+        firsts.map(|(since, _)| *since).min()
+    }
+
+    /// Changes a lane if it exists. Returns whether it was removed, because it is empty.
+    fn change_lane(&mut self, key: &LaneKey, change: impl FnOnce(&mut Lane)) -> bool {
+        let Some(lane) = self.lanes.get_mut(key) else {
+            return false;
+        };
+        if let Some(head) = lane.head(key.priority) {
+            self.heads.remove(&head);
+        }
+        self.len -= lane.len();
+        change(lane);
+        self.len += lane.len();
+        lane.stages.retain(|_, waiting| !waiting.is_empty());
+        let Some(head) = lane.head(key.priority) else {
+            self.lanes.remove(key);
+            return true;
+        };
+        self.heads.insert(head);
+        false
+    }
+}
+
+/// Decides the turns of new lanes.
+#[derive(Debug, Default)]
+struct Turns {
+    /// The newest turn of each tenant that has lanes, and their number.
+    waiting: BTreeMap<LaneKey, (u64, usize)>,
+    served_last: Option<Tenant>,
+    /// The turn of a tenant that begins to wait: behind all others, but before the one that was served last.
+    of_newcomer: u64,
+}
+
+impl Turns {
+    fn open_lane(&mut self, key: &LaneKey) -> u64 {
+        let first_turn = self.of_newcomer + u64::from(key.tenant == self.served_last);
+        let (turn, lanes) = self.waiting.entry(key.clone()).or_insert((first_turn, 0));
+        *lanes += 1;
+        *turn
+    }
+
+    fn close_lane(&mut self, key: &LaneKey) {
+        match self.waiting.get_mut(key) {
+            Some((_, lanes)) if *lanes > 1 => *lanes -= 1,
+            Some(_) | None => drop(self.waiting.remove(key)),
+        }
+    }
+
+    /// Returns the next turn of a tenant that was just served.
+    fn serve(&mut self, key: &LaneKey) -> u64 {
+        if key.tenant != self.served_last {
+            self.served_last.clone_from(&key.tenant);
+            self.of_newcomer += 2;
+        }
+        let next = self.of_newcomer + 1;
+        if let Some((turn, _)) = self.waiting.get_mut(key) {
+            *turn = next;
+        }
+        next
+    }
+}
 
 impl WaitingWork {
     pub(super) fn add(&mut self, work: Work, ready: &ReadyWork) {
-        let queues = self.0.entry(ready.needs.clone()).or_default();
-        let queue = queues.entry(ready.workflow.clone()).or_default();
-        let of_priority = queue.entry(Reverse(ready.priority)).or_default();
-        of_priority.insert((ready.since, work));
+        let class = &ready.class;
+        let queues = self.queues.entry(class.needs.clone()).or_default();
+        let queue = queues.entry(QueueKey::of(class)).or_default();
+        let key = LaneKey::of(class);
+        queue.lanes.entry(key.clone()).or_insert_with(|| Lane {
+            turn: self.turns.open_lane(&key),
+            ..Lane::default()
+        });
+        queue.change_lane(&key, |lane| {
+            let waiting = lane.stages.entry(class.stage).or_default();
+            waiting.insert((ready.since, work));
+        });
     }
 
     /// Does nothing if the work does not wait.
     pub(super) fn remove(&mut self, work: &Work, ready: &ReadyWork) {
-        let Some(queues) = self.0.get_mut(&ready.needs) else {
+        let class = &ready.class;
+        let Some(queues) = self.queues.get_mut(&class.needs) else {
             return;
         };
-        let Some(queue) = queues.get_mut(&ready.workflow) else {
+        let (queue_key, lane_key) = (QueueKey::of(class), LaneKey::of(class));
+        let Some(queue) = queues.get_mut(&queue_key) else {
             return;
         };
-        let priority = Reverse(ready.priority);
-        if let Some(of_priority) = queue.get_mut(&priority) {
-            of_priority.remove(&(ready.since, work.clone()));
-            if of_priority.is_empty() {
-                queue.remove(&priority);
+        let is_lane_empty = queue.change_lane(&lane_key, |lane| {
+            if let Some(waiting) = lane.stages.get_mut(&class.stage) {
+                waiting.remove(&(ready.since, work.clone()));
             }
+        });
+        if is_lane_empty {
+            self.turns.close_lane(&lane_key);
         }
-        if queue.is_empty() {
-            queues.remove(&ready.workflow);
+        if queue.lanes.is_empty() {
+            queues.remove(&queue_key);
         }
         if queues.is_empty() {
-            self.0.remove(&ready.needs);
+            self.queues.remove(&class.needs);
         }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+    /// Ends the turn of a tenant whose work has got a worker that serves these needs.
+    pub(super) fn end_turn(&mut self, class: &WorkClass, serves: &BTreeSet<Needs>) {
+        let key = LaneKey::of(class);
+        let next = self.turns.serve(&key);
+        let served = self
+            .queues
+            .iter_mut()
+            .filter(|(needs, _)| serves.contains(needs));
+        for queue in served.flat_map(|(_, queues)| queues.values_mut()) {
+            queue.change_lane(&key, |lane| lane.turn = next);
+        }
     }
 
     pub(super) fn has(&self, needs: &Needs) -> bool {
-        self.0.contains_key(needs)
+        self.queues.contains_key(needs)
+    }
+
+    /// The needs for which work waits.
+    pub(super) fn needs(&self) -> impl Iterator<Item = &Needs> {
+        self.queues.keys()
+    }
+
+    pub(super) fn queues(&self, needs: &Needs) -> impl Iterator<Item = &Queue> + use<'_> {
+        self.queues
+            .get(needs)
+            .into_iter()
+            .flat_map(BTreeMap::values)
     }
 
     /// For each kind of needs, the amount of work and the time since which the oldest waits.
     pub(super) fn totals(&self) -> impl Iterator<Item = (&Needs, usize, Timestamp)> {
-        self.0.iter().filter_map(|(needs, queues)| {
-            let by_priority = || queues.values().flat_map(BTreeMap::values);
-            let count: usize = by_priority().map(BTreeSet::len).sum();
-            let first_of_each = by_priority().filter_map(BTreeSet::first);
-            let oldest = first_of_each.map(|(since, _)| *since).min()?;
+        self.needs().filter_map(|needs| {
+            let count = self.queues(needs).map(Queue::len).sum();
+            let oldest = self.queues(needs).filter_map(Queue::oldest).min()?;
             Some((needs, count, oldest))
         })
-    }
-
-    /// The work with these needs, in its order.
-    pub(super) fn queues(&self, needs: &Needs) -> Queues<impl Iterator<Item = Place<'_>>> {
-        let queues = self.0.get(needs).into_iter().flat_map(BTreeMap::values);
-        let queues = queues.map(|queue| {
-            let places = queue.iter().flat_map(|(priority, waiting)| {
-                let waiting = waiting.iter();
-                waiting.map(move |(since, work)| (priority, since, work))
-            });
-            places.peekable()
-        });
-        Queues(queues.collect())
-    }
-}
-
-/// Goes through the queues of several workflows in one order.
-pub(super) struct Queues<I: Iterator>(Vec<Peekable<I>>);
-
-impl<'a, I: Iterator<Item = Place<'a>>> Queues<I> {
-    /// The place of the next work.
-    pub(super) fn first(&mut self) -> Option<Place<'a>> {
-        let queues = self.0.iter_mut();
-        queues.filter_map(|queue| queue.peek().copied()).min()
-    }
-
-    /// Returns the next work, and the number of its queue.
-    pub(super) fn take_first(&mut self) -> Option<(&'a Work, usize)> {
-        let queues = self.0.iter_mut().enumerate();
-        let firsts = queues.filter_map(|(number, queue)| Some((*queue.peek()?, number)));
-        let ((_, _, work), number) = firsts.min()?;
-        self.0[number].next();
-        Some((work, number))
-    }
-
-    /// Leaves out the rest of the queue that had this number in the last call of `take_first`.
-    pub(super) fn leave_out(&mut self, number: usize) {
-        drop(self.0.swap_remove(number));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::ids::{RunId, SessionId};
-
-    #[test]
-    fn the_work_of_several_workflows_has_one_order_and_that_of_one_can_be_left_out() {
-        let mut waiting = WaitingWork::default();
-        let needs = Needs::Session(SessionId(7));
-        for (workflow, priority, since) in [
-            ("order", 0, 2),
-            ("order", 5, 9),
-            ("invoice", 0, 1),
-            ("invoice", 0, 3),
-        ] {
-            let ready = ReadyWork {
-                workflow: Name::from_stored(workflow),
-                needs: needs.clone(),
-                priority: Priority(priority),
-                since: Timestamp(since),
-                preferred_session: None,
-                exclusive: false,
-                refused_by: vec![],
-            };
-            let run = RunId::from_stored(&format!("{workflow}-{since}"));
-            waiting.add(Work::Run(run), &ready);
-        }
-        let order = |left_out: &str| {
-            let (mut queues, mut order) = (waiting.queues(&needs), Vec::new());
-            while let Some((work, queue)) = queues.take_first() {
-                let run = work.run().as_str();
-                order.push(run);
-                if run == left_out {
-                    queues.leave_out(queue);
-                }
-            }
-            order.join(" ")
-        };
-        assert_eq!(order(""), "order-9 invoice-1 order-2 invoice-3");
-        assert_eq!(order("invoice-1"), "order-9 invoice-1 order-2");
     }
 }

@@ -228,6 +228,7 @@ mod tests {
             output_shape: None,
             key_name: None,
             request: None,
+            movable: false,
         };
         let key = StepKey {
             scope: "0".into(),

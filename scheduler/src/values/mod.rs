@@ -3,6 +3,7 @@
 pub mod api_keys;
 pub mod attribute;
 pub mod audit;
+pub mod capacity;
 pub mod cause;
 pub mod child;
 pub mod cluster_call;
@@ -15,6 +16,7 @@ pub mod limit;
 pub mod map;
 pub mod named_key;
 pub mod outgoing;
+pub mod ready_work;
 pub mod request;
 pub mod retry_policy;
 pub mod run;

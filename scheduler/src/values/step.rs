@@ -376,6 +376,14 @@ impl Step {
         self.queue.is_none() && self.phase == Phase::Body && self.attempts.sent().is_none()
     }
 
+    /// Since when the next attempt waits for a worker, if it does.
+    pub fn scheduled_since(&self) -> Option<Timestamp> {
+        let AttemptState::Scheduled { since } = self.attempts.state else {
+            return None;
+        };
+        Some(since)
+    }
+
     pub fn after_lost_lease(&self) -> AfterLostLease {
         match (self.phase, &self.certainty) {
             (Phase::Probe, _) | (Phase::Body, Certainty::AtLeastOnce) => AfterLostLease::Retry,

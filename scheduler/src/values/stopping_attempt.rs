@@ -1,4 +1,4 @@
-//! `StoppingAttempt`: an attempt that was told to stop, and that counts at its limits until it has done so.
+//! `StoppingAttempt`: an attempt that has to stop, and that counts at its limits and at its worker until it has done so.
 
 use crate::{
     ids::{LimitName, SessionId},

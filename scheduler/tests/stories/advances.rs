@@ -460,7 +460,7 @@ fn an_interrupted_drive_gets_no_further_steps() {
     let reply = story.send(ClientCommand::Advance(Advance { failure, ..advance }));
     assert_eq!(outcome(&reply), &AdvanceOutcome::Interrupted);
     story.wait(60_000).fire_timers();
-    assert!(story.indexes.ready.is_empty());
+    assert!(story.indexes.ready.work().is_empty());
 
     let done = driver.done(0);
     let reply = story.advance(&mut driver, vec![done], vec![]);

@@ -334,6 +334,7 @@ fn a_worker_registers_at_most_a_thousand_workflows_and_steps() {
             slots: 1,
             protocol: Protocol::FIRST,
             entities: Vec::new(),
+            capacity: None,
         }))
     };
     let max = bounds::REGISTRATIONS_PER_SESSION_MAX;

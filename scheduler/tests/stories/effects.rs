@@ -1,5 +1,6 @@
 //! What a command announces to the leader, and what it changes in the memory indexes.
 
+use holdfast_scheduler::values::ready_work::WorkClass;
 use std::cell::Cell;
 
 use holdfast_scheduler::{
@@ -106,16 +107,17 @@ fn a_run_that_wakes_up_is_offered_with_the_worker_that_has_it_in_memory() {
     story.advance(&mut driver, vec![], vec![wait_for("go", None)]);
     story.wait(1_000);
     story.signal(&id, "go", "s1");
-    let ready = Effect::Ready {
-        work: Work::Run(id),
-        workflow: name("order"),
-        needs: Needs::Workflow(name("order"), Version(1), Protocol::FIRST),
-        priority: Priority::default(),
-        since: story.now,
-        preferred_session: Some(worker),
-        exclusive: false,
-        refused_by: vec![],
-    };
+    let ready = Effect::Ready(
+        Work::Run(id),
+        WorkClass {
+            preferred_session: Some(worker),
+            ..WorkClass::new(
+                name("order"),
+                Needs::Workflow(name("order"), Version(1), Protocol::FIRST),
+            )
+        }
+        .ready_since(story.now),
+    );
     assert!(story.effects.contains(&ready), "{:?}", story.effects);
 }
 

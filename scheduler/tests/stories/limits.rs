@@ -364,6 +364,7 @@ fn attach_with(spec: LimitSpec, process: &str) -> ClientCommand {
         slots: 10,
         protocol: Protocol::FIRST,
         entities: Vec::new(),
+        capacity: None,
     })
 }
 

@@ -190,6 +190,7 @@ impl Story {
             slots: 10,
             protocol,
             entities: Vec::new(),
+            capacity: None,
         }));
         let Reply::Attached { session, .. } = reply else {
             panic!("{reply:?}")
@@ -222,6 +223,7 @@ impl Story {
             slots: 10,
             protocol: Protocol::ENTITIES,
             entities: vec![account(1, Some(Millis(60_000))), account(2, None)],
+            capacity: None,
         }));
         let Reply::Attached { session, .. } = reply else {
             panic!("{reply:?}")
@@ -552,6 +554,7 @@ pub fn step(step: &str) -> StepSpec {
         output_shape: None,
         key_name: None,
         request: None,
+        movable: false,
     }
 }
 
@@ -569,6 +572,7 @@ pub fn attach_again(session: SessionId) -> ClientCommand {
         slots: 1,
         protocol: Protocol::FIRST,
         entities: Vec::new(),
+        capacity: None,
     })
 }
 

@@ -1,6 +1,6 @@
 //! Sessions and leases of workers that crash, reconnect, leave, or run other code than before.
 
-use holdfast_scheduler::values::run::ReadyWork;
+use holdfast_scheduler::values::ready_work::ReadyWork;
 
 use super::*;
 
@@ -32,7 +32,7 @@ fn a_worker_that_kept_the_function_is_preferred_and_needs_only_newer_rows_while_
     story.signal(&id, "approval", "s1");
     let preferred = |story: &Story| {
         let ready = story.live_run(&id).ready_work();
-        ready[0].1.preferred_session
+        ready[0].1.class.preferred_session
     };
     assert_eq!(preferred(&story), Some(one));
     let mut other = story.clone();
@@ -103,7 +103,7 @@ fn a_step_that_has_crashed_two_workers_gets_one_without_other_work() {
     story.advance(&mut driver, vec![], vec![elsewhere]);
     for (process, is_exclusive) in [("p1", false), ("p2", false), ("p3", true)] {
         let ready = story.live_run(&id).ready_work();
-        assert_eq!(ready[0].1.exclusive, is_exclusive, "before {process}");
+        assert_eq!(ready[0].1.class.exclusive, is_exclusive, "before {process}");
         let other = story.worker(process);
         story.grant(Work::Step(id.clone(), OperationNo(0)), other);
         story.lose_worker(other);
@@ -211,7 +211,7 @@ pub fn refuse(story: &mut Story, id: &RunId, worker: SessionId) {
 /// Whether the leader would grant the run to this worker.
 pub fn may_get(story: &Story, id: &RunId, worker: SessionId) -> bool {
     let ready = story.live_run(id).ready_work();
-    let is_refused = |(_, ready): &(_, ReadyWork)| ready.refused_by.contains(&worker);
+    let is_refused = |(_, ready): &(_, ReadyWork)| ready.class.refused_by.contains(&worker);
     !ready.is_empty() && !ready.iter().any(is_refused)
 }
 

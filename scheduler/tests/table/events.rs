@@ -21,6 +21,7 @@ named!(COMMANDS, command_name(Command),
     Command::Client(ClientCommand::RetireVersion(_)) => "retire-version",
     Command::Client(ClientCommand::ReturnLeases(_)) => "return",
     Command::Client(ClientCommand::Detach(_)) => "detach",
+    Command::Client(ClientCommand::SetShare(_)) => "set-share",
     Command::Client(ClientCommand::Deploy(_)) => "deploy",
     Command::Client(ClientCommand::SetLimit(_)) => "set limit",
     Command::Client(ClientCommand::Noop(_)) => "noop",
@@ -165,6 +166,7 @@ pub fn events() -> Vec<Event> {
                 slots: 1,
                 protocol: Protocol::FIRST,
                 entities: Vec::new(),
+                capacity: None,
             }))
         }
     };
@@ -232,6 +234,13 @@ pub fn events() -> Vec<Event> {
         ),
         event("attach again", attach(true)),
         event("attach another", attach(false)),
+        event("set share", |s| {
+            let share = holdfast_scheduler::values::capacity::Share::default();
+            client(ClientCommand::SetShare(SetShare {
+                session: s.worker,
+                share,
+            }))
+        }),
         event("detach", |s| client(ClientCommand::Detach(s.worker))),
         event("advance, nothing", advance(vec![])),
         event("advance, step", advance(vec![charge()])),

@@ -40,6 +40,8 @@ pub(super) struct StepRequest {
     key_name: Option<String>,
     #[serde(default)]
     at_most_once: bool,
+    #[serde(default)]
+    movable: bool,
 }
 
 #[derive(Deserialize)]
@@ -124,6 +126,7 @@ impl StepRequest {
             .with_each(self.limits, Call::limit)
             .with(self.queue.as_deref(), Call::queue)
             .with(self.key_name, Call::key_name)
+            .with_if(self.movable, Call::movable)
             .with_if(self.at_most_once, Call::at_most_once);
         open(call.change(|step| {
             step.output_shape = self.output.map(|shape| shape.text()).unwrap_or_default();

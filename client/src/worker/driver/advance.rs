@@ -343,7 +343,9 @@ fn needed_protocol(intents: &[v1::Intent], unreadable: &[v1::Unreadable]) -> u32
         )
     };
     let needs_entities = |intent: &v1::Intent| match &intent.kind {
-        Some(Kind::Step(step)) => step.request.is_some() || !step.key_name.is_empty(),
+        Some(Kind::Step(step)) => {
+            step.movable || step.request.is_some() || !step.key_name.is_empty()
+        }
         kind => matches!(kind, Some(Kind::Handle(_) | Kind::Commit(_))),
     };
     if intents.iter().any(needs_entities) {

@@ -102,6 +102,10 @@ impl PartitionStream {
             runs: self.held_runs.list(),
             held_steps: self.executor.held_steps(self.partition),
             accepts_parts: true,
+            share: self
+                .shares
+                .as_ref()
+                .map(|shares| shares.lock().of(self.partition)),
             ..self.registry.hello()
         }
     }
@@ -115,7 +119,7 @@ impl PartitionStream {
                 .fixed_credit
                 .unwrap_or(RUNS_MAX)
                 .saturating_sub(runs),
-            steps: u64::from(self.registry.slots).saturating_sub(steps),
+            steps: u64::from(self.registry.slots()).saturating_sub(steps),
             forgotten_fence: self.forgotten,
             ..v1::Credit::default()
         }

@@ -60,6 +60,7 @@ fn run_with_step(id: &RunId, fence: Fence) -> Run {
         output_shape: None,
         key_name: None,
         request: None,
+        movable: false,
     };
     let key = StepKey {
         scope: "0".into(),

@@ -233,6 +233,7 @@ fn step_spec(step: v1::StepIntent) -> Checked<StepSpec> {
     }
     Ok(StepSpec {
         request: request_spec(&step)?.map(Into::into),
+        movable: step.movable,
         key_name: Some(step.key_name).filter(|name| !name.is_empty()),
         step: name("step.step", &step.step)?,
         queue: (!step.queue.is_empty())

@@ -1,6 +1,13 @@
 //! Random log entries with their commands.
 
-use holdfast_scheduler::{entry::*, ids::*, values::limit::LimitShare};
+use holdfast_scheduler::{
+    entry::*,
+    ids::*,
+    values::{
+        capacity::{Capacity, Share},
+        limit::LimitShare,
+    },
+};
 
 use super::super::entries;
 use super::Choices;
@@ -119,6 +126,7 @@ impl Choices {
                 steps: self.list(Self::name),
                 limits: self.list(|choices| (choices.limit_name(), choices.limit_spec())),
                 slots: self.n32(),
+                capacity: self.maybe(Self::capacity),
                 protocol: Protocol(self.n32()),
                 entities: self.list(|choices| {
                     (
@@ -170,6 +178,10 @@ impl Choices {
                 unbegun: self.flag(),
                 rest_of: self.maybe(Self::session),
                 stopped: self.list(Self::fence),
+            }),
+            ClientCommand::SetShare(_) => ClientCommand::SetShare(SetShare {
+                session: self.session(),
+                share: self.capacity().share,
             }),
             ClientCommand::Detach(_) => ClientCommand::Detach(self.session()),
             ClientCommand::Deploy(_) => ClientCommand::Deploy(Deploy {
@@ -499,6 +511,17 @@ impl Choices {
         }
     }
 
+    pub(super) fn capacity(&mut self) -> Capacity {
+        Capacity {
+            total: self.n32(),
+            share: Share {
+                places: self.n32(),
+                number: self.n32().into(),
+            },
+            stopping: self.n32(),
+        }
+    }
+
     pub(super) fn step_spec(&mut self) -> StepSpec {
         StepSpec {
             step: self.name(),
@@ -513,6 +536,7 @@ impl Choices {
             inline: self.flag(),
             output_shape: self.maybe(Self::text).map(Into::into),
             key_name: self.maybe(Self::text),
+            movable: self.n32().is_multiple_of(2),
             request: self.maybe(Self::request_spec),
         }
     }

@@ -246,6 +246,7 @@ impl Choices {
                 workflows: self.list(Self::registered),
                 steps: self.list(Self::name),
                 slots: self.n32(),
+                capacity: self.maybe(Self::capacity),
                 since: self.time(),
                 leaving: self.flag(),
                 protocol: Protocol(self.n32()),

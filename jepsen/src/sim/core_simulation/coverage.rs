@@ -416,7 +416,7 @@ fn kind_of_client_command(command: &ClientCommand) -> Milestone {
         ClientCommand::RepairEntity(_) | ClientCommand::SettleOutgoing(_) => {
             unreachable!("{NOT_GENERATED}")
         }
-        ClientCommand::Attach(_) => Milestone::Attach,
+        ClientCommand::Attach(_) | ClientCommand::SetShare(_) => Milestone::Attach,
         ClientCommand::Advance(_) => Milestone::Advance,
         ClientCommand::Report(_) => Milestone::Report,
         ClientCommand::Progress(_) => Milestone::Progress,

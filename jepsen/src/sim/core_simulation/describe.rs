@@ -256,6 +256,7 @@ fn describe_client_command(command: &ClientCommand) -> String {
         ClientCommand::SaveValue(save) => describe_saved_value(save),
         ClientCommand::StorePart(part) => format!("part {} of {}", part.number, part.run),
         ClientCommand::ReturnLeases(leases) => describe_return(leases),
+        ClientCommand::SetShare(set) => format!("session {} gives {:?}", set.session, set.share),
         ClientCommand::Detach(session) => format!("session {session} leaves"),
         ClientCommand::Deploy(deploy) => format!("deploy {}@v{}", deploy.workflow, deploy.version),
         ClientCommand::RampVersion(ramp) => describe_ramp(ramp),

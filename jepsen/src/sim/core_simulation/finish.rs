@@ -161,8 +161,8 @@ impl Generator {
                 waiters,
             }))?;
         }
-        for (work, ready) in self.group().indexes().ready.clone() {
-            let session = match ready.needs {
+        for (work, ready) in self.group().indexes().ready.work().clone() {
+            let session = match ready.class.needs {
                 Needs::Session(session) => session,
                 Needs::Step { queue, .. } => sessions[&queue],
                 Needs::Workflow(..) => sessions[&name(QUEUES[0])],

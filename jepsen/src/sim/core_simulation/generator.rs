@@ -515,9 +515,9 @@ impl Generator {
     }
 
     fn grant(&mut self) -> Option<LeaderCommand> {
-        let ready = &self.history.group.indexes().ready;
+        let ready = self.history.group.indexes().ready.work();
         let (work, ready) = ready.iter().nth(self.dice.index(ready.len()))?;
-        let (work, needs) = (work.clone(), ready.needs.clone());
+        let (work, needs) = (work.clone(), ready.class.needs.clone());
         let session = match needs {
             Needs::Session(session) => session,
             Needs::Workflow(..) | Needs::Step { .. } => self.random_session(),
@@ -650,6 +650,7 @@ pub(super) fn attach(process: &str, session: Option<SessionId>) -> Attach {
         steps: steps.map(name).to_vec(),
         limits: Vec::new(),
         slots: 10,
+        capacity: None,
         protocol: if is_new {
             large_payload::PROTOCOL
         } else {

@@ -321,6 +321,7 @@ fn may_panic(command: &Command) -> bool {
         Command::Client(
             ClientCommand::Attach(_)
             | ClientCommand::Detach(_)
+            | ClientCommand::SetShare(_)
             | ClientCommand::Deploy(_)
             | ClientCommand::RampVersion(_)
             | ClientCommand::RetireVersion(_)

@@ -433,6 +433,7 @@ impl Node {
                 | Output::Execute { session, .. }
                 | Output::News { session, .. }
                 | Output::Stop { session, .. }
+                | Output::Demand { session, .. }
                 | Output::ConfirmStop { session, .. } => self.check_stream(session)?,
                 Output::SessionEnded(session) => {
                     self.streams.remove(&session);
@@ -543,12 +544,12 @@ impl Node {
         let view = self.leader_core.view();
         let leases: usize = indexes.leases.values().map(BTreeMap::len).sum();
         require!(
-            view.ready_count() == indexes.ready.len(),
+            view.ready_count() == indexes.ready.work().len(),
             "S20",
             "{} knows {} pieces of ready work, but there are {}",
             self.boot,
             view.ready_count(),
-            indexes.ready.len()
+            indexes.ready.work().len()
         );
         require!(
             view.lease_count() == leases,

@@ -30,7 +30,8 @@ fn a_leader_learns_all_ready_work_and_all_leases_from_effects_alone() {
         let log = history.group.log.iter();
         for effect in log.flat_map(|entry| &entry.applied.effects) {
             match effect {
-                Effect::Ready { work, needs, .. } => {
+                Effect::Ready(work, waiting) => {
+                    let needs = &waiting.class.needs;
                     ready.insert(work.clone(), needs.clone());
                 }
                 Effect::NotReady(work) => {
@@ -46,9 +47,9 @@ fn a_leader_learns_all_ready_work_and_all_leases_from_effects_alone() {
             }
         }
         let indexes = history.group.indexes();
-        let expected = indexes.ready.iter();
+        let expected = indexes.ready.work().iter();
         let expected: BTreeMap<_, _> = expected
-            .map(|(work, ready)| (work.clone(), ready.needs.clone()))
+            .map(|(work, ready)| (work.clone(), ready.class.needs.clone()))
             .collect();
         assert_eq!(ready, expected, "SEED={seed}");
         let expected = indexes.leases.values().flat_map(BTreeMap::values);

@@ -19,16 +19,10 @@ fn ready(work: Work, needs: Needs) -> Effect {
 }
 
 fn ready_for(workflow: &str, work: Work, needs: Needs) -> Effect {
-    Effect::Ready {
+    Effect::Ready(
         work,
-        workflow: Name::from_stored(workflow),
-        needs,
-        priority: Priority::default(),
-        since: Timestamp(0),
-        preferred_session: None,
-        exclusive: false,
-        refused_by: vec![],
-    }
+        WorkClass::new(Name::from_stored(workflow), needs).ready_since(Timestamp(0)),
+    )
 }
 
 #[test]
@@ -200,16 +194,17 @@ fn a_run_goes_to_the_worker_that_has_it_in_memory_and_otherwise_to_the_one_with_
         core
     };
     let chosen = |mut core: LeaderCore, preferred| {
-        let ready = Effect::Ready {
-            work: Work::Run(run()),
-            workflow: Name::from_stored("order"),
-            needs: Needs::Workflow(Name::from_stored("order"), Version(1), Protocol::FIRST),
-            priority: Priority::default(),
-            since: Timestamp(0),
-            preferred_session: preferred,
-            exclusive: false,
-            refused_by: vec![],
-        };
+        let ready = Effect::Ready(
+            Work::Run(run()),
+            WorkClass {
+                preferred_session: preferred,
+                ..WorkClass::new(
+                    Name::from_stored("order"),
+                    Needs::Workflow(Name::from_stored("order"), Version(1), Protocol::FIRST),
+                )
+            }
+            .ready_since(Timestamp(0)),
+        );
         let outputs = step(&mut core, Input::Effects(vec![ready]), 5);
         let mut proposed = proposed(&outputs).into_iter();
         proposed.find_map(|(_, command)| match command {

@@ -195,15 +195,18 @@ fn a_limit_is_checked_again_as_long_as_more_steps_can_be_admitted() {
 
 #[test]
 fn work_of_a_higher_priority_gets_a_worker_before_work_that_waits_longer() {
-    let ready = |run: &str, priority, since| Effect::Ready {
-        work: Work::Run(RunId::from_stored(run)),
-        workflow: Name::from_stored("order"),
-        needs: Needs::Workflow(Name::from_stored("order"), Version(1), Protocol::FIRST),
-        priority: Priority(priority),
-        since: Timestamp(since),
-        preferred_session: None,
-        exclusive: false,
-        refused_by: vec![],
+    let ready = |run: &str, priority, since| {
+        Effect::Ready(
+            Work::Run(RunId::from_stored(run)),
+            WorkClass {
+                priority: Priority(priority),
+                ..WorkClass::new(
+                    Name::from_stored("order"),
+                    Needs::Workflow(Name::from_stored("order"), Version(1), Protocol::FIRST),
+                )
+            }
+            .ready_since(Timestamp(since)),
+        )
     };
     let effects = vec![
         ready("early", 0, 1),
@@ -223,21 +226,24 @@ fn work_of_a_higher_priority_gets_a_worker_before_work_that_waits_longer() {
 
 #[test]
 fn steps_with_different_names_get_workers_in_one_order() {
-    let ready = |step: &str, priority, since| Effect::Ready {
-        work: Work::Step(
-            RunId::from_stored(&format!("{step}-{since}")),
-            OperationNo(0),
-        ),
-        workflow: Name::from_stored("order"),
-        needs: Needs::Step {
-            queue: Name::from_stored("q"),
-            step: Name::from_stored(step),
-        },
-        priority: Priority(priority),
-        since: Timestamp(since),
-        preferred_session: None,
-        exclusive: false,
-        refused_by: vec![],
+    let ready = |step: &str, priority, since| {
+        Effect::Ready(
+            Work::Step(
+                RunId::from_stored(&format!("{step}-{since}")),
+                OperationNo(0),
+            ),
+            WorkClass {
+                priority: Priority(priority),
+                ..WorkClass::new(
+                    Name::from_stored("order"),
+                    Needs::Step {
+                        queue: Name::from_stored("q"),
+                        step: Name::from_stored(step),
+                    },
+                )
+            }
+            .ready_since(Timestamp(since)),
+        )
     };
     let attached = Effect::SessionAttached {
         session: SESSION,

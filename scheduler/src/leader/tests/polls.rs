@@ -20,19 +20,17 @@ fn leader_with_steps(steps: u32) -> LeaderCore {
 }
 
 fn ready(operation: u32) -> Effect {
-    Effect::Ready {
-        work: resize(operation),
-        workflow: Name::from_stored("album"),
-        needs: Needs::Step {
-            queue: Name::from_stored("images"),
-            step: Name::from_stored("resize"),
-        },
-        priority: Priority::default(),
-        since: Timestamp(operation.into()),
-        preferred_session: None,
-        exclusive: false,
-        refused_by: vec![],
-    }
+    Effect::Ready(
+        resize(operation),
+        WorkClass::new(
+            Name::from_stored("album"),
+            Needs::Step {
+                queue: Name::from_stored("images"),
+                step: Name::from_stored("resize"),
+            },
+        )
+        .ready_since(Timestamp(operation.into())),
+    )
 }
 
 fn resize(operation: u32) -> Work {

@@ -4,6 +4,7 @@ use crate::{
     effect::Needs,
     ids::{Name, ProcessId, Protocol, SessionId, Version},
     time::Timestamp,
+    values::capacity::Capacity,
 };
 
 /// A worker process as one partition knows it. The fields are those of `Attach`.
@@ -16,6 +17,7 @@ pub struct Session {
     pub workflows: Vec<(Name, Version)>,
     pub steps: Vec<Name>,
     pub slots: u32,
+    pub capacity: Option<Capacity>,
     /// When the process attached for the first time.
     pub since: Timestamp,
     /// The worker left for good. It gets no more work, and the session ends with its last lease.

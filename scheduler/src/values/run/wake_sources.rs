@@ -1,13 +1,16 @@
 //! What a run waits for: its live leases, its ready work, its limits and its deadlines.
 
+use std::sync::Arc;
+
 use super::{Mode, OpenKind, OpenOperation, Run};
 use crate::{
     effect::Needs,
     entry::Work,
-    ids::{Fence, LimitName, Name, OperationNo, Priority, RunId, SessionId},
+    ids::{Fence, LimitName, OperationNo, RunId, SessionId},
     reply::AdvanceOutcome,
     time::{Millis, Timestamp},
     values::{
+        ready_work::{ReadyWork, Stage, WorkClass},
         run_order::QueuePlace,
         step::{AttemptState, Attempts, Step, StepLease},
     },
@@ -40,18 +43,6 @@ impl LeaseTarget {
             Self::Undo(operation) => Work::Undo(run.clone(), operation),
         }
     }
-}
-
-/// Work that waits for a worker. The fields are those of `Effect::Ready`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ReadyWork {
-    pub workflow: Name,
-    pub needs: Needs,
-    pub priority: Priority,
-    pub since: Timestamp,
-    pub preferred_session: Option<SessionId>,
-    pub exclusive: bool,
-    pub refused_by: Vec<SessionId>,
 }
 
 /// A step in the queue of a limit, with what it needs besides a place at this limit.
@@ -153,14 +144,17 @@ impl Run {
         }
     }
 
-    /// Everything in the run that waits for a worker.
+    /// Everything in the run that waits for a worker, sorted by the work.
     pub fn ready_work(&self) -> Vec<(Work, ReadyWork)> {
         let mut work = Vec::new();
         if self.waits_for_turn() {
             return work;
         }
         if let (Mode::Live, None, Some(since)) = (&self.mode, &self.drive, self.ready_since) {
-            work.push((Work::Run(self.id.clone()), self.as_ready_work(since)));
+            // It does not wait behind its own steps, which its function may be about to withdraw.
+            let steps = self.steps().filter_map(|(_, step)| step.scheduled_since());
+            let ready = self.driver_class().ready_since(steps.fold(since, Ord::min));
+            work.push((Work::Run(self.id.clone()), ready));
         }
         if self.is_live() {
             self.add_ready_steps(&mut work);
@@ -171,16 +165,29 @@ impl Run {
         work
     }
 
-    /// The run itself as work that waits for a driver since this time.
-    pub fn as_ready_work(&self, since: Timestamp) -> ReadyWork {
-        ReadyWork {
-            workflow: self.workflow.clone(),
-            needs: self.driver_needs(),
-            priority: self.order.priority,
-            since,
+    /// The class of the run itself, while it waits for a driver.
+    pub fn driver_class(&self) -> WorkClass {
+        WorkClass {
             preferred_session: self.cached.map(|cached| cached.session),
             exclusive: self.is_exclusive(),
             refused_by: self.refused_by.clone(),
+            ..self.class_with(self.driver_needs())
+        }
+    }
+
+    fn class_with(&self, needs: Needs) -> WorkClass {
+        let stage = if self.newest_fence.is_some() || self.entity.is_some() {
+            Stage::Begun
+        } else if self.parent_run.is_some() {
+            Stage::NewChild
+        } else {
+            Stage::New
+        };
+        WorkClass {
+            priority: self.order.priority,
+            tenant: self.order.tenant.clone(),
+            stage,
+            ..WorkClass::new(self.workflow.clone(), needs)
         }
     }
 
@@ -189,7 +196,7 @@ impl Run {
     pub fn work_to_grant(&self) -> Vec<(Work, ReadyWork)> {
         let mut work = self.ready_work();
         if self.is_drive_interrupted() {
-            work.retain(|(_, ready)| !matches!(ready.needs, Needs::Session(_)));
+            work.retain(|(_, ready)| !matches!(ready.class.needs, Needs::Session(_)));
         }
         work
     }
@@ -207,7 +214,7 @@ impl Run {
 
     fn add_ready_steps(&self, work: &mut Vec<(Work, ReadyWork)>) {
         for (operation, step) in self.steps() {
-            let AttemptState::Scheduled { since } = step.attempts.state else {
+            let Some(since) = step.scheduled_since() else {
                 continue;
             };
             let (needs, exclusive) = match (step.is_local(), &self.drive) {
@@ -215,16 +222,17 @@ impl Run {
                 (true, None) => continue, // granted together with the run
                 (false, _) => (self.step_needs(step), self.is_exclusive()),
             };
-            let ready = ReadyWork {
-                workflow: self.workflow.clone(),
-                needs,
-                priority: self.order.priority,
-                since,
-                preferred_session: None,
-                exclusive,
-                refused_by: Vec::new(),
+            let class = match work.last() {
+                Some((_, last)) if last.class.needs == needs => Arc::clone(&last.class),
+                Some(_) | None => Arc::new(WorkClass {
+                    exclusive,
+                    ..self.class_with(needs)
+                }),
             };
-            work.push((Work::Step(self.id.clone(), operation), ready));
+            work.push((
+                Work::Step(self.id.clone(), operation),
+                ReadyWork { since, class },
+            ));
         }
     }
 
@@ -233,19 +241,24 @@ impl Run {
         let AttemptState::Scheduled { since } = undo.attempts.as_ref()?.state else {
             return None;
         };
-        let ready = ReadyWork {
-            workflow: self.workflow.clone(),
-            needs: Needs::Step {
-                queue: undo.queue.clone(),
-                step: undo.undo.clone(),
-            },
-            priority: self.order.priority,
-            since,
-            preferred_session: None,
-            exclusive: false,
-            refused_by: Vec::new(),
+        let needs = Needs::Step {
+            queue: undo.queue.clone(),
+            step: undo.undo.clone(),
         };
-        Some((Work::Undo(self.id.clone(), undo.operation), ready))
+        let class = WorkClass {
+            is_undo: true,
+            ..self.class_with(needs)
+        };
+        Some((
+            Work::Undo(self.id.clone(), undo.operation),
+            class.ready_since(since),
+        ))
+    }
+
+    /// The session of a driver that has no step to execute, because the function is about to request something.
+    pub fn idle_driver(&self) -> Option<SessionId> {
+        let drive = self.drive.filter(|_| !self.has_local_work())?;
+        Some(drive.session)
     }
 
     /// The steps that wait for limits, each with its place in the queues of all its limits.

@@ -227,6 +227,7 @@ impl Generator {
             inline: false,
             output_shape: None,
             key_name: None,
+            movable: false,
             request: None,
         }
     }

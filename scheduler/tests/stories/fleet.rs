@@ -1,0 +1,312 @@
+//! `Fleet`: a real leader with workers that have a capacity, whose steps end when the test says so.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use holdfast_scheduler::{
+    commands::lost_lease::local_step_leases,
+    entry::*,
+    ids::*,
+    leader::{CommandOutcome, Demand, Input, LeaderCore, Output},
+    reply::*,
+    values::capacity::Capacity,
+};
+
+use crate::story::*;
+
+/// A workflow function. It requests the operations of a round together, and the next round once all steps have ended.
+pub type Rounds = Vec<Vec<OperationKind>>;
+
+pub fn in_sequence(steps: usize) -> Rounds {
+    vec![vec![charge()]; steps]
+}
+
+pub fn in_parallel(steps: usize) -> Rounds {
+    vec![vec![charge(); steps]]
+}
+
+#[derive(Debug, Clone)]
+pub struct Attempt {
+    pub work: Work,
+    pub session: SessionId,
+    pub fence: Fence,
+    is_local: bool,
+}
+
+pub struct Fleet {
+    pub story: Story,
+    /// The attempts in progress, the oldest first.
+    pub running: Vec<Attempt>,
+    /// What workers have learned last.
+    pub demand: BTreeMap<SessionId, Demand>,
+    leader: LeaderCore,
+    outputs: VecDeque<Output>,
+    sessions: Vec<SessionId>,
+    functions: BTreeMap<RunId, VecDeque<Vec<OperationKind>>>,
+    drivers: BTreeMap<RunId, Driver>,
+}
+
+impl Fleet {
+    /// Begins with a registered workflow, and no worker.
+    pub fn new() -> Self {
+        let mut story = Story::new();
+        let first = story.worker("first");
+        story.send(ClientCommand::Detach(first));
+        let mut fleet = Self {
+            leader: story.leader_from_rows(),
+            story,
+            running: Vec::new(),
+            demand: BTreeMap::new(),
+            outputs: VecDeque::new(),
+            sessions: Vec::new(),
+            functions: BTreeMap::new(),
+            drivers: BTreeMap::new(),
+        };
+        fleet.fail_over();
+        fleet
+    }
+
+    /// Replaces the leader by one that knows only the rows.
+    pub fn fail_over(&mut self) {
+        self.story.elect_leader();
+        self.leader = self.story.leader_from_rows();
+        self.input(Input::BecameLeader(self.story.epoch));
+        for session in self.sessions.clone() {
+            self.open_stream(session);
+        }
+    }
+
+    pub fn worker(&mut self, capacity: u32) -> SessionId {
+        let process = format!("worker-{}", self.story.last_index);
+        let attach = ClientCommand::Attach(Attach {
+            session: None,
+            process: ProcessId::new(&process).unwrap(),
+            worker: name(&process),
+            queue: name("q"),
+            workflows: vec![(name("order"), Version(1)), (name("invoice"), Version(1))],
+            shapes: Vec::new(),
+            steps: vec![name("charge"), name("refund")],
+            limits: Vec::new(),
+            slots: capacity,
+            capacity: Some(Capacity::undivided(capacity)),
+            protocol: Protocol::ENTITIES,
+            entities: Vec::new(),
+        });
+        let Reply::Attached { session, .. } = self.send(attach) else {
+            panic!("the worker was refused");
+        };
+        self.sessions.push(session);
+        self.open_stream(session);
+        session
+    }
+
+    pub fn kill(&mut self, session: SessionId) {
+        self.sessions.retain(|other| *other != session);
+        self.running.retain(|attempt| attempt.session != session);
+        self.change(|story| story.lose_worker(session));
+    }
+
+    pub fn start(&mut self, id: &str, rounds: Rounds) -> RunId {
+        self.start_as(start(id, "1"), rounds)
+    }
+
+    /// Starts a run for the tenant whose name is the first letter of its ID.
+    pub fn start_for_tenant(&mut self, id: &str, rounds: Rounds) -> RunId {
+        let mut start = start(id, "1");
+        start.order.tenant = Some(Tenant::new(&id[..1]).unwrap());
+        self.start_as(start, rounds)
+    }
+
+    pub fn start_urgent(&mut self, id: &str, rounds: Rounds) -> RunId {
+        let mut start = start(id, "1");
+        start.order.priority = Priority(10);
+        self.start_as(start, rounds)
+    }
+
+    pub fn start_as(&mut self, start: Start, rounds: Rounds) -> RunId {
+        let id = start.run.clone();
+        self.define(id.as_str(), rounds);
+        self.story.wait(1);
+        self.send(ClientCommand::Start(start));
+        id
+    }
+
+    pub fn define(&mut self, id: &str, rounds: Rounds) {
+        self.functions.insert(run_id(id), rounds.into());
+    }
+
+    pub fn send(&mut self, command: ClientCommand) -> Reply {
+        self.change(|story| story.send(command))
+    }
+
+    /// Applies one entry, and then everything that the leader and the workers do about it.
+    pub fn change(&mut self, apply: impl FnOnce(&mut Story) -> Reply) -> Reply {
+        let reply = self.apply(apply);
+        self.settle();
+        reply
+    }
+
+    /// Lets time pass, in which the workers send their heartbeats.
+    pub fn wait_seconds(&mut self, seconds: u64) {
+        for number in 0..seconds {
+            self.story.wait(1_000);
+            for session in self.sessions.clone() {
+                self.input(Input::Heartbeat {
+                    session,
+                    number,
+                    ack_age_ms: 0,
+                });
+            }
+            self.settle();
+        }
+    }
+
+    /// The runs of the attempts in progress.
+    pub fn running_runs(&self) -> String {
+        let runs = self
+            .running
+            .iter()
+            .map(|attempt| attempt.work.run().as_str());
+        runs.collect::<Vec<_>>().join(" ")
+    }
+
+    pub fn attempts_at(&self, session: SessionId) -> usize {
+        self.running
+            .iter()
+            .filter(|attempt| attempt.session == session)
+            .count()
+    }
+
+    /// Ends this many attempts, each time the oldest. Returns their runs.
+    pub fn finish(&mut self, count: usize) -> String {
+        let runs: Vec<String> = (0..count)
+            .map(|_| self.finish_oldest().to_string())
+            .collect();
+        runs.join(" ")
+    }
+
+    fn finish_oldest(&mut self) -> RunId {
+        self.story.wait(1);
+        let attempt = self.running.remove(0);
+        let (Work::Step(run, operation) | Work::Undo(run, operation)) = attempt.work else {
+            panic!("a run is no attempt");
+        };
+        let (fence, outcome) = (attempt.fence, AttemptOutcome::Done(bytes("1")));
+        if attempt.is_local {
+            let traceback = String::new();
+            self.advance(
+                &run,
+                vec![StepResult {
+                    operation,
+                    fence,
+                    outcome,
+                    traceback,
+                }],
+            );
+        } else {
+            self.apply(|story| story.report(&run, operation.0, fence, outcome));
+        }
+        self.settle();
+        run
+    }
+
+    fn open_stream(&mut self, session: SessionId) {
+        self.input(Input::StreamOpened(session));
+        self.input(Input::Credit {
+            session,
+            drives: 10_000,
+            steps: 10_000,
+        });
+        self.settle();
+    }
+
+    fn input(&mut self, input: Input) {
+        let now = self.story.now;
+        self.outputs
+            .extend(self.leader.handle_input(input, now.0, now));
+    }
+
+    fn apply(&mut self, apply: impl FnOnce(&mut Story) -> Reply) -> Reply {
+        let reply = apply(&mut self.story);
+        self.input(Input::Effects(self.story.effects.clone()));
+        reply
+    }
+
+    fn settle(&mut self) {
+        for _ in 0..1_000 {
+            match self.outputs.pop_front() {
+                Some(output) => self.perform(output),
+                None => return,
+            }
+        }
+        panic!("the leader does not come to rest: {:?}", self.outputs);
+    }
+
+    fn perform(&mut self, output: Output) {
+        match output {
+            Output::Propose { id, command } => {
+                let outcome = CommandOutcome::of(&self.apply(|story| story.propose(command)));
+                self.input(Input::CommandDone { id, outcome });
+            }
+            Output::Drive { run, fence, .. } => {
+                let driver = Driver {
+                    run: run.clone(),
+                    fence,
+                    number: 0,
+                    next_operation: self.story.live_run(&run).next_operation.0,
+                    seen: 0,
+                    grants: Vec::new(),
+                };
+                self.drivers.insert(run.clone(), driver);
+                self.advance(&run, Vec::new());
+            }
+            Output::News { run, .. } => self.begin_local_steps(&run),
+            Output::Execute {
+                session,
+                work,
+                fence,
+            } => {
+                self.running.push(Attempt {
+                    work,
+                    session,
+                    fence,
+                    is_local: false,
+                });
+            }
+            Output::Demand { session, demand } => drop(self.demand.insert(session, demand)),
+            _ => {}
+        }
+    }
+
+    fn advance(&mut self, id: &RunId, results: Vec<StepResult>) {
+        let run = self.story.live_run(id);
+        let is_round_over =
+            run.open.len() == results.len() && run.open_children == 0 && run.maps.is_empty();
+        let function = self.functions.get_mut(id).unwrap();
+        let operations = if is_round_over {
+            function.pop_front().unwrap_or_else(|| vec![complete()])
+        } else {
+            Vec::new()
+        };
+        let driver = self.drivers.get_mut(id).unwrap();
+        driver.seen = run.drive.unwrap().delivery.0;
+        let advance = ClientCommand::Advance(driver.next_advance(results, operations));
+        outcome(&self.apply(|story| story.send(advance)));
+        self.begin_local_steps(id);
+    }
+
+    fn begin_local_steps(&mut self, id: &RunId) {
+        if self.story.status(id).is_final() {
+            return;
+        }
+        for (operation, lease) in local_step_leases(&self.story.live_run(id)) {
+            if self.running.iter().all(|known| known.fence != lease.fence) {
+                self.running.push(Attempt {
+                    work: Work::Step(id.clone(), operation),
+                    session: lease.session,
+                    fence: lease.fence,
+                    is_local: true,
+                });
+            }
+        }
+    }
+}
