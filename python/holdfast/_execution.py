@@ -196,9 +196,8 @@ class Execution:
 
     def _answer(self, answer: Frame) -> None:
         self._on_end()
-        pipe = self.attempt._pipe
         is_job = self.loop is None and self._thread == threading.get_ident()
-        (pipe.answer_from_job if is_job else pipe.answer)(self.attempt._call, answer)
+        self.attempt._pipe.answer_directly(self.attempt._call, answer, may_wait=is_job)
 
     def _write_output(self, output: object) -> Frame:
         converter = self._step._output

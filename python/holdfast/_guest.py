@@ -112,7 +112,8 @@ class Guest:
         if not self.watchdog.turns.pop(turn, False):
             raise Dropped
         try:
-            self.pipe.answer_from_job(call, turn.failure(function.broken) if function.broken else {"answer": answer})
+            frame = turn.failure(function.broken) if function.broken else {"answer": answer}
+            self.pipe.answer_directly(call, frame, may_wait=True)
         except (TypeError, ValueError) as cause:
             self.pipe.answer(call, turn.failure(f"an option is wrong: {cause} ({function.places_of_requests()})"))
 

@@ -2,6 +2,7 @@
 
 import logging
 import os
+import select
 import shutil
 import subprocess
 import sysconfig
@@ -142,8 +143,8 @@ class Pipe:
         if call is not None:
             self._send({"id": call, **frame})
 
-    def answer_from_job(self, call: int | None, frame: Frame) -> None:
-        """Like `answer`, for a thread that may wait. If no other frame follows soon, it writes this one itself."""
+    def answer_directly(self, call: int | None, frame: Frame, *, may_wait: bool) -> None:
+        """Like `answer`, but if no other frame follows soon, this thread writes it, which saves waking another one."""
         if call is None:
             return
         encoded = _encode({"id": call, **frame})
@@ -151,9 +152,18 @@ class Pipe:
             return self._unsent.put(encoded)
         try:
             with suppress(OSError, ValueError):  # the host has ended
-                self._write_all(encoded)
+                if may_wait or self._has_room_for(encoded):
+                    self._write_all(encoded)
+                else:
+                    self._unsent.put(encoded)
         finally:
             self._writing.release()
+
+    def _has_room_for(self, frame: bytes) -> bool:
+        """A pipe that is ready for writing takes `PIPE_BUF` bytes at once."""
+        ready = select.poll()
+        ready.register(self._input, select.POLLOUT)
+        return len(frame) <= select.PIPE_BUF and bool(ready.poll(0))
 
     def kill(self) -> None:
         if self.is_open:  # a fork must not end the host of its parent

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 import holdfast as hf
+from holdfast._pipe import CALM_AFTER_READS, Pipe
 from support import Node, Process, marked_line, until
 
 # Its step notes each attempt in a file, and lasts until the file `go` exists.
@@ -444,3 +445,26 @@ def test_a_missing_older_or_foreign_host_is_named_with_the_line_that_needs_it(no
     assert f"the host {older} has version 0.1.0" in message(HOLDFAST_HOST=older)
     assert "does not answer as holdfast-host does" in message(HOLDFAST_HOST=fake_host(node.folder, b"usage: host\n"))
     assert "HOLDFAST_KEY" in message(HOLDFAST_KEY="not a key")
+
+
+@pytest.mark.parametrize("size", [1000, 1_000_000])
+def test_a_frozen_host_does_not_block_the_event_loop_that_answers_for_steps(size: int) -> None:
+    pipe = Pipe(has_codec=False)
+
+    def fill_pipe() -> None:
+        for _ in range(2_000_000 // size):
+            pipe.answer_directly(1, {"answer": "x" * size}, may_wait=False)
+
+    try:
+        for _ in range(CALM_AFTER_READS):
+            pipe.ask({"clock": {}})
+        pipe.process.send_signal(signal.SIGSTOP)
+        os.waitpid(pipe.process.pid, os.WUNTRACED)
+        loop = threading.Thread(target=fill_pipe, daemon=True)
+        loop.start()
+        loop.join(20)
+        assert not loop.is_alive()
+        pipe.process.send_signal(signal.SIGCONT)
+        pipe.call({"clock": {}}).result(20)  # the host would end at a frame that is not whole
+    finally:
+        pipe.kill()
