@@ -19,4 +19,4 @@ async def hello(cx: hf.Cx, name: str) -> str:
 
 
 if __name__ == "__main__":
-    hf.serve(hello, greet, queue="greetings")
+    hf.serve(hello, greet, queue="greetings", capacity=32)

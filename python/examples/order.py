@@ -131,4 +131,4 @@ async def process(cx: hf.Cx, order_id: str) -> Receipt:
 
 
 if __name__ == "__main__":
-    hf.serve(sys.modules[__name__], queue="orders")  # all workflows and steps of this module
+    hf.serve(sys.modules[__name__], queue="orders", capacity=64)  # all workflows and steps of this module

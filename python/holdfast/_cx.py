@@ -148,7 +148,7 @@ class Cx:
         if all_options or undo or reconcile or key_name is not None:
             all_options |= {"undo": undo, "reconcile": reconcile, "key_name": key_name}
         request = self._step_request(step, () if input is _NO_INPUT else (input, *more_inputs), all_options)
-        if "queue" in request or step.name not in self._local_steps:
+        if "queue" in request or request.get("movable") or step.name not in self._local_steps:
             request["output"] = step._output.shape()
         return self._await({"step": request}, step.name, step._output)
 
@@ -172,7 +172,7 @@ class Cx:
             code: The function. Its parameters are those of any step: the inputs and the `Attempt`.
             input: Its input.
             *more_inputs: Its other inputs, if it has several.
-            **options: The options of `Cx.step`, except for `queue`.
+            **options: The options of `Cx.step`, except for `queue` and `movable`.
 
         Raises:
             StepFailed: The function has raised `Fail`, or its retry policy has given up with "fail".
@@ -184,6 +184,8 @@ class Cx:
                 return await cx.run("find-folder", lambda: str(Path.cwd()))
             ```
         """
+        if options.get("movable"):
+            raise TypeError("cx.run has no option movable, because only this worker has the code")
         closure = Step[Any, Any](name, code)
         request = self._step_request(closure, (input, *more_inputs), {**options, "inline": True})
         return self._await({"step": request}, name, closure._output, closure)
@@ -247,7 +249,7 @@ class Cx:
         return self._map(step, items, {**options, "settle": True})
 
     def _map(self, step: Step[Any, Any], items: Iterable[Any], options: Any) -> Op[Any]:
-        for option in ("at_most_once", "heartbeat", "queue"):
+        for option in ("at_most_once", "heartbeat", "queue", "movable"):
             if step._options.get(option):
                 raise TypeError(f"step {step.name} has the option {option}, which the items of a map cannot have")
         inputs = []

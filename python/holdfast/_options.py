@@ -113,11 +113,13 @@ class StepOptions(MapOptions, total=False):
         limit: The name of a `Limit` that each attempt has to pass, or several names.
         heartbeat: An attempt fails if it does not call `Attempt.heartbeat` for this long.
         queue: The queue whose workers execute the step. By default it is that of the workflow.
+        movable: If the worker of its run has no room for it, another worker of the same queue may execute it.
         at_most_once: If its worker dies, the step is not repeated. The run pauses until a person decides.
     """
 
     heartbeat: Duration
     queue: str
+    movable: bool
     at_most_once: bool
 
 

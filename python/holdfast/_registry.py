@@ -27,8 +27,10 @@ class WorkerOptions(TypedDict, total=False):
 
     Attributes:
         name: The name in lists of workers. By default it has the queue, the machine and the process.
-        slots: How many steps of other workers' runs it executes at the same time, 64 by default. Steps of the runs that
-            this worker drives start at once. To restrict them, use a `Limit`.
+        capacity: How many steps it executes at the same time. It takes runs only while it has room, so a backlog stays
+            in the cluster for other workers. Without a capacity, the steps of its own runs begin at once.
+        slots: How many steps of other workers' runs it executes at the same time. The default is the capacity, or 64
+            without one.
         grace: How long running steps may take when the worker stops, 10 seconds by default.
         limits: Limits by their names. The worker declares those that the cluster does not have yet.
         around_attempt: A function that gets each `Attempt` and returns a context manager, which is entered around the
@@ -40,6 +42,7 @@ class WorkerOptions(TypedDict, total=False):
     """
 
     name: str
+    capacity: int
     slots: int
     grace: Duration
     limits: Mapping[str, Limit]
@@ -131,10 +134,17 @@ class Registry:
             "steps": {name: step._output.shape() for name, step in self.steps.items()},
             "limits": {name: limit._request() for name, limit in options.get("limits", {}).items()},
             "name": options.get("name"),
+            "capacity": _checked_capacity(options.get("capacity")),
             "slots": options.get("slots"),
             "grace_ms": ms(options.get("grace")),
             "frozen_after_ms": ms(options.get("frozen_after")),
         }
+
+
+def _checked_capacity(capacity: object) -> int | None:
+    if capacity is None or (type(capacity) is int and capacity > 0):
+        return capacity
+    raise ValueError(f"capacity is {capacity!r}, and has to be an int of at least 1")
 
 
 def _members_of(part: Code) -> Iterator[object]:

@@ -13,4 +13,4 @@ const hello = workflow("hello", async (cx, name: string) => {
   return `${greeting}, ten seconds later`;
 });
 
-await serve({ queue: "greetings", workflows: [hello], steps: [greet] });
+await serve({ queue: "greetings", workflows: [hello], steps: [greet], capacity: 32 });

@@ -95,4 +95,4 @@ export const code = {
   steps: [fetchOrder, charge, findCharge, refund, reserve, release, notify],
 };
 
-if (isMain(import.meta)) await serve({ queue: "orders", ...code });
+if (isMain(import.meta)) await serve({ queue: "orders", capacity: 64, ...code });

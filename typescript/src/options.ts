@@ -64,6 +64,8 @@ export interface StepOptions extends AttemptOptions {
   heartbeat?: Duration | undefined;
   /** The queue whose workers execute the step. By default it is that of the workflow. */
   queue?: string | undefined;
+  /** If the worker of its run has no room for it, another worker of the same queue may execute it. */
+  movable?: boolean | undefined;
   /** If its worker dies, the step is not repeated. The run pauses until a person decides. */
   atMostOnce?: boolean | undefined;
 }
@@ -173,7 +175,7 @@ export function retryFields(retry: Retry | undefined): object | undefined {
 
 /** @internal */
 export function stepFields(options: StepOptions): object {
-  const { retry, timeout, limit, heartbeat, queue, atMostOnce, ...rest } = options;
+  const { retry, timeout, limit, heartbeat, queue, movable, atMostOnce, ...rest } = options;
   refuseUnknown("a step", rest);
   return {
     retry: retryFields(retry),
@@ -181,6 +183,7 @@ export function stepFields(options: StepOptions): object {
     limits: typeof limit === "string" ? [limit] : limit,
     heartbeat_ms: ms(heartbeat),
     queue,
+    movable: movable || undefined,
     at_most_once: atMostOnce || undefined,
   };
 }

@@ -36,7 +36,7 @@ async def hello(cx: hf.Cx, name: str) -> str:
 def main() -> None:
     # The runs are kept in a folder. To use a cluster instead, set this variable to the addresses of its nodes.
     os.environ.setdefault("HOLDFAST_ENDPOINTS", DATA.as_uri())
-    with hf.Worker(hello, greet, queue="greeter-greetings") as worker, hf.Client() as client:
+    with hf.Worker(hello, greet, queue="greeter-greetings", capacity=32) as worker, hf.Client() as client:
         run = client.start(hello, f"hello-{uuid4()}", "world")
         print(run.result(), flush=True)
         worker.wait()

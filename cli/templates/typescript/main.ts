@@ -7,7 +7,7 @@ import { greet, hello } from "./workflows.ts";
 // The runs are kept in a folder. To use a cluster instead, set this variable to the addresses of its nodes.
 process.env.HOLDFAST_ENDPOINTS ||= new URL("greeter-data", import.meta.url).href;
 
-const worker = await startWorker({ queue: "greeter-greetings", workflows: [hello], steps: [greet] });
+const worker = await startWorker({ queue: "greeter-greetings", workflows: [hello], steps: [greet], capacity: 32 });
 const client = new Client();
 const run = await client.start(hello, `hello-${randomUUID()}`, "world");
 const result = await run.result();

@@ -10,6 +10,7 @@ mod effects;
 mod entities;
 mod limits;
 mod requests;
+mod scale_workers;
 mod schedules;
 mod security;
 mod start_runs;

@@ -23,6 +23,7 @@ async fn in_stock(cx: Cx, product: String) -> Result<bool, Fail> {
 fn worker(client: &Client, warehouse: Warehouse) -> Worker {
     Worker::new(client, "warehouse")
         .app(warehouse)
+        .capacity(10)
         .grace(Duration::from_secs(30))
         .workflow(IN_STOCK, in_stock)
         .step(COUNT, count)

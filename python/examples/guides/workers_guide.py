@@ -25,7 +25,7 @@ async def in_stock(cx: hf.Cx, product: str) -> bool:
 
 def main() -> None:
     warehouse = Warehouse({"chair": 3})
-    hf.serve(in_stock, warehouse, queue="warehouse", grace=timedelta(seconds=30))
+    hf.serve(in_stock, warehouse, queue="warehouse", capacity=10, grace=timedelta(seconds=30))
 
 
 LOG_FORMAT = "%(levelname)s run=%(holdfast_run)s step=%(holdfast_step)s %(message)s"

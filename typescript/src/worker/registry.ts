@@ -26,9 +26,11 @@ export interface WorkerSettings extends WorkerCode {
   /** The name in lists of workers. By default it has the queue, the machine and the process. */
   name?: string | undefined;
   /**
-   * How many steps of other workers' runs it executes at the same time, 64 by default. Steps of the runs that this worker
-   * drives start at once. To restrict them, use a {@link Limit}.
+   * How many steps it executes at the same time. It takes runs only while it has room, so a backlog stays in the cluster
+   * for other workers. Without a capacity, the steps of its own runs begin at once.
    */
+  capacity?: number | undefined;
+  /** How many steps of other workers' runs it executes at the same time. The default is the capacity, or 64 without one. */
   slots?: number | undefined;
   /** How long running steps may take when the worker stops, 10 seconds by default. */
   grace?: Duration | undefined;
@@ -56,6 +58,7 @@ export class Registry {
       workflows,
       steps,
       name,
+      capacity,
       slots,
       grace,
       limits = {},
@@ -66,6 +69,8 @@ export class Registry {
     } = settings;
     refuseUnknown("a worker", rest);
     if (typeof queue !== "string") throw new TypeError("a worker needs the option queue");
+    if (capacity !== undefined && !(Number.isSafeInteger(capacity) && capacity > 0))
+      throw new TypeError(`capacity is the ${typeof capacity} ${capacity}, and has to be a whole number of at least 1`);
     for (const workflow of listOf(workflows, "workflow"))
       add(this.#workflows, keyOf(workflow.name, workflow.version), workflow);
     for (const step of listOf(steps, "step")) add(this.steps, step.name, step);
@@ -78,6 +83,7 @@ export class Registry {
       steps: Object.fromEntries([...this.steps].map(([name, { output }]) => [name, shapeOf(output)])),
       limits: Object.fromEntries(Object.entries(limits).map(([name, limit]) => [name, limitFields(name, limit)])),
       name,
+      capacity,
       slots: count("slots", slots),
       grace_ms: ms(grace),
       frozen_after_ms: ms(frozenAfter),

@@ -53,7 +53,7 @@ export interface Worker extends AsyncDisposable {
  * ```ts
  * const greet = step("greet", (name: string) => `Hello, ${name}!`);
  * const hello = workflow("hello", async (cx, name: string) => await cx.step(greet, name));
- * await serve({ queue: "greetings", workflows: [hello], steps: [greet] });
+ * await serve({ queue: "greetings", workflows: [hello], steps: [greet], capacity: 32 });
  * ```
  */
 export async function serve(options: WorkerOptions): Promise<void> {

@@ -69,9 +69,12 @@ export function planStep<Out>(
   if (undo) checkKind(undo, "step", "the option undo");
   if (reconcile) checkKind(reconcile, "step", "the option reconcile");
   const isInline = kind === "inline";
-  if (isInline && stepOptions.queue)
-    throw new TypeError("cx.run has no option queue, because only this worker has the code");
-  const isElsewhere = !isInline && (stepOptions.queue !== undefined || !owner.surroundings.localSteps.has(name));
+  for (const option of ["queue", "movable"] as const) {
+    if (isInline && stepOptions[option])
+      throw new TypeError(`cx.run has no option ${option}, because only this worker has the code`);
+  }
+  const mayLeave = stepOptions.queue !== undefined || stepOptions.movable;
+  const isElsewhere = !isInline && (mayLeave || !owner.surroundings.localSteps.has(name));
   // The input of `cx.run` has no schema, and only an undo or a probe reads it.
   const readerOfInput = isInline ? (undo ?? reconcile) : undefined;
   const text = readerOfInput ? encodeFor(readerOfInput, input) : encodeInput(step, input);
@@ -103,7 +106,7 @@ export function planStep<Out>(
 function mapFields(step: AnyStep, items: Iterable<unknown>, options: MapOptions | undefined, at: string): object {
   checkKind(step, "step", "cx.map");
   const { maxInFlight, enough, tolerate, ...stepOptions } = withDefaults(step.options, options);
-  for (const option of ["atMostOnce", "heartbeat", "queue"] as const) {
+  for (const option of ["atMostOnce", "heartbeat", "queue", "movable"] as const) {
     if (stepOptions[option])
       throw new TypeError(`the items of a map over ${step.name} cannot have the option ${option}`);
   }
