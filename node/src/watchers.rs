@@ -3,15 +3,15 @@
 use std::{collections::HashMap, hash::Hash, pin::Pin, sync::Arc};
 
 use parking_lot::Mutex;
-use tokio::sync::{Notify, futures::Notified};
+use tokio::sync::{Notify, futures::OwnedNotified};
 
 use holdfast_scheduler::ids::RunId;
 
 /// The next change of what is watched.
-pub type NextChange<'a> = Pin<Box<Notified<'a>>>;
+pub type NextChange = Pin<Box<OwnedNotified>>;
 
 /// Callers by what they wait for. A caller that wakes up has to read that again.
-pub struct Watchers<K = RunId>(Mutex<HashMap<K, Watched>>);
+pub struct Watchers<K = RunId>(Arc<Mutex<HashMap<K, Watched>>>);
 
 #[derive(Default)]
 struct Watched {
@@ -21,17 +21,17 @@ struct Watched {
 
 impl<K> Default for Watchers<K> {
     fn default() -> Self {
-        Self(Mutex::default())
+        Self(Arc::default())
     }
 }
 
 impl<K: Clone + Eq + Hash> Watchers<K> {
-    pub fn watch(&self, key: &K) -> Watch<'_, K> {
+    pub fn watch(&self, key: &K) -> Watch<K> {
         let mut waiting = self.0.lock();
         let watched = waiting.entry(key.clone()).or_default();
         watched.watches += 1;
         Watch {
-            watchers: self,
+            watchers: Self(Arc::clone(&self.0)),
             key: key.clone(),
             notify: Arc::clone(&watched.notify),
         }
@@ -52,22 +52,22 @@ impl<K: Clone + Eq + Hash> Watchers<K> {
     }
 }
 
-pub struct Watch<'a, K: Eq + Hash = RunId> {
-    watchers: &'a Watchers<K>,
+pub struct Watch<K: Eq + Hash = RunId> {
+    watchers: Watchers<K>,
     key: K,
     notify: Arc<Notify>,
 }
 
-impl<K: Eq + Hash> Watch<'_, K> {
+impl<K: Eq + Hash> Watch<K> {
     /// Subscribes to the next change. Subscribe before reading the rows, so that no change is missed.
-    pub fn subscribe(&self) -> NextChange<'_> {
-        let mut next = Box::pin(self.notify.notified());
+    pub fn subscribe(&self) -> NextChange {
+        let mut next = Box::pin(Arc::clone(&self.notify).notified_owned());
         next.as_mut().enable();
         next
     }
 }
 
-impl<K: Eq + Hash> Drop for Watch<'_, K> {
+impl<K: Eq + Hash> Drop for Watch<K> {
     fn drop(&mut self) {
         let mut waiting = self.watchers.0.lock();
         let Some(watched) = waiting.get_mut(&self.key) else {

@@ -1,7 +1,9 @@
 //! `Reader`: follows a stream of a run to its end, and the other calls about streams.
 //!
-//! Invariant: a reader has nothing but its position, which changes only when a whole answer has arrived. So it can
+//! Invariant: a reader needs nothing but its position, which changes only when a whole page has arrived. So it can
 //! continue at any node, and its futures can be dropped at any time.
+
+mod feed;
 
 use std::{
     collections::VecDeque,
@@ -13,7 +15,9 @@ use futures::future::BoxFuture;
 use holdfast_proto::v1::{self, streams_client::StreamsClient};
 use serde_json::value::RawValue;
 use tokio::time::Instant;
+use tonic::transport::Channel;
 
+use self::feed::Feed;
 use super::{
     long_poll::{POLL_WAIT, pause_after},
     payload::refused,
@@ -27,6 +31,9 @@ use crate::{
     names::{Data, Stream},
     time::millis,
 };
+
+/// A reader that has got the newest batch, and asks for the next one within this time, gets a feed.
+const KEEPS_UP_WITHIN: Duration = Duration::from_secs(1);
 
 impl<R> Run<R> {
     /// Reads a stream of the run from its beginning, and follows it until the run has ended. This makes no call yet.
@@ -165,6 +172,7 @@ impl<T> Reader<T> {
                 after: String::new(),
                 has_ended: false,
                 is_truncated: false,
+                source: Source::Calls,
             },
             unread: VecDeque::new(),
             position: String::new(),
@@ -180,6 +188,7 @@ impl<T> Reader<T> {
         self.position = position.into().to_ascii_lowercase();
         self.cursor.after.clone_from(&self.position);
         self.cursor.has_ended = false;
+        self.cursor.source = Source::Calls;
         self.unread.clear();
         self
     }
@@ -268,44 +277,97 @@ struct Cursor {
     after: String,
     has_ended: bool,
     is_truncated: bool,
+    source: Source,
+}
+
+/// Where the next page comes from.
+enum Source {
+    Calls,
+    /// This node has sent its newest batch, and offers a feed.
+    Offer {
+        node: Channel,
+        at: Instant,
+    },
+    Feed(Feed),
 }
 
 impl Cursor {
     async fn next_page(&mut self) -> Result<v1::ReadStreamReply, ClientError> {
+        if let Some(page) = self.page_from_feed().await {
+            return Ok(page);
+        }
         loop {
             let began = Instant::now();
             let page = self.page(POLL_WAIT).await?;
-            if page.ended || !page.batches.is_empty() {
+            if has_news(&page) {
                 return Ok(page);
             }
             pause_after(began).await;
         }
     }
 
+    async fn page_from_feed(&mut self) -> Option<v1::ReadStreamReply> {
+        if let Source::Offer { node, at } = &self.source
+            && at.elapsed() < KEEPS_UP_WITHIN
+        {
+            let request = self.caller.request(self.request(POLL_WAIT));
+            self.source = Source::Feed(Feed::open(node.clone(), request));
+        }
+        while let Source::Feed(feed) = &mut self.source {
+            let mut page = feed.next().await?;
+            self.accept(&mut page);
+            if has_news(&page) {
+                return Some(page);
+            }
+        }
+        None
+    }
+
     fn page(&mut self, wait: Duration) -> BoxFuture<'_, Result<v1::ReadStreamReply, ClientError>> {
         Box::pin(async move {
-            let request = v1::ReadStreamRequest {
-                run_id: self.run.clone(),
-                stream: self.stream.clone(),
-                after: self.after.clone(),
-                wait_ms: millis(wait),
+            self.source = Source::Calls;
+            let send = |node: Channel, request| async move {
+                let reply = StreamsClient::new(node.clone()).read(request).await;
+                reply.map(|reply| reply.map(|page| (page, node)))
             };
-            let send =
-                |channel, request| async move { StreamsClient::new(channel).read(request).await };
             let (run, within) = (Some(self.run.as_str()), TRY_WITHIN + wait);
-            let mut page: v1::ReadStreamReply =
-                self.caller.call_within(run, request, within, send).await?;
-            page.batches.retain(|batch| batch.position > self.after);
-            for batch in &mut page.batches {
-                self.caller.payloads().decode(&mut batch.pieces);
+            let call = self
+                .caller
+                .call_within(run, self.request(wait), within, send);
+            let (mut page, node): (v1::ReadStreamReply, Channel) = call.await?;
+            self.accept(&mut page);
+            if page.can_follow && page.up_to_date {
+                let at = Instant::now();
+                self.source = Source::Offer { node, at };
             }
-            if page.next > self.after {
-                self.after.clone_from(&page.next);
-            }
-            page.next.clone_from(&self.after);
-            self.has_ended = page.ended;
-            self.is_truncated |= page.truncated;
             Ok(page)
         })
     }
+
+    fn request(&self, wait: Duration) -> v1::ReadStreamRequest {
+        v1::ReadStreamRequest {
+            run_id: self.run.clone(),
+            stream: self.stream.clone(),
+            after: self.after.clone(),
+            wait_ms: millis(wait),
+        }
+    }
+
+    /// Moves past a page, and leaves only its new batches in it, decoded.
+    fn accept(&mut self, page: &mut v1::ReadStreamReply) {
+        page.batches.retain(|batch| batch.position > self.after);
+        for batch in &mut page.batches {
+            self.caller.payloads().decode(&mut batch.pieces);
+        }
+        if page.next > self.after {
+            self.after.clone_from(&page.next);
+        }
+        page.next.clone_from(&self.after);
+        self.has_ended = page.ended;
+        self.is_truncated |= page.truncated;
+    }
+}
+
+fn has_news(page: &v1::ReadStreamReply) -> bool {
+    page.ended || !page.batches.is_empty()
 }

@@ -45,6 +45,8 @@ pub struct Node {
     thread: std::thread::JoinHandle<()>,
 }
 
+pub type Pages = BoxStream<'static, Result<wire::ReadStreamReply, Status>>;
+
 /// What a node answers, and what it was asked.
 pub struct Script {
     pub topology: Mutex<wire::TopologyReply>,
@@ -62,6 +64,7 @@ pub struct Script {
     pub sends: Call<wire::SendRequest, wire::RequestStatus>,
     pub replies: Call<wire::GetReplyRequest, wire::RequestStatus>,
     pub reads: Call<wire::ReadStreamRequest, wire::ReadStreamReply>,
+    pub follows: Call<wire::ReadStreamRequest, Pages>,
     attached: mpsc::UnboundedSender<WorkStream>,
 }
 
@@ -155,6 +158,7 @@ impl Node {
             sends: Call::new(),
             replies: Call::new(),
             reads: Call::new(),
+            follows: Call::new(),
             attached,
         });
         let services = Services(Arc::clone(&script));
@@ -478,7 +482,8 @@ calls! {
 }
 
 calls! {
-    wire::streams_server::Streams {}
+    wire::streams_server::Streams { type FollowStream = Pages; }
+    follow: wire::ReadStreamRequest => Pages = |script, request| script.follows.answer(request);
     read: wire::ReadStreamRequest => wire::ReadStreamReply = |script, request| script.reads.answer(request);
     list: wire::ListStreamsRequest => wire::ListStreamsReply = not_scripted;
     create_token: wire::CreateStreamTokenRequest => wire::StreamToken = not_scripted;

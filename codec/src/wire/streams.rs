@@ -52,6 +52,7 @@ pub fn page(page: StreamPage) -> v1::ReadStreamReply {
         up_to_date: page.is_up_to_date,
         ended: page.has_ended,
         truncated: page.is_truncated,
+        can_follow: false,
     }
 }
 

@@ -8,6 +8,7 @@ pub(super) mod routes;
 
 use std::sync::Arc;
 
+use futures::stream::{self, BoxStream, StreamExt};
 use tonic::{Request, Response, Status};
 
 use holdfast_codec::wire;
@@ -17,7 +18,11 @@ use holdfast_scheduler::time::Millis;
 
 use self::reader::{Offset, Reader};
 use super::{
-    Api, access::stream_token::StreamName, requested_freshness, run_id, runs::RunsApi, status,
+    Api,
+    access::{Caller, stream_token::StreamName},
+    requested_freshness, run_id,
+    runs::RunsApi,
+    status,
     waiting::deadline,
 };
 
@@ -29,9 +34,12 @@ const TOKEN_LIFETIME_MAX: Millis = Millis::from_secs(24 * 3_600);
 
 pub struct StreamsApi(pub Arc<Api>);
 
+pub(super) type FollowStream = BoxStream<'static, Result<v1::ReadStreamReply, Status>>;
+
 grpc_service! {
-    streams_server::Streams for StreamsApi {
+    streams_server::Streams for StreamsApi with FollowStream {
         read(v1::ReadStreamRequest) -> v1::ReadStreamReply;
+        follow(v1::ReadStreamRequest) -> FollowStream;
         list(v1::ListStreamsRequest) -> v1::ListStreamsReply;
         create_token(v1::CreateStreamTokenRequest) -> v1::StreamToken;
     }
@@ -43,12 +51,38 @@ impl StreamsApi {
         request: Request<v1::ReadStreamRequest>,
     ) -> Result<Response<v1::ReadStreamReply>, Status> {
         let request = request.into_inner();
+        let mut reader = self.open(&request).await?;
+        Ok(Response::new(reader.next(deadline(request.wait_ms)).await?))
+    }
+
+    async fn follow(
+        &self,
+        request: Request<v1::ReadStreamRequest>,
+    ) -> Result<Response<FollowStream>, Status> {
+        let request = request.into_inner();
+        let mut reader = self.open(&request).await?;
+        let first = reader.next(None).await?;
+        let (caller, wait_ms) = (Caller::current(), request.wait_ms);
+        let rest = stream::try_unfold((!first.ended).then_some(reader), move |reader| {
+            caller.clone().scope(async move {
+                let Some(mut reader) = reader else {
+                    return Ok(None);
+                };
+                reader.verify_contact().await?;
+                let page = reader.next(deadline(wait_ms)).await?;
+                let continues = !page.ended && !page.batches.is_empty();
+                Ok::<_, Status>(Some((page, continues.then_some(reader))))
+            })
+        });
+        Ok(Response::new(stream::iter([Ok(first)]).chain(rest).boxed()))
+    }
+
+    async fn open(&self, request: &v1::ReadStreamRequest) -> Result<Reader, Status> {
         let stream = StreamName::parse(&request.run_id, &request.stream)?;
         let after = wire::streams::position("after", &request.after);
         let after = after.map_err(status::bad_request)?;
         let offset = after.map_or(Offset::Oldest, Offset::After);
-        let mut reader = Reader::open(&self.0, stream, offset).await?;
-        Ok(Response::new(reader.next(deadline(request.wait_ms)).await?))
+        Reader::open(&self.0, stream, offset).await
     }
 
     async fn list(

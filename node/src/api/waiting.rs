@@ -28,7 +28,7 @@ impl Api {
     pub(super) async fn changes_before(
         &self,
         partition: &Partition,
-        change: NextChange<'_>,
+        change: NextChange,
         deadline: Option<Instant>,
     ) -> Result<bool, Status> {
         let Some(deadline) = deadline.filter(|deadline| Instant::now() < *deadline) else {

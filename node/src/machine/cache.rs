@@ -32,6 +32,7 @@ impl Cache {
             key,
             Key::Partition
                 | Key::Run(_)
+                | Key::Streams(_)
                 | Key::Session(_)
                 | Key::Limit(_)
                 | Key::Workflow(_)

@@ -8,7 +8,7 @@ use holdfast_proto::v1::{
     to_worker::Message as To,
 };
 use tokio::task::JoinHandle;
-use tonic::{Code, Status, transport::Channel};
+use tonic::{Code, Status, Streaming, transport::Channel};
 
 use crate::{
     change, codes,
@@ -99,6 +99,7 @@ async fn every_node_serves_the_readers_of_a_stream() {
     let cluster = Cluster::formed_with(1, long_leases).await;
     let mut worker = cluster.worker_with(hello_for("order")).await;
     a_batch_wakes_the_readers_at_all_nodes_and_is_stored_once(&cluster, &mut worker).await;
+    one_call_follows_a_stream_until_it_is_silent_or_ends(&cluster, &mut worker).await;
     every_way_to_end_a_run_ends_its_readers(&cluster, &mut worker).await;
     a_reader_learns_that_batches_are_deleted(&cluster, &mut worker).await;
     a_reader_past_the_limit_is_refused_at_once(&cluster).await;
@@ -161,6 +162,43 @@ async fn a_batch_wakes_the_readers_at_all_nodes_and_is_stored_once(
     assert_eq!(unknown.unwrap_err().code(), Code::NotFound);
     let malformed = read(follower, "talks", "17").await;
     assert_eq!(malformed.unwrap_err().code(), Code::InvalidArgument);
+}
+
+async fn one_call_follows_a_stream_until_it_is_silent_or_ends(
+    cluster: &Cluster,
+    worker: &mut Worker,
+) {
+    let (_, grant) = begin_step(cluster, worker, "followed").await;
+    let mut streams = StreamsClient::new(cluster.channel(cluster.follower().await));
+    let request = |wait_ms| v1::ReadStreamRequest {
+        run_id: "followed".into(),
+        stream: "tokens".into(),
+        after: String::new(),
+        wait_ms,
+    };
+    let mut pages = streams.follow(request(30_000)).await.unwrap().into_inner();
+    let first = next_page(&mut pages).await.unwrap();
+    assert!(first.batches.is_empty() && first.can_follow);
+    for number in 1..=3 {
+        emit_from_step(worker, "followed", &grant, number).await;
+        assert_eq!(pieces(&next_page(&mut pages).await.unwrap()), [number]);
+    }
+
+    let mut impatient = streams.follow(request(1)).await.unwrap().into_inner();
+    assert_eq!(pieces(&next_page(&mut impatient).await.unwrap()), [1, 2, 3]);
+    assert!(!next_page(&mut impatient).await.unwrap().ended);
+    assert_eq!(next_page(&mut impatient).await, None);
+
+    cluster.runs(0).terminate(change("followed")).await.unwrap();
+    assert!(next_page(&mut pages).await.unwrap().ended);
+    assert_eq!(next_page(&mut pages).await, None);
+}
+
+pub(crate) async fn next_page(
+    pages: &mut Streaming<v1::ReadStreamReply>,
+) -> Option<v1::ReadStreamReply> {
+    let page = tokio::time::timeout(PATIENCE, pages.message()).await;
+    page.unwrap().unwrap()
 }
 
 async fn every_way_to_end_a_run_ends_its_readers(cluster: &Cluster, worker: &mut Worker) {

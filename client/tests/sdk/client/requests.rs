@@ -1,9 +1,11 @@
 //! Requests, readers of streams and watches, while nodes fail or have an older release.
 
-use holdfast::{Request, RequestError, Stream, wire::RequestState};
+use holdfast::{Reader, Request, RequestError, Stream, wire::RequestState};
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
+use tokio_stream::wrappers::UnboundedReceiverStream;
 
 use super::*;
-use crate::support::{Inverted, inverted};
+use crate::support::{Inverted, PATIENCE, inverted};
 
 const ADD: Request<String, u32> = Request::new("add");
 const WORDS: Stream<String> = Stream::new("words");
@@ -128,6 +130,78 @@ async fn a_reader_continues_at_another_node_without_a_gap_a_repeat_or_an_early_e
     assert_eq!(words, ["a", "b", "c"]);
     let reads = other.script.reads.requests();
     assert!(reads.iter().all(|read| read.after == "b"), "{reads:?}");
+}
+
+type Feed = UnboundedSender<Result<wire::ReadStreamReply, tonic::Status>>;
+
+async fn next_word(reader: &mut Reader<String>) -> String {
+    let batch = tokio::time::timeout(PATIENCE, reader.next()).await.unwrap();
+    batch.unwrap().unwrap().pieces.concat()
+}
+
+/// Returns a reader that has got "a" with a call, and "b" from a feed that is still open.
+async fn reader_with_feed(node: &Node) -> (Reader<String>, Feed) {
+    node.script.reads.then(Ok(wire::ReadStreamReply {
+        up_to_date: true,
+        can_follow: true,
+        ..page(&["a"], "a")
+    }));
+    let (feed, pages) = unbounded_channel();
+    let pages = UnboundedReceiverStream::new(pages);
+    node.script.follows.then(Ok(Box::pin(pages)));
+    feed.send(Ok(page(&[], "a"))).unwrap();
+    feed.send(Ok(page(&["b"], "b"))).unwrap();
+    let mut reader = node.client().await.run(ORDER, "order-1").read(WORDS);
+    assert_eq!(next_word(&mut reader).await, "a");
+    assert_eq!(next_word(&mut reader).await, "b");
+    assert_eq!(node.script.follows.requests()[0].after, "a");
+    (reader, feed)
+}
+
+#[tokio::test]
+async fn a_reader_continues_with_calls_after_its_feed_has_ended_or_failed() {
+    for last in [Ok(page(&[], "b")), Err(crate::support::not_leader())] {
+        let node = Node::start().await;
+        let (mut reader, feed) = reader_with_feed(&node).await;
+        feed.send(last).unwrap();
+        drop(feed);
+        for word in ["c", "d"] {
+            node.script.reads.then(Ok(wire::ReadStreamReply {
+                up_to_date: true,
+                ..page(&[word], word)
+            }));
+            assert_eq!(next_word(&mut reader).await, word);
+        }
+        assert_eq!(node.script.reads.requests()[1].after, "b");
+        let follows = node.script.follows.requests();
+        assert_eq!(follows.len(), 1, "no further feed was offered");
+    }
+}
+
+#[tokio::test]
+async fn a_reader_that_falls_behind_closes_its_feed_and_misses_nothing() {
+    let node = Node::start().await;
+    let (mut reader, feed) = reader_with_feed(&node).await;
+    let words = ["c", "d", "e", "f", "g", "h", "i", "j", "k"];
+    for word in words {
+        feed.send(Ok(page(&[word], word))).unwrap();
+    }
+    tokio::time::timeout(PATIENCE, feed.closed()).await.unwrap();
+    node.script.reads.then(Ok(page(&["k"], "k")));
+    for word in words {
+        assert_eq!(next_word(&mut reader).await, word);
+    }
+    assert_eq!(node.script.reads.requests()[1].after, "j");
+}
+
+#[tokio::test]
+async fn a_reader_that_goes_back_closes_its_feed() {
+    let node = Node::start().await;
+    let (reader, feed) = reader_with_feed(&node).await;
+    let mut reader = reader.after("a");
+    tokio::time::timeout(PATIENCE, feed.closed()).await.unwrap();
+    node.script.reads.then(Ok(page(&["b"], "b")));
+    assert_eq!(next_word(&mut reader).await, "b");
 }
 
 #[tokio::test]

@@ -93,6 +93,7 @@ const TABLE: &[(Needs, &[&str])] = &[
             "POST /api/v1/runs/{id}/streams/{name}/token",
             "holdfast.v1.Requests/GetReply",
             "holdfast.v1.Streams/CreateToken",
+            "holdfast.v1.Streams/Follow",
             "holdfast.v1.Streams/List",
             "holdfast.v1.Streams/Read",
             // An answer also needs the token of its wait.
@@ -318,9 +319,10 @@ const WITHOUT_QUORUM: [&str; 8] = [
 ];
 
 /// The gRPC methods whose responses may stay open. Over HTTP any response may.
-const GRPC_STREAMS: [&str; 3] = [
+const GRPC_STREAMS: [&str; 4] = [
     "holdfast.v1.Cluster/Noop",
     "holdfast.v1.Runs/Watch",
+    "holdfast.v1.Streams/Follow",
     "holdfast.v1.Work/Attach",
 ];
 

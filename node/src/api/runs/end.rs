@@ -20,12 +20,12 @@ use crate::{
 impl RunsApi {
     /// Waits until the run has ended, the deadline has passed, or the API key of the client does not count any more.
     /// Returns the run as it was read last.
-    pub(super) async fn wait_for_end<'a>(
+    pub(super) async fn wait_for_end(
         &self,
         partition: &Partition,
         id: &RunId,
-        watch: &'a Watch<'_>,
-        mut next_change: NextChange<'a>,
+        watch: &Watch,
+        mut next_change: NextChange,
         mut last_read: Option<v1::GetReply>,
         deadline: Instant,
     ) -> Result<Option<v1::GetReply>, Status> {

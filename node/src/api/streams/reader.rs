@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use futures::FutureExt;
 use tokio::time::Instant;
 use tonic::Status;
 
@@ -27,7 +28,11 @@ use crate::{
     },
     machine::SnapshotRows,
     partitions::Partition,
+    watchers::{NextChange, Watch},
 };
+
+/// The batches of this many last log entries are most likely in memory, so reading them needs no other thread.
+const RECENT_ENTRIES: u64 = 256;
 
 /// Where a read begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,7 +58,17 @@ pub(super) struct Reader {
     partition: Arc<Partition>,
     stream: StreamName,
     offset: Offset,
+    watch: Watch,
+    /// What follows the last batches, if they were the newest. It saves reading the rows until they change.
+    empty_page: Option<WatchedPage>,
     _place: Place,
+}
+
+struct WatchedPage {
+    page: StreamPage,
+    position: v1::Position,
+    /// The first change since before the page was read.
+    next_change: NextChange,
 }
 
 /// The partition of a stream, once it has streams.
@@ -71,18 +86,25 @@ impl Reader {
     ) -> Result<Self, Status> {
         let place = api.places.readers.take()?;
         let partition = partition_of(api, &stream).await?;
-        if let Offset::After(_) = offset {
-            // A node that is cut off would say forever that there is nothing new.
-            let contact = partition.contact.verify(&partition.replica).await;
-            contact.map_err(|error| status::read(&error))?;
-        }
-        Ok(Self {
+        let reader = Self {
             runs: RunsApi(Arc::clone(api)),
+            watch: partition.stream_watchers.watch(&stream.run),
             partition,
             stream,
             offset,
+            empty_page: None,
             _place: place,
-        })
+        };
+        if let Offset::After(_) = offset {
+            reader.verify_contact().await?;
+        }
+        Ok(reader)
+    }
+
+    /// A node that is cut off would say forever that there is nothing new, and one far behind would delay its readers.
+    pub(super) async fn verify_contact(&self) -> Result<(), Status> {
+        let contact = self.partition.contact.verify(&self.partition.replica).await;
+        contact.map_err(|error| status::read(&error))
     }
 
     /// Returns the next batches. If there are none, this waits for one or for the end of the stream.
@@ -90,46 +112,83 @@ impl Reader {
         &mut self,
         deadline: Option<Instant>,
     ) -> Result<v1::ReadStreamReply, Status> {
-        let partition = Arc::clone(&self.partition);
-        let watch = partition.stream_watchers.watch(&self.stream.run);
-        let mut next_change = watch.subscribe();
-        let (mut page, mut position) = self.first_page().await?;
-        while page.batches.is_empty()
-            && !page.has_ended
-            && self
+        let WatchedPage {
+            mut page,
+            mut position,
+            mut next_change,
+        } = self.current_page().await?;
+        while page.batches.is_empty() && !page.has_ended {
+            let has_changed = self
                 .runs
                 .0
-                .changes_before(&partition, next_change, deadline)
-                .await?
-        {
-            next_change = watch.subscribe();
-            let offset = Offset::After(page.next);
-            let (found, at) =
-                self.runs
-                    .look_at_run(&partition, &self.stream.run, |rows, run| {
-                        read_page(rows, run, &self.stream, offset)
-                    })?;
-            (page, position) = (found.map_err(|why| self.refusal(&why))?, at);
+                .changes_before(&self.partition, next_change, deadline);
+            if !has_changed.await? {
+                self.offset = Offset::After(page.next);
+                return Ok(reply(page, position));
+            }
+            next_change = self.watch.subscribe();
+            (page, position) = self.look(page.next)?;
         }
         self.offset = Offset::After(page.next);
-        let mut page = wire::streams::page(page);
-        page.position = Some(position);
-        if !Caller::current().sees_payloads() {
-            page.batches
-                .iter_mut()
-                .for_each(|batch| batch.pieces.clear());
+        self.empty_page = page.is_up_to_date.then(|| WatchedPage {
+            page: StreamPage {
+                batches: Vec::new(),
+                is_truncated: false,
+                ..page
+            },
+            position,
+            next_change,
+        });
+        Ok(reply(page, position))
+    }
+
+    async fn current_page(&mut self) -> Result<WatchedPage, Status> {
+        if let Some(mut empty) = self.empty_page.take()
+            && empty.next_change.as_mut().now_or_never().is_none()
+        {
+            return Ok(empty);
         }
-        Ok(page)
+        let next_change = self.watch.subscribe();
+        let (page, position) = self.first_page().await?;
+        Ok(WatchedPage {
+            page,
+            position,
+            next_change,
+        })
     }
 
     /// Old rows may lack the run, its generation or the position, so only fresh ones can refuse a reader.
     async fn first_page(&self) -> Result<(StreamPage, v1::Position), Status> {
-        if let Offset::After(_) = self.offset
-            && let Ok(found) = self.read(Freshness::Stale).await
+        if let Offset::After(after) = self.offset
+            && let Ok(found) = self.read_stale(after).await
         {
             return Ok(found);
         }
         Box::pin(self.read(Freshness::Linear)).await
+    }
+
+    async fn read_stale(
+        &self,
+        after: StreamPosition,
+    ) -> Result<(StreamPage, v1::Position), Status> {
+        let replica = &self.partition.replica;
+        let applied = *replica.applied().borrow();
+        if applied.saturating_sub(after.place.log_index().0) > RECENT_ENTRIES {
+            return Box::pin(self.read(Freshness::Stale)).await;
+        }
+        // This refuses rows that differ from those of the other replicas.
+        let usable = replica.wait_until_fresh(Freshness::Stale).await;
+        usable.map_err(|error| status::read(&error))?;
+        self.look(after)
+    }
+
+    /// Reads on the calling thread.
+    fn look(&self, after: StreamPosition) -> Result<(StreamPage, v1::Position), Status> {
+        let (runs, stream) = (&self.runs, &self.stream);
+        let (page, position) = runs.look_at_run(&self.partition, &stream.run, |rows, run| {
+            read_page(rows, run, stream, Offset::After(after))
+        })?;
+        Ok((page.map_err(|why| self.refusal(&why))?, position))
     }
 
     async fn read(&self, freshness: Freshness) -> Result<(StreamPage, v1::Position), Status> {
@@ -157,6 +216,21 @@ impl Reader {
         };
         status::with_code(codes::POSITION_GONE, message)
     }
+}
+
+/// Replies with a page, as far as the caller may see it.
+fn reply(page: StreamPage, position: v1::Position) -> v1::ReadStreamReply {
+    let mut reply = v1::ReadStreamReply {
+        position: Some(position),
+        can_follow: true,
+        ..wire::streams::page(page)
+    };
+    if !Caller::current().sees_payloads() {
+        for batch in &mut reply.batches {
+            batch.pieces.clear();
+        }
+    }
+    reply
 }
 
 fn read_page(

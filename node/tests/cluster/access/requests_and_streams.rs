@@ -1,6 +1,9 @@
 //! Tests of who may send requests and read streams, and of the tokens with which web pages read them.
 
-use holdfast_proto::{api_key::ApiKey, v1};
+use holdfast_proto::{
+    api_key::ApiKey,
+    v1::{self, streams_client::StreamsClient},
+};
 use reqwest::{Client, Method, Response};
 use serde_json::{Value, json};
 
@@ -14,6 +17,7 @@ use crate::{
         function::hello_for,
     },
     long_leases,
+    streams::next_page,
 };
 
 const STREAM: &str = "/runs/cart-7/streams/added";
@@ -96,6 +100,7 @@ async fn requests_and_streams_need_a_key_or_a_token_that_is_meant_for_them() {
     a_viewer_sends_nothing_and_sees_no_payloads(&cluster, &viewer).await;
     a_token_opens_one_stream_to_any_page(&cluster, &shop).await;
     a_token_ends_at_its_time_and_with_its_key(&cluster, &admin, &shop).await;
+    a_viewer_follows_without_payloads_until_its_key_is_revoked(&cluster, &admin, &viewer).await;
 }
 
 async fn a_cluster_without_keys_has_no_tokens(cluster: &Cluster) {
@@ -212,6 +217,33 @@ async fn a_viewer_sends_nothing_and_sees_no_payloads(cluster: &Cluster, viewer: 
             "{batches}"
         );
     }
+}
+
+async fn a_viewer_follows_without_payloads_until_its_key_is_revoked(
+    cluster: &Cluster,
+    admin: &ApiKey,
+    viewer: &ApiKey,
+) {
+    let request = v1::ReadStreamRequest {
+        run_id: "cart-7".into(),
+        stream: "added".into(),
+        after: String::new(),
+        wait_ms: 30_000,
+    };
+    let mut streams = StreamsClient::new(cluster.channel(0));
+    let pages = streams.follow(with_key(Some(viewer), request)).await;
+    let mut pages = pages.unwrap().into_inner();
+    let add = Client::new().post(url(cluster, 0, "/runs/cart-7/requests/add"));
+    let add = add
+        .json(&json!({ "input": "milk" }))
+        .bearer_auth(admin.text());
+    assert_eq!(add.send().await.unwrap().status(), 200);
+    for _ in ["tea", "milk"] {
+        assert_eq!(next_page(&mut pages).await.unwrap().batches[0].pieces, "");
+    }
+    revoke(cluster, admin, "eve").await;
+    let refused = pages.message().await.unwrap_err();
+    assert_eq!(crate::codes(&refused).1, "HF4005");
 }
 
 async fn a_token_opens_one_stream_to_any_page(cluster: &Cluster, shop: &ApiKey) {
