@@ -2,7 +2,7 @@
 //!
 //! Below the soft mark, a leader gives its leadership to a node with enough space. If there is none, it refuses new runs,
 //! and runs that are open can finish. Below the hard mark, any node that is not as full may lead, and the leader refuses
-//! every change that does not free space.
+//! every change that does not free space. Below either mark, `raft` purges the log and compacts its databases.
 
 use std::{
     collections::BTreeMap,
@@ -14,7 +14,7 @@ use std::{
     time::Duration,
 };
 
-use holdfast_raft::{DiskSpace, GroupId, Groups, NodeId};
+use holdfast_raft::{DiskSpace, DiskUsage, GroupId, Groups, NodeId};
 use holdfast_scheduler::{command_table::Growth, entry::ClientCommand};
 use parking_lot::Mutex;
 use tokio::{sync::watch, time::Instant};
@@ -60,6 +60,7 @@ pub struct Disk {
     space: Space,
     marks: DiskMarks,
     free_percent: AtomicU64,
+    usage: Mutex<DiskUsage>,
     /// Whether other nodes with enough space can lead all partitions that this one leads.
     can_hand_over: AtomicBool,
 }
@@ -84,6 +85,7 @@ impl Disk {
             space,
             marks,
             free_percent: AtomicU64::new(100),
+            usage: Mutex::default(),
             can_hand_over: AtomicBool::new(false),
         };
         disk.check();
@@ -101,6 +103,11 @@ impl Disk {
         let percent =
             u64::try_from(u128::from(free) * 100 / u128::from(total.max(1))).unwrap_or(100);
         let before = self.free_percent.swap(percent, Ordering::Relaxed);
+        *self.usage.lock() = DiskUsage {
+            free_bytes: free,
+            total_bytes: total,
+            is_low: self.is_below_soft(),
+        };
         metrics::gauge!("holdfast_disk_free_bytes").set(free as f64);
         let marks = [
             ("soft", self.marks.soft_percent),
@@ -232,6 +239,7 @@ impl Watcher {
             disk.can_hand_over.store(can_hand_over, Ordering::Relaxed);
             disk.check();
             self.groups.report_disk_space(disk.summary());
+            self.groups.report_disk_usage(*disk.usage.lock());
             tokio::time::sleep(CHECK_INTERVAL).await;
         }
     }

@@ -110,6 +110,7 @@ fn update_databases(groups: &Groups<Engine>) {
     for stats in groups.db_stats() {
         let db = stats.db;
         gauge!("holdfast_rocksdb_live_bytes", "db" => db).set(stats.live_bytes as f64);
+        gauge!("holdfast_rocksdb_file_bytes", "db" => db).set(stats.file_bytes as f64);
         gauge!("holdfast_rocksdb_l0_files", "db" => db).set(stats.l0_files as f64);
         let stalled = Duration::try_from_secs_f64(stats.stall_seconds).unwrap_or_default();
         counter!("holdfast_rocksdb_stall_seconds_total", "db" => db).absolute(stalled.as_secs());

@@ -9,6 +9,9 @@ mod idle_flush;
 mod maintenance;
 mod membership;
 mod old_copy;
+mod purge;
+#[cfg(not(holdfast_sim))]
+mod reclaim;
 mod restoring;
 mod split_cluster;
 mod transfer;
@@ -31,9 +34,10 @@ use holdfast_proto::{peer::DiskSpace, tls::NodeTls};
 #[cfg(not(holdfast_sim))]
 pub use backup::AppliedEntries;
 pub use forming::{FormError, Formed, InitMember};
-#[cfg(feature = "testing")]
-pub(crate) use maintenance::maintain_log;
 pub use membership::{AddedMember, CATCH_UP_MAX, CHANGE_MAX, JoiningNode, MemberError, NewMember};
+#[cfg(feature = "testing")]
+pub(crate) use purge::maintain_log;
+pub use purge::{DiskUsage, HeldLog};
 
 use crate::adapter::consensus::{Consensus, ConsensusParts};
 use crate::adapter::pulse::Pulses;
@@ -85,13 +89,19 @@ pub struct Settings {
     pub holds_level: bool,
 }
 
-/// How much log is kept.
+/// How much log is kept, and how long deleted data stays in files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogRetention {
     /// The state is flushed after this many entries. They are then no longer needed to restore it.
     pub snapshot_entries: u64,
     /// How many flushed entries are kept for followers. A follower that lags further behind gets a snapshot.
     pub entries: u64,
+    /// The most bytes that are kept for followers, in all groups together. A small or full disk lowers this.
+    pub bytes: u64,
+    /// Older entries are purged.
+    pub age: Duration,
+    /// Changes of the state are merged into its oldest tables after this time, which erases the deleted rows.
+    pub compact_after: Duration,
     /// How often the log is checked, beginning at the start.
     pub every: Duration,
 }
@@ -101,6 +111,9 @@ impl Default for LogRetention {
         Self {
             snapshot_entries: 50_000,
             entries: 20_000,
+            bytes: 1_000_000_000,
+            age: Duration::from_hours(6),
+            compact_after: Duration::from_hours(24),
             every: Duration::from_secs(5),
         }
     }
@@ -172,6 +185,7 @@ pub struct Groups<M: Machine> {
     restored: Mutex<Option<Restored>>,
     /// The last entry of each group that an archive has. Later ones are not purged.
     archived: Mutex<BTreeMap<GroupId, u64>>,
+    bounds: purge::LogBounds,
     pub(crate) working_times: Mutex<WorkingTimes>,
 }
 
@@ -214,9 +228,11 @@ impl<M: Machine> Groups<M> {
     ) -> Result<Arc<Self>, OpenError> {
         platform::return_large_blocks();
         let (folder, node, sync) = (settings.folder.clone(), settings.node, settings.sync);
+        let compact_after = settings.log_retention.compact_after;
         let open = move || {
             let log = RocksLog::open_with(&folder, node, sync, abort_on_failure())?;
-            let db = StateDb::open(&folder, node, log.ident().incarnation)?;
+            let db =
+                StateDb::open_compacting(&folder, node, log.ident().incarnation, compact_after)?;
             let restored = db.restored()?;
             Ok::<_, StorageFault>((log, db, restored))
         };
@@ -255,6 +271,7 @@ impl<M: Machine> Groups<M> {
             aborting: tokio::sync::Notify::new(),
             restored: Mutex::new(restored),
             archived: Mutex::default(),
+            bounds: purge::LogBounds::default(),
             working_times: Mutex::new(working_times),
         }))
     }
@@ -479,6 +496,8 @@ impl<M: Machine> Groups<M> {
         self.spawn(maintenance::take_over(Arc::clone(self), reported));
         self.spawn(old_copy::remember_regularly(Arc::clone(self)));
         self.spawn(split_cluster::remember_work(Arc::clone(self)));
+        #[cfg(not(holdfast_sim))]
+        reclaim::start(self);
         Ok(())
     }
 
@@ -523,6 +542,11 @@ impl<M: Machine> Groups<M> {
             }
             log.close();
             db.close();
+            #[cfg(not(holdfast_sim))]
+            {
+                log.cancel_compactions();
+                db.cancel_compactions();
+            }
         };
         drop(platform::blocking(close).await);
     }

@@ -39,8 +39,9 @@ pub use error::{ProposeError, ReadError, StorageFault};
 #[cfg(not(holdfast_sim))]
 pub use groups::AppliedEntries;
 pub use groups::{
-    AddedMember, CATCH_UP_MAX, CHANGE_MAX, FormError, Formed, Groups, InitMember, JoiningNode,
-    LogRetention, MakeMachine, MemberError, NewMember, OpenError, Settings,
+    AddedMember, CATCH_UP_MAX, CHANGE_MAX, DiskUsage, FormError, Formed, Groups, HeldLog,
+    InitMember, JoiningNode, LogRetention, MakeMachine, MemberError, NewMember, OpenError,
+    Settings,
 };
 pub use holdfast_proto::peer::DiskSpace;
 pub use machine::{Applied, Encoded, Fault, IndexChanges, Machine};

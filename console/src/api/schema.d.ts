@@ -3773,7 +3773,7 @@ export interface components {
          * @description What a warning is about. Later releases may add kinds.
          * @enum {string}
          */
-        WarningKind: "no_quorum" | "node_down" | "replica_stopped" | "joining_node_silent" | "disk_full" | "cluster_clock" | "node_clock" | "no_worker" | "level_held" | "no_backup";
+        WarningKind: "no_quorum" | "node_down" | "replica_stopped" | "joining_node_silent" | "disk_full" | "log_held" | "cluster_clock" | "node_clock" | "no_worker" | "level_held" | "no_backup";
         /** @description The result of withdrawing the queued requests with one name. */
         WithdrawnRequests: {
             /**

@@ -316,6 +316,7 @@ mod tests {
             snapshot_entries: 1,
             entries: 0,
             every: Duration::from_millis(10),
+            ..LogRetention::default()
         };
         let data = folder.path().join("data");
         let groups = start_leader(&data, short_log).await;

@@ -15,7 +15,7 @@ const fn key(name: &'static str, default: &'static str, about: &'static str) -> 
     }
 }
 
-pub(super) const KEYS: [Key; 46] = [
+pub(super) const KEYS: [Key; 49] = [
     key(
         "node.id",
         "",
@@ -118,6 +118,16 @@ pub(super) const KEYS: [Key; 46] = [
         "log entries kept after a flush for followers that lag; others receive a snapshot",
     ),
     key(
+        "raft.keep_bytes",
+        "1GB",
+        "size of the log that is kept for followers, in all partitions together; at most 5 % of the disk",
+    ),
+    key(
+        "raft.keep_age",
+        "6h",
+        "how long log entries are kept for followers at most",
+    ),
+    key(
         "raft.snapshot_rate",
         "64MB",
         "bytes per second that a node sends to all nodes which copy its state",
@@ -156,6 +166,11 @@ pub(super) const KEYS: [Key; 46] = [
         "disk.hard",
         "5",
         "percentage of free disk space below which the node refuses all changes that free no space, if it has to lead",
+    ),
+    key(
+        "disk.compact_after",
+        "24h",
+        "time after which deleted data is erased from the files of the state; a shorter one rewrites them more often",
     ),
     key(
         "backup.endpoint",

@@ -375,6 +375,18 @@ impl Reader {
         LeaseSettings { beat, term }
     }
 
+    fn log_retention(&mut self) -> LogRetention {
+        let default = LogRetention::default();
+        LogRetention {
+            snapshot_entries: self.parse("raft.snapshot_entries", 1, entries),
+            entries: self.parse("raft.keep_entries", 1, entries),
+            bytes: self.parse("raft.keep_bytes", default.bytes, log_bytes),
+            age: self.parse("raft.keep_age", default.age, time_in_files),
+            compact_after: self.parse("disk.compact_after", default.compact_after, time_in_files),
+            ..default
+        }
+    }
+
     fn disk(&mut self) -> DiskMarks {
         let percent = |text: &str| match text.trim_end_matches(['%', ' ']).parse::<u8>() {
             Ok(percent) if percent <= 90 => Ok(percent),
@@ -448,11 +460,7 @@ impl Reader {
             decoder: self.decoder(),
             profile,
             takeover: self.parse("raft.takeover", true, forms::flag),
-            keep: LogRetention {
-                snapshot_entries: self.parse("raft.snapshot_entries", 1, entries),
-                entries: self.parse("raft.keep_entries", 1, entries),
-                ..LogRetention::default()
-            },
+            keep: self.log_retention(),
             snapshot_rate: self.parse(SNAPSHOT_RATE, SNAPSHOT_RATE_MIN, snapshot_rate),
             lease: self.lease(profile),
             retention: self.retention(),
@@ -575,6 +583,25 @@ fn entries(text: &str) -> Result<u64, String> {
         Ok(count) if count > 0 => Ok(count),
         _ => Err("expected a number of log entries from 1".to_owned()),
     }
+}
+
+fn log_bytes(text: &str) -> Result<u64, String> {
+    let bytes = forms::size(text)?;
+    if bytes < 1_000_000 {
+        return Err(
+            "expected at least 1MB, because followers would need snapshots all the time".to_owned(),
+        );
+    }
+    Ok(bytes)
+}
+
+/// Parses how long data stays in files. RocksDB counts whole seconds, and subtracts them from the time since 1970.
+fn time_in_files(text: &str) -> Result<Duration, String> {
+    let time = lifetime(text)?;
+    if !(Duration::from_secs(1)..=Duration::from_hours(3650 * 24)).contains(&time) {
+        return Err("expected a time from 1s to 3650d, such as 12h".to_owned());
+    }
+    Ok(time)
 }
 
 /// Parses the speed at which a node sends snapshots, in bytes per second.

@@ -155,7 +155,11 @@ pub static SECTIONS: [(&str, &[Metric]); 6] = [
             ),
             gauge(
                 "holdfast_rocksdb_live_bytes",
-                "by `db` (log, state): approximate size of the data in the database",
+                "by `db` (log, state): estimate of the flushed data that is in use, which can be far less than the files",
+            ),
+            gauge(
+                "holdfast_rocksdb_file_bytes",
+                "by `db`: space that all files of the database take on the disk, including deleted data",
             ),
             gauge(
                 "holdfast_rocksdb_l0_files",

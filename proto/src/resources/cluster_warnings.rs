@@ -33,6 +33,7 @@ pub enum WarningKind {
     ReplicaStopped,
     JoiningNodeSilent,
     DiskFull,
+    LogHeld,
     ClusterClock,
     NodeClock,
     NoWorker,
@@ -63,6 +64,10 @@ pub fn of(status: &v1::ClusterStatusReply) -> Vec<ClusterWarning> {
     add(
         WarningKind::DiskFull,
         status.nodes.iter().filter_map(low_space).collect(),
+    );
+    add(
+        WarningKind::LogHeld,
+        status.nodes.iter().flat_map(held_log).collect(),
     );
     add(
         WarningKind::ClusterClock,
@@ -160,6 +165,23 @@ fn low_space(node: &v1::NodeInfo) -> Option<String> {
     Some(format!(
         "the disk of node {node} is nearly full: {free} % is free, which is below the {mark} mark (disk.{mark}): {effect}"
     ))
+}
+
+/// What keeps a node from purging its log, and what to do.
+fn held_log(node: &v1::NodeInfo) -> Vec<String> {
+    let (id, held) = (node.node, node.held_log.unwrap_or_default());
+    let archive = "the archive of backups lacks these entries; check that the node can write to the place in backup.to";
+    let snapshot = "another node is copying its state and needs these entries next; wait for the copy, or raise raft.snapshot_rate";
+    let holds = [
+        (held.archive_bytes, archive),
+        (held.snapshot_bytes, snapshot),
+    ];
+    let holds = holds.into_iter().filter(|(bytes, _)| *bytes > 0);
+    let messages = holds.map(|(bytes, reason)| {
+        let megabytes = bytes.div_ceil(1_000_000);
+        format!("node {id} cannot free {megabytes} MB of log on its disk, because {reason}")
+    });
+    messages.collect()
 }
 
 /// Why timers do not follow the clocks of the nodes, and what to do. It has dates, because an age would be computed with
@@ -285,6 +307,20 @@ mod tests {
             last_backup_unix_ms: Some(NOW_MS),
             ..Default::default()
         }
+    }
+
+    #[test]
+    fn a_log_that_is_held_back_is_reported_with_its_size_and_the_reason() {
+        let mut status = healthy();
+        status.nodes[1].held_log = Some(v1::HeldLog {
+            archive_bytes: 70_000_000,
+            snapshot_bytes: 0,
+        });
+        let warnings = of(&status);
+        assert_eq!(warnings.len(), 1, "{warnings:?}");
+        assert_eq!(warnings[0].kind, WarningKind::LogHeld);
+        let expected = "node 2 cannot free 70 MB of log on its disk, because the archive";
+        assert!(warnings[0].message.starts_with(expected), "{warnings:?}");
     }
 
     #[test]

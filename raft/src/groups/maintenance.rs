@@ -12,25 +12,18 @@ use crate::log::LogBackend;
 use crate::machine::Machine;
 use crate::peer::watch::PeerDied;
 use crate::replica::Replica;
-use crate::types::{GroupId, NodeId};
+use crate::types::NodeId;
 
 use super::Groups;
 use super::idle_flush::QuietWatch;
+use super::purge::{limit_size_until_next_check, maintain_log};
 
-/// The state is flushed after this much log, even if that is only a few entries.
-const FLUSH_AFTER_BYTES: u64 = 64 << 20;
-/// The state is also flushed when the next start would need this long to apply the log again.
-const FLUSH_AFTER_REPLAY_TIME: Duration = Duration::from_secs(1);
 /// A runtime that shuts down drops its tasks within this time.
 const RUNTIME_ENDS_WITHIN: Duration = Duration::from_millis(100);
 /// How often this replica is compared with the others.
 const COMPARE_EVERY: Duration = Duration::from_millis(200);
 /// A dispute counts only if it is found this often in a row: the digest of a third replica may arrive later.
 const DISPUTES_TO_REPORT: u32 = 10;
-/// The most entries that are kept for an archive. It needs them within seconds, unless its storage cannot be reached.
-const ARCHIVE_LAG_MAX: u64 = 200_000;
-/// Purging fewer entries would only add tombstones.
-const PURGE_ENTRIES_MIN: u64 = 4_096;
 
 /// How often a leader that hands over checks whether there are still enough nodes to elect another one.
 const CHECK_VOTERS_EVERY: Duration = Duration::from_millis(50);
@@ -74,7 +67,7 @@ pub(super) async fn maintain<M: Machine>(groups: Arc<Groups<M>>, replica: Replic
             // start would have to apply them once more.
             maintain_log(&groups, &replica, &mut flushed_bytes).await;
             quiet.check(&groups, &replica).await;
-            tokio::time::sleep(every).await;
+            limit_size_until_next_check(&groups, &replica, &mut flushed_bytes).await;
         }
     };
     let updating_members = replica
@@ -177,58 +170,6 @@ async fn handle_dead_consensus<M: Machine>(replica: &Replica<M>, cause: &str) {
         "a group of this node has died, so the process ends; check the disk if it happens again"
     );
     crate::platform::abort();
-}
-
-/// Starts a snapshot if one is due, and purges the log that is no longer needed.
-/// `flushed_bytes` is the size of the log at the last snapshot.
-pub(crate) async fn maintain_log<M: Machine>(
-    groups: &Groups<M>,
-    replica: &Replica<M>,
-    flushed_bytes: &mut u64,
-) {
-    let status = replica.consensus.status();
-    let Some(applied) = status.applied else {
-        return;
-    };
-    let retention = groups.settings.log_retention;
-    let unflushed = applied.saturating_sub(status.snapshot.unwrap_or(0));
-    let appended = groups.log.appended_bytes(replica.group());
-    let unflushed_bytes = appended.saturating_sub(*flushed_bytes);
-    if unflushed >= retention.snapshot_entries
-        || (unflushed_bytes >= FLUSH_AFTER_BYTES && unflushed > 0)
-        || replica.state.replay_time() >= FLUSH_AFTER_REPLAY_TIME
-    {
-        *flushed_bytes = appended;
-        replica.consensus.trigger_snapshot().await;
-    }
-    let Some(snapshot) = status.snapshot else {
-        return;
-    };
-    let transfers = &groups.transfers;
-    let discarding = transfers.discard_outdated_parts(replica.group(), applied);
-    discarding.await;
-    let Ok(persisted) = replica.state.persisted().await else {
-        return;
-    };
-    let flushed = snapshot.min(persisted).saturating_sub(retention.entries);
-    let needed_by_transfer = transfers.purge_max(replica.group());
-    let up_to = flushed
-        .min(needed_by_transfer.unwrap_or(u64::MAX))
-        .min(groups.archived_up_to(replica.group(), applied));
-    let purged = status.purged.unwrap_or(0);
-    if up_to >= purged + PURGE_ENTRIES_MIN.min(retention.snapshot_entries) {
-        replica.consensus.trigger_purge(up_to).await;
-    }
-}
-
-impl<M: Machine> Groups<M> {
-    /// The last entry that may be purged, because an archive has it or has fallen too far behind.
-    fn archived_up_to(&self, group: GroupId, applied: u64) -> u64 {
-        let archived = self.archived.lock().get(&group).copied();
-        archived.map_or(u64::MAX, |last| {
-            last.max(applied.saturating_sub(ARCHIVE_LAG_MAX))
-        })
-    }
 }
 
 /// Hands leadership to the best follower and waits until another node leads. Returns

@@ -3,6 +3,8 @@
 //! An operation changes what readers see as soon as it is submitted. Operations reach the disk in the order in which
 //! they were submitted, and complete once they and all earlier ones are durable.
 
+#[cfg(not(holdfast_sim))]
+pub(crate) mod ages;
 #[cfg(feature = "testing")]
 pub mod memory;
 pub(crate) mod owner;
@@ -10,6 +12,7 @@ pub(crate) mod records;
 pub mod rocks;
 #[cfg(not(holdfast_sim))]
 pub mod segment;
+mod sizes;
 mod tail;
 pub mod watermark;
 mod writer;

@@ -3,6 +3,9 @@
 //! Operations change the log in memory (`tail`) when they are submitted. A thread
 //! (`writer`) writes them to disk in the same order.
 
+#[cfg(not(holdfast_sim))]
+mod space;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
@@ -71,6 +74,9 @@ fn options() -> Options {
     options.set_recycle_log_file_num(0);
     options.set_write_buffer_size(64 << 20);
     options.set_max_write_buffer_number(6); // with one column family this bounds the WAL too
+    // With one column family, this only limits the space that a WAL reserves at a time. Otherwise each flush would first
+    // take 70 MiB of a disk that is nearly full.
+    options.set_max_total_wal_size(8 << 20);
     // RocksDB must never delay a write: a vote could wait for a compaction.
     options.set_level_zero_slowdown_writes_trigger(1 << 20);
     options.set_level_zero_stop_writes_trigger(1 << 20);
@@ -209,6 +215,16 @@ impl RocksLog {
 
     pub fn db_stats(&self) -> DbStats {
         DbStats::of("log", &self.db)
+    }
+
+    /// The size of the entries after this one, as far as they are measured.
+    pub(crate) fn bytes_after(&self, group: GroupId, index: u64) -> u64 {
+        self.with_tail(group, |tail| tail.sizes.bytes_after(index))
+    }
+
+    /// The newest entry that has to be purged so that at most `bytes_max` are left.
+    pub(crate) fn last_beyond(&self, group: GroupId, bytes_max: u64) -> Option<u64> {
+        self.with_tail(group, |tail| tail.sizes.last_beyond(bytes_max))
     }
 
     /// Frees most of the memory that holds durable entries, for a time in which little is written. Blocking.

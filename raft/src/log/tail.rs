@@ -5,6 +5,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
+use super::sizes::Sizes;
 use super::{LogOp, LogState, Ticket};
 use crate::types::{LogId, StoredEntry};
 
@@ -18,6 +19,7 @@ pub(super) struct Tail {
     pending: VecDeque<(u64, Ticket)>,
     /// Bytes appended since the process started.
     pub(super) appended_bytes: u64,
+    pub(super) sizes: Sizes,
 }
 
 impl Tail {
@@ -54,6 +56,7 @@ impl Tail {
         for entry in entries {
             self.bytes += entry_bytes(entry);
             self.appended_bytes += entry_bytes(entry) as u64;
+            self.sizes.append(entry.id.index, entry_bytes(entry) as u64);
             self.entries.push_back(entry.clone());
         }
         self.state.last = self.entries.back().map(|entry| entry.id);
@@ -65,6 +68,7 @@ impl Tail {
             return; // there is nothing after it
         }
         let keep = last.map_or(0, |id| id.index + 1);
+        self.sizes.truncate(keep);
         while let Some(removed) = self.entries.pop_back_if(|entry| entry.id.index >= keep) {
             self.bytes -= entry_bytes(&removed);
         }
@@ -77,6 +81,7 @@ impl Tail {
     }
 
     fn purge(&mut self, upto: LogId) {
+        self.sizes.purge(upto.index);
         while let Some(removed) = self
             .entries
             .pop_front_if(|entry| entry.id.index <= upto.index)
@@ -122,6 +127,12 @@ impl Tail {
     pub(super) fn shrink(&mut self, ticket: Ticket, bytes_max: usize) {
         self.mark_durable(ticket, bytes_max);
         self.entries.shrink_to_fit();
+    }
+
+    /// The entries whose sizes are not known.
+    #[cfg(not(holdfast_sim))]
+    pub(super) fn unmeasured(&self) -> Range<u64> {
+        self.existing(&(0..self.sizes.first().unwrap_or(u64::MAX)))
     }
 
     /// The part of a range that exists.

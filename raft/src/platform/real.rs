@@ -1,6 +1,7 @@
 //! The real machine: RocksDB, the file system, threads and TCP.
 
 mod accept;
+mod file_sizes;
 mod heap;
 mod record_files;
 mod same_user;
@@ -26,6 +27,7 @@ pub(crate) use std::os::unix::fs::FileExt;
 pub(crate) use std::sync::mpsc::{Sender, SyncSender};
 
 pub(crate) use ::rocksdb;
+pub(crate) use file_sizes::{allocated_bytes, data_bytes};
 pub(crate) use heap::{return_large_blocks, trim_heap};
 pub(crate) use record_files::verify_records;
 pub use same_user::is_from_this_user;

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use uuid::Uuid;
@@ -46,10 +47,26 @@ fn options_with_threads() -> Result<Options, StorageFault> {
 impl StateDb {
     /// Opens the database of `node` in `folder`, or creates it.
     pub fn open(folder: &Path, node: NodeId, incarnation: Uuid) -> Result<Arc<Self>, StorageFault> {
-        let db = Self::open_unverified(folder)?;
-        verify_ident(&db.rocks, &folder.join("state"), node, incarnation)?;
-        db.clear_staging()?;
-        Ok(Arc::new(db))
+        Self::open_unverified(folder)?.claim(node, incarnation)
+    }
+
+    /// Like [`StateDb::open`], and RocksDB merges each change into the oldest tables once it has this age.
+    pub(crate) fn open_compacting(
+        folder: &Path,
+        node: NodeId,
+        incarnation: Uuid,
+        after: Duration,
+    ) -> Result<Arc<Self>, StorageFault> {
+        let mut options = options_with_threads()?;
+        // With compaction in levels, a TTL deletes no rows. It also works while nothing is written.
+        options.set_ttl(after.as_secs().max(1));
+        Self::open_with(&options, folder)?.claim(node, incarnation)
+    }
+
+    fn claim(self, node: NodeId, incarnation: Uuid) -> Result<Arc<Self>, StorageFault> {
+        verify_ident(&self.rocks, self.rocks.path(), node, incarnation)?;
+        self.clear_staging()?;
+        Ok(Arc::new(self))
     }
 
     /// Opens the database in `folder`, whichever node it belongs to.
@@ -144,7 +161,7 @@ impl StateDb {
     }
 
     /// Makes everything that is written durable.
-    pub(super) fn flush(&self) -> Result<(), StorageFault> {
+    pub(crate) fn flush(&self) -> Result<(), StorageFault> {
         let mut options = FlushOptions::default();
         options.set_wait(true);
         self.rocks
@@ -247,6 +264,8 @@ pub struct DbStats {
     pub db: &'static str,
     /// An estimate of the size of the data.
     pub live_bytes: u64,
+    /// The space that all of its files take on the disk.
+    pub file_bytes: u64,
     /// Flushed files that are not compacted yet.
     pub l0_files: u64,
     /// How long RocksDB has delayed writes since the process started.
@@ -264,6 +283,7 @@ impl DbStats {
         Self {
             db: name,
             live_bytes: number("rocksdb.estimate-live-data-size"),
+            file_bytes: crate::platform::allocated_bytes(db.path()),
             l0_files: l0_files.unwrap_or(0),
             stall_seconds: stall_seconds.unwrap_or(0.0),
             compaction_pending_bytes: number("rocksdb.estimate-pending-compaction-bytes"),

@@ -21,6 +21,8 @@ mod snapshot_part_list;
 mod snapshot_part_reader;
 mod snapshot_parts;
 mod snapshot_staging;
+#[cfg(not(holdfast_sim))]
+mod space;
 mod stopped;
 
 #[cfg(not(holdfast_sim))]

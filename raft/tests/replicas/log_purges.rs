@@ -1,5 +1,7 @@
 //! Tests of logs that are purged or replaced, and of the snapshots that followers then need.
 
+mod bounds;
+
 use std::{sync::Arc, time::Duration};
 
 use futures::future::join_all;

@@ -63,6 +63,7 @@ fn the_log_has_options_that_stall_no_vote_and_detect_lost_records() {
             ("wal_recovery_mode", "kPointInTimeRecovery"),
             ("track_and_verify_wals_in_manifest", "true"),
             ("wal_bytes_per_sync", "0"),
+            ("max_total_wal_size", "8388608"),
             ("recycle_log_file_num", "0"),
             ("write_buffer_size", "67108864"),
             ("max_write_buffer_number", "6"),

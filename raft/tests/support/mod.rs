@@ -50,6 +50,8 @@ pub async fn wait_until(what: &str, condition: impl Fn() -> bool) {
 pub enum Command {
     /// Adds one to the count of this id, and stores `padding` more bytes with it.
     Add { id: u64, padding: usize },
+    /// Like `Add`, with these bytes as the padding.
+    Store { id: u64, value: Vec<u8> },
     /// Deletes the count of this id.
     Remove(u64),
     /// Stores a row of this size. It can be larger than any command.
@@ -129,6 +131,12 @@ impl Machine for Register {
                 item.put_u64(*id);
                 item.put_u32(u32::try_from(*padding).unwrap());
                 item.put_bytes(7, *padding);
+            }
+            Command::Store { id, value } => {
+                item.put_u8(0);
+                item.put_u64(*id);
+                item.put_u32(u32::try_from(value.len()).unwrap());
+                item.put_slice(value);
             }
             Command::Wait => item.put_u8(1),
             Command::Poison => item.put_u8(2),

@@ -2,6 +2,7 @@
 //!
 //! `docs/internals/catalogue.md` lists all such cases with their tests.
 
+mod erasure;
 mod full_disk;
 mod input;
 mod outside_jobs;

@@ -79,6 +79,7 @@ impl Scenario {
                     snapshot_entries: 1,
                     entries: 0,
                     every: Duration::from_millis(500),
+                    ..LogRetention::default()
                 };
             }
             "takeover-with-a-slow-disk"
@@ -92,6 +93,7 @@ impl Scenario {
                     snapshot_entries: 5,
                     entries: 0,
                     every: Duration::from_millis(500),
+                    ..LogRetention::default()
                 };
                 plan.request_interval_ms = 100;
                 plan.faults.membership_change = true;

@@ -109,6 +109,11 @@ impl ClusterApi {
             own.newest_level = reply.newest_level;
             own.disk_free_percent = Some(reply.disk_free_percent);
             own.disk_mark = reply.disk_mark;
+            let held = self.0.groups.held_log();
+            own.held_log = Some(v1::HeldLog {
+                archive_bytes: held.archive_bytes,
+                snapshot_bytes: held.snapshot_bytes,
+            });
             own.wall_clock_unix_ms = reply.wall_clock_unix_ms;
             own.wrong_clock_rate_permille = reply.wrong_clock_rate_permille;
         }
@@ -230,6 +235,8 @@ impl ClusterApi {
                 node.newest_level = status.newest_level.max(levels::RELEASE_0_1_0.0);
                 node.disk_free_percent = Some(status.disk_free_percent);
                 node.disk_mark = status.disk_mark;
+                let own = status.nodes.iter().find(|own| own.node == node.node);
+                node.held_log = own.and_then(|own| own.held_log);
                 node.wall_clock_unix_ms = status.wall_clock_unix_ms;
                 node.wrong_clock_rate_permille = status.wrong_clock_rate_permille;
             }

@@ -50,6 +50,11 @@ pub(crate) fn trim_heap() -> std::future::Ready<()> {
     std::future::ready(())
 }
 
+/// The simulated database has no files.
+pub(crate) fn allocated_bytes(_: &Path) -> u64 {
+    0
+}
+
 pub(crate) fn abort() -> ! {
     super::end("it gave up")
 }

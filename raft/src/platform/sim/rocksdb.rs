@@ -45,6 +45,8 @@ pub struct Options;
 
 impl Options {
     pub(crate) fn set_compression_type(&mut self, _how: DBCompressionType) {}
+
+    pub(crate) fn set_ttl(&mut self, _seconds: u64) {}
 }
 
 #[derive(Debug, Clone, Copy)]

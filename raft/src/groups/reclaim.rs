@@ -1,0 +1,214 @@
+//! Returns the space of purged entries and deleted rows to the disk, and finds the entries that are too old.
+//!
+//! RocksDB compacts when much is written, so a node that is idle, or that refuses runs, would keep its files for ever.
+//! All groups share these files, so there is one task for each database.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout};
+
+use super::Groups;
+use super::purge::{HeldLog, LOW_DISK_BYTES};
+use crate::error::StorageFault;
+use crate::log::ages::MARKS_PER_AGE;
+use crate::machine::Machine;
+use crate::platform;
+use crate::replica::Replica;
+
+/// How much of the log one check reads to learn the sizes of its entries.
+const MEASURE_BYTES: u64 = 128 << 20;
+/// A compaction of the state was worth its time if it has freed this share of the tables.
+const FREED_PERCENT_MIN: u64 = 10;
+/// After any other, the next one waits this many times as long as it took.
+const PAUSE_FACTOR: u32 = 50;
+/// The pause after an error.
+const RETRY_AFTER: Duration = Duration::from_secs(10);
+
+pub(super) fn start<M: Machine>(groups: &Arc<Groups<M>>) {
+    let mut log = LogFiles::default();
+    groups.spawn(repeat(
+        Arc::clone(groups),
+        Box::new(move |groups| log.check(groups)),
+    ));
+    let mut state = StateFiles::default();
+    groups.spawn(repeat(
+        Arc::clone(groups),
+        Box::new(move |groups| state.check(groups)),
+    ));
+}
+
+/// Blocking.
+type Check<M> = Box<dyn FnMut(&Groups<M>) -> Result<(), StorageFault> + Send>;
+
+/// Checks regularly, and with each report about the disk.
+async fn repeat<M: Machine>(groups: Arc<Groups<M>>, mut check: Check<M>) {
+    let mut disk = groups.bounds.disk.subscribe();
+    loop {
+        let _due = timeout(groups.settings.log_retention.every, disk.changed()).await;
+        let groups = Arc::clone(&groups);
+        let checking = platform::blocking(move || (check(&groups), check));
+        let Ok((result, returned)) = checking.await else {
+            return; // the runtime shuts down, or a panic is logged already
+        };
+        check = returned;
+        if let Err(fault) = result {
+            tracing::warn!(%fault, "deleted data could not be removed from the disk; the node will try again");
+            tokio::time::sleep(RETRY_AFTER).await;
+        }
+    }
+}
+
+/// What a compaction may write before it deletes its old files. The rest is for the log, since the node ends if it
+/// cannot write that.
+fn room_bytes<M: Machine>(groups: &Groups<M>) -> u64 {
+    groups.disk_usage().free_bytes / 4 * 3
+}
+
+fn no_room(database: &str) -> StorageFault {
+    let cause = "the disk has no room for a copy of the data that is kept; free space there";
+    StorageFault::io(format!("compacting the {database}"), cause)
+}
+
+/// How many entries were purged when the files were last cleaned.
+#[derive(Default)]
+struct LogFiles {
+    compacted: u64,
+    erased: u64,
+}
+
+impl LogFiles {
+    fn check<M: Machine>(&mut self, groups: &Groups<M>) -> Result<(), StorageFault> {
+        let replicas = groups.replicas.borrow().clone();
+        let now_ms = groups.environment.clock.wall_ms();
+        for replica in &replicas {
+            find_expired(groups, replica, now_ms)?;
+        }
+        let is_large = groups.log.data_bytes() > groups.share_of(groups.log_bytes_max());
+        if is_large || groups.held_log() != HeldLog::default() {
+            for replica in &replicas {
+                groups
+                    .log
+                    .measure(replica.group(), groups.share_of(MEASURE_BYTES))?;
+            }
+        }
+        self.free_space(groups)?;
+        self.erase(groups, now_ms)
+    }
+
+    /// Compacts the log once its files have more purged bytes than the log may keep. So it copies less than it frees.
+    fn free_space<M: Machine>(&mut self, groups: &Groups<M>) -> Result<(), StorageFault> {
+        let (log, bytes_max) = (&groups.log, groups.log_bytes_max());
+        let purged = log.purged_entries()?;
+        let Some(kept_bytes) = log.kept_bytes() else {
+            return Ok(());
+        };
+        let has_news = purged != self.compacted || log.blob_garbage_bytes() > bytes_max;
+        if has_news && log.data_bytes().saturating_sub(kept_bytes) > bytes_max {
+            compact_log(groups, bytes_max / 2)?;
+            self.compacted = purged;
+        }
+        Ok(())
+    }
+
+    /// Leaves no byte of a purged entry in any file, once in each period of the maximum age.
+    fn erase<M: Machine>(&mut self, groups: &Groups<M>, now_ms: u64) -> Result<(), StorageFault> {
+        let purged = groups.log.purged_entries()?;
+        if purged == self.erased {
+            return Ok(());
+        }
+        let Some(erased_at_ms) = groups.log.erased_at_ms() else {
+            return groups.log.store_erased_at(now_ms);
+        };
+        if Duration::from_millis(now_ms.abs_diff(erased_at_ms)) < groups.settings.log_retention.age
+        {
+            return Ok(());
+        }
+        // The install of a snapshot deletes the old rows only in memory, and RocksDB counts only the age of tables.
+        groups.db.flush()?;
+        if groups.db.has_only_level_zero()? {
+            compact_state(groups)?;
+        }
+        compact_log(groups, 0)?;
+        self.erased = purged;
+        groups.log.store_erased_at(now_ms)
+    }
+}
+
+fn find_expired<M: Machine>(
+    groups: &Groups<M>,
+    replica: &Replica<M>,
+    now_ms: u64,
+) -> Result<(), StorageFault> {
+    let (group, status) = (replica.group(), replica.consensus.status());
+    let Some(applied) = status.applied else {
+        return Ok(());
+    };
+    let age_max = groups.settings.log_retention.age;
+    let stored = groups.log.ages(group);
+    let mut ages = stored.clone();
+    let expired = ages.advance(applied, now_ms, age_max);
+    // After a long stop of all nodes, the whole log is old, but another node may lack its end.
+    let awaits_others =
+        status.members.len() > 1 && replica.consensus.running_for() < age_max / MARKS_PER_AGE;
+    if let Some(expired) = expired.filter(|_| !awaits_others) {
+        groups.bounds.expired.lock().insert(group, expired);
+    }
+    if ages == stored {
+        return Ok(());
+    }
+    groups.log.store_ages(group, &ages)
+}
+
+/// Removes purged entries from the files, except for `garbage_bytes_max` in blob files.
+fn compact_log<M: Machine>(groups: &Groups<M>, garbage_bytes_max: u64) -> Result<(), StorageFault> {
+    let log = &groups.log;
+    let data_bytes = log.data_bytes(); // less than what is kept, if that is compressed
+    if log.kept_bytes().unwrap_or(data_bytes).min(data_bytes) > room_bytes(groups) {
+        return Err(no_room("log"));
+    }
+    log.compact()?;
+    if log.blob_garbage_bytes() > garbage_bytes_max {
+        log.rewrite_blob_files()?;
+    }
+    Ok(())
+}
+
+fn compact_state<M: Machine>(groups: &Groups<M>) -> Result<(), StorageFault> {
+    if !groups.db.can_compact_within(room_bytes(groups))? {
+        return Err(no_room("state"));
+    }
+    groups.db.compact()
+}
+
+#[derive(Default)]
+struct StateFiles {
+    /// How much was written before the last compaction.
+    compacted: u64,
+    paused_until: Option<Instant>,
+}
+
+impl StateFiles {
+    /// Compacts the state while the disk is nearly full. Nothing says beforehand how much that frees.
+    fn check<M: Machine>(&mut self, groups: &Groups<M>) -> Result<(), StorageFault> {
+        let (db, began) = (&groups.db, Instant::now());
+        let writes = db.writes();
+        if !groups.disk_usage().is_low
+            || writes == self.compacted
+            || Some(began) < self.paused_until
+        {
+            return Ok(());
+        }
+        let bytes_before = db.data_bytes();
+        if bytes_before < LOW_DISK_BYTES {
+            return Ok(());
+        }
+        let result = compact_state(groups);
+        if bytes_before.saturating_sub(db.data_bytes()) < bytes_before / 100 * FREED_PERCENT_MIN {
+            self.paused_until = Some(Instant::now() + began.elapsed() * PAUSE_FACTOR);
+        }
+        result?;
+        self.compacted = writes;
+        Ok(())
+    }
+}

@@ -1,0 +1,66 @@
+//! Frees the space of deleted rows earlier than RocksDB would.
+//!
+//! Everything here is blocking.
+
+use super::db::StateDb;
+use crate::error::StorageFault;
+use crate::platform;
+use crate::platform::rocksdb::ReadOptions;
+
+/// RocksDB compacts about 25 tables of 64 MiB at a time, and deletes them before it continues.
+const COMPACTION_BYTES_MAX: u64 = 2 << 30;
+
+impl StateDb {
+    /// The size of the tables, including deleted rows.
+    pub(crate) fn data_bytes(&self) -> u64 {
+        platform::data_bytes(self.rocks.path())
+    }
+
+    /// A number that grows with each write.
+    pub(crate) fn writes(&self) -> u64 {
+        self.rocks.latest_sequence_number()
+    }
+
+    /// Whether a compaction needs at most this much space for its new tables.
+    pub(crate) fn can_compact_within(&self, room_bytes: u64) -> Result<bool, StorageFault> {
+        if self.data_bytes().min(COMPACTION_BYTES_MAX) <= room_bytes {
+            return Ok(true);
+        }
+        // RocksDB's estimates do not know how large the deleted rows are.
+        let mut options = ReadOptions::default();
+        options.fill_cache(false);
+        options.set_total_order_seek(true);
+        let mut rows = self.rocks.raw_iterator_opt(options);
+        rows.seek_to_first();
+        let mut bytes = 0;
+        while bytes <= room_bytes
+            && let Some((key, value)) = rows.item()
+        {
+            bytes += (key.len() + value.len()) as u64;
+            rows.next();
+        }
+        let status = rows.status();
+        status.map_err(|cause| StorageFault::io("measuring the state", cause))?;
+        Ok(bytes <= room_bytes)
+    }
+
+    /// Whether no tables were merged yet. The state is small then, and RocksDB ignores the age of its tables, because it
+    /// skips the last level that has any.
+    pub(crate) fn has_only_level_zero(&self) -> Result<bool, StorageFault> {
+        let tables = self.rocks.live_files();
+        let tables = tables.map_err(|cause| StorageFault::io("listing tables", cause))?;
+        Ok(tables.iter().all(|table| table.level == 0))
+    }
+
+    /// Merges all changes into the oldest tables.
+    pub(crate) fn compact(&self) -> Result<(), StorageFault> {
+        self.flush()?;
+        self.rocks.compact_range(None::<&[u8]>, None::<&[u8]>);
+        Ok(())
+    }
+
+    /// Ends a compaction that runs. Nothing can be flushed afterwards.
+    pub(crate) fn cancel_compactions(&self) {
+        self.rocks.cancel_all_background_work(true);
+    }
+}
