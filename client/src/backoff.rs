@@ -37,6 +37,12 @@ impl Backoff {
     }
 }
 
+/// Waits up to half as long again as a node has requested, so that the clients which it has refused do not return at once.
+pub(crate) async fn wait_at_least(delay: Duration) {
+    let percent = rand::rng().random_range(100..150);
+    sleep(delay * percent / 100).await;
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

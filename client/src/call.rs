@@ -26,7 +26,11 @@ use tonic::{Request, Response, Status, transport::Channel};
 use uuid::Uuid;
 
 use crate::{
-    backoff::Backoff, codec::Payloads, digest::VALUE_BYTES_MAX, endpoints, error::ClientError,
+    backoff::{Backoff, wait_at_least},
+    codec::Payloads,
+    digest::VALUE_BYTES_MAX,
+    endpoints,
+    error::ClientError,
     folder::Folder,
 };
 use connections::{Connection, Connections};
@@ -300,14 +304,15 @@ impl Caller {
             let mut may_succeed_later = false;
             let mut nodes = NodesToTry::new(self, run).await;
             while let Some(address) = nodes.next() {
-                let started_at = Instant::now();
-                let failed = match self.try_at(address, try_within, attempt).await {
+                let tried = self.try_while_overloaded(address, try_within, attempt, &mut limit);
+                let failed = match tried.await {
                     Ok(answer) => return Ok(answer),
                     Err(failed) => failed,
                 };
-                limit.extend(started_at.elapsed());
                 match failed {
-                    CallError::Final(error) => return Err(error),
+                    CallError::Final(error) | CallError::Overloaded { error, .. } => {
+                        return Err(error);
+                    }
                     CallError::Moved { leader, error } => {
                         tracing::debug!(address, leader, "following the leader");
                         nodes.follow(leader);
@@ -344,6 +349,32 @@ impl Caller {
         }
     }
 
+    /// Repeats an attempt at one node as long as that is overloaded, and the call has time. Other nodes would only
+    /// forward the call to the same leader.
+    async fn try_while_overloaded(
+        &self,
+        address: &str,
+        try_within: Duration,
+        attempt: &Attempt<'_>,
+        limit: &mut TimeLimit,
+    ) -> Result<Answer, CallError> {
+        loop {
+            let started_at = Instant::now();
+            let failed = match self.try_at(address, try_within, attempt).await {
+                Ok(answer) => return Ok(answer),
+                Err(failed) => failed,
+            };
+            limit.extend(started_at.elapsed());
+            match failed {
+                CallError::Overloaded { delay, .. } if Instant::now() + delay <= limit.until => {
+                    tracing::debug!(address, ?delay, "waiting for an overloaded node");
+                    wait_at_least(delay).await;
+                }
+                failed => return Err(failed),
+            }
+        }
+    }
+
     async fn try_at(
         &self,
         address: &str,
@@ -367,7 +398,10 @@ impl Caller {
         };
         let has_answered = matches!(
             error,
-            CallError::Final(_) | CallError::Moved { .. } | CallError::NoSpace(_)
+            CallError::Final(_)
+                | CallError::Moved { .. }
+                | CallError::Overloaded { .. }
+                | CallError::NoSpace(_)
         );
         if !has_answered {
             connections.discard(address, &connection, started_at.elapsed());
@@ -484,6 +518,23 @@ mod tests {
         let answer = caller.try_nodes(None, TRY_WITHIN, &accepts_none).await;
         let error = answer.unwrap_err().to_string();
         assert_eq!(error, "[HF1004] the disk is full");
+    }
+
+    #[cfg(feature = "testing")]
+    #[tokio::test(start_paused = true)]
+    async fn the_connection_to_an_overloaded_node_is_kept() {
+        use tonic_types::{ErrorDetails, StatusExt};
+
+        let (cluster, _connections) = InProcess::new();
+        let caller = Caller::in_process(cluster);
+        let overloaded = |_: Channel| -> BoxFuture<'static, Result<Answer, Status>> {
+            let details = ErrorDetails::with_error_info("HF1005", "holdfast", []);
+            let code = tonic::Code::ResourceExhausted;
+            Box::pin(async move { Err(Status::with_error_details(code, "too many", details)) })
+        };
+        let answer = caller.try_at("test-cluster", TRY_WITHIN, &overloaded).await;
+        assert!(matches!(answer, Err(CallError::Overloaded { .. })));
+        assert!(caller.shared.connections.known("test-cluster").is_some());
     }
 
     #[cfg(feature = "testing")]

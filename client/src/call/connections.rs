@@ -39,7 +39,8 @@ const QUICK: Duration = Duration::from_millis(150);
 /// A test cluster is in the same process. It is late only if the whole machine is busy.
 #[cfg(feature = "testing")]
 const IN_PROCESS: Duration = Duration::from_secs(30);
-/// A connection that was silent for this long sends a keep-alive.
+/// A connection that was silent for this long sends a keep-alive, if a call waits on it. Most connections of a worker have
+/// no call, and their keep-alives would be the main load of a cluster with hundreds of workers.
 const SILENT_FOR: Duration = Duration::from_millis(250);
 
 pub(super) struct Connection {
@@ -275,7 +276,7 @@ fn endpoint(address: &str, patience: Duration) -> Result<Endpoint, ClientError> 
         .initial_connection_window_size(4 << 20)
         .http2_keep_alive_interval(SILENT_FOR)
         .keep_alive_timeout(patience)
-        .keep_alive_while_idle(true))
+        .keep_alive_while_idle(false))
 }
 
 /// Names the last cause, which says most: "Connection refused" rather than "tcp connect error".

@@ -17,6 +17,9 @@ const NOT_GRPC: [&str; 3] = [
     "frame with invalid size",
 ];
 
+/// The least time between two attempts at an overloaded node, also if it has requested none.
+const OVERLOADED_DELAY_MIN: Duration = Duration::from_millis(50);
+
 /// Why an attempt has failed.
 pub(super) enum CallError {
     /// Every node would give the same answer.
@@ -27,6 +30,8 @@ pub(super) enum CallError {
     Temporary(ClientError),
     /// The same, but the node has said why it cannot answer now.
     Explained(ClientError),
+    /// The node has too much to do, and asks for another attempt after this delay.
+    Overloaded { delay: Duration, error: ClientError },
     /// The disk of the node is full. If another one has space, it soon becomes the leader.
     NoSpace(ClientError),
     /// The server at this address is not a node, or this program and the node cannot agree on TLS. Another node may
@@ -40,6 +45,7 @@ impl CallError {
         | Self::Moved { error, .. }
         | Self::Temporary(error)
         | Self::Explained(error)
+        | Self::Overloaded { error, .. }
         | Self::NoSpace(error)
         | Self::Unusable(error)) = self;
         error
@@ -82,13 +88,11 @@ pub(super) fn classify(address: &str, status: &Status) -> CallError {
         }
         // Without a Holdfast code, the connection has reported this error, and not the node. A node that stops may
         // close it in the middle of a call.
-        Code::Internal if code.is_none() => CallError::Temporary(error),
-        Code::ResourceExhausted
-            if code
-                .as_deref()
-                .is_none_or(|code| code == codes::OVERLOADED.id) =>
-        {
-            CallError::Temporary(error)
+        Code::Internal | Code::ResourceExhausted if code.is_none() => CallError::Temporary(error),
+        Code::ResourceExhausted if code.as_deref() == Some(codes::OVERLOADED.id) => {
+            let requested = retry_delay(status).unwrap_or_default();
+            let delay = requested.max(OVERLOADED_DELAY_MIN);
+            CallError::Overloaded { delay, error }
         }
         // With a longer delay, the leader refuses only new runs, and stays the leader.
         Code::ResourceExhausted

@@ -117,7 +117,7 @@ impl PartitionStream {
                     () = self.closed.cancelled() => return, // the partition may never have a leader
                 },
             };
-            match self.attach(&leader, search.patience).await {
+            match self.attach(&leader).await {
                 Ok(Attached::Open(stream)) => match self.serve(*stream, &leader).await {
                     End::ShutDown => return,
                     End::Reconnect(next) => search.stream_ended(next),

@@ -2,18 +2,22 @@
 
 use std::time::Duration;
 
+use futures::FutureExt;
 use holdfast_proto::{
     LARGE_MESSAGE_BYTES_MAX,
     v1::{self, from_worker::Message as FromWorker, to_worker::Message as ToWorker},
 };
-use tokio::{sync::mpsc, time::Instant};
+use tokio::{
+    sync::mpsc,
+    time::{Instant, sleep},
+};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status, client::Grpc, codegen::http::uri::PathAndQuery};
 use tonic_types::StatusExt;
 
-use super::{PartitionStream, address_of, open_stream::OpenStream};
+use super::{GOODBYE_WITHIN, PartitionStream, address_of, open_stream::OpenStream};
 use crate::{
-    call,
+    call::{self, Caller},
     error::ClientError,
     notice, protocol,
     worker::{
@@ -28,6 +32,11 @@ use crate::{
 const ATTACH: &str = "/holdfast.v1.Work/Attach";
 /// The number of messages that wait for the connection.
 const OUT_MAX: usize = 4_096;
+/// While a node does not answer a `Hello`, the worker asks this often whether another one leads.
+const ASK_FOR_LEADER_EVERY: Duration = Duration::from_secs(1);
+/// How long the leader may take to answer. A busy one still commits each `Hello` that a worker has given up, so to
+/// repeat it adds to the load. Keep-alives notice a dead node much earlier.
+const WELCOME_WITHIN: Duration = Duration::from_secs(8);
 
 /// How the attempt to open a stream has ended.
 pub(super) enum Attached {
@@ -43,11 +52,7 @@ pub(super) enum Attached {
 
 impl PartitionStream {
     /// Connects to a node and introduces this worker.
-    pub(super) async fn attach(
-        &mut self,
-        address: &str,
-        patience: Duration,
-    ) -> Result<Attached, String> {
+    pub(super) async fn attach(&mut self, address: &str) -> Result<Attached, String> {
         let channel = match self.caller.channel(address).await {
             Ok(channel) => channel,
             Err(cause) => return Ok(Attached::Unreachable(cause.to_string())),
@@ -60,7 +65,7 @@ impl PartitionStream {
         out.try_send(FromWorker::Hello(hello).into())
             .map_err(|_| "the queue of a new stream is full".to_owned())?;
         let request = self.caller.request(ReceiverStream::new(outgoing));
-        let answer = tokio::time::timeout(patience, async {
+        let answer = tokio::time::timeout(WELCOME_WITHIN, async {
             let ready = grpc.ready().await;
             ready.map_err(|cause| Status::unknown(format!("no connection: {cause}")))?;
             let path = PathAndQuery::from_static(ATTACH);
@@ -71,7 +76,14 @@ impl PartitionStream {
             let first = replies.message().await?;
             Ok::<_, Status>((first, replies))
         });
-        let (first, replies) = match answer.await {
+        let closed = self.closed.cancelled().then(|()| sleep(GOODBYE_WITHIN));
+        let answer = tokio::select! {
+            biased;
+            answer = answer => answer,
+            leader = other_leader(&self.caller, self.partition, address) => return Ok(Attached::Moved(Some(leader))),
+            () = closed => return Ok(Attached::TimedOut),
+        };
+        let (first, replies) = match answer {
             Ok(Ok(answer)) => answer,
             Ok(Err(status)) => return failure_of(address, &status),
             Err(_) => return Ok(Attached::TimedOut),
@@ -141,6 +153,17 @@ impl PartitionStream {
             .send(ToDriver::Protocol(self.partition, protocol));
         self.drivers.send(ToDriver::Resend(self.partition));
         self.renew_leases(stream);
+    }
+}
+
+/// Waits until the nodes name another leader than the one at this address.
+async fn other_leader(caller: &Caller, partition: u32, address: &str) -> String {
+    loop {
+        sleep(ASK_FOR_LEADER_EVERY).await;
+        let leader = caller.newest_leader(partition).await;
+        if let Some(other) = leader.filter(|leader| leader != address) {
+            return other;
+        }
     }
 }
 

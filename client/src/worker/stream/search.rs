@@ -10,18 +10,11 @@ use crate::{
     notice::{self, LastingProblem},
 };
 
-/// If a node does not answer a `Hello` in this time, the worker tries another one.
-const WELCOME_WITHIN: Duration = Duration::from_secs(1);
-/// The time is doubled after each attempt, up to this limit. If many workers connect at once, each of them would
-/// otherwise give up shortly before its turn, again and again.
-const WELCOME_WITHIN_MAX: Duration = Duration::from_secs(8);
 /// A worker that was refused tries again after this time.
 const RETRY_AFTER_REFUSAL: Duration = Duration::from_secs(1);
 
 pub(super) struct Search {
     pub(super) backoff: Backoff,
-    /// How long a node may take to answer a `Hello`.
-    pub(super) patience: Duration,
     /// The leader, if the last node has named it.
     pub(super) leader: Option<String>,
     pause: Pause,
@@ -44,7 +37,6 @@ impl Search {
     pub(super) fn start() -> Self {
         Self {
             backoff: Backoff::start(),
-            patience: WELCOME_WITHIN,
             leader: None,
             pause: Pause::Short,
             has_hurried: false,
@@ -90,7 +82,6 @@ impl Search {
     }
 
     pub(super) fn timed_out(&mut self, tried: &str) {
-        self.patience = (self.patience * 2).min(WELCOME_WITHIN_MAX);
         self.failed(tried, "the node there does not answer");
     }
 

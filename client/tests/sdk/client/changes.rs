@@ -42,6 +42,27 @@ async fn a_run_that_accepts_no_more_changes_today_refuses_at_once_with_the_time_
 }
 
 #[tokio::test]
+async fn a_call_waits_as_long_as_an_overloaded_node_asks_and_tries_no_other_node() {
+    let (leader, follower) = (Node::start().await, Node::start().await);
+    for node in [&leader, &follower] {
+        *node.script.topology.lock() = led_by(1, &[&leader.address, &follower.address]);
+    }
+    let delay = Duration::from_millis(300);
+    let mut details = ErrorDetails::with_error_info("HF1005", "holdfast", []);
+    details.set_retry_info(Some(delay));
+    let refusal = tonic::Status::with_error_details(Code::ResourceExhausted, "too many", details);
+    let signals = &leader.script.signals;
+    signals.then(Err(refusal.clone())).then(Err(refusal));
+    signals.then(Ok(wire::ChangeReply::default()));
+    let (client, began) = (leader.client().await, std::time::Instant::now());
+    let run = client.run(ORDER, "order-1");
+    run.signal(APPROVAL, true).await.unwrap();
+    assert!(began.elapsed() >= delay * 2);
+    assert_eq!(signals.requests().len(), 3);
+    assert_eq!(follower.script.signals.requests(), []);
+}
+
+#[tokio::test]
 async fn an_empty_name_does_not_retry_all_steps() {
     let node = Node::start().await;
     let client = node.client().await;

@@ -1,4 +1,4 @@
-//! Addresses that are not those of a node, and nodes that are far away.
+//! Addresses that are not those of a node, nodes that are far away, and idle connections.
 
 use std::{
     convert::Infallible,
@@ -8,7 +8,7 @@ use std::{
 
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpListener,
+    net::{TcpListener, TcpStream},
 };
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{
@@ -106,4 +106,28 @@ async fn a_node_far_away_is_not_taken_for_dead() {
     run.signal(APPROVAL, true).id("approve-1").await.unwrap();
     let mut requests = signals.requests().into_iter();
     assert!(requests.all(|signal| signal.signal_id == "approve-1"));
+}
+
+#[tokio::test]
+async fn a_connection_without_a_call_falls_silent() {
+    let node = Node::start().await;
+    let relay = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = relay.local_addr().unwrap().to_string();
+    let client = Client::connect(&[&address]).await.unwrap();
+    let relay_until_silent = async {
+        let (mut from_client, mut to_client) = relay.accept().await.unwrap().0.into_split();
+        let upstream = TcpStream::connect(&node.address).await.unwrap();
+        let (mut from_node, mut to_node) = upstream.into_split();
+        tokio::spawn(async move { tokio::io::copy(&mut from_node, &mut to_client).await });
+        let (mut bytes, silence) = ([0; 1024], Duration::from_secs(1));
+        for _ in 0..30 {
+            let Ok(read) = tokio::time::timeout(silence, from_client.read(&mut bytes)).await else {
+                return;
+            };
+            to_node.write_all(&bytes[..read.unwrap()]).await.unwrap();
+        }
+        panic!("the client keeps sending");
+    };
+    let (topology, ()) = tokio::join!(client.topology(), relay_until_silent);
+    topology.unwrap();
 }

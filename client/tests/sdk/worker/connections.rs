@@ -250,18 +250,15 @@ async fn a_worker_follows_the_leader_and_keeps_its_session() {
 }
 
 #[tokio::test]
-async fn a_node_that_answers_late_gets_more_time_at_the_next_attempt() {
-    let mut node = Node::start().await;
-    let client = node.client().await;
+async fn a_worker_waits_for_a_slow_leader_until_another_node_leads() {
+    let (mut old, mut new) = (Node::start().await, Node::start().await);
+    let client = old.client().await;
     let running = RunningWorker::start(worker(&client, async |_, n| Ok(n)));
-    let mut abandoned = node.attached().await;
-    assert!(
-        abandoned.next().await.is_none(),
-        "the worker connects again"
-    );
-    let mut stream = node.attached().await;
-    // This is longer than the first attempt, and shorter than the second one.
-    tokio::time::sleep(Duration::from_millis(1_300)).await;
+    let _unanswered = old.attached().await;
+    *old.script.topology.lock() = led_by(2, &[&old.address, &new.address]);
+    let mut stream = new.attached().await;
+    // Meanwhile, the worker asks twice who leads.
+    tokio::time::sleep(Duration::from_millis(2_300)).await;
     stream.welcome(1);
     stream.send(execute("charge", 9, 1));
     let report = stream.report().await;
