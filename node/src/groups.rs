@@ -24,7 +24,7 @@ use crate::{
     events::Events,
     group_clock::GroupClock,
     input_shapes::InputShapes,
-    leader::{INBOX_MAX, LeaderTask, NodeContext, ToLeader},
+    leader::{INBOX_MAX, Inbox, LeaderTask, NodeContext},
     machine::Engine,
     partitions::{Partition, Partitions, UPLOADS_MAX},
     replays::PendingReplays,
@@ -135,8 +135,13 @@ fn open_partition(
     handles: &GroupHandles,
     namespace: &Arc<str>,
     term_ms: u64,
-) -> (Arc<Partition>, mpsc::Receiver<ToLeader>) {
-    let (leader, inbox) = mpsc::channel(INBOX_MAX);
+) -> (Arc<Partition>, Inbox) {
+    let (leader, messages) = mpsc::channel(INBOX_MAX);
+    let (heartbeat_sender, heartbeats) = mpsc::channel(INBOX_MAX);
+    let inbox = Inbox {
+        messages,
+        heartbeats,
+    };
     let group = replica.group();
     let GroupHandle {
         clock,
@@ -168,6 +173,7 @@ fn open_partition(
         lease_term_ms: AtomicU64::new(term_ms),
         uploads: Semaphore::new(UPLOADS_MAX),
         leader,
+        heartbeats: heartbeat_sender,
     };
     (Arc::new(partition), inbox)
 }

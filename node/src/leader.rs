@@ -7,6 +7,7 @@
 //! `BecomeLeader`. It acts from the moment at which its own `BecomeLeader` is applied, until one of another node is
 //! applied. What it reads from rows is a hint, because `apply` checks every command of the leader again.
 
+mod awake_clock;
 mod dispatch;
 mod effects;
 mod heartbeats;
@@ -23,10 +24,11 @@ mod stopping_attempts;
 
 use std::{collections::VecDeque, pin::pin, sync::Arc, time::Duration};
 
+use futures::FutureExt;
 use tokio::{
     sync::{mpsc, oneshot, watch},
-    task::JoinSet,
-    time::{Instant, MissedTickBehavior, interval, sleep_until},
+    task::{JoinSet, yield_now},
+    time::{Instant, Interval, MissedTickBehavior, interval, sleep_until},
 };
 
 use holdfast_proto::v1::{self, to_worker::Message};
@@ -41,10 +43,10 @@ use holdfast_scheduler::{
     values::run::Run,
 };
 
-pub use self::messages::ToLeader;
+pub use self::messages::{Heartbeat, Inbox, ToLeader};
 use self::{
-    dispatch::Offer, limit_waiters::SearchResult, open_run_check::OpenRunCheck,
-    requested_journals::RequestedJournals,
+    awake_clock::AwakeClock, dispatch::Offer, limit_waiters::SearchResult,
+    open_run_check::OpenRunCheck, requested_journals::RequestedJournals,
 };
 use crate::{
     disk::Disk,
@@ -56,8 +58,9 @@ use crate::{
     streams::Outgoing,
 };
 
-/// A leader checks at least this often that it still has a quorum. It wakes up earlier when something is due.
-const TICK_MAX: Duration = Duration::from_millis(100);
+/// This often, a leader checks that it still has a quorum, and the task serves all of its queues, however busy the urgent
+/// ones keep it.
+const ROUND_INTERVAL: Duration = Duration::from_millis(100);
 /// A follower takes effects this often, rather than once for each entry.
 const FOLLOWER_PAUSE: Duration = Duration::from_millis(5);
 const PERIODIC_TASKS_INTERVAL: Duration = Duration::from_secs(1);
@@ -65,7 +68,7 @@ const PERIODIC_TASKS_INTERVAL: Duration = Duration::from_secs(1);
 const BATCHES_MAX: usize = 256;
 /// The most messages that are handled before effects are taken again.
 const MESSAGES_MAX: usize = 32;
-/// Each worker sends a heartbeat per second, and credit.
+/// The size of each queue of the `Inbox`. Each worker sends a heartbeat per second, and credit.
 pub const INBOX_MAX: usize = 4_096;
 
 pub type ProposalResult = Result<(Reply, Position), ProposeError>;
@@ -99,7 +102,10 @@ pub struct LeaderTask {
     started_unix_ms: u64,
     lease_times: LeaseTimes,
     core: LeaderCore,
-    inbox: mpsc::Receiver<ToLeader>,
+    awake_clock: AwakeClock,
+    inbox: Inbox,
+    /// Heartbeats of sessions that `core` does not know.
+    early_heartbeats: Vec<Heartbeat>,
     hints: watch::Receiver<LeaderHint>,
     stop: watch::Receiver<bool>,
     /// The results of this task's proposals. There cannot be more of them than commands under way, and `core` limits
@@ -126,6 +132,7 @@ pub struct LeaderTask {
     /// When this leader last lost its quorum in the claimed term.
     quorum_lost_at: Option<Instant>,
     next_tick: Instant,
+    next_round: Instant,
     /// Whether the replicas differ and no majority agrees. The leader decides nothing in that time.
     is_disputed: bool,
     open_run_check: OpenRunCheck,
@@ -138,7 +145,7 @@ impl LeaderTask {
     pub fn new(
         partition: Arc<Partition>,
         node: Arc<NodeContext>,
-        inbox: mpsc::Receiver<ToLeader>,
+        inbox: Inbox,
         stop: watch::Receiver<bool>,
     ) -> Self {
         let hints = partition.replica.watch_leader();
@@ -154,7 +161,9 @@ impl LeaderTask {
             started_unix_ms,
             lease_times,
             core: LeaderCore::new(lease_times),
+            awake_clock: AwakeClock::default(),
             inbox,
+            early_heartbeats: Vec::new(),
             hints,
             stop,
             results,
@@ -172,6 +181,7 @@ impl LeaderTask {
             claim_again_at: None,
             quorum_lost_at: None,
             next_tick: Instant::now(),
+            next_round: Instant::now(),
             is_disputed: false,
             open_run_check: OpenRunCheck::default(),
             tidied_limit: None,
@@ -213,36 +223,63 @@ impl LeaderTask {
                     self.take_batches(batches).await;
                     paused_until = Instant::now() + FOLLOWER_PAUSE;
                 }
-                Some(end) = self.results.recv() => {
-                    // The commands of an entry end together, right after its effects.
-                    let mut ends = vec![end];
-                    while let Ok(end) = self.results.try_recv() {
-                        ends.push(end);
-                    }
-                    self.take_waiting_effects(&mut effects).await;
-                    for end in ends {
-                        self.proposal_ended(end).await;
-                    }
-                }
+                Some(end) = self.results.recv() => self.proposals_ended(end, &mut effects).await,
                 Some(Ok(result)) = self.searches.join_next() => self.search_ended(result).await,
-                Some(message) = self.inbox.recv() => {
+                Some(message) = self.inbox.messages.recv() => {
                     self.receive(message, &mut effects).await;
-                    for _ in 1..MESSAGES_MAX {
-                        let Ok(message) = self.inbox.try_recv() else { break };
-                        self.receive(message, &mut effects).await;
-                    }
+                    self.receive_waiting(MESSAGES_MAX - 1, &mut effects).await;
                 }
+                Some(heartbeat) = self.inbox.heartbeats.recv() => self.receive_heartbeat(heartbeat),
                 () = sleep_until_some(claim_again_at) => self.claim(),
-                () = sleep_until(self.next_tick), if self.core.epoch().is_some() => {
-                    self.check_quorum();
-                    self.handle_input(Input::Tick).await;
+                () = sleep_until(self.next_tick.min(self.next_round)), if self.core.epoch().is_some() => {
+                    self.tick().await;
                 }
                 _ = periodic.tick() => self.run_periodic_tasks().await,
+            }
+            self.answer_early_heartbeats(&mut effects).await;
+            if self.is_round_due() {
+                self.serve_all(&mut effects, &mut periodic).await;
             }
         }
         self.step_down();
         // The node may continue without this replica, whose gauges would keep their last values.
         self.publish_gauges();
+    }
+
+    fn is_round_due(&self) -> bool {
+        Instant::now() >= self.next_round
+    }
+
+    /// Serves everything that waits. `run` prefers what is urgent, and under a steady load there always is some of that.
+    async fn serve_all(&mut self, effects: &mut Effects<Engine>, periodic: &mut Interval) {
+        yield_now().await; // The streams of the workers may need this thread.
+        self.next_round = Instant::now() + ROUND_INTERVAL;
+        let is_periodic_due = periodic.tick().now_or_never().is_some();
+        self.take_waiting_effects(effects).await;
+        if self.core.epoch().is_some() {
+            self.tick().await;
+        }
+        if self.claim_again_at.is_some_and(|at| at <= Instant::now()) {
+            self.claim();
+        }
+        if let Ok(end) = self.results.try_recv() {
+            self.proposals_ended(end, effects).await;
+        }
+        for _ in 0..self.searches.len() {
+            if let Some(Ok(result)) = self.searches.try_join_next() {
+                self.search_ended(result).await;
+            }
+        }
+        self.receive_waiting(self.inbox.messages.len(), effects)
+            .await;
+        if is_periodic_due {
+            self.run_periodic_tasks().await;
+        }
+    }
+
+    async fn tick(&mut self) {
+        self.check_quorum();
+        self.handle_input(Input::Tick).await;
     }
 
     /// Takes the effects that have arrived.
@@ -251,12 +288,22 @@ impl LeaderTask {
         self.take_batches(batches).await;
     }
 
+    async fn receive_waiting(&mut self, count_max: usize, effects: &mut Effects<Engine>) {
+        for _ in 0..count_max {
+            let Ok(message) = self.inbox.messages.try_recv() else {
+                break;
+            };
+            self.receive(message, effects).await;
+        }
+    }
+
     async fn receive(&mut self, message: ToLeader, effects: &mut Effects<Engine>) {
         if message.needs_effects() {
             self.take_waiting_effects(effects).await;
         }
         self.handle_message(message).await;
-        let journals = self.requested_journals.take_due(!self.inbox.is_empty());
+        let has_more = !self.inbox.messages.is_empty();
+        let journals = self.requested_journals.take_due(has_more);
         self.dispatch(journals).await;
     }
 
@@ -269,14 +316,18 @@ impl LeaderTask {
     }
 
     fn decide(&mut self, input: Input) -> Vec<Output> {
-        let (mono_ms, now) = (self.node.clock.mono_ms(), self.now());
-        let outputs = self.core.handle_input(input, mono_ms, now);
-        let idle = self
-            .core
-            .next_tick_in(mono_ms, now)
-            .map(|ms| Duration::from_millis(ms.max(1)));
-        self.next_tick = Instant::now() + idle.unwrap_or(TICK_MAX).min(TICK_MAX);
+        self.answer_heartbeats();
+        let (awake_ms, now) = (self.awake_ms(), self.now());
+        let outputs = self.core.handle_input(input, awake_ms, now);
+        let idle_ms = self.core.next_tick_in(awake_ms, now).unwrap_or(u64::MAX);
+        let idle = Duration::from_millis(idle_ms.max(1));
+        self.next_tick = Instant::now() + idle.min(ROUND_INTERVAL);
         outputs
+    }
+
+    /// The time by which `core` ends leases.
+    fn awake_ms(&mut self) -> u64 {
+        self.awake_clock.read(self.node.clock.mono_ms())
     }
 
     fn now(&self) -> Timestamp {
@@ -317,6 +368,18 @@ impl LeaderTask {
         }
     }
 
+    /// The commands of an entry end together, right after its effects.
+    async fn proposals_ended(&mut self, first: ProposalEnd, effects: &mut Effects<Engine>) {
+        let mut ends = vec![first];
+        while let Ok(end) = self.results.try_recv() {
+            ends.push(end);
+        }
+        self.take_waiting_effects(effects).await;
+        for end in ends {
+            self.proposal_ended(end).await;
+        }
+    }
+
     async fn proposal_ended(&mut self, end: ProposalEnd) {
         match end {
             ProposalEnd::Command(id, result) => self.handle_input(command_done(id, &result)).await,
@@ -332,7 +395,6 @@ impl LeaderTask {
             ToLeader::Closed(session) if self.partition.streams.of(session).is_some() => return,
             ToLeader::Closed(session) => Input::StreamClosed(session),
             ToLeader::Draining(session) => Input::Draining(session),
-            ToLeader::Beat(session, number) => self.heartbeat(session, number),
             ToLeader::Poll {
                 session,
                 held,
@@ -342,7 +404,6 @@ impl LeaderTask {
                 held,
                 steps,
             },
-            ToLeader::Renew(session, reply) => return self.renew(session, reply).await,
             ToLeader::Credit {
                 session,
                 drives,
@@ -356,10 +417,9 @@ impl LeaderTask {
             ToLeader::UnusedDrives {
                 session, unused, ..
             } => Input::UnusedDrives(session, unused),
-            ToLeader::Alive(fence) => Input::AttemptAlive(fence),
-            ToLeader::Delayed(session) => Input::Delayed(session),
             ToLeader::Inspect(reply) => {
-                let overview = self.core.overview(self.node.clock.mono_ms());
+                let awake_ms = self.awake_ms();
+                let overview = self.core.overview(awake_ms);
                 drop(reply.send(overview)); // The caller may have gone.
                 return;
             }
@@ -446,15 +506,7 @@ impl LeaderTask {
                     command: LeaderCommand::RunSchedule(run),
                 } => self.run_schedule(id, run.schedule),
                 Output::Propose { id, command } => self.propose(id, command),
-                Output::Echo { session, number } => {
-                    let beat = Message::Beat(v1::Beat {
-                        number,
-                        delayed: false,
-                    });
-                    self.partition
-                        .streams
-                        .send(session, Outgoing::Message(beat));
-                }
+                Output::Echo { session, number } => self.echo(session, number),
                 Output::Reoffer { session, leases } => {
                     let leases = leases.into_iter().map(|lease| vec![lease]);
                     let single = leases.map(|leases| Output::Reoffer { session, leases });
@@ -475,6 +527,16 @@ impl LeaderTask {
             }
         }
         offers
+    }
+
+    fn echo(&self, session: SessionId, number: u64) {
+        let beat = Message::Beat(v1::Beat {
+            number,
+            delayed: false,
+        });
+        self.partition
+            .streams
+            .send(session, Outgoing::Message(beat));
     }
 
     fn propose(&self, id: u64, command: LeaderCommand) {

@@ -36,7 +36,7 @@ use crate::{
     drains::Drains,
     group_clock::GroupClock,
     input_shapes::InputShapes,
-    leader::ToLeader,
+    leader::{Heartbeat, ToLeader},
     machine::{Engine, SnapshotRows},
     replays::PendingReplays,
     run_metrics::RunMetrics,
@@ -96,6 +96,7 @@ pub struct Partition {
     /// The permits to store large payloads.
     pub uploads: Semaphore,
     pub leader: mpsc::Sender<ToLeader>,
+    pub heartbeats: mpsc::Sender<Heartbeat>,
 }
 
 impl Partition {

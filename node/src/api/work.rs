@@ -50,7 +50,7 @@ use self::{
 use super::{Api, access::Caller, memory::MessageMemory, outbound::outbound, position, status};
 use crate::{
     clock::millis,
-    leader::ToLeader,
+    leader::{Heartbeat, ToLeader},
     machine::Proposal,
     partitions::Partition,
     streams::{AdvanceResult, AttachedWorker, Outgoing, Stream},
@@ -375,11 +375,12 @@ impl StreamReader {
     }
 
     async fn beat(&self, session: SessionId, beat: &v1::Beat) {
-        if beat.delayed || self.is_delayed.load(Ordering::Relaxed) {
-            self.notify_leader(ToLeader::Delayed(session)).await;
-        }
-        let beat = ToLeader::Beat(session, beat.number);
-        self.notify_leader(beat).await;
+        let heartbeat = Heartbeat::Stream {
+            session,
+            number: beat.number,
+            is_delayed: beat.delayed || self.is_delayed.load(Ordering::Relaxed),
+        };
+        drop(self.partition.heartbeats.send(heartbeat).await); // fails only if the node shuts down
     }
 
     /// Handles a message. Of a large one that comes in parts, this is called with each of them.
@@ -673,8 +674,8 @@ impl StreamReader {
     /// A message without progress is only a heartbeat of the attempt.
     async fn progress(&self, message: v1::Progress) {
         // The attempt is alive even if its progress is invalid, or if a full disk keeps it from being recorded.
-        let alive = ToLeader::Alive(Fence::from_wire(message.fence));
-        self.notify_leader(alive).await;
+        let alive = Heartbeat::Attempt(Fence::from_wire(message.fence));
+        drop(self.partition.heartbeats.send(alive).await); // fails only if the node shuts down
         match wire::progress(message) {
             // If the stream ended, all steps of the worker would stop.
             Err(error) => self.stream.send(Outgoing::Message(wire::refusal(&error))),

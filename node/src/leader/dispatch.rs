@@ -127,7 +127,7 @@ impl LeaderTask {
     }
 
     /// Sends all offers in order. Thousands of them follow from a burst of timers, so the next timers are fired in
-    /// between.
+    /// between, and heartbeats are answered.
     pub(super) async fn dispatch(&mut self, offers: Vec<Offer>) {
         let mut offers = VecDeque::from(offers);
         while !offers.is_empty() {
@@ -142,6 +142,10 @@ impl LeaderTask {
                 &self.partition.indexes.read(),
                 &self.partition.streams,
             );
+            if self.is_round_due() && !offers.is_empty() {
+                tokio::task::yield_now().await; // The streams of the workers may need this thread.
+            }
+            self.answer_heartbeats();
             while let Ok((id, result)) = self.fired.try_recv() {
                 let outputs = self.decide(command_done(id, &result));
                 offers.extend(self.perform_at_once(outputs));

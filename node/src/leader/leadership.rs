@@ -84,10 +84,10 @@ impl LeaderTask {
     /// From now on this task proposes nothing and confirms no heartbeat.
     pub(super) fn step_down(&mut self) {
         self.partition.clock.stop_leading();
-        let mono_ms = self.node.clock.mono_ms();
+        let awake_ms = self.awake_ms();
         drop(
             self.core
-                .handle_input(Input::LostLeadership, mono_ms, Timestamp::default()),
+                .handle_input(Input::LostLeadership, awake_ms, Timestamp::default()),
         );
         self.partition.redirect_workers();
         // The next leader checks all runs by itself.

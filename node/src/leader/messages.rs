@@ -1,6 +1,6 @@
-//! `ToLeader`: what the work streams and the API send to the leader task.
+//! `ToLeader` and `Heartbeat`: what the work streams and the API send to the leader task.
 
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 
 use holdfast_scheduler::{
     entry::Command,
@@ -11,6 +11,27 @@ use holdfast_scheduler::{
 use super::ProposalResult;
 use crate::streams::Streams;
 
+/// The queues of a leader task.
+pub struct Inbox {
+    pub messages: mpsc::Receiver<ToLeader>,
+    pub heartbeats: mpsc::Receiver<Heartbeat>,
+}
+
+#[derive(Debug)]
+pub enum Heartbeat {
+    /// A heartbeat of a worker on its stream.
+    Stream {
+        session: SessionId,
+        number: u64,
+        /// Whether messages to or from the worker wait for a large one.
+        is_delayed: bool,
+    },
+    /// A heartbeat of a worker without a stream. It may keep its leases only if the reply says so.
+    Call(SessionId, oneshot::Sender<bool>),
+    /// A heartbeat of an attempt, without progress to record.
+    Attempt(Fence),
+}
+
 #[derive(Debug)]
 #[expect(clippy::large_enum_variant, reason = "each is moved once")]
 pub enum ToLeader {
@@ -19,8 +40,6 @@ pub enum ToLeader {
     Closed(SessionId),
     /// The worker is asked to shut down.
     Draining(SessionId),
-    /// A heartbeat of a worker, with its number.
-    Beat(SessionId, u64),
     /// How many drives and steps the worker accepts in total on this stream.
     Credit {
         session: SessionId,
@@ -42,12 +61,6 @@ pub enum ToLeader {
         held: Vec<Fence>,
         steps: u64,
     },
-    /// A heartbeat of a worker without a stream. The reply says whether it may keep its leases.
-    Renew(SessionId, oneshot::Sender<bool>),
-    /// A heartbeat of an attempt, without progress to record.
-    Alive(Fence),
-    /// Messages to or from the worker wait for a large one. This comes before the heartbeat.
-    Delayed(SessionId),
     /// The worker does not have the workflow function in memory, and needs the whole journal.
     NeedJournal(SessionId, RunId, Fence),
     /// Returns which work waits, and which worker holds which leases.
@@ -69,10 +82,7 @@ impl ToLeader {
     /// Whether the message needs the effects that are in the queue: it is about a session that may just have been
     /// attached, or it asks for leases, whose effects do not wake the leader.
     pub(super) fn needs_effects(&self) -> bool {
-        matches!(
-            self,
-            Self::Opened(_) | Self::Poll { .. } | Self::Renew(..) | Self::Inspect(_)
-        )
+        matches!(self, Self::Opened(_) | Self::Poll { .. } | Self::Inspect(_))
     }
 
     /// Whether the message was valid only for a stream that its worker has replaced since.

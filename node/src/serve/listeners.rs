@@ -5,8 +5,14 @@ use std::{
     net::{SocketAddr, TcpListener as StdListener},
 };
 
+use tokio::net::TcpSocket;
+
 use super::ServeError;
 use crate::settings::Settings;
+
+/// How many connections may wait to be accepted, if the system allows as many. All workers may connect at once, and one that
+/// finds this queue full loses a second. The standard library has room for 128.
+const BACKLOG: u32 = 4_096;
 
 /// The addresses on which the node really listens. Port 0 has become the port that the system chose.
 #[derive(Debug, Clone, Copy)]
@@ -40,7 +46,7 @@ impl Listeners {
 }
 
 fn bind(what: &'static str, key: &str, address: SocketAddr) -> Result<StdListener, ServeError> {
-    StdListener::bind(address).map_err(|cause| {
+    listen(address).map_err(|cause| {
         let port = address.port();
         let remedy = match cause.kind() {
             io::ErrorKind::AddrInUse => format!(
@@ -56,6 +62,16 @@ fn bind(what: &'static str, key: &str, address: SocketAddr) -> Result<StdListene
             cause,
         }
     })
+}
+
+fn listen(address: SocketAddr) -> io::Result<StdListener> {
+    let socket = match address {
+        SocketAddr::V4(_) => TcpSocket::new_v4()?,
+        SocketAddr::V6(_) => TcpSocket::new_v6()?,
+    };
+    socket.set_reuseaddr(true)?; // Connections of the last process may still be closing.
+    socket.bind(address)?;
+    socket.listen(BACKLOG)?.into_std()
 }
 
 fn local_address(listener: &StdListener) -> Result<SocketAddr, ServeError> {

@@ -13,6 +13,7 @@ mod http;
 mod large_values;
 mod members;
 mod node;
+mod overload;
 mod partitions;
 mod parts;
 mod promises;

@@ -4,7 +4,8 @@
 //! outputs. `matching` decides which session gets which work. Nothing here is authoritative:
 //! `apply` checks every proposed command against the rows.
 //!
-//! `mono` is the monotonic clock of this process in milliseconds, and `now` is the group clock.
+//! `mono` is the monotonic clock of this process in milliseconds, without the times in which the leader was stalled.
+//! `now` is the group clock.
 
 mod abilities;
 pub mod clock_rate;
@@ -172,6 +173,22 @@ impl LeaderCore {
     /// Handles one input, and returns what the node has to do. This is a step of the state machine,
     /// not of a workflow.
     pub fn handle_input(&mut self, input: Input, mono: u64, now: Timestamp) -> Vec<Output> {
+        self.take_input(input, mono);
+        if self.epoch.is_some() && mono >= self.paused_until {
+            self.propose_due_commands(mono, now);
+            self.send_demand(mono);
+        }
+        std::mem::take(&mut self.outputs)
+    }
+
+    /// Handles a sign of life of a worker, and leaves what is due to the next input. So nothing expires while other
+    /// heartbeats wait behind this one.
+    pub fn handle_sign_of_life(&mut self, input: Input, mono: u64) -> Vec<Output> {
+        self.take_input(input, mono);
+        std::mem::take(&mut self.outputs)
+    }
+
+    fn take_input(&mut self, input: Input, mono: u64) {
         self.is_demand_outdated |= !matches!(input, Input::Tick);
         match input {
             Input::Rebuild { view, sessions } => self.rebuild(*view, &sessions, mono),
@@ -226,11 +243,6 @@ impl LeaderCore {
             Input::ExpiredRuns(runs) => self.collect(runs),
             Input::CommandDone { id, outcome } => self.handle_outcome(id, outcome, mono),
         }
-        if self.epoch.is_some() && mono >= self.paused_until {
-            self.propose_due_commands(mono, now);
-            self.send_demand(mono);
-        }
-        std::mem::take(&mut self.outputs)
     }
 
     fn set_unused_drives(&mut self, session: SessionId, unused: u64) {

@@ -12,7 +12,11 @@ use crate::ids::{Name, SessionId};
 const SPREAD_PERCENT: u64 = 10;
 
 #[derive(Debug, Default)]
-pub struct Sessions(BTreeMap<SessionId, SessionState>);
+pub struct Sessions {
+    states: BTreeMap<SessionId, SessionState>,
+    /// The sessions whose expiry is not proposed, by their last heartbeat. The leader asks for the first after each input.
+    by_heartbeat: BTreeSet<(u64, SessionId)>,
+}
 
 #[derive(Debug, Default)]
 struct SessionState {
@@ -78,9 +82,17 @@ impl UsedCredit {
 impl Sessions {
     /// Begins a new lease term for a session.
     pub(super) fn renew(&mut self, session: SessionId, mono: u64) {
-        let state = self.0.entry(session).or_default();
+        self.states.entry(session).or_default().expiry_proposed = false;
+        self.set_last_heartbeat(session, mono);
+    }
+
+    fn set_last_heartbeat(&mut self, session: SessionId, mono: u64) {
+        let state = self.states.entry(session).or_default();
+        self.by_heartbeat.remove(&(state.last_heartbeat, session));
         state.last_heartbeat = mono;
-        state.expiry_proposed = false;
+        if !state.expiry_proposed {
+            self.by_heartbeat.insert((mono, session));
+        }
     }
 
     /// Begins a new lease term for all sessions of a new leader. They do not all expire at once.
@@ -98,30 +110,31 @@ impl Sessions {
     }
 
     pub(super) fn open(&mut self, session: SessionId, mono: u64) {
-        let state = self.0.entry(session).or_default();
+        let state = self.states.entry(session).or_default();
         state.is_open = true;
         state.streams += 1;
-        state.last_heartbeat = state.last_heartbeat.max(mono);
         state.drives = Credit::default();
         state.steps = Credit::default();
         state.workflows = None; // the worker may use another key
+        let last_heartbeat = state.last_heartbeat.max(mono);
+        self.set_last_heartbeat(session, last_heartbeat);
     }
 
     /// Gives the worker no steps of other workflows on its open stream.
     pub(super) fn limit_to(&mut self, session: SessionId, workflows: BTreeSet<Name>) {
-        if let Some(state) = self.0.get_mut(&session) {
+        if let Some(state) = self.states.get_mut(&session) {
             state.workflows = Some(workflows);
         }
     }
 
     pub(super) fn close(&mut self, session: SessionId) {
-        if let Some(state) = self.0.get_mut(&session) {
+        if let Some(state) = self.states.get_mut(&session) {
             state.is_open = false;
         }
     }
 
     pub(super) fn drain(&mut self, session: SessionId) {
-        if let Some(state) = self.0.get_mut(&session) {
+        if let Some(state) = self.states.get_mut(&session) {
             state.is_draining = true;
         }
     }
@@ -129,39 +142,45 @@ impl Sessions {
     /// Closes all streams, and forgets sessions that have ended. Drains are forgotten as well, because a worker may not
     /// have got the request.
     pub(super) fn close_all(&mut self, has_session: impl Fn(SessionId) -> bool) {
-        self.0.retain(|session, state| {
+        self.states.retain(|session, state| {
             state.is_open = false;
             state.is_draining = false;
             has_session(*session)
         });
+        self.by_heartbeat
+            .retain(|(_, session)| has_session(*session));
     }
 
     /// Returns whether the session had an open stream.
     pub(super) fn remove(&mut self, session: SessionId) -> bool {
-        self.0.remove(&session).is_some_and(|state| state.is_open)
+        let Some(state) = self.states.remove(&session) else {
+            return false;
+        };
+        self.by_heartbeat.remove(&(state.last_heartbeat, session));
+        state.is_open
     }
 
     /// Whether the worker has a stream to this node, or polls it.
     pub fn is_open(&self, session: SessionId) -> bool {
-        self.0.get(&session).is_some_and(|state| state.is_open)
+        self.states.get(&session).is_some_and(|state| state.is_open)
     }
 
     /// The time since the last heartbeat. `None` without an open stream.
     pub(super) fn silent_ms(&self, session: SessionId, mono: u64) -> Option<u64> {
-        let state = self.0.get(&session).filter(|state| state.is_open)?;
+        let state = self.states.get(&session).filter(|state| state.is_open)?;
         Some(mono.saturating_sub(state.last_heartbeat))
     }
 
     pub(super) fn open_sessions(&self) -> Vec<SessionId> {
-        let open = self.0.iter().filter(|(_, state)| state.is_open);
+        let open = self.states.iter().filter(|(_, state)| state.is_open);
         open.map(|(session, _)| *session).collect()
     }
 
     /// Returns whether the heartbeat may be echoed.
     pub(super) fn record_heartbeat(&mut self, session: SessionId, mono: u64) -> bool {
-        match self.0.get_mut(&session) {
+        match self.states.get(&session) {
             Some(state) if !state.expiry_proposed => {
-                state.last_heartbeat = mono;
+                self.set_last_heartbeat(session, mono);
                 true
             }
             Some(_) | None => false,
@@ -169,7 +188,7 @@ impl Sessions {
     }
 
     pub(super) fn grant_credit(&mut self, session: SessionId, drives: u64, steps: u64) {
-        if let Some(state) = self.0.get_mut(&session) {
+        if let Some(state) = self.states.get_mut(&session) {
             state.drives.granted = state.drives.granted.max(drives);
             state.steps.granted = state.steps.granted.max(steps);
         }
@@ -177,14 +196,14 @@ impl Sessions {
 
     /// Sets how many more runs the worker may get. The total stays, because the worker continues to count from it.
     pub(super) fn set_free_drives(&mut self, session: SessionId, free: u64) {
-        if let Some(state) = self.0.get_mut(&session) {
+        if let Some(state) = self.states.get_mut(&session) {
             state.drives.used = state.drives.granted.saturating_sub(free);
         }
     }
 
     /// Sets how many more steps the worker may get, whatever it has got before.
     pub(super) fn set_free_steps(&mut self, session: SessionId, free: u64) {
-        if let Some(state) = self.0.get_mut(&session) {
+        if let Some(state) = self.states.get_mut(&session) {
             state.steps.granted = state.steps.used.saturating_add(free);
         }
     }
@@ -194,14 +213,14 @@ impl Sessions {
         if kind != CreditKind::Step {
             return true; // a worker can register only workflows that its key permits
         }
-        let state = self.0.get(&session);
+        let state = self.states.get(&session);
         let limited_to = state.and_then(|state| state.workflows.as_ref());
         limited_to.is_none_or(|workflows| workflows.contains(workflow))
     }
 
     /// How much work of this kind the worker can take. Zero without an open stream.
     pub(super) fn free_credit(&self, session: SessionId, kind: CreditKind) -> u64 {
-        let state = self.0.get(&session);
+        let state = self.states.get(&session);
         let Some(state) = state.filter(|state| state.is_open && !state.expiry_proposed) else {
             return 0;
         };
@@ -215,7 +234,7 @@ impl Sessions {
 
     pub(super) fn use_credit(&mut self, session: SessionId, kind: CreditKind) -> UsedCredit {
         let mut stream = 0;
-        if let Some(state) = self.0.get_mut(&session) {
+        if let Some(state) = self.states.get_mut(&session) {
             stream = state.streams;
             if let Some(credit) = state.credit_mut(kind) {
                 credit.used += 1;
@@ -230,7 +249,7 @@ impl Sessions {
 
     /// Does nothing if the worker has opened another stream since.
     pub(super) fn return_credit(&mut self, used: UsedCredit) {
-        if let Some(state) = self.0.get_mut(&used.session)
+        if let Some(state) = self.states.get_mut(&used.session)
             && state.streams == used.stream
             && let Some(credit) = state.credit_mut(used.kind)
         {
@@ -240,22 +259,21 @@ impl Sessions {
 
     /// When the next session expires without a further heartbeat.
     pub(super) fn next_expiry(&self, term_ms: u64) -> Option<u64> {
-        let states = self.0.values().filter(|state| !state.expiry_proposed);
-        states
-            .map(|state| state.last_heartbeat + session_wait_ms(term_ms) + 1)
-            .min()
+        let (last_heartbeat, _) = self.by_heartbeat.first()?;
+        Some(last_heartbeat + session_wait_ms(term_ms) + 1)
     }
 
     /// Returns the sessions that sent no heartbeat for a whole lease term. Each is returned once,
     /// and its heartbeats are not echoed any more.
     pub(super) fn take_expired(&mut self, mono: u64, term_ms: u64) -> Vec<SessionId> {
         let mut expired = Vec::new();
-        for (session, state) in &mut self.0 {
-            if !state.expiry_proposed && mono > state.last_heartbeat + session_wait_ms(term_ms) {
-                state.expiry_proposed = true;
-                expired.push(*session);
-            }
+        while self.next_expiry(term_ms).is_some_and(|at| at <= mono)
+            && let Some((_, session)) = self.by_heartbeat.pop_first()
+        {
+            self.states.entry(session).or_default().expiry_proposed = true;
+            expired.push(session);
         }
+        expired.sort_unstable();
         expired
     }
 }

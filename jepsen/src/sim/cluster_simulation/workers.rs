@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use holdfast_node::{
     disk::Disk,
-    leader::ToLeader,
+    leader::{Heartbeat, ToLeader},
     machine::{Proposal, SnapshotRows},
     partitions::Partition,
     streams::{AttachedWorker, Outgoing, Stream},
@@ -94,8 +94,8 @@ async fn run_worker_process(
             biased;
             _ = timer.tick() => {
                 heartbeats += 1;
-                let heartbeat = ToLeader::Beat(session, heartbeats);
-                is_open = leader.send(heartbeat).await.is_ok();
+                let heartbeat = Heartbeat::Stream { session, number: heartbeats, is_delayed: false };
+                is_open = partition.heartbeats.send(heartbeat).await.is_ok();
             }
             message = queue.recv() => match message {
                 None | Some(Outgoing::End(_)) => return,

@@ -21,7 +21,7 @@ use holdfast_scheduler::{
 };
 
 use super::{StepsApi, propose, sessions::session_ended};
-use crate::{api::status, leader::ToLeader, partitions::Partition};
+use crate::{api::status, leader::Heartbeat, partitions::Partition};
 
 /// The number of lease terms after which another worker gets a step that this one has never named.
 const UNCLAIMED_TERMS: u32 = 2;
@@ -160,8 +160,8 @@ impl StepsApi {
         fence: Fence,
         records: Result<Vec<ClientCommand>, BadRequest>,
     ) -> Result<bool, Status> {
-        let alive = ToLeader::Alive(fence);
-        drop(partition.leader.send(alive).await); // fails only if the node shuts down
+        let alive = Heartbeat::Attempt(fence);
+        drop(partition.heartbeats.send(alive).await); // fails only if the node shuts down
         for record in records.map_err(status::bad_request)? {
             let has_space = self.0.disk.verify_proposals();
             if has_space.is_err() && matches!(record, ClientCommand::Progress(_)) {
@@ -195,7 +195,8 @@ impl StepsApi {
 /// Extends all leases of a session.
 async fn renew(partition: &Partition, session: SessionId) -> Result<(), Status> {
     let (reply, replied) = oneshot::channel();
-    let sent = partition.leader.send(ToLeader::Renew(session, reply)).await;
+    let heartbeat = Heartbeat::Call(session, reply);
+    let sent = partition.heartbeats.send(heartbeat).await;
     if sent.is_ok() && replied.await.unwrap_or(false) {
         return Ok(());
     }

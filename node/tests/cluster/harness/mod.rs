@@ -29,6 +29,8 @@ pub use worker::{Worker, advance, charge, complete, done, hello, intent, paid, w
 
 /// The longest wait for anything. It is long enough for a slow machine.
 pub const PATIENCE: Duration = Duration::from_secs(20);
+/// The threads of a node for its API.
+const THREADS: usize = 2;
 
 pub struct TestNode {
     runtime: Option<Runtime>,
@@ -39,7 +41,7 @@ pub struct TestNode {
 impl TestNode {
     async fn start(overrides: Overrides) -> Self {
         let runtime = Builder::new_multi_thread()
-            .worker_threads(2)
+            .worker_threads(THREADS)
             .enable_all()
             .build()
             .unwrap();
@@ -64,6 +66,20 @@ impl TestNode {
 
     pub fn is_up(&self) -> bool {
         self.node.is_some()
+    }
+
+    /// Blocks the threads of the API and of the leader tasks for this long. Consensus continues.
+    pub fn stall(&self, duration: Duration) {
+        // The tasks wait for each other, so that each blocks a thread of its own.
+        let all = std::sync::Arc::new(std::sync::Barrier::new(THREADS + 1));
+        for _ in 0..THREADS {
+            let all = all.clone();
+            self.runtime.as_ref().unwrap().spawn(async move {
+                all.wait();
+                std::thread::sleep(duration);
+            });
+        }
+        all.wait();
     }
 
     /// Ends the node as if its process had died.
