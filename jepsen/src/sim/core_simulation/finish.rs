@@ -162,9 +162,9 @@ impl Generator {
             }))?;
         }
         for (work, ready) in self.group().indexes().ready.work().clone() {
-            let session = match ready.class.needs {
-                Needs::Session(session) => session,
-                Needs::Step { queue, .. } => sessions[&queue],
+            let session = match &ready.class.needs {
+                Needs::Session(session) => *session,
+                Needs::Step { queue, .. } => sessions[queue],
                 Needs::Workflow(..) => sessions[&name(QUEUES[0])],
             };
             self.apply_leader_command(LeaderCommand::GrantLease(GrantLease {
