@@ -50,11 +50,12 @@ test('a run is started with the keyboard alone, from the fields of its type', SH
   await type('Müller "M"', '', '\n');
   await expect(field(page, 'sku')).toBeFocused();
   await page.keyboard.type('1001');
-  await type('3', '', '', 'E', 'N', '', '', 'typed-1', 'customer=müller\nrush=true');
+  await type('3', '', '', 'E', 'N', '', '', 'typed-1', 'acme', 'customer=müller\nrush=true');
   await expectGoodLooks(page, 'start');
   await type('\n');
   const run = await shownRun(page);
   expect(run).toMatchObject({ id: 'typed-1', attributes: { customer: 'müller', rush: true } });
+  expect(run.tenant).toBe('acme');
   const lines = [{ sku: '1001', units: 3 }];
   expect(run.input).toEqual({ customer: 'Müller "M"', lines, delivery: 'Express', review: false });
   await shop.expectStatus('typed-1', 'completed');

@@ -130,6 +130,24 @@ async fn requests_streams_and_waits_for_views_are_refused_while_the_feature_leve
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_start_with_a_tenant_is_refused_while_the_feature_level_is_held() {
+    let folder = tempfile::tempdir().unwrap();
+    let (node, channel, _) = start_with_held_level(folder.path()).await;
+    let request = v1::StartRequest {
+        tenant: Some("acme".into()),
+        ..start("order-1")
+    };
+    let refused = RunsClient::new(channel).start(request).await.unwrap_err();
+    assert!(
+        refused
+            .message()
+            .contains("tenants need a newer feature level"),
+        "{refused}"
+    );
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_feature_level_does_not_rise_before_an_operator_releases_it() {
     let folder = tempfile::tempdir().unwrap();
     let (node, channel, status) = start_with_held_level(folder.path()).await;
