@@ -186,6 +186,7 @@ impl Consensus {
         let follower_reads = watch::Sender::new(());
         let network = Network {
             group: parts.group,
+            lease: parts.profile.lease(),
             acks: Arc::clone(&acks),
             log: Arc::clone(&parts.log),
             follower_reads: follower_reads.clone(),

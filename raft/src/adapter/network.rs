@@ -2,6 +2,7 @@
 //!
 //! No call opens a connection: all use the ones in `peer::connections`. The append stream has timeouts of its own.
 //! openraft's timeout is as short as a heartbeat interval, and would close the stream whenever a disk is slow.
+//! Heartbeats and votes have a whole lease, because openraft still counts answers that come after its timeouts.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -44,6 +45,7 @@ type Appends<'s> = BoxStream<'s, Rpc<AppendResult<Types>>>;
 /// Creates the clients of one group.
 pub(crate) struct Network {
     pub(crate) group: GroupId,
+    pub(crate) lease: Duration,
     pub(crate) peers: Arc<Peers>,
     pub(crate) pulses: Arc<Pulses>,
     pub(crate) acks: Arc<Acks>,
@@ -63,6 +65,7 @@ impl Network {
         Client {
             group: self.group,
             target: NodeId(target),
+            lease: self.lease,
             peer,
             peers: Arc::clone(&self.peers),
             pulses: Arc::clone(&self.pulses),
@@ -102,6 +105,7 @@ enum Kind {
 pub(crate) struct Client {
     group: GroupId,
     target: NodeId,
+    lease: Duration,
     /// The connection when this client was created, or why there was none.
     peer: Result<Arc<Peer>, String>,
     peers: Arc<Peers>,
@@ -134,18 +138,14 @@ impl Client {
         self.connection()
     }
 
-    async fn heartbeat(
-        &self,
-        request: AppendEntriesRequest<Types>,
-        timeout: Duration,
-    ) -> Rpc<AppendResult<Types>> {
+    async fn heartbeat(&self, request: AppendEntriesRequest<Types>) -> Rpc<AppendResult<Types>> {
         let (peer, address) = self.connection()?;
         let sent = self.acks.now(request.vote.leader_id.term);
         let beat = codec::append_to_wire(request, self.pulses.own_with_digests());
         let mut grpc = peer.consensus();
         let reply = grpc
             .heartbeat(addressed(beat, address))
-            .within(timeout)
+            .within(self.lease)
             .await?;
         self.pulses.receive(&peer, reply.pulse.as_ref());
         let result = codec::appended_from_wire(reply).map_err(|cause| network_error(&cause))?;
@@ -208,15 +208,15 @@ impl RaftNetworkV2<Types> for Client {
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<Types>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Rpc<AppendResult<Types>> {
-        self.heartbeat(request, option.hard_ttl()).await
+        self.heartbeat(request).await
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         mut requests: S,
-        option: RPCOption,
+        _: RPCOption,
     ) -> BoxFuture<'s, Rpc<Appends<'s>>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
@@ -237,9 +237,8 @@ impl RaftNetworkV2<Types> for Client {
                 let Some(request) = requests.next().await else {
                     return Ok(futures::stream::empty().boxed());
                 };
-                // openraft sends no other heartbeat until this one ends. The soft limit would be shorter than a round trip
-                // between distant sites.
-                let result = self.heartbeat(request, option.hard_ttl()).await?;
+                // openraft sends no other heartbeat until this one ends.
+                let result = self.heartbeat(request).await?;
                 Ok(futures::stream::iter([Ok(result)]).boxed())
             }
             .boxed(),
@@ -249,14 +248,14 @@ impl RaftNetworkV2<Types> for Client {
     async fn vote(
         &mut self,
         request: VoteRequest<Types>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Rpc<VoteResponse<Types>> {
         let (peer, address) = self.voter()?;
         let request = codec::vote_request_to_wire(&request, self.pulses.own());
         let mut grpc = peer.consensus();
         let reply = grpc
             .vote(addressed(request, address))
-            .within(option.hard_ttl())
+            .within(self.lease)
             .await?;
         self.pulses.receive(&peer, reply.pulse.as_ref());
         codec::vote_reply_from_wire(reply).map_err(|cause| network_error(&cause))
@@ -265,13 +264,13 @@ impl RaftNetworkV2<Types> for Client {
     async fn pre_vote(
         &mut self,
         request: VoteRequest<Types>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Rpc<VoteResponse<Types>> {
         let (peer, address) = self.voter()?;
         let request = codec::vote_request_to_wire(&request, self.pulses.own());
         let mut grpc = peer.consensus();
         let call = grpc.pre_vote(addressed(request, address));
-        let reply = call.within(option.hard_ttl()).await?;
+        let reply = call.within(self.lease).await?;
         self.pulses.receive(&peer, reply.pulse.as_ref());
         codec::vote_reply_from_wire(reply).map_err(|cause| network_error(&cause))
     }

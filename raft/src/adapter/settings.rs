@@ -47,8 +47,7 @@ impl Profile {
                 quorum_probe: ms(1000),
             },
             Self::Wan => Timings {
-                // A heartbeat is cancelled when the next one is due, and with 150 ms
-                // each way a response takes 300 ms.
+                // A heartbeat waits for the response to the one before, which takes 300 ms with 150 ms each way.
                 heartbeat: ms(400),
                 election_min: ms(1000),
                 election_max: ms(2000),

@@ -27,8 +27,9 @@ pub const CATCH_UP_MAX: Duration = Duration::from_mins(10);
 const SILENT_MAX: Duration = Duration::from_secs(30);
 /// A new node that restarts is back within this time. After that, nobody should wait for it without knowing.
 const RESTARTED_WITHIN: Duration = Duration::from_secs(3);
-/// How many entries it may lack when it begins to vote.
-const CAUGHT_UP_WITHIN: u64 = 1_000;
+/// How much later than the leader it may apply an entry when it begins to vote. The heartbeats that report this have
+/// further time.
+const LAG_MAX: Duration = Duration::from_secs(1);
 /// How long the voters may take to confirm a change, unless the caller sets another limit.
 pub const CHANGE_MAX: Duration = Duration::from_secs(30);
 pub(super) const CHECK_EVERY: Duration = Duration::from_millis(50);
@@ -196,7 +197,7 @@ impl<M: Machine> Groups<M> {
             let catching_up = async {
                 replica.consensus.add_learner(node.id, member).await?;
                 tokio::select! {
-                    caught_up = Self::catch_up(&replica, node.id, within) => caught_up,
+                    caught_up = Self::catch_up(&replica, node.id) => caught_up,
                     silent = self.lose_contact(group, node.id) => Err(silent),
                 }
             };
@@ -427,21 +428,19 @@ impl<M: Machine> Groups<M> {
         Ok(status)
     }
 
-    async fn catch_up(
-        replica: &Replica<M>,
-        id: NodeId,
-        within: Duration,
-    ) -> Result<(), MemberError> {
-        let may_end = move |status: &crate::replica::Status| {
-            let last = status.last_log.unwrap_or(0);
-            let matched = status.replication.get(&id).copied().flatten();
-            let has_caught_up = matched.is_some_and(|matched| matched + CAUGHT_UP_WITHIN >= last);
-            has_caught_up || !status.is_leader
-        };
-        if replica.consensus.wait_until(within, may_end).await {
-            return Self::leader_status(replica).map(drop); // the next leader continues the change
+    /// Waits until a new node has applied the log. A node that has only stored it could neither answer reads nor lead.
+    /// The log grows meanwhile, so this is repeated until it takes little time.
+    async fn catch_up(replica: &Replica<M>, id: NodeId) -> Result<(), MemberError> {
+        loop {
+            let (wanted, began) = (*replica.applied().borrow(), Instant::now());
+            while replica.consensus.pulses.applied_by(id) < Some(wanted) {
+                tokio::time::sleep(CHECK_EVERY).await;
+                Self::leader_status(replica)?; // the next leader continues the change
+            }
+            if began.elapsed() <= LAG_MAX + replica.consensus.cut_off_after {
+                return Ok(());
+            }
         }
-        Err(MemberError::Slow { node: id, within })
     }
 
     /// Returns when a node that joins has not responded for `SILENT_MAX`. Copying the state may take much longer, but the

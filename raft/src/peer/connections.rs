@@ -33,7 +33,7 @@ const FRAME_BYTES_MAX: u32 = 128 << 10;
 const KEEPALIVE_EVERY: Duration = Duration::from_secs(1);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// A node that stalls then finds a cancelled call for each heartbeat of each group. By default, more than 20 of them
+/// A node that stalls then finds the cancelled heartbeats of all groups. By default, more than 20 of them
 /// count as a flood, and close the connection. This is enough for 256 groups until the keepalive gives up.
 const CANCELLED_CALLS_MAX: usize = 16_384;
 

@@ -21,6 +21,7 @@ mod proposals;
 mod reads;
 mod recovery;
 mod restores;
+mod slow_nodes;
 mod state;
 mod suite;
 #[path = "../support/mod.rs"]
