@@ -137,3 +137,38 @@ fn a_killed_command_is_repeated(test: &TestCluster) {
     assert_eq!((lines.len(), runs.len()), (ROWS, ROWS));
     assert!(runs.iter().all(|run| run["generation"] == 1));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_row_has_the_tenant_in_its_column_or_that_of_the_command() {
+    let test = TestCluster::one_node().await;
+    test.wait_newest_level().await;
+    let _worker = test.worker("billing");
+    test.wait_served("invoice", 1).await;
+    let table = "id,customer_no,amount,Team\na,1,2, Müller GmbH\nb,1,2,\nc,1,2,x\nc,1,2,y\n";
+    let lines = [("d", json!(42)), ("e", json!(null)), ("f", json!(1.5))]
+        .map(|(id, team)| {
+            json!({ "id": id, "customer_no": "1", "amount": 2, "team": team }).to_string()
+        })
+        .join("\n");
+    for (rows, refusal) in [
+        (table, "with other values"),
+        (lines.as_str(), "its tenant is 1.5"),
+    ] {
+        let start = command_for(&test, rows);
+        test.call(&format!(
+            "{start} --tenant-column team --tenant others --yes"
+        ))
+        .exits_with(1, &["2 started", refusal]);
+    }
+    for (id, tenant) in [
+        ("a", "Müller GmbH"),
+        ("b", "others"),
+        ("d", "42"),
+        ("e", "others"),
+    ] {
+        assert_eq!(
+            test.call(&format!("run show {id} -o json")).json()["tenant"],
+            tenant
+        );
+    }
+}

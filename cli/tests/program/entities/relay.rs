@@ -1,6 +1,6 @@
 //! Nodes deliver the requests of workflows to another partition.
 
-use super::{Bank, SENDS, far_from_ada};
+use super::{ACCOUNT, Bank, DEPOSIT, SENDS, far_from_ada};
 
 const HOUR_MS: u64 = 3_600_000;
 
@@ -97,4 +97,28 @@ async fn a_deadlock_across_partitions_is_explained_and_ends_with_one_cancellatio
     bank.call("run cancel ada");
     assert_eq!(wait_for_deposit(&bank, 1).await, [10, 1]);
     assert_eq!(bank.call(&format!("run request {vault} deposit 2")), "2");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_entity_keeps_the_tenant_of_the_request_that_has_created_it() {
+    let mut bank = Bank::open(1).await;
+    bank.add_payer("").await;
+    bank.call("run request bob deposit 1 --start account --tenant globex");
+    let eve = bank.test.client.entity(ACCOUNT, "eve").tenant("initech");
+    eve.request(DEPOSIT, 1).await.unwrap();
+    for (account, tenant) in [
+        ("new", Some("acme")),
+        ("bob", Some("globex")),
+        ("eve", Some("initech")),
+        ("ada", None),
+    ] {
+        bank.call(&format!(
+            r#"run start pay ["{account}",{HOUR_MS}] --tenant acme --wait"#
+        ));
+        let shown = bank
+            .test
+            .call(&format!("run show {account} -o json"))
+            .json();
+        assert_eq!(shown["tenant"].as_str(), tenant, "{account}");
+    }
 }

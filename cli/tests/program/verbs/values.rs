@@ -409,3 +409,51 @@ fn the_python_worker_reads_the_same_file_as_all_other_programs_or_none() {
         assert!(is_refused || (meant.is_ok() && found == [key]), "{typed:?}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tenant_is_any_printable_text_or_an_integer_and_stays_after_a_restart() {
+    let (test, _worker) = cluster_that_checks_inputs().await;
+    for tenant in start_in_both_ways(&test, "text", "tenant", TYPED, "tenant").await {
+        assert_eq!(tenant, Ok(json!(NORMAL)));
+    }
+    for tenant in start_in_both_ways(&test, "blank", "tenant", " ", "tenant").await {
+        assert!(tenant.unwrap_err().contains("a tenant must not be empty"));
+    }
+    let start = |tenant: Value| json!({ "workflow": "order", "id": "number", "input": "plain", "tenant": tenant });
+    let refused = http(&test, "/runs", Some(start(json!(1.5))))
+        .await
+        .to_string();
+    assert!(
+        refused.contains("tenant") && refused.contains("a string or an integer"),
+        "{refused}"
+    );
+    http(&test, "/runs", Some(start(json!(42)))).await;
+    test.wait_status("number", Status::Completed).await;
+    test.call("run restart number").exits_with(0, &[]);
+    test.call("run show number").exits_with(0, &["tenant  42"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_runs_of_a_schedule_have_its_current_tenant() {
+    let (test, _worker) = cluster_that_checks_inputs().await;
+    let tenant_of_next_run = || {
+        let id = test.call("schedule trigger rare").stdout;
+        test.call(&format!("run show {} -o json", id.trim_end()))
+            .json()["tenant"]
+            .clone()
+    };
+    let update = async |body| http(&test, "/schedules/rare/update", Some(body)).await;
+    test.call("schedule create rare --workflow order --input plain --every 100000d --overlap allow --tenant acme").exits_with(0, &[]);
+    assert_eq!(update(json!({ "priority": 1 })).await["tenant"], "acme");
+    assert_eq!(tenant_of_next_run(), "acme");
+    assert_eq!(
+        update(json!({ "tenant": null })).await.get("tenant"),
+        Some(&Value::Null)
+    );
+    update(json!({ "tenant": 42 })).await;
+    test.call("schedule show rare")
+        .exits_with(0, &["tenant  42"]);
+    test.call("schedule update rare --unset tenant")
+        .exits_with(0, &[]);
+    assert_eq!(tenant_of_next_run(), Value::Null);
+}
