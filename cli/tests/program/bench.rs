@@ -148,6 +148,27 @@ fn large_compares_latencies_with_an_empty_and_a_full_store_and_then_restarts_and
 }
 
 #[test]
+fn backlog_reports_the_spread_over_workers_the_turn_of_a_small_tenant_and_a_failover() {
+    let args = "backlog --slow-runs 200 --step-ms 100 --runs 200";
+    let lines = bench(&args.split(' ').collect::<Vec<_>>(), "3");
+    let [spread, movable, backlog, small_tenant, draining, failover] = &lines[..] else {
+        panic!("{lines:?}");
+    };
+    for part in [spread, movable] {
+        // More than the ideal rate would mean that a worker has exceeded its capacity.
+        assert!(number(part, "/percent_of_ideal") <= 100.0, "{part}");
+    }
+    assert!(number(backlog, "/rss_mib/2") > 0.0);
+    // One run may have been on its way to the worker.
+    assert!(
+        number(small_tenant, "/steps_ahead") <= 1.0,
+        "{small_tenant}"
+    );
+    assert!(draining["runs_per_s"].is_number());
+    assert!(number(failover, "/urgent_ms") > 0.0);
+}
+
+#[test]
 fn sleepers_reports_the_memory_of_waiting_runs_and_how_late_a_burst_of_timers_fires() {
     let lines = bench(&["sleepers", "--runs", "50", "--due", "20"], "1");
     let [waiting, burst] = &lines[..] else {

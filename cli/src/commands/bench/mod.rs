@@ -1,5 +1,6 @@
 //! `holdfast bench`: benchmarks a cluster through its public interfaces.
 
+mod backlog;
 mod backup;
 mod cost;
 mod failover;
@@ -223,6 +224,8 @@ enum Benchmark {
         #[arg(long, default_value_t = 0)]
         due: u32,
     },
+    /// How a backlog spreads over workers and tenants, and what its size costs
+    Backlog(backlog::Backlog),
     /// Throughput and sizes while the number of stored runs grows
     Scale {
         /// Number of finished runs
@@ -330,6 +333,7 @@ impl Benchmark {
             | Self::Idle
             | Self::Sleepers { .. }
             | Self::Scale { .. }
+            | Self::Backlog(_)
             | Self::Large(_)
             | Self::Backup { .. }
             | Self::Table { .. }
@@ -417,6 +421,10 @@ impl Bench {
                 let key = cluster.api_key()?;
                 let measure = |duration| raft::measure(client, key.clone(), *conc, duration);
                 self.repeat(local, None, measure).await
+            }
+            Benchmark::Backlog(backlog) => {
+                let (local, duration) = (required(local)?, self.duration());
+                backlog.measure(local, client, duration, self.json).await
             }
             Benchmark::Idle => {
                 idle::measure(required(local)?, self.duration(), self.json).await;

@@ -79,7 +79,7 @@ impl Sleepers {
 }
 
 /// Calls this for the numbers of all runs, with several calls at a time.
-async fn for_each(
+pub(super) async fn for_each(
     message: &str,
     runs: u32,
     call: impl AsyncFn(u64) -> Result<(), Failure>,
