@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use holdfast::wire as v1;
 use parking_lot::Mutex;
+use tokio::time::{Instant, timeout_at};
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 use tonic_types::StatusExt;
@@ -75,7 +76,14 @@ impl ApiClient {
 
     /// Makes one call. `input` is the input of a start, or the payload of a signal if that is not its serial.
     pub async fn call(&self, address: &str, call: &Call, input: Option<&str>) -> CallResult {
-        match tokio::time::timeout(CALL_TIMEOUT, self.send(address, call, input)).await {
+        let deadline = Instant::now() + CALL_TIMEOUT;
+        let answer = timeout_at(deadline, self.send(address, call, input)).await;
+        if Instant::now() >= deadline {
+            // TCP doubles its pause after each lost packet, also from one fault to the next. Later calls on this
+            // connection could wait for that without ever reaching the node.
+            self.nodes.lock().remove(address);
+        }
+        match answer {
             Ok(Ok(result)) => result,
             Ok(Err(status)) => result_of_error(call, &status),
             Err(_) => CallResult::error(outcome_without_answer(call), "timeout".to_string()),

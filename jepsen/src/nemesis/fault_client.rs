@@ -16,6 +16,8 @@ use crate::records::{Answer, Call, Outcome};
 /// Another fault may prevent answers for some of this time.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// A cluster that serves no calls for longer than this is not waited for.
+const DOWN_TIME_MAX: Duration = Duration::from_mins(1);
 
 pub(super) struct FaultClient {
     clients: Arc<Clients>,
@@ -125,25 +127,59 @@ impl FaultClient {
         }
     }
 
-    /// Waits until its run has ended. Returns the last known status, or `NONE` if there is no such run.
+    /// Waits until its run has ended. Returns the last known status, or `NONE` if there is no such run. The
+    /// time in which other faults keep the cluster from answering does not count.
     pub(super) async fn wait_for_end(&mut self, timeout: Duration) -> Option<String> {
-        let deadline = Instant::now() + timeout;
+        let mut limit = TimeLimit::new(Instant::now(), timeout);
         let call = Call::Result {
             run: self.run.clone(),
         };
         let mut last_status = None;
         loop {
-            match self.call(&call, None).await.answer {
+            let answer = self.call(&call, None).await.answer;
+            limit.count_call(Instant::now(), answer.as_ref());
+            match answer {
                 Some(Answer::Run { status, .. }) if is_final(&status) => return Some(status),
                 Some(Answer::Run { status, .. }) => last_status = Some(status),
                 Some(Answer::NoRun) => return Some("NONE".to_owned()),
                 _ => {}
             }
-            if Instant::now() > deadline {
+            if limit.is_over() {
                 return last_status;
             }
             tokio::time::sleep(RETRY_DELAY).await;
         }
+    }
+}
+
+/// A time limit that runs only while the cluster answers.
+struct TimeLimit {
+    up_time_left: Duration,
+    down_time_left: Duration,
+    counted_until: Instant,
+}
+
+impl TimeLimit {
+    fn new(now: Instant, timeout: Duration) -> Self {
+        Self {
+            up_time_left: timeout,
+            down_time_left: DOWN_TIME_MAX,
+            counted_until: now,
+        }
+    }
+
+    /// Counts the time since the end of the call before this one.
+    fn count_call(&mut self, ended_at: Instant, answer: Option<&Answer>) {
+        let left = match answer {
+            Some(_) => &mut self.up_time_left,
+            None => &mut self.down_time_left,
+        };
+        *left = left.saturating_sub(ended_at - self.counted_until);
+        self.counted_until = ended_at;
+    }
+
+    fn is_over(&self) -> bool {
+        self.up_time_left.is_zero() || self.down_time_left.is_zero()
     }
 }
 
@@ -160,6 +196,22 @@ fn is_answer(result: &CallResult) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_time_in_which_the_cluster_is_down_does_not_count_for_a_run() {
+        let began = Instant::now();
+        let at = |seconds| began + Duration::from_secs(seconds);
+        let mut limit = TimeLimit::new(began, Duration::from_secs(40));
+        limit.count_call(at(36), None);
+        limit.count_call(at(75), Some(&Answer::NoRun));
+        assert!(!limit.is_over());
+        limit.count_call(at(76), Some(&Answer::NoRun));
+        assert!(limit.is_over());
+
+        let mut limit = TimeLimit::new(began, Duration::from_secs(40));
+        limit.count_call(began + DOWN_TIME_MAX, None);
+        assert!(limit.is_over(), "the cluster stays down");
+    }
 
     #[test]
     fn a_call_is_repeated_until_it_succeeds_or_its_content_is_refused() {

@@ -272,3 +272,16 @@ async fn after_a_broken_connection_a_change_is_unknown_and_a_read_has_failed() {
     assert_eq!(make_call(port, get).await.0, Outcome::Fail);
     breaking.abort();
 }
+
+#[tokio::test]
+async fn a_connection_on_which_a_call_has_timed_out_is_not_used_again() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let (api, call) = (ApiClient::default(), cancel());
+    let (first, _silent) = tokio::join!(api.call(&address, &call, None), listener.accept());
+    assert_eq!(first.outcome, Outcome::Info);
+    tokio::select! {
+        second = api.call(&address, &call, None) => panic!("no new connection: {second:?}"),
+        _ = listener.accept() => {}
+    }
+}
