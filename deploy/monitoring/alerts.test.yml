@@ -125,6 +125,22 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="HoldfastNoLeader", alertstate="firing", group="1", severity="critical"}', value: 1 }
 
+  - name: an old backlog causes an alert that outlasts a failover, and so do steps at limits without a worker
+    interval: 5s
+    input_series:
+      - { series: 'holdfast_oldest_ready_age_seconds{group="1", queue="books"}', values: "1000x100 0x3 1000x100" }
+      - { series: 'holdfast_workers_connected{group="1", queue="books"}', values: "2x100 0x3 2x100" }
+      - { series: 'holdfast_oldest_ready_age_seconds{group="1", queue="orders"}', values: "600x240" }
+      - { series: 'holdfast_workers_connected{group="1", queue="orders"}', values: "2x240" }
+      - { series: 'holdfast_queue_steps_at_limits{group="1", queue="mail"}', values: "3x240" }
+      - { series: 'holdfast_workers_connected{group="1", queue="mail"}', values: "0x240" }
+    promql_expr_test:
+      - expr: count by (alertname, queue) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="HoldfastBacklogOld", queue="books"}', value: 1 }
+          - { labels: '{alertname="HoldfastQueueWithoutWorker", queue="mail"}', value: 1 }
+
   - name: a service that fails or refuses all calls causes alerts, although no run is paused
     interval: 5s
     input_series:

@@ -138,11 +138,22 @@ groups:
   - name: holdfast-runs
     rules:
       - alert: HoldfastQueueWithoutWorker
-        expr: sum by (queue) (holdfast_queue_depth) > 0 and sum by (queue) (holdfast_workers_connected) == 0
+        expr: |
+          (sum by (queue) (holdfast_queue_depth) > 0 or sum by (queue) (holdfast_queue_steps_at_limits) > 0)
+            and sum by (queue) (holdfast_workers_connected) == 0
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "Work waits in queue {{ $labels.queue }}, and no worker serves it"
+      - alert: HoldfastBacklogOld
+        # The last minute counts, so that a failover does not end the alert.
+        expr: |
+          max by (queue) (max_over_time(holdfast_oldest_ready_age_seconds[1m])) > 900
+            and max by (queue) (max_over_time(holdfast_workers_connected[1m])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Work has waited in queue {{ $labels.queue }} for {{ $value | humanizeDuration }}, although the queue has workers"
       - alert: HoldfastRunsStranded
         expr: sum by (workflow, version) (holdfast_runs_stranded) > 0
         for: 5m

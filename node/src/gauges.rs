@@ -3,6 +3,7 @@
 //! They slow down no command. Only the leader of a partition shows numbers that come from its rows. The other nodes
 //! show zero, so a sum over the nodes is right.
 
+mod queues;
 mod schedules;
 
 use std::{
@@ -10,7 +11,6 @@ use std::{
     time::Duration,
 };
 
-use holdfast_proto::v1;
 use holdfast_raft::{Freshness, Groups, NodeId, Progress, Verdict};
 use holdfast_scheduler::{
     reply::Status,
@@ -60,10 +60,11 @@ pub(crate) async fn refresh(api: &Api, labels: &KnownLabels) {
     for partition in api.partitions.all() {
         update_consensus(&partition, labels);
         let rows = async {
+            // First, because autoscalers act on these, and a limit with very many keys can take all of the time.
+            queues::update(api, &partition, labels).await;
             update_runs(&partition, labels).await;
             schedules::update(&partition, labels).await;
             update_limits(api, &partition, labels).await;
-            update_work(api, &partition, labels).await;
         };
         drop(tokio::time::timeout(READ_TIMEOUT, rows).await);
     }
@@ -342,61 +343,6 @@ async fn update_limits(api: &Api, partition: &Partition, labels: &KnownLabels) {
     let group = partition.number;
     labels.set(("holdfast_limit_waiting", "limit"), group, waiting);
     labels.set(("holdfast_limit_closed", "limit"), group, closed);
-}
-
-/// Updates the gauges about queues, workers and leases, as the leader of the partition sees them.
-#[expect(clippy::cast_precision_loss, reason = "gauges")]
-async fn update_work(api: &Api, partition: &Partition, labels: &KnownLabels) {
-    let (mut queues, mut leases) = (Vec::new(), LeaseCounts::default());
-    if partition.is_led_here() {
-        let (Ok(reply), Ok(held)) = (
-            api.queues(partition, Freshness::Stale).await,
-            api.lease_counts(partition).await,
-        ) else {
-            return; // This node has lost the leadership. The next refresh shows zero.
-        };
-        (queues, leases) = (reply.queues, held);
-    }
-    let now = partition.clock.now().unwrap_or_default();
-    let oldest_age = |queue: &v1::QueueInfo| match queue.oldest_ready_unix_ms {
-        0 => 0.0,
-        since => now.since(Timestamp(since)).0 as f64 / 1000.0,
-    };
-    // Queues that share a label are combined by `combine`.
-    let by_queue = |metric, value: &dyn Fn(&v1::QueueInfo) -> f64, combine: fn(f64, f64) -> f64| {
-        let mut values = BTreeMap::new();
-        for queue in &queues {
-            let combined = values.entry(name_label("queue", &queue.name)).or_default();
-            *combined = combine(*combined, value(queue));
-        }
-        labels.set((metric, "queue"), partition.number, values);
-    };
-    let sum = |left, right| left + right;
-    by_queue("holdfast_queue_depth", &|queue| queue.depth as f64, sum);
-    by_queue(
-        "holdfast_workers_connected",
-        &|queue| f64::from(queue.workers),
-        sum,
-    );
-    by_queue("holdfast_oldest_ready_age_seconds", &oldest_age, f64::max);
-    let group = || partition.number.to_string();
-    for (kind, count) in [("drive", leases.drives), ("step", leases.steps)] {
-        gauge!("holdfast_leases_live", "group" => group(), "kind" => kind).set(count as f64);
-    }
-    let slots: u64 = queues.iter().map(|queue| queue.slots).sum();
-    let free = slots.saturating_sub(leases.steps);
-    for (state, count) in [("busy", leases.steps), ("free", free)] {
-        gauge!("holdfast_worker_slots", "group" => group(), "state" => state).set(count as f64);
-    }
-}
-
-/// The number of live leases.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct LeaseCounts {
-    /// Leases to drive a run.
-    pub drives: u64,
-    /// Leases to execute a step, a probe or an undo.
-    pub steps: u64,
 }
 
 #[cfg(test)]

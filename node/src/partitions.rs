@@ -20,10 +20,10 @@ use holdfast_codec::wire::{self, offers::Offers};
 use holdfast_proto::v1::{self, to_worker::Message};
 use holdfast_raft::{NodeId, ProposeError, Replica, Verdict};
 use holdfast_scheduler::{
-    entry::{ClientCommand, StorePart},
-    explain::Queues,
-    ids::{LimitName, PartitionId, RequestId, RunId, SerialKey, Ticket},
-    memory_indexes::MemoryIndexes,
+    entry::{ClientCommand, StorePart, Work},
+    explain::{Queues, VisitPartition},
+    ids::{LimitName, PartitionId, RequestId, RunId, SerialKey, SessionId, Ticket},
+    memory_indexes::{MemoryIndexes, Places},
     rows::{Fault, ReadRows, TypedRows},
     time::Timestamp,
     values::outgoing::OutgoingKey,
@@ -267,7 +267,7 @@ pub struct PartitionQueues {
 }
 
 impl PartitionQueues {
-    /// Lets an explanation follow requests into other partitions, as far as the reader may see their runs.
+    /// Lets an explanation follow requests and workers into other partitions, as far as the reader may see their runs.
     #[must_use]
     pub fn across(self, partitions: &Arc<Partitions>, reader: Reader) -> Self {
         let others = Some((Arc::clone(partitions), reader));
@@ -286,6 +286,28 @@ impl Queues for PartitionQueues {
 
     fn first_of_key(&self, key: &SerialKey) -> Option<RunId> {
         self.indexes.read().first_of_key(key)
+    }
+
+    fn places(&self, session: SessionId) -> Places {
+        self.indexes.read().places(session)
+    }
+
+    fn oldest_attempts(&self, session: SessionId, max: usize) -> Vec<Work> {
+        self.indexes.read().oldest_attempts(session, max)
+    }
+
+    /// Their replicas on this node may lag behind.
+    fn visit_other_partitions(&self, visit: &mut VisitPartition<'_>) -> Result<(), Fault> {
+        let all = self
+            .others
+            .iter()
+            .flat_map(|(partitions, _)| partitions.all());
+        for other in all.filter(|other| !Arc::ptr_eq(&other.indexes, &self.indexes)) {
+            other
+                .replica
+                .look(|rows| visit(&SnapshotRows(rows), &other.queues()))?;
+        }
+        Ok(())
     }
 
     /// The replica on this node may lag behind. If it cannot be read, the explanation only lacks the cycle.

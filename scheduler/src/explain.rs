@@ -4,26 +4,25 @@ mod for_log;
 mod for_reader;
 mod pause;
 mod requests;
+mod room;
 mod sent;
 mod signals;
 mod undoing;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    commands::{lost_lease::LOST_WORKERS, stopping_attempts},
+    commands::{lost_lease::LOST_WORKERS, room::places_of, stopping_attempts},
     effect::Needs,
+    entry::Work,
     ids::{LimitName, Name, OperationNo, Protocol, RunId, SerialKey, SessionId, Ticket, Version},
-    memory_indexes::MemoryIndexes,
+    memory_indexes::{MemoryIndexes, Places},
     reply::End,
     rows::{Fault, ReadRows, TypedRows},
     time::{Millis, Timestamp, format_span},
     values::{
         limit::Limit,
-        run::{FinishedRun, Mode, OpenKind, OpenOperation, Run, Session},
+        run::{FinishedRun, Mode, OpenKind, OpenOperation, Run},
         run_order::QueuePlace,
         step::{AttemptState, Attempts, Phase, Step},
     },
@@ -44,12 +43,22 @@ pub trait Queues {
     fn queue_position(&self, limit: &LimitName, place: QueuePlace) -> Option<usize>;
     fn serial_position(&self, key: &SerialKey, ticket: Ticket) -> Option<usize>;
     fn first_of_key(&self, key: &SerialKey) -> Option<RunId>;
+    fn places(&self, session: SessionId) -> Places;
+    /// The steps and undos that a session has executed for the longest time.
+    fn oldest_attempts(&self, session: SessionId, max: usize) -> Vec<Work>;
+
+    /// Visits the other partitions, with which this one shares its workers.
+    fn visit_other_partitions(&self, _visit: &mut VisitPartition<'_>) -> Result<(), Fault> {
+        Ok(())
+    }
 
     /// `views::awaited_runs` of a run that another partition has, if the reader may see it.
     fn awaited_in_other_partition(&self, _run: &RunId) -> Vec<RunId> {
         Vec::new()
     }
 }
+
+pub type VisitPartition<'a> = dyn FnMut(&dyn ReadRows, &dyn Queues) -> Result<(), Fault> + 'a;
 
 impl Queues for MemoryIndexes {
     fn queue_position(&self, limit: &LimitName, place: QueuePlace) -> Option<usize> {
@@ -60,6 +69,15 @@ impl Queues for MemoryIndexes {
     }
     fn first_of_key(&self, key: &SerialKey) -> Option<RunId> {
         self.first_of_key(key)
+    }
+    fn places(&self, session: SessionId) -> Places {
+        places_of(self, session)
+    }
+    fn oldest_attempts(&self, session: SessionId, max: usize) -> Vec<Work> {
+        let leases = self.leases.get(&session).into_iter().flatten();
+        let work = leases.map(|(_, (work, _))| work);
+        let attempts = work.filter(|work| !matches!(work, Work::Run(_)));
+        attempts.take(max).cloned().collect()
     }
 }
 
@@ -96,6 +114,7 @@ pub fn run_for<R: ReadRows + ?Sized>(
             let next_version = run.folded.next_version;
             evidence.extend(next_version.map(|next| format!("moves to v{next} at its next fold")));
             evidence.extend(unserved_steps(reader, rows, run)?);
+            evidence.extend(room::evidence(reader, rows, queues, run, now)?);
             Ok(Explanation { sentence, evidence })
         }
     }
@@ -177,10 +196,7 @@ fn explain_open_run<R: ReadRows + ?Sized>(
                     format_span(now.since(oldest.unwrap_or(drive.since)))
                 )
             }
-            (Some(drive), _) => {
-                let worker = describe_worker(rows, drive.session)?;
-                format!("running workflow code on {worker}")
-            }
+            (Some(drive), _) => room::explain_driver(rows, run, drive.session, now)?,
         },
     })
 }
@@ -273,6 +289,8 @@ fn explain_missing_driver<R: ReadRows + ?Sized>(
         )
     } else if run.is_exclusive() {
         format!("waiting for {waited} for an idle worker: workers were lost while running it")
+    } else if room::has_capacity(rows, &run.driver_needs())? {
+        format!("waiting for {waited} for room at a worker of {name}@v{version}")
     } else {
         format!("waiting for {waited} for a free worker: all workers of {name}@v{version} are busy")
     })
@@ -292,8 +310,7 @@ fn explain_missing_workflow<R: ReadRows + ?Sized>(
 }
 
 fn is_served<R: ReadRows + ?Sized>(rows: &R, needs: &Needs) -> Result<bool, Fault> {
-    let can_take = |session: &Arc<Session>| session.can_take(needs);
-    Ok(views::sessions(rows)?.iter().any(can_take))
+    Ok(views::first_session_for(rows, needs)?.is_some())
 }
 
 /// For each queue whose workers do not serve a step, lists the steps that they have registered. Most
@@ -466,8 +483,8 @@ fn explain_step<R: ReadRows + ?Sized>(
         },
         AttemptState::Scheduled { .. } => {
             let queue = step.queue.as_ref().unwrap_or(&run.queue);
-            if is_served(rows, &run.step_needs(step))? {
-                format!("step {name} is waiting for a free worker on queue {queue} for {waited}")
+            if let Some(awaited) = room::awaited(rows, &run.step_needs(step))? {
+                format!("step {name} is waiting for {awaited} on queue {queue} for {waited}")
             } else {
                 format!("no worker serves step {name} on queue {queue} (waiting for {waited})")
             }

@@ -5,6 +5,7 @@
 //! without reading the runs that only wait.
 
 mod deadlines;
+mod limited_steps;
 mod ready;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +17,7 @@ use crate::{
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, TypedRows},
     time::Timestamp,
     values::{
+        capacity::Capacity,
         ready_work::ReadyWork,
         run::{LimitWaiter, LiveLease, Run},
         run_order::QueuePlace,
@@ -24,6 +26,7 @@ use crate::{
 };
 
 pub use deadlines::Deadlines;
+pub use limited_steps::LimitedSteps;
 pub use ready::{ClassCounts, ReadyIndex};
 
 /// Positions in queues are counted no further than this, because nothing is applied meanwhile.
@@ -49,6 +52,7 @@ pub struct MemoryIndexes {
     pub suspects: BTreeMap<ProcessId, BTreeSet<RunId>>,
     /// The runs that wait for a worker whose code fits their journal (`Run::refused_by`).
     pub diverged: BTreeSet<RunId>,
+    pub limited_steps: LimitedSteps,
 }
 
 /// What counts against the capacity of a worker.
@@ -57,6 +61,13 @@ pub struct Places {
     pub attempts: u32,
     /// Each keeps a place for the step that its function may request (`Run::idle_driver`).
     pub idle_drivers: u32,
+}
+
+impl Places {
+    /// The places in use, as operators see them. A worker without a capacity keeps none for its drivers.
+    pub fn in_use(self, capacity: Option<Capacity>) -> u32 {
+        self.attempts + capacity.map_or(0, |capacity| self.idle_drivers + capacity.stopping)
+    }
 }
 
 /// What the indexes have of an open run, for a replica that stores it.
@@ -142,6 +153,7 @@ impl MemoryIndexes {
         self.update_deadlines(old, new, effects);
         self.update_suspects(old, new);
         self.update_diverged(old, new);
+        self.limited_steps.update(old, new);
     }
 
     /// The position of a step in the queue of a limit, from 1. `None` if it does not wait there, or

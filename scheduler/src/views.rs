@@ -23,6 +23,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::{
+    effect::Needs,
     ids::{Generation, Name, RunId, Seq, SessionId, Version},
     reply::{JournalRow, Status},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, TypedRows},
@@ -202,6 +203,23 @@ pub fn sessions<R: ReadRows + ?Sized>(rows: &R) -> Result<Vec<Arc<Session>>, Fau
         true
     })?;
     Ok(sessions)
+}
+
+/// The oldest session that can take such work.
+pub fn first_session_for<R: ReadRows + ?Sized>(
+    rows: &R,
+    needs: &Needs,
+) -> Result<Option<Arc<Session>>, Fault> {
+    let mut found = None;
+    let all = KeyRange::starting_at(Key::Session(SessionId(0)), PrefixDepth::Kind);
+    rows.scan(&all, &mut |_, row| {
+        let Row::Session(session) = row else {
+            return false;
+        };
+        found = session.can_take(needs).then_some(session);
+        found.is_none()
+    })?;
+    Ok(found)
 }
 
 /// The newest value that a run published under a name.

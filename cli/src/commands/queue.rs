@@ -1,18 +1,20 @@
 //! `holdfast queue`: lists queues with the work that waits in them.
 
+use std::collections::BTreeMap;
+
 use holdfast::wire;
 use holdfast_proto::resources::workers;
 
 use crate::{
-    output::{self, Failure},
+    output::{self, Failure, Format},
     settings::Globals,
     terminal::{self, Mark},
-    time,
+    time, words,
 };
 
 #[derive(clap::Subcommand)]
 pub enum Queue {
-    /// List queues with their depth, oldest entry and workers
+    /// List queues with their depth, oldest entry, workers and capacity
     #[command(after_help = "Examples:\n  holdfast queue list\n  holdfast queue list -o json")]
     List,
 }
@@ -23,9 +25,60 @@ impl Queue {
         let Self::List = self;
         let reply = client.list_queues(wire::ListQueuesRequest {}).await?;
         let to_json = |queue: &wire::QueueInfo| workers::Queue::from(queue.clone());
-        let header = ["QUEUE", "DEPTH", "OLDEST", "WORKERS", "SLOTS", "PARTITION"];
-        output::print_rows_as(globals.output, &header, &reply.queues, to_json, cells);
+        let mut queues = reply.queues;
+        if globals.output == Format::Table {
+            queues = join_partitions(queues);
+        }
+        let header = [
+            "QUEUE",
+            "DEPTH",
+            "LOCAL STEPS",
+            "OLDEST",
+            "AT LIMITS",
+            "WORKERS",
+            "IN USE",
+            "CAPACITY",
+        ];
+        output::print_rows_as(globals.output, &header, &queues, to_json, cells);
         Ok(())
+    }
+}
+
+/// Adds up the work of all partitions. They have the same workers, which count once.
+fn join_partitions(parts: Vec<wire::QueueInfo>) -> Vec<wire::QueueInfo> {
+    let mut queues: BTreeMap<String, wire::QueueInfo> = BTreeMap::new();
+    for part in parts {
+        let join = |queue: &mut wire::QueueInfo| {
+            queue.depth += part.depth;
+            queue.local_steps += part.local_steps;
+            queue.steps_at_limits += part.steps_at_limits;
+            let in_use = queue.places_in_use.zip(part.places_in_use);
+            queue.places_in_use = in_use.map(|(left, right)| left + right);
+            let times = [queue.oldest_ready_unix_ms, part.oldest_ready_unix_ms];
+            let times = times.into_iter().filter(|since| *since > 0);
+            queue.oldest_ready_unix_ms = times.min().unwrap_or(0);
+            if part.workers > queue.workers {
+                queue.workers = part.workers;
+                queue.workers_without_capacity = part.workers_without_capacity;
+                queue.capacity = part.capacity;
+            }
+        };
+        queues
+            .entry(part.name.clone())
+            .and_modify(join)
+            .or_insert(part);
+    }
+    queues.into_values().collect()
+}
+
+fn capacity(queue: &wire::QueueInfo) -> String {
+    match (queue.capacity, queue.workers_without_capacity) {
+        (0, _) if queue.workers > 0 => "not set".to_owned(),
+        (capacity, 0) => capacity.to_string(),
+        (capacity, others) => format!(
+            "{capacity}, and {} without",
+            words::count(others as usize, "worker")
+        ),
     }
 }
 
@@ -37,9 +90,13 @@ fn cells(queue: &wire::QueueInfo) -> Vec<String> {
     vec![
         queue.name.clone(),
         queue.depth.to_string(),
+        queue.local_steps.to_string(),
         time::display_or_dash(queue.oldest_ready_unix_ms),
+        queue.steps_at_limits.to_string(),
         workers,
-        queue.slots.to_string(),
-        queue.partition.to_string(),
+        queue
+            .places_in_use
+            .map_or("unknown".to_owned(), |places| places.to_string()),
+        capacity(queue),
     ]
 }

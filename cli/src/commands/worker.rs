@@ -18,7 +18,7 @@ use crate::{
 
 #[derive(clap::Subcommand)]
 pub enum Worker {
-    /// List workers with their slots and status
+    /// List workers with their status, attempts in progress and capacity
     #[command(
         after_help = "Examples:\n  holdfast worker list\n  holdfast worker list --queue orders -o json"
     )]
@@ -59,7 +59,7 @@ impl Worker {
                 if let Some(queue) = queue {
                     sessions.retain(|session| session.queue == queue);
                 }
-                list(globals.output, &sessions);
+                list(globals.output, sessions);
                 Ok(())
             }
             Self::Show { id } => {
@@ -95,27 +95,59 @@ fn status(session: &WorkerInfo) -> String {
     }
 }
 
-fn list(format: Format, sessions: &[WorkerInfo]) {
+/// A table has a row for each process, because all partitions share its capacity. The other formats have its sessions.
+fn list(format: Format, mut workers: Vec<WorkerInfo>) {
+    if format == Format::Table {
+        workers = join_partitions(workers);
+    }
     let header = [
         "WORKER",
         "QUEUE",
         "STATUS",
-        "SLOTS",
-        "IN USE",
+        "RUNS",
+        "ATTEMPTS",
+        "CAPACITY",
         "LAST HEARTBEAT",
-        "PARTITION",
     ];
-    output::print_rows_as(format, &header, sessions, to_json, |session| {
+    let count = |count: Option<u32>| count.map_or("unknown".to_owned(), |count| count.to_string());
+    output::print_rows_as(format, &header, &workers, to_json, |worker| {
         vec![
-            session.name.clone(),
-            session.queue.clone(),
-            status(session),
-            session.slots.to_string(),
-            session.holding.to_string(),
-            time::display_or_dash(session.last_beat_unix_ms),
-            session.partition.to_string(),
+            worker.name.clone(),
+            worker.queue.clone(),
+            status(worker),
+            count(worker.runs),
+            count(worker.attempts),
+            capacity(worker),
+            time::display_or_dash(worker.last_beat_unix_ms),
         ]
     });
+}
+
+/// Adds up the sessions of each process. It gets the worst status and the oldest heartbeat.
+fn join_partitions(sessions: Vec<WorkerInfo>) -> Vec<WorkerInfo> {
+    let add = |left: Option<u32>, right: Option<u32>| Some(left? + right?);
+    let mut workers: BTreeMap<(String, String), WorkerInfo> = BTreeMap::new();
+    for session in sessions {
+        let join = |worker: &mut WorkerInfo| {
+            worker.runs = add(worker.runs, session.runs);
+            worker.attempts = add(worker.attempts, session.attempts);
+            worker.connected &= session.connected;
+            worker.leaving |= session.leaving;
+            worker.last_beat_unix_ms = worker.last_beat_unix_ms.min(session.last_beat_unix_ms);
+        };
+        let key = (session.name.clone(), session.process.clone());
+        workers.entry(key).and_modify(join).or_insert(session);
+    }
+    workers.into_values().collect()
+}
+
+/// Slots bound all attempts of a worker only if it has no runs of its own.
+fn capacity(worker: &WorkerInfo) -> String {
+    match worker.capacity {
+        Some(capacity) => capacity.to_string(),
+        None if worker.workflows.is_empty() => words::count(worker.slots as usize, "slot"),
+        None => "not set".to_owned(),
+    }
 }
 
 fn to_json(session: &WorkerInfo) -> workers::Worker {
@@ -156,9 +188,12 @@ fn print_process(sessions: &[&WorkerInfo]) {
         .map(|workflow| format!("{}@v{}", workflow.name, workflow.version))
         .collect();
     output::print(format!(
-        "{}  queue {}  {} slots",
-        worker.name, worker.queue, worker.slots
+        "{}  queue {}  capacity {}",
+        worker.name,
+        worker.queue,
+        capacity(worker)
     ));
+    output::print(format!("slots  {} for steps from the queue", worker.slots));
     output::print(format!("process  {}", worker.process));
     output::print(format!("workflows  {}", workflows.join(" ")));
     output::print(format!("steps  {}", worker.steps.join(" ")));

@@ -1,5 +1,7 @@
 //! `docs/reference/metrics.md` lists exactly the metrics that nodes and workers export; dashboard and alerts use no others.
 
+mod capacity;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::Write,
@@ -13,7 +15,7 @@ use holdfast_local::cluster::{Process, ProcessSpec, free_port};
 use holdfast_node::telemetry::catalogue::SECTIONS;
 use serde_json::Value;
 
-use crate::support::{ClusterOptions, TIMEOUT, TestCluster, worker_client};
+use crate::support::{ClusterOptions, TIMEOUT, TestCluster, worker_client, worker_kind};
 
 const ORDER: Workflow<u32, u32> = Workflow::new("order");
 const SHIPMENT: Workflow<u32, ()> = Workflow::new("shipment");
@@ -57,8 +59,13 @@ fn worker_process() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     runtime.block_on(async {
         let client = worker_client().await;
-        let worker = Worker::new(&client, "orders").workflow(ORDER, order);
-        worker.step(PAY, pay).run().await.unwrap();
+        let worker = match worker_kind().as_str() {
+            "orders" => Worker::new(&client, "orders")
+                .workflow(ORDER, order)
+                .step(PAY, pay),
+            _ => capacity::worker(&client),
+        };
+        worker.run().await.unwrap();
     });
 }
 
@@ -307,6 +314,7 @@ async fn docs_metrics_md_lists_exactly_what_nodes_export_and_nothing_else_is_use
     for path in [
         "deploy/monitoring/grafana/holdfast-overview.json",
         "deploy/monitoring/alerts.yml",
+        "docs/operate/autoscale.md",
         "docs/operate/monitor.md",
         "README.md",
     ] {

@@ -1,8 +1,9 @@
 //! Implements the `Workers` and `Queues` services: workers, their leases, and the work that waits for them.
 //!
-//! Sessions and queues come from rows. Leases and waiting work come from the leader task, which
-//! keeps them in memory.
+//! Sessions and queues come from rows. Leases come from the indexes in memory, and heartbeats and waiting work from
+//! the leader task.
 
+mod queues;
 pub(super) mod routes;
 
 use std::{
@@ -19,10 +20,10 @@ use holdfast_proto::{
 };
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
-    effect::Needs,
+    commands::room::places_of,
     entry::Work,
-    ids::{Fence, Name, Version},
-    leader::{Overview, SessionOverview},
+    ids::{Fence, Name},
+    leader::Overview,
     time::Timestamp,
     values::run::Session,
     views,
@@ -36,11 +37,13 @@ use super::{
     requested_freshness, status,
 };
 use crate::{
-    gauges::LeaseCounts,
     leader::ToLeader,
     partitions::{FIRST_PARTITION, Partition},
     streams::Outgoing,
 };
+
+/// A list names this many leases of each session, and counts the others.
+const LEASES_NAMED_MAX: usize = 100;
 
 pub struct WorkersApi(pub Arc<Api>);
 pub struct QueuesApi(pub Arc<Api>);
@@ -212,10 +215,10 @@ impl Api {
         let leader_view = leader_view(partition).await?;
         let now = partition.clock.now().unwrap_or_default();
         let workers = sessions.iter().map(|session| {
-            let holder = leader_view.sessions.get(&session.id);
+            let silent_ms = leader_view.silent_ms.get(&session.id).copied();
             let stream = partition.streams.of(session.id);
             let sdk = stream.map(|stream| stream.worker().sdk.clone());
-            worker_info(partition.number, session, holder, sdk, now)
+            worker_info(partition, session, silent_ms, sdk, now)
         });
         Ok(v1::ListWorkersReply {
             positions: vec![position],
@@ -234,11 +237,8 @@ impl Api {
         let (mut sessions, _) = read.await?;
         let name = request.worker.as_str();
         sessions.retain(|s| s.worker.as_str() == name || s.process.as_str() == name);
-        let overview = leader_view(partition).await?.sessions;
-        sessions.retain(|session| {
-            let known = overview.get(&session.id);
-            known.is_some_and(|known| known.silent_ms.is_some())
-        });
+        let connected = leader_view(partition).await?.silent_ms;
+        sessions.retain(|session| connected.contains_key(&session.id));
         let drain = v1::Drain {
             grace_ms: request.grace_ms,
         };
@@ -264,98 +264,9 @@ impl Api {
         let processes = sessions.iter().map(|session| session.process.to_string());
         Ok(processes.collect())
     }
-
-    /// The number of leases that workers hold in a partition.
-    pub(crate) async fn lease_counts(&self, partition: &Partition) -> Result<LeaseCounts, Status> {
-        let leader_view = leader_view(partition).await?;
-        let mut held = LeaseCounts::default();
-        for holder in leader_view.sessions.values() {
-            held.drives += holder.drives as u64;
-            held.steps += (holder.count - holder.drives) as u64;
-        }
-        Ok(held)
-    }
-
-    /// The queues of a partition, with the work that waits in each and the workers that serve it.
-    pub(crate) async fn queues(
-        &self,
-        partition: &Partition,
-        freshness: Freshness,
-    ) -> Result<v1::ListQueuesReply, Status> {
-        let read = self.read(partition, freshness, |rows| {
-            Ok((views::sessions(rows)?, views::workflows(rows)?))
-        });
-        let ((sessions, workflows), position) = read.await?;
-        let leader_view = leader_view(partition).await?;
-        let mut queue_of_version: BTreeMap<(Name, Version), Name> = BTreeMap::new();
-        for workflow in workflows {
-            for (row, _) in workflow.versions {
-                if row.version == workflow.current {
-                    let pending = (row.name.clone(), Version::PENDING);
-                    queue_of_version.insert(pending, row.queue.clone());
-                }
-                queue_of_version.insert((row.name, row.version), row.queue);
-            }
-        }
-        let mut queues = QueueInfos::new(partition.number);
-        for queue in queue_of_version.values() {
-            queues.entry(queue);
-        }
-        for session in sessions.iter().filter(|session| !session.leaving) {
-            let queue = queues.entry(&session.queue);
-            queue.workers += 1;
-            queue.slots += u64::from(session.slots);
-        }
-        for waiting in leader_view.queues {
-            let queue = match &waiting.needs {
-                Needs::Workflow(name, version, _) => {
-                    queue_of_version.get(&(name.clone(), *version))
-                }
-                Needs::Step { queue, .. } => Some(queue),
-                Needs::Session(id) => sessions
-                    .iter()
-                    .find(|session| session.id == *id)
-                    .map(|session| &session.queue),
-            };
-            let Some(queue) = queue else { continue };
-            let (queue, since) = (queues.entry(queue), waiting.oldest.0);
-            queue.depth += waiting.count as u64;
-            queue.oldest_ready_unix_ms = match queue.oldest_ready_unix_ms {
-                0 => since,
-                oldest => oldest.min(since),
-            };
-        }
-        Ok(v1::ListQueuesReply {
-            positions: vec![position],
-            queues: queues.by_name.into_values().collect(),
-        })
-    }
 }
 
-/// The queues of one partition, sorted by name.
-struct QueueInfos {
-    partition: u32,
-    by_name: BTreeMap<Name, v1::QueueInfo>,
-}
-
-impl QueueInfos {
-    fn new(partition: u32) -> Self {
-        let by_name = BTreeMap::new();
-        Self { partition, by_name }
-    }
-
-    fn entry(&mut self, name: &Name) -> &mut v1::QueueInfo {
-        let partition = self.partition;
-        let new_queue = || v1::QueueInfo {
-            partition,
-            name: name.to_string(),
-            ..v1::QueueInfo::default()
-        };
-        self.by_name.entry(name.clone()).or_insert_with(new_queue)
-    }
-}
-
-/// Asks the leader task of this node for the leases and the waiting work of a partition.
+/// Asks the leader task of this node for the heartbeats and the waiting work of a partition.
 async fn leader_view(partition: &Partition) -> Result<Overview, Status> {
     let (reply, replied) = oneshot::channel();
     let sent = partition.leader.send(ToLeader::Inspect(reply)).await;
@@ -366,13 +277,12 @@ async fn leader_view(partition: &Partition) -> Result<Overview, Status> {
 }
 
 fn worker_info(
-    partition: u32,
+    partition: &Partition,
     session: &Session,
-    holder: Option<&SessionOverview>,
+    silent_ms: Option<u64>,
     sdk: Option<String>,
     now: Timestamp,
 ) -> v1::WorkerInfo {
-    let silent_ms = holder.and_then(|holder| holder.silent_ms);
     let workflows = session.workflows.iter();
     let workflows = workflows.map(|(name, version)| v1::WorkflowRegistration {
         name: name.to_string(),
@@ -380,9 +290,14 @@ fn worker_info(
         input_shape: String::new(), // part of the version in the list of workflows
         entity: None,
     });
-    let leases = holder.into_iter().flat_map(|holder| &holder.leases);
+    let indexes = partition.indexes.read();
+    let leases = indexes.leases.get(&session.id);
+    let holding = u32::try_from(leases.map_or(0, BTreeMap::len)).unwrap_or(u32::MAX);
+    let named = leases.into_iter().flatten().take(LEASES_NAMED_MAX);
+    let attempts = places_of(&indexes, session.id).attempts;
+    let stopping = session.capacity.map_or(0, |capacity| capacity.stopping);
     v1::WorkerInfo {
-        partition,
+        partition: partition.number,
         session: session.id.0,
         name: session.worker.to_string(),
         process: session.process.to_string(),
@@ -395,12 +310,17 @@ fn worker_info(
         connected: silent_ms.is_some(),
         last_beat_unix_ms: silent_ms.map_or(0, |silent_ms| now.0.saturating_sub(silent_ms)),
         leaving: session.leaving,
-        holding: holder.map_or(0, |holder| u32::try_from(holder.count).unwrap_or(u32::MAX)),
-        holds: leases.map(held_lease).collect(),
+        holding,
+        holds: named
+            .map(|(fence, (work, _))| held_lease(work, *fence))
+            .collect(),
+        capacity: session.capacity.map(|capacity| capacity.total),
+        attempts: Some(attempts + stopping),
+        runs: Some(holding - attempts),
     }
 }
 
-fn held_lease((work, fence): &(Work, Fence)) -> v1::HeldLease {
+fn held_lease(work: &Work, fence: Fence) -> v1::HeldLease {
     let (kind, entry) = match work {
         Work::Run(_) => (v1::HeldKind::Run, 0),
         Work::Step(_, intent) => (v1::HeldKind::Step, intent.0),

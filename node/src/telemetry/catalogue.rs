@@ -341,12 +341,32 @@ pub static SECTIONS: [(&str, &[Metric]); 6] = [
                 "by `group` and `queue`: time for which the oldest of them has waited",
             ),
             gauge(
+                "holdfast_queue_local_steps",
+                "by `group` and `queue`: the part of the depth that waits for room at the worker of its run, where more workers do not help",
+            ),
+            gauge(
+                "holdfast_queue_steps_at_limits",
+                "by `group` and `queue`: steps that wait at limits, which are not part of the depth",
+            ),
+            gauge(
+                "holdfast_queue_capacity",
+                "by `group` and `queue`: sum of the capacities of the workers; only group 1 has it, because all partitions share it",
+            ),
+            gauge(
+                "holdfast_queue_places_in_use",
+                "by `group` and `queue`: places of this capacity that are in use, and attempts at workers without a capacity",
+            ),
+            gauge(
+                "holdfast_queues_reported",
+                "by `group`: 1 on the node that reports the queues; if there is none, their zeros mean nothing",
+            ),
+            gauge(
                 "holdfast_workers_connected",
                 "by `group` and `queue`: workers with a live session",
             ),
             gauge(
                 "holdfast_worker_slots",
-                "by `group` and `state` (busy, free): steps that the workers can execute at the same time",
+                "by `group` and `state` (busy, free): attempts in progress, and the slots that exceed them; slots do not bound the steps of a worker's own runs",
             ),
             gauge(
                 "holdfast_timers_pending",

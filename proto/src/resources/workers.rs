@@ -24,8 +24,14 @@ pub struct Worker {
     workflows: Vec<WorkflowName>,
     /// Steps that the worker can execute.
     steps: Vec<String>,
-    /// Steps that the worker can execute at the same time.
+    /// Steps from the queue that the worker executes at the same time. The steps of its own runs do not count.
     slots: u32,
+    /// Attempts that the worker executes at the same time, in all partitions together. `null` if it has set none.
+    capacity: Option<u32>,
+    /// Attempts in progress in this partition. `null` if its leader has a release before 0.4.0.
+    attempts: Option<u32>,
+    /// Runs that the worker drives in this partition. `null` if its leader has a release before 0.4.0.
+    runs: Option<u32>,
     /// When the worker connected first.
     #[schema(format = DateTime)]
     since: String,
@@ -105,6 +111,9 @@ impl From<v1::WorkerInfo> for Worker {
             workflows: workflows.collect(),
             steps: worker.steps,
             slots: worker.slots,
+            capacity: worker.capacity,
+            attempts: worker.attempts,
+            runs: worker.runs,
             since: format::time(worker.since_unix_ms),
             connected: worker.connected,
             last_beat: format::optional_time(worker.last_beat_unix_ms),
@@ -127,8 +136,19 @@ pub struct Queue {
     oldest_ready: Option<String>,
     /// Connected workers.
     workers: u32,
-    /// Steps that these workers can execute at the same time.
+    /// Sum of the slots of these workers.
     slots: String,
+    /// The part of `depth` that waits for room at the worker of its run. More workers do not help these steps.
+    local_steps: String,
+    /// Steps that wait at limits. They are not part of `depth`.
+    steps_at_limits: String,
+    /// Sum of the capacities of the workers. All partitions share it, so do not add it up.
+    capacity: String,
+    /// Workers that have set no capacity.
+    workers_without_capacity: u32,
+    /// Places that this partition uses, and its attempts at workers without a capacity. `null` if its leader has a release
+    /// before 0.4.0.
+    places_in_use: Option<String>,
 }
 
 impl From<v1::QueueInfo> for Queue {
@@ -140,6 +160,11 @@ impl From<v1::QueueInfo> for Queue {
             oldest_ready: format::optional_time(queue.oldest_ready_unix_ms),
             workers: queue.workers,
             slots: queue.slots.to_string(),
+            local_steps: queue.local_steps.to_string(),
+            steps_at_limits: queue.steps_at_limits.to_string(),
+            capacity: queue.capacity.to_string(),
+            workers_without_capacity: queue.workers_without_capacity,
+            places_in_use: queue.places_in_use.map(|places| places.to_string()),
         }
     }
 }

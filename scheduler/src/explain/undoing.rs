@@ -1,6 +1,6 @@
 //! Explains which undo a run waits for, because it ends or because its function has requested it.
 
-use super::{describe_children, format_span, is_served, with_reason};
+use super::{describe_children, format_span, room, with_reason};
 use crate::{
     effect::Needs,
     reply::End,
@@ -91,8 +91,8 @@ fn explain_undo<R: ReadRows + ?Sized>(
         queue: queue.clone(),
         step: undo.clone(),
     };
-    Ok(if is_served(rows, &needs)? {
-        format!("{undoing}: {undo} is waiting for a free worker on queue {queue}")
+    Ok(if let Some(awaited) = room::awaited(rows, &needs)? {
+        format!("{undoing}: {undo} is waiting for {awaited} on queue {queue}")
     } else {
         format!("{undoing}: no worker serves {undo} on queue {queue}")
     })

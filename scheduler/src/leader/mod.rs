@@ -29,7 +29,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use demand::Demand;
 pub use leader_view::LeaderView;
 pub use messages::{CommandOutcome, Input, Output};
-pub use overview::{Overview, QueueOverview, SessionOverview};
+pub use overview::{Overview, QueueOverview};
 pub use sessions::Sessions;
 
 use leader_view::AT_ONCE;

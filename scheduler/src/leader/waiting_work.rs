@@ -75,6 +75,8 @@ pub(super) struct Head {
 pub(super) struct Queue {
     lanes: BTreeMap<LaneKey, Lane>,
     heads: BTreeSet<Head>,
+    /// The lanes by the time of their oldest work.
+    ages: BTreeSet<(Timestamp, LaneKey)>,
     len: usize,
 }
 
@@ -100,6 +102,11 @@ impl Lane {
     fn len(&self) -> usize {
         self.stages.values().map(BTreeSet::len).sum()
     }
+
+    fn oldest(&self) -> Option<Timestamp> {
+        let firsts = self.stages.values().filter_map(BTreeSet::first);
+        firsts.map(|(since, _)| *since).min()
+    }
 }
 
 impl Queue {
@@ -112,9 +119,7 @@ impl Queue {
     }
 
     fn oldest(&self) -> Option<Timestamp> {
-        let stages = self.lanes.values().flat_map(|lane| lane.stages.values());
-        let firsts = stages.filter_map(BTreeSet::first);
-        firsts.map(|(since, _)| *since).min()
+        self.ages.first().map(|(since, _)| *since)
     }
 
     /// Changes a lane if it exists. Returns whether it was removed, because it is empty.
@@ -126,7 +131,15 @@ impl Queue {
             self.heads.remove(&head);
         }
         self.len -= lane.len();
+        let oldest = lane.oldest();
         change(lane);
+        if lane.oldest() != oldest {
+            if let Some(since) = oldest {
+                self.ages.remove(&(since, key.clone()));
+            }
+            self.ages
+                .extend(lane.oldest().map(|since| (since, key.clone())));
+        }
         self.len += lane.len();
         lane.stages.retain(|_, waiting| !waiting.is_empty());
         let Some(head) = lane.head(key.priority) else {

@@ -35,6 +35,7 @@ mod failures_in_a_row;
 mod filters;
 mod fleet;
 mod folds;
+mod full_workers;
 mod interventions;
 mod keys;
 mod late_reports;

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn the_overview_counts_waiting_work_and_names_some_leases_of_each_worker() {
+fn the_overview_counts_waiting_work_and_knows_which_workers_are_connected() {
     let steps = (10..111).map(|number| {
         let work = Work::Step(run(), OperationNo(number));
         lease_began(work, number.into())
@@ -21,16 +21,16 @@ fn the_overview_counts_waiting_work_and_names_some_leases_of_each_worker() {
         oldest: Timestamp(0),
     };
     assert_eq!(overview.queues, [waiting]);
-    let worker = &overview.sessions[&SESSION];
-    let leases = (worker.count, worker.drives, worker.leases.len());
-    assert_eq!(leases, (102, 1, 100));
-    assert_eq!(worker.silent_ms, Some(1_000), "since it opened its stream");
+    assert_eq!(
+        overview.silent_ms[&SESSION], 1_000,
+        "since it opened its stream"
+    );
     assert!(core.sessions().is_open(SESSION));
     let view = core.view();
     assert_eq!((view.ready_count(), view.lease_count()), (2, 102));
     step(&mut core, Input::StreamClosed(SESSION), 6);
     let overview = core.overview(1_002);
-    assert_eq!(overview.sessions[&SESSION].silent_ms, None);
+    assert_eq!(overview.silent_ms.get(&SESSION), None);
 }
 
 #[test]
