@@ -56,6 +56,8 @@ pub(super) struct Transient {
     pub(super) waiting: WaitingWork,
     /// Work for which a lease was proposed, and the session that gets it.
     pub(super) reserved: BTreeMap<Work, SessionId>,
+    /// How often each session is in `reserved`.
+    pub(super) reserved_counts: BTreeMap<SessionId, usize>,
     /// Queues to match again.
     pub(super) changed_queues: BTreeSet<Needs>,
     /// The queues that got the last of the possible grants. They come last, so that a long one does not delay the others.
@@ -475,6 +477,10 @@ impl LeaderView {
             self.transient.add_waiting(work.clone(), ready);
         }
         if let Some(session) = session {
+            let counts = &mut self.transient.reserved_counts;
+            if let Some(count) = counts.remove(&session).filter(|count| *count > 1) {
+                counts.insert(session, count - 1);
+            }
             self.change_load(session, |load| load.proposed -= 1);
             self.match_queues_of(session); // it may have its credit again, or be idle enough for exclusive work
         }
@@ -482,8 +488,13 @@ impl LeaderView {
 
     /// Whether a session has no lease, and none was proposed for it.
     pub(super) fn is_idle(&self, session: SessionId) -> bool {
-        let mut reserved = self.transient.reserved.values();
-        !self.has_leases(session) && !reserved.any(|other| *other == session)
+        !self.has_leases(session) && !self.transient.reserved_counts.contains_key(&session)
+    }
+
+    /// The number of leases that a session has, or that were proposed for it.
+    pub(super) fn amount_of_work(&self, session: SessionId) -> usize {
+        let proposed = self.transient.reserved_counts.get(&session);
+        self.leases.get(&session).map_or(0, BTreeMap::len) + proposed.unwrap_or(&0)
     }
 
     /// Whether a run has a driver or waits for one. Call this on the leader, because followers do not know the drivers.

@@ -4,9 +4,13 @@
 //! only exception are undos, which get at least every second lease whatever their priority is.
 //!
 //! A run goes to the session that has its workflow in memory, if that has room. Otherwise it goes
-//! to the session with the most room. Exclusive work goes only to an idle session, so that two runs
-//! that kill their workers never share one: each would be suspected for the other's deaths. A
-//! session gets only the steps that the API key of its worker permits.
+//! to the session with the most room, or with the fewest leases if it has no capacity.
+//!
+//! Exclusive work goes only to an idle session, so that two runs
+//! that kill their workers never share one: each would be suspected for the other's deaths. It also
+//! comes last, because a backlog would join it, and could exhaust the memory of the worker again.
+//!
+//! A session gets only the steps that the API key of its worker permits.
 
 use std::{cmp::Reverse, mem, sync::Arc};
 
@@ -27,6 +31,7 @@ use crate::{
 /// The first work of a queue, with a session that can take it. The smallest one is next.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Match {
+    is_exclusive: bool,
     goes_first: Reverse<bool>,
     priority: Reverse<Priority>,
     was_cut_off: bool,
@@ -93,6 +98,7 @@ impl LeaderView {
         let class = &self.ready.get(&head.work)?.class;
         Some(Match {
             session: self.choose_session(class, sessions)?,
+            is_exclusive: class.exclusive,
             goes_first: Reverse(class.is_undo && !self.transient.has_granted_undo_last),
             priority: head.priority,
             was_cut_off: self.transient.cut_off.contains(&class.needs),
@@ -118,6 +124,7 @@ impl LeaderView {
             self.transient.waiting.remove(&work, ready);
         }
         self.transient.reserved.insert(work.clone(), session);
+        *self.transient.reserved_counts.entry(session).or_default() += 1;
         self.change_load(session, |load| load.proposed += 1);
         GrantLease {
             work,
@@ -190,8 +197,20 @@ impl LeaderView {
             return Some(preferred);
         }
         let needs_its_room = |session| self.transient.waiting.has(&Needs::Session(session));
+        // A worker without a capacity gives its credit for runs gradually, so that says nothing about its load.
+        let least_work = |session: &SessionId| {
+            let is_run = credit_kind(&class.needs) == CreditKind::Drive;
+            let is_unlimited = is_run && !self.transient.loads.contains_key(session);
+            is_unlimited.then(|| Reverse(self.amount_of_work(*session)))
+        };
         let able = servers.iter().copied().filter(can_take);
-        able.max_by_key(|session| (!needs_its_room(*session), room(session)))
+        able.max_by_key(|session| {
+            (
+                !needs_its_room(*session),
+                least_work(session),
+                room(session),
+            )
+        })
     }
 
     /// Whether a session that serves the needs of this work may get it once it has a free place.

@@ -214,6 +214,9 @@ fn a_run_goes_to_the_worker_that_has_it_in_memory_and_otherwise_to_the_one_with_
     };
     assert_eq!(chosen(leader(3, 2), None), Some(SESSION));
     assert_eq!(chosen(leader(2, 3), None), Some(other));
+    let mut busy = leader(2_048, 1);
+    step(&mut busy, starting("order-2"), 4);
+    assert_eq!(chosen(busy, None), Some(other), "it has fewer leases");
     assert_eq!(chosen(leader(1, 3), Some(SESSION)), Some(SESSION));
     assert_eq!(chosen(leader(0, 3), Some(SESSION)), Some(other));
 }
@@ -262,4 +265,13 @@ fn the_sessions_of_a_new_leader_do_not_all_expire_at_once() {
     let times = [105_000, 105_001, 105_050, 105_051, 105_450, 105_451];
     let expired = times.map(|mono| proposed(&step(&mut core, Input::Tick, mono)).len());
     assert_eq!(expired, [0, 1, 0, 1, 7, 1]);
+}
+
+#[test]
+fn a_run_that_has_lost_two_workers_does_not_share_the_third_with_a_backlog() {
+    let mut core = leader_with_worker(8);
+    let ready = vec![ready_run("order-1", true), ready_run("order-2", false)];
+    let grants = granted(&step(&mut core, Input::Effects(ready), 4));
+    let runs: Vec<&str> = grants.iter().map(|(_, run)| run.as_str()).collect();
+    assert_eq!(runs, ["order-2"]);
 }
