@@ -96,6 +96,10 @@ enum Call {
         function: u64,
         message: String,
     },
+    /// A turn of a function takes long, and the guest is watching it.
+    Working {
+        function: u64,
+    },
     Connect(Connect),
     Serve(worker::Spec),
     Leave {},
@@ -235,6 +239,10 @@ impl Host {
             Call::Clock {} => answer(millis(steps::shared_clock())),
             Call::Broken { function, message } => {
                 self.functions.report_broken(function, message);
+                answer(())
+            }
+            Call::Working { function } => {
+                self.functions.keep_lease(function);
                 answer(())
             }
             Call::Connect(settings) => self.connect(settings).await,

@@ -72,6 +72,8 @@ pub(crate) struct WorkflowState {
     payloads: Payloads,
     /// Lets the driver know that a guest has answered. None: the thread of the function waits for the answer.
     pub(crate) wake_driver: Option<Arc<dyn Fn() + Send + Sync>>,
+    /// Tells the node that a guest is still executing the function.
+    pub(crate) keep_lease: Option<Arc<dyn Fn() + Send + Sync>>,
     pub(crate) inner: RefCell<Inner>,
 }
 
@@ -225,6 +227,7 @@ impl WorkflowState {
             protocol: Cell::new(protocol::FIRST),
             payloads: Payloads::default(),
             wake_driver: None,
+            keep_lease: None,
             inner: RefCell::default(),
         }
     }

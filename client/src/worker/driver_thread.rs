@@ -71,9 +71,11 @@ pub(super) fn start(
         ended: Mutex::new(Some(ended)),
     });
     let tracker = DriverThread::start(&shared, None);
+    let of_watchdog = Arc::clone(&shared);
     let replace_thread =
         move |blocked: &RunKey| DriverThread::start(&shared, Some(blocked.clone()));
-    let watchdog = FunctionWatchdog::new(tracker, Box::new(replace_thread));
+    let watchdog = FunctionWatchdog::new(tracker, Box::new(replace_thread))
+        .keeping_leases(move |run| of_watchdog.keep_lease(run));
     (watchdog, has_ended)
 }
 
@@ -114,6 +116,19 @@ impl Shared {
 
     fn send(&self, partition: u32, message: Message) {
         self.nodes.send(partition, ToNode::Message(message.into()));
+    }
+
+    /// A node ends the lease of a driver that sends nothing for ten seconds. A function that takes longer could then
+    /// neither finish nor be reported as blocking.
+    fn keep_lease(&self, key: &RunKey) {
+        if let Some(outbox) = self.outboxes.lock().get(key) {
+            let heartbeat = v1::Progress {
+                run: key.run.clone(),
+                fence: outbox.fence(),
+                ..v1::Progress::default()
+            };
+            self.send(key.partition, Message::Progress(heartbeat));
+        }
     }
 
     fn end_drive(&self, partition: u32, fence: u64) {
@@ -428,6 +443,8 @@ impl DriverThread {
         let payloads = self.shared.executor.payloads().clone();
         let mut state = state.with_clock(clock).with_payloads(payloads);
         if self.shared.registry.guest.is_some() {
+            let (shared, run) = (Arc::clone(&self.shared), key.clone());
+            state.keep_lease = Some(Arc::new(move || shared.keep_lease(&run)));
             let (executor, key) = (self.shared.executor.clone(), key.clone());
             let wake = move || executor.send_to_driver(ToDriver::Turned(key.clone()));
             state.wake_driver = Some(Arc::new(wake));

@@ -19,7 +19,7 @@ use std::{
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tokio::time::MissedTickBehavior;
+use tokio::time::{Instant, MissedTickBehavior};
 
 use super::{
     driver::WorkflowFuture, messages::RunKey, panic_hook, stuck::end_process,
@@ -36,6 +36,8 @@ const CHECKS_MAX: u32 = 10;
 /// largest ones take far less than this minute, but a type or the codec of the program may wait forever. The panic
 /// hook has the same time.
 const CONVERSION_CHECKS_MAX: u32 = 600;
+/// How often the node learns that a function is still at work.
+const KEEP_LEASE_EVERY: Duration = Duration::from_secs(5);
 /// The number of replaced threads at which the process ends. Each of them keeps its memory, and may keep a processor busy.
 const REPLACED_MAX: u32 = 4;
 
@@ -202,6 +204,9 @@ pub(super) type ReplaceThread = Box<dyn Fn(&RunKey) -> Arc<PollTracker> + Send>;
 pub(super) struct FunctionWatchdog {
     tracker: Arc<PollTracker>,
     replace_thread: ReplaceThread,
+    keep_lease: Box<dyn Fn(&RunKey) + Send>,
+    /// The run that the last check has found at work, and when its lease has to be kept next.
+    at_work: Option<(Arc<RunKey>, Instant)>,
     /// Ends the process for this reason.
     give_up: fn(&str),
 }
@@ -211,8 +216,31 @@ impl FunctionWatchdog {
         Self {
             tracker,
             replace_thread,
+            keep_lease: Box::new(|_| {}),
+            at_work: None,
             give_up: end_process,
         }
+    }
+
+    pub(super) fn keeping_leases(mut self, keep_lease: impl Fn(&RunKey) + Send + 'static) -> Self {
+        self.keep_lease = Box::new(keep_lease);
+        self
+    }
+
+    fn keep_lease_of_slow_function(&mut self) {
+        let current = self.tracker.current.lock();
+        let run = current.run.clone().filter(|_| !current.is_in_codec);
+        drop(current);
+        let now = Instant::now();
+        if let Some((known, due)) = &self.at_work
+            && run.as_ref() == Some(known)
+        {
+            if now < *due {
+                return;
+            }
+            (self.keep_lease)(known);
+        }
+        self.at_work = run.map(|run| (run, now + KEEP_LEASE_EVERY));
     }
 
     /// Never returns.
@@ -222,6 +250,7 @@ impl FunctionWatchdog {
         let mut replaced = 0;
         loop {
             checks.tick().await;
+            self.keep_lease_of_slow_function();
             let run = match self.tracker.check() {
                 None => continue,
                 Some(Blocked::ByFunction(run)) => run,
@@ -402,6 +431,19 @@ mod tests {
         assert_eq!(replaced.recv().await.as_deref(), Some("order-7"));
         assert_eq!(started.elapsed().as_secs(), 60);
         watching.abort();
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_function_that_takes_long_without_blocking_keeps_the_lease_of_its_run() {
+        let (report, kept) = mpsc::unbounded_channel();
+        let tracker = blocked_by("order-7");
+        tracker.control(Stopwatch::Pause);
+        let replace_thread = |_: &RunKey| Arc::<PollTracker>::default();
+        let watchdog = FunctionWatchdog::new(tracker, Box::new(replace_thread))
+            .keeping_leases(move |_| report.send(()).unwrap());
+        let watching = tokio::time::timeout(Duration::from_secs(12), watchdog.run());
+        assert!(watching.await.is_err());
+        assert_eq!(kept.len(), 2);
     }
 
     #[tokio::test(start_paused = true)]

@@ -23,6 +23,7 @@ pub(crate) struct Functions(Mutex<HashMap<u64, DriverOf>>);
 struct DriverOf {
     broken: Arc<OnceLock<String>>,
     wake: Arc<dyn Fn() + Send + Sync>,
+    keep_lease: Option<Arc<dyn Fn() + Send + Sync>>,
 }
 
 impl Remote {
@@ -32,7 +33,11 @@ impl Remote {
         if let Some(wake) = state.wake_driver.clone() {
             let mut inner = state.inner.borrow_mut();
             let broken = Arc::clone(&inner.guest.get_or_insert_default().broken);
-            let driver = DriverOf { broken, wake };
+            let driver = DriverOf {
+                broken,
+                wake,
+                keep_lease: state.keep_lease.clone(),
+            };
             host.functions.0.lock().insert(id, driver);
         }
         Self { host, id }
@@ -47,6 +52,17 @@ impl Drop for Remote {
 }
 
 impl Functions {
+    pub(crate) fn keep_lease(&self, function: u64) {
+        let functions = self.0.lock();
+        let keep_lease = functions
+            .get(&function)
+            .and_then(|driver| driver.keep_lease.clone());
+        drop(functions);
+        if let Some(keep_lease) = keep_lease {
+            keep_lease();
+        }
+    }
+
     /// Lets the driver fail the function with this text. The guest may name one that was dropped in the meantime.
     pub(crate) fn report_broken(&self, function: u64, why: String) {
         let driver = self.0.lock().remove(&function);

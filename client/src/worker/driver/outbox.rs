@@ -27,7 +27,7 @@ struct Contents {
 }
 
 impl Outbox {
-    pub(super) fn fence(&self) -> u64 {
+    pub(crate) fn fence(&self) -> u64 {
         self.0.lock().fence
     }
 
