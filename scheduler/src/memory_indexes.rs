@@ -145,6 +145,7 @@ impl MemoryIndexes {
 
     /// Follows a change of a run's row, and adds the effects of the change.
     pub fn update(&mut self, old: Option<&Run>, new: Option<&Run>, effects: &mut Vec<Effect>) {
+        effects.extend(old.and_then(|old| stop_waiting_driver(old, new)));
         self.update_leases(old, new, effects);
         self.update_idle_drivers(old, new);
         self.update_ready(old, new, effects);
@@ -353,6 +354,19 @@ impl MemoryIndexes {
                 .insert(id.clone());
         }
     }
+}
+
+/// Other drivers learn of the end of their lease from the reply to their next Advance. One that waits for room sends none.
+fn stop_waiting_driver(old: &Run, new: Option<&Run>) -> Option<Effect> {
+    let drive = old.drive?;
+    let is_taken_away =
+        new.is_none_or(|new| new.drive.is_none() && new.last_advance == old.last_advance);
+    (is_taken_away && old.driver_waits_for_grant()).then(|| Effect::Stop {
+        work: Work::Run(old.id.clone()),
+        session: drive.session,
+        fence: drive.fence,
+        why: "the run was changed while it waited for room",
+    })
 }
 
 /// A run may have a thousand steps that wait for room.

@@ -9,7 +9,6 @@ use holdfast_scheduler::{
     rows::TypedRows,
     schedules,
     time::Timestamp,
-    values::step::Step,
     views::{self, AnyRun},
 };
 
@@ -56,12 +55,8 @@ impl State {
         let Some((run, drive)) = run.as_ref().and_then(|run| Some((run, run.drive?))) else {
             return false;
         };
-        // A driver keeps its lease while its steps run. Those have leases of their own.
-        let has_step = self.leases().any(|(_, work)| match work {
-            Work::Step(of, step) => of == id && run.step(*step).is_some_and(Step::is_local),
-            Work::Run(_) | Work::Undo(..) => false,
-        });
-        has_step && drive.seen == drive.delivery
+        // A driver keeps its lease while its steps run or wait for room. Running steps have leases of their own.
+        run.has_local_work() && drive.seen == drive.delivery
     }
 
     fn is_worker_starting(&self) -> bool {

@@ -81,6 +81,8 @@ pub(crate) enum LeftSteps {
     None,
     /// The items of maps, of which there may be a great many.
     Items,
+    /// Also the steps that would begin beside others of their run. With a capacity, many of them may have waited for room.
+    Parallel,
     /// Everything, because the worker has stopped its steps.
     All,
 }

@@ -125,6 +125,12 @@ impl Registry {
         }
     }
 
+    /// Nodes count the places of a capacity themselves. Credit would come back a round trip later than its place.
+    pub(super) fn step_credit(&self) -> u64 {
+        let is_unlimited = self.capacity.is_some() && self.slots.is_none();
+        u64::from(if is_unlimited { u32::MAX } else { self.slots() })
+    }
+
     pub(super) fn slots(&self) -> u32 {
         self.slots.or(self.capacity).unwrap_or(DEFAULT_SLOTS)
     }

@@ -265,7 +265,11 @@ impl RunningWorker {
         } = self;
         let started = Instant::now();
         parts.shutting_down.cancel();
-        parts.drivers.send(ToDriver::Leave(LeftSteps::Items));
+        let left = match parts.registry.capacity {
+            Some(_) => LeftSteps::Parallel,
+            None => LeftSteps::Items,
+        };
+        parts.drivers.send(ToDriver::Leave(left));
         drop(tokio::time::timeout(grace, parts.executor.idle()).await);
         // As long as this worker drives a run, nodes grant it the next steps, and those that it has stopped. Nothing
         // would stop them once this function has returned.

@@ -69,9 +69,11 @@ impl Shares {
         self.partitions[partition as usize - 1].share
     }
 
-    pub(super) fn note_demand(&mut self, partition: u32, demand: v1::Demand) {
+    pub(super) fn note_demand(&mut self, partition: u32, mut demand: v1::Demand) {
         let partition = &mut self.partitions[partition as usize - 1];
         if demand.share == partition.share.number {
+            // A leader counts a new lease twice for a moment, and a lost partition counts attempts that have stopped.
+            demand.used = demand.used.min(partition.held);
             partition.held = partition.share.places.max(demand.used);
             partition.demand = Some(demand);
         }

@@ -15,7 +15,7 @@ use crate::{
         limit_queue::{check_limits_again, schedule_step},
         lost_lease::{lose_driver_lease, lose_local_step_leases},
         run_status,
-        stopping_attempts::keep_places,
+        stopping_attempts::{keep_place_of_undo, keep_places},
     },
     commands::{entities, named_keys, outgoing},
     effect::Effect,
@@ -196,6 +196,7 @@ pub fn terminate_run<R: Rows>(
         keep_places(context, &mut run, operation)?;
         close_step(context, &mut run, operation)?;
     }
+    keep_place_of_undo(context, &run)?;
     run.drive = None;
     let end = match run.planned_end() {
         Some(first @ End::Terminated { .. }) => first.clone(),

@@ -147,7 +147,8 @@ pub fn cancel_function<R: Rows>(
         });
     }
     context.deliver(run, cancellation);
-    if run.drive.is_none() && run.last_advance.is_some() && run.entity.is_none() {
+    let is_missed = run.drive.is_none() || run.driver_waits_for_grant();
+    if is_missed && run.last_advance.is_some() && run.entity.is_none() {
         context.emit(Effect::MissedCancel(Arc::new(run.clone())));
     }
 }

@@ -85,9 +85,7 @@ pub fn places_of(indexes: &MemoryIndexes, session: SessionId) -> Places {
 /// Whether the driver of a run executes nothing, because its steps have found no room.
 pub fn waits_for_room<R: Rows>(context: &ApplyContext<'_, R>, run: &Run) -> Result<bool, Fault> {
     match run.drive {
-        Some(drive) if run.local_steps_in_flight() == 0 && run.has_local_work() => {
-            has_capacity(context, drive.session)
-        }
+        Some(drive) if run.driver_waits_for_grant() => has_capacity(context, drive.session),
         Some(_) | None => Ok(false),
     }
 }

@@ -10,12 +10,15 @@
 use crate::{
     apply_context::ApplyContext,
     bounds,
-    commands::{limit_queue::free_places, room::change_capacity},
+    commands::{
+        limit_queue::free_places,
+        room::{change_capacity, has_capacity},
+    },
     effect::Effect,
     ids::{Fence, LimitName, OperationNo, Protocol, SessionId},
     levels,
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
-    values::{run::Run, stopping_attempt::StoppingAttempt},
+    values::{run::Run, step::Attempts, stopping_attempt::StoppingAttempt},
 };
 
 /// Moves the places of a step to its attempt, if a worker executes one. Call this before the lease ends.
@@ -53,16 +56,44 @@ pub fn keep_places<R: Rows>(
         lease_ends: timed_out.map(|at| at.after(bounds::LEASE_AFTER_TIMEOUT)),
         can_be_confirmed: session.protocol >= Protocol::CONFIRMS_STOPS,
     };
-    if attempt.can_be_confirmed {
-        let (session, fence) = (lease.session, lease.fence);
-        context.emit(Effect::ConfirmStop { session, fence });
-    }
-    let key = Key::StoppingAttempt(lease.fence);
-    context.put(key, Row::StoppingAttempt(attempt));
     if let Some(step) = run.step_mut(operation) {
         step.admitted = false;
     }
-    change_capacity(context, session.id, |capacity| capacity.stopping += 1)
+    begin(context, lease.fence, attempt)
+}
+
+/// Keeps the place that the running undo of a run has at its worker.
+pub fn keep_place_of_undo<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &Run,
+) -> Result<(), Fault> {
+    let attempts = run.undos.iter().filter_map(|undo| undo.attempts.as_ref());
+    for lease in attempts.filter_map(Attempts::lease) {
+        if has_capacity(context, lease.session)? {
+            let attempt = StoppingAttempt {
+                session: lease.session,
+                limits: Vec::new(),
+                since: context.now,
+                lease_ends: None,
+                can_be_confirmed: true,
+            };
+            begin(context, lease.fence, attempt)?;
+        }
+    }
+    Ok(())
+}
+
+fn begin<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    fence: Fence,
+    attempt: StoppingAttempt,
+) -> Result<(), Fault> {
+    let session = attempt.session;
+    if attempt.can_be_confirmed {
+        context.emit(Effect::ConfirmStop { session, fence });
+    }
+    context.put(Key::StoppingAttempt(fence), Row::StoppingAttempt(attempt));
+    change_capacity(context, session, |capacity| capacity.stopping += 1)
 }
 
 fn has_concurrency(rows: &impl ReadRows, limits: &[LimitName]) -> Result<bool, Fault> {

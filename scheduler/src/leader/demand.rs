@@ -7,6 +7,9 @@ use crate::ids::SessionId;
 const PAUSE_MS: u64 = 5;
 /// The pause is a millisecond longer for this many workers, because the leader looks at each of them.
 const WORKERS_PER_MS: u64 = 10;
+/// If partitions take turns at a place, the worker asks for it as soon as it is in use. So it does not learn that for up to
+/// this long, in which the run can request its first step.
+const FIRST_STEP_MS: u64 = 200;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Demand {
@@ -38,6 +41,13 @@ impl LeaderCore {
             let Some(load) = self.view.transient.loads.get_mut(&session) else {
                 continue;
             };
+            if load.is_about_to_use_only_place()
+                && mono < *load.withheld_since.get_or_insert(mono) + FIRST_STEP_MS
+            {
+                self.is_demand_outdated = true;
+                continue;
+            }
+            load.withheld_since = None;
             let demand = Demand {
                 share: load.capacity.share.number,
                 used: load.used() + load.proposed,

@@ -34,6 +34,7 @@ struct Match {
     is_exclusive: bool,
     goes_first: Reverse<bool>,
     priority: Reverse<Priority>,
+    awaits_other_session: bool,
     was_cut_off: bool,
     head: Head,
     session: SessionId,
@@ -96,8 +97,11 @@ impl LeaderView {
     fn match_first(&self, queue: &Queue, sessions: &Sessions) -> Option<Match> {
         let head = queue.first()?;
         let class = &self.ready.get(&head.work)?.class;
+        let session = self.choose_session(class, sessions)?;
+        let is_full = |other| other != session && self.transient.loads.contains_key(&other);
         Some(Match {
-            session: self.choose_session(class, sessions)?,
+            session,
+            awaits_other_session: class.awaited_session().is_some_and(is_full),
             is_exclusive: class.exclusive,
             goes_first: Reverse(class.is_undo && !self.transient.has_granted_undo_last),
             priority: head.priority,

@@ -33,6 +33,7 @@ struct QueueKey {
     exclusive: bool,
     refused_by: Vec<SessionId>,
     is_undo: bool,
+    awaited_session: Option<SessionId>,
 }
 
 impl QueueKey {
@@ -42,6 +43,7 @@ impl QueueKey {
             exclusive: class.exclusive,
             refused_by: class.refused_by.clone(),
             is_undo: class.is_undo,
+            awaited_session: class.awaited_session(),
         }
     }
 }

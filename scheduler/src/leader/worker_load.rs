@@ -18,6 +18,8 @@ pub(super) struct WorkerLoad {
     pub(super) proposed: u32,
     /// What the worker has learned last on its current stream.
     pub(super) reported: Option<Demand>,
+    /// Since when the worker does not get a newer demand.
+    pub(super) withheld_since: Option<u64>,
     runs: BTreeMap<RunId, RunLoad>,
     /// The sums over `runs`.
     places: u32,
@@ -52,6 +54,7 @@ impl WorkerLoad {
             capacity,
             proposed: 0,
             reported: None,
+            withheld_since: None,
             runs: BTreeMap::new(),
             places: 0,
             drives: 0,
@@ -65,6 +68,12 @@ impl WorkerLoad {
 
     pub(super) fn free(&self) -> u32 {
         self.capacity.free(self.places + self.proposed)
+    }
+
+    /// Whether the partition has only one place, and has given it to a run that has not begun a step yet.
+    pub(super) fn is_about_to_use_only_place(&self) -> bool {
+        let mut runs = self.runs.values();
+        self.capacity.share.places == 1 && self.free() == 0 && runs.all(|run| run.attempts == 0)
     }
 
     pub(super) fn has_enough_runs(&self) -> bool {

@@ -25,6 +25,8 @@ pub struct WorkClass {
     pub needs: Needs,
     /// The session that still has the workflow of this run in memory.
     pub preferred_session: Option<SessionId>,
+    /// Whether this run has steps that wait for any worker. Each of their results will wake it again.
+    pub has_queued_steps: bool,
     /// Only a worker without other work may get it, because workers died while they had it.
     pub exclusive: bool,
     /// These workers do not get the run, because their code cannot replay its journal.
@@ -53,9 +55,16 @@ impl WorkClass {
             workflow,
             needs,
             preferred_session: None,
+            has_queued_steps: false,
             exclusive: false,
             refused_by: Vec::new(),
         }
+    }
+
+    /// The session that is worth waiting for, as long as other workers have something else to do. Each of them would replay
+    /// the whole journal for one more result.
+    pub fn awaited_session(&self) -> Option<SessionId> {
+        self.preferred_session.filter(|_| self.has_queued_steps)
     }
 
     pub fn ready_since(self, since: Timestamp) -> ReadyWork {

@@ -1,7 +1,8 @@
 //! Workers with a capacity: what cannot begin stays in the cluster.
 
 use holdfast_scheduler::{
-    entry::*, ids::*, leader::Demand, reply::*, time::Millis, values::capacity::Share,
+    effect::Effect, entry::*, ids::*, leader::Demand, reply::*, time::Millis,
+    values::capacity::Share,
 };
 
 use crate::{fleet::*, story::*};
@@ -118,6 +119,45 @@ fn a_run_that_is_paused_while_it_waits_for_room_takes_none() {
     assert_eq!(fleet.finish(2), "urgent next");
     fleet.send(RunAction::Resume.command(fleet.story.change(&slow, "resume")));
     assert_eq!(fleet.finish(1), "slow");
+}
+
+#[test]
+fn a_driver_that_waits_for_room_learns_that_it_has_lost_its_run() {
+    for action in [RunAction::Cancel, RunAction::Pause] {
+        let (Fleet { mut story, .. }, _, slow) = interrupted_run();
+        let lease = story.live_run(&slow).drive.unwrap().fence;
+        story.send(action.command(story.change(&slow, "change")));
+        let stops_it =
+            |effect: &Effect| matches!(effect, Effect::Stop { fence, .. } if *fence == lease);
+        assert!(story.effects.iter().any(stops_it), "{action:?}");
+    }
+}
+
+#[test]
+fn the_results_of_moved_steps_wait_for_the_worker_that_has_their_run_in_memory() {
+    let movable = OperationKind::Step(StepSpec {
+        movable: true,
+        ..step("charge")
+    });
+    let mut fleet = backlog(1, &vec![vec![movable; 9]]);
+    let own = fleet.worker(1);
+    fleet.worker(2);
+    for _ in 0..5 {
+        fleet.finish(1);
+        let cached = fleet.story.live_run(&run_id("r0")).cached.unwrap();
+        assert_eq!((cached.session, fleet.running.len()), (own, 3));
+    }
+}
+
+#[test]
+fn the_undo_of_a_terminated_run_keeps_its_place_until_it_has_stopped() {
+    let mut fleet = backlog(1, &vec![vec![charge()], vec![fail("NO")]]);
+    fleet.start("next", in_sequence(1));
+    fleet.worker(1);
+    fleet.finish(1);
+    fleet.send(RunAction::Terminate.command(fleet.story.change(&run_id("r0"), "end")));
+    assert_eq!(fleet.running_runs(), "r0");
+    assert_eq!(fleet.finish(2), "r0 next");
 }
 
 #[test]

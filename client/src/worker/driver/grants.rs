@@ -70,6 +70,11 @@ impl Driver {
         let is_left = match self.left_steps {
             LeftSteps::None => false,
             LeftSteps::Items => self.state.map_of(entry).is_some(),
+            LeftSteps::Parallel => {
+                self.state.map_of(entry).is_some()
+                    || self.has_left_steps
+                    || !self.running.is_empty()
+            }
             LeftSteps::All => true,
         };
         if is_left {

@@ -72,7 +72,7 @@ impl Cluster {
             leader.running += granted;
             let demand = v1::Demand {
                 share: leader.share.number,
-                used: leader.running,
+                used: leader.running + granted, // as long as these leases also count as proposed
                 waiting: leader.waiting.min(self.shares.capacity),
             };
             if std::mem::replace(&mut leader.reported, demand) != demand {

@@ -131,7 +131,7 @@ impl PartitionStream {
                 .fixed_credit
                 .unwrap_or(RUNS_MAX)
                 .saturating_sub(runs),
-            steps: u64::from(self.registry.slots()).saturating_sub(steps),
+            steps: self.registry.step_credit().saturating_sub(steps),
             forgotten_fence: self.forgotten,
             ..v1::Credit::default()
         }

@@ -167,7 +167,9 @@ impl Run {
 
     /// The class of the run itself, while it waits for a driver.
     pub fn driver_class(&self) -> WorkClass {
+        let is_queued = |step: &Step| !step.is_local() && step.scheduled_since().is_some();
         WorkClass {
+            has_queued_steps: self.steps().any(|(_, step)| is_queued(step)),
             preferred_session: self.cached.map(|cached| cached.session),
             exclusive: self.is_exclusive(),
             refused_by: self.refused_by.clone(),
@@ -253,6 +255,11 @@ impl Run {
             Work::Undo(self.id.clone(), undo.operation),
             class.ready_since(since),
         ))
+    }
+
+    /// Whether the driver has steps to execute, and a lease on none of them.
+    pub fn driver_waits_for_grant(&self) -> bool {
+        self.drive.is_some() && self.local_steps_in_flight() == 0 && self.has_local_work()
     }
 
     /// The session of a driver that has no step to execute, because the function is about to request something.

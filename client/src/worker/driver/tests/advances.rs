@@ -332,3 +332,21 @@ fn a_step_that_only_another_worker_has_is_sent_to_the_queue_or_retried_later() {
     assert_contains(&error.message, &["not registered"]);
     assert!(error.after_ms > 0);
 }
+
+#[test]
+fn a_worker_that_shuts_down_leaves_the_parallel_steps_that_have_waited_for_room() {
+    let mut driver = driver_of(async |cx: Cx| {
+        let outputs = cx.join_all((0..3).map(|input| cx.step(A, input))).await?;
+        Ok(outputs[0])
+    });
+    let first = start(&mut driver);
+    driver.handle_advanced(accepted(&first, vec![grant(0, 10)]));
+    driver.leave(LeftSteps::Parallel);
+    let actions = driver.handle_news(news(vec![], vec![grant(1, 11)]));
+    assert!(actions.start.is_empty());
+    driver.add_result(done(0, 10, "10"));
+    let second = next_advance(&mut driver);
+    let actions = driver.handle_advanced(accepted(&second, vec![grant(2, 12)]));
+    assert!(actions.start.is_empty());
+    assert_eq!(actions.next, DriverState::Left);
+}
