@@ -86,8 +86,7 @@ const SEND: Step<u32, ()> = Step::new("send");
 
 async fn campaign(cx: Cx, (customer, count): (String, u32)) -> Result<(), Fail> {
     cx.set_attribute("customer", customer.clone());
-    let share = format!("mail:{customer}");
-    let mails = (0..count).map(|mail| cx.step(SEND, mail).limit(&share).limit("mail"));
+    let mails = (0..count).map(|mail| cx.step(SEND, mail).limit("mail"));
     cx.join_all(mails).await?;
     Ok(())
 }
@@ -95,7 +94,6 @@ async fn campaign(cx: Cx, (customer, count): (String, u32)) -> Result<(), Fail> 
 fn worker(client: &Client) -> Worker {
     Worker::new(client, "everyday")
         .limit("mail", LimitSpec::rate(10, SECOND))
-        .limit("mail:*", LimitSpec::rate(2, SECOND))
         .workflow(PUBLISH, publish)
         .workflow(ROLL_OUT, roll_out)
         .workflow(UPDATE, update)
@@ -138,10 +136,14 @@ async fn try_all() -> anyhow::Result<()> {
     assert!(error.to_string().contains(causes), "{error}");
 
     let (large, small) = (("acme".to_owned(), 100), ("ada".to_owned(), 2));
-    client.start(CAMPAIGN, "campaign-1", large).await?;
+    client
+        .start(CAMPAIGN, "campaign-1", large)
+        .tenant("acme")
+        .await?;
     cluster.advance(SECOND).await;
     let begin = cluster.now();
-    client.start(CAMPAIGN, "campaign-2", small).result().await?;
+    let small = client.start(CAMPAIGN, "campaign-2", small).tenant("ada");
+    small.result().await?;
     assert!(
         cluster.now() <= begin + SECOND,
         "it has not waited for acme"

@@ -104,6 +104,8 @@ pub const RUNS_PER_COMMAND_MAX: usize = 128;
 /// Waiters of a limit that one command checks. Many of them may have no worker, and nothing else is
 /// applied during the check.
 pub const WAITERS_PER_COMMAND_MAX: usize = 512;
+/// The steps that a limit calls for a pool of workers without room. Each search for further waiters goes through them.
+pub const CALLED_STEPS_MAX: u32 = 256;
 /// Calls that a run remembers for a day, so that repeats have no effect. The start that has created the run
 /// does not count.
 pub const CALLS_PER_RUN_MAX: u32 = 10_000;

@@ -464,10 +464,11 @@ fn explain_step<R: ReadRows + ?Sized>(
             let failed = format!("attempt {attempt} failed {waited} ago, retrying in {retry}");
             with_reason(format!("step {name}: {failed}"), error)
         }
-        AttemptState::WaitingForLimit { ticket, .. } => match closed_limit(rows, step, now)? {
+        AttemptState::WaitingForLimit { .. } => match closed_limit(rows, step, now)? {
             Some((closed, limit)) => {
-                let place = QueuePlace::new(run.order.priority, *ticket);
-                let (position, waiting) = (queues.queue_position(closed, place), limit.waiting);
+                let place = run.queue_place(step, closed);
+                let position = place.and_then(|place| queues.queue_position(closed, place));
+                let waiting = limit.waiting;
                 let queue = position.map_or_else(
                     || format!("{waiting} waiting"),
                     |position| format!("place {position} of {waiting}"),

@@ -5,16 +5,15 @@
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
-    ops::Bound,
     sync::Arc,
 };
 
 use crate::{
     apply_context::{ApplyContext, RunChange},
     effect::{Effect, EndedRun},
-    entry::Work,
-    ids::{LimitName, Name, RunId, Version},
+    ids::{LimitName, Name, RunId, Ticket, Version},
     levels, limit_families,
+    memory_indexes::LimitQueue,
     reply::Status,
     rows::{Fault, Key, NewestFirst, Row, Rows, StatusClass, TypedRows},
     schedules,
@@ -23,8 +22,7 @@ use crate::{
         attribute::{Attribute, Attributes},
         child::ParentRun,
         limit::Limit,
-        run::{Failures, FinishedRun, LimitWaiter, Run, VersionRow},
-        run_order::QueuePlace,
+        run::{Failures, FinishedRun, Run, VersionRow},
     },
 };
 
@@ -130,9 +128,9 @@ fn count_versions<R: Rows>(
 /// How one command changed the queue of a limit.
 #[derive(Default)]
 struct QueueChange {
-    left: BTreeSet<QueuePlace>,
-    /// The new places, each with the time since which its step waits.
-    joined: BTreeMap<QueuePlace, Timestamp>,
+    left: BTreeSet<Ticket>,
+    /// The new tickets, each with the time since which its step waits.
+    joined: BTreeMap<Ticket, Timestamp>,
 }
 
 /// Keeps `Limit::waiting` and `Limit::oldest` up to date.
@@ -145,21 +143,27 @@ fn count_limit_waiters<R: Rows>(
         if let Some(run) = &change.before {
             for (limit, place, _) in run.limit_waits() {
                 let queue = queues.entry(limit.clone()).or_default();
-                queue.left.insert(place);
+                queue.left.insert(place.ticket);
             }
         }
         if let Some(run) = &change.after {
             for (limit, place, since) in run.limit_waits() {
                 let queue = queues.entry(limit.clone()).or_default();
-                queue.joined.insert(place, since.unwrap_or(context.now));
+                queue.joined.insert(place.ticket, since);
             }
         }
     }
     for (name, queue) in queues {
+        let before = context.indexes().limit_queues.get(&name);
+        if before.is_some_and(LimitQueue::has_calls) && !queue.left.is_empty() {
+            // A call may have ended, or a waiter may have another pool now.
+            let (limit, at) = (name.clone(), context.now);
+            context.emit(Effect::LimitWaits { limit, at });
+        }
         if queue.left.iter().eq(queue.joined.keys()) {
             continue;
         }
-        let (waiting, oldest) = queue_after(context, &name, &queue)?;
+        let (waiting, oldest) = queue_after(context, &name, &queue);
         let now = context.now;
         let limit = limit_families::current(context, &name, now)?;
         let mut limit = limit.unwrap_or_else(|| Limit::undeclared(now));
@@ -175,41 +179,21 @@ fn queue_after<R: Rows>(
     context: &ApplyContext<'_, R>,
     name: &LimitName,
     change: &QueueChange,
-) -> Result<(u32, Option<Timestamp>), Fault> {
-    let queue = context.indexes().limit_queues.get(name);
+) -> (u32, Option<Timestamp>) {
+    let queue = context
+        .indexes()
+        .limit_queues
+        .get(name)
+        .map(LimitQueue::by_age);
     let stayed = queue.map_or(0, BTreeMap::len) - change.left.len();
     let waiting = u32::try_from(stayed + change.joined.len()).unwrap_or(u32::MAX);
-    let stayed = queue.and_then(|queue| longest_waiting(queue, &change.left));
-    let joined = change.joined.iter().min_by_key(|(place, _)| place.ticket);
-    match (stayed, joined) {
-        (Some((place, work)), joined)
-            if joined.is_none_or(|(other, _)| place.ticket < other.ticket) =>
-        {
-            let run = context.run(work.run())?;
-            Ok((waiting, run.and_then(|run| run.limit_wait_since(work))))
-        }
-        (_, joined) => Ok((waiting, joined.map(|(_, since)| *since))),
-    }
-}
-
-/// The step of a queue that waits longest, without those that have left. Looks only at the first
-/// step of each priority.
-fn longest_waiting<'q>(
-    queue: &'q BTreeMap<QueuePlace, LimitWaiter>,
-    left: &BTreeSet<QueuePlace>,
-) -> Option<(&'q QueuePlace, &'q Work)> {
-    let mut longest: Option<(&QueuePlace, &Work)> = None;
-    let mut from: Bound<QueuePlace> = Bound::Unbounded;
-    loop {
-        let mut steps = queue.range::<QueuePlace, _>((from, Bound::Unbounded));
-        let Some((place, waiter)) = steps.find(|(place, _)| !left.contains(*place)) else {
-            return longest;
-        };
-        if longest.is_none_or(|(other, _)| place.ticket < other.ticket) {
-            longest = Some((place, &waiter.work));
-        }
-        from = Bound::Excluded(place.after_its_priority());
-    }
+    let mut before = queue.into_iter().flatten();
+    let stayed = before.find(|(ticket, _)| !change.left.contains(*ticket));
+    let oldest = stayed
+        .into_iter()
+        .chain(change.joined.first_key_value())
+        .min();
+    (waiting, oldest.map(|(_, since)| *since))
 }
 
 /// Counts the open runs of each workflow version by status.

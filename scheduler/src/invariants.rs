@@ -153,6 +153,13 @@ fn check_run(run: &Run, violations: &mut Vec<String>) {
             "run {id} keeps a withdrawn step that no worker executes"
         ));
     }
+    let has_passed = |step: &Step| step.admitted || step.attempts.lease().is_some();
+    if run
+        .steps()
+        .any(|(_, step)| step.called.is_some() && has_passed(step))
+    {
+        violations.push(format!("a called step of run {id} has a place or a lease"));
+    }
     if !run
         .undos
         .is_sorted_by(|one, next| one.operation < next.operation)
@@ -499,7 +506,7 @@ fn check_limits<R: ReadRows + ?Sized>(
         for (limit, _, since) in run.limit_waits() {
             let (_, waiting, oldest) = counted.entry(limit.clone()).or_default();
             *waiting += 1;
-            *oldest = [*oldest, since].into_iter().flatten().min();
+            *oldest = [*oldest, Some(since)].into_iter().flatten().min();
         }
     }
     for (fence, attempt) in stopping_attempts::all(rows)? {

@@ -124,6 +124,7 @@ pub const RELEASE_0_3_0: FeatureLevel = FeatureLevel(6);
 /// - runs can be entities, which have a stored state and handle requests (`commands::entities`);
 /// - runs have tenants, which their children and the entities that they create inherit;
 /// - sessions can have a capacity, and steps that find no room can move to other workers (`commands::room`);
+/// - tenants take turns at limits (`commands::limit_turns`), and steps wait for room without a place (`commands::limit_calls`);
 /// - workflows send requests, which nodes deliver (`OutgoingRequest`);
 /// - the idempotency key of a step can follow from a name (`KeyName`).
 pub const RELEASE_0_4_0: FeatureLevel = FeatureLevel(7);

@@ -6,6 +6,7 @@
 
 mod deadlines;
 mod limited_steps;
+mod limit_queue;
 mod ready;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +20,7 @@ use crate::{
     values::{
         capacity::Capacity,
         ready_work::ReadyWork,
-        run::{LimitWaiter, LiveLease, Run},
+        run::{LiveLease, Run},
         run_order::QueuePlace,
         step::{AttemptState, Attempts},
     },
@@ -27,6 +28,7 @@ use crate::{
 
 pub use deadlines::Deadlines;
 pub use limited_steps::LimitedSteps;
+pub use limit_queue::LimitQueue;
 pub use ready::{ClassCounts, ReadyIndex};
 
 /// Positions in queues are counted no further than this, because nothing is applied meanwhile.
@@ -40,10 +42,9 @@ pub struct MemoryIndexes {
     pub leases: BTreeMap<SessionId, BTreeMap<Fence, (Work, LiveLease)>>,
     /// The places that these leases take at each worker.
     pub places: BTreeMap<SessionId, Places>,
-    /// The steps that wait for each limit: the highest priority first, and of one priority the
-    /// longest waiting first. The leader finds those that may pass without reading their runs, each of
+    /// The steps that wait for each limit. The leader finds those that may pass without reading their runs, each of
     /// which may have a thousand other steps.
-    pub limit_queues: BTreeMap<LimitName, BTreeMap<QueuePlace, LimitWaiter>>,
+    pub limit_queues: BTreeMap<LimitName, LimitQueue>,
     /// The open runs of each serial key. Only the first one gets a worker.
     pub serial_queues: BTreeMap<SerialKey, BTreeMap<Ticket, RunId>>,
     /// The next time at which something falls due in each run.
@@ -160,7 +161,7 @@ impl MemoryIndexes {
     /// The position of a step in the queue of a limit, from 1. `None` if it does not wait there, or
     /// is too far back to be counted.
     pub fn queue_position(&self, limit: &LimitName, place: QueuePlace) -> Option<usize> {
-        let queue = self.limit_queues.get(limit)?;
+        let queue = self.limit_queues.get(limit)?.waiters();
         queue.get(&place)?;
         position_in(queue, place)
     }
@@ -265,11 +266,20 @@ impl MemoryIndexes {
     }
 
     fn update_limit_queues(&mut self, old: Option<&Run>, new: Option<&Run>) {
-        for (limit, place, _) in old.into_iter().flat_map(Run::limit_waits) {
-            if let Some(queue) = self.limit_queues.get_mut(limit) {
-                queue.remove(&place);
-                if queue.is_empty() {
-                    self.limit_queues.remove(limit);
+        for (operation, step, _) in old.into_iter().flat_map(Run::steps_at_limits) {
+            let place_in = |run: &Run, limit| run.queue_place(run.step(operation)?, limit);
+            for limit in &step.limits {
+                let after = new
+                    .filter(|run| run.is_live())
+                    .and_then(|run| place_in(run, limit));
+                if let Some(place) = old.and_then(|run| place_in(run, limit))
+                    && after != Some(place)
+                    && let Some(queue) = self.limit_queues.get_mut(limit)
+                {
+                    queue.remove(place);
+                    if queue.waiters().is_empty() {
+                        self.limit_queues.remove(limit);
+                    }
                 }
             }
         }
@@ -390,27 +400,34 @@ fn queued_run(run: &Run) -> Option<(&SerialKey, Ticket, &RunId)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{effect::Needs, ids::Priority};
+    use crate::{ids::Priority, values::limit_waiter::LimitWaiter};
 
     fn place(log_index: u64) -> QueuePlace {
-        QueuePlace::new(Priority::default(), (log_index, 0))
+        QueuePlace::new(Priority::default(), 0, (log_index, 0))
     }
 
-    fn waiter() -> LimitWaiter {
-        LimitWaiter {
+    fn queue(log_indexes: impl IntoIterator<Item = u64>) -> LimitQueue {
+        let waiter = LimitWaiter {
             work: Work::Run(RunId::from_stored("a")),
-            needs: Some(Needs::Session(SessionId(1))),
+            tenant: None,
+            since: Timestamp(0),
+            called_at: None,
+            pool: None,
             other_limits: Vec::new(),
+        };
+        let mut queue = LimitQueue::default();
+        for index in log_indexes {
+            queue.insert(place(index), waiter.clone());
         }
+        queue
     }
 
     #[test]
     fn queue_positions_are_counted_up_to_a_maximum() {
         let limit = LimitName::from_stored("erp");
         let last = POSITIONS_COUNTED_MAX as u64;
-        let waiters = (1..=last).map(|index| (place(index), waiter()));
         let indexes = MemoryIndexes {
-            limit_queues: [(limit.clone(), waiters.collect())].into(),
+            limit_queues: [(limit.clone(), queue(1..=last))].into(),
             ..MemoryIndexes::default()
         };
         let position = |index| indexes.queue_position(&limit, place(index));
@@ -422,7 +439,7 @@ mod tests {
     #[test]
     fn only_a_step_that_waits_for_a_limit_has_a_position_there() {
         let limit = LimitName::from_stored("erp");
-        let queue = BTreeMap::from([(place(7), waiter())]);
+        let queue = queue([7]);
         let indexes = MemoryIndexes {
             limit_queues: [(limit.clone(), queue)].into(),
             ..MemoryIndexes::default()

@@ -12,7 +12,7 @@ use holdfast_codec::wire::offers::Offers;
 use holdfast_proto::v1;
 use holdfast_scheduler::{
     apply::{Applied, apply},
-    commands::admit_waiters::AdmissibleWaiters,
+    commands::waiter_search::AdmissibleWaiters,
     effect::Effect,
     entry::{BecomeLeader, Body, ClientCommand, Command, Entry, LeaderCommand},
     ids::{Epoch, Fence, LimitName, LogIndex, Name, NodeId, RunId, SessionId},
@@ -23,7 +23,6 @@ use holdfast_scheduler::{
     reply::Reply,
     rows::MemRows,
     time::Timestamp,
-    values::run::LimitWaiter,
 };
 
 use super::{commits::Commits, keys::Recording, link::Link, node::Ready};
@@ -207,13 +206,7 @@ impl State {
 
     /// The steps that may pass a limit now. The leader has to name them in its command.
     fn find_waiters(&self, limit: &LimitName) -> AdmissibleWaiters {
-        let queue = self.indexes.limit_queues.get(limit).into_iter();
-        let waiting: Vec<LimitWaiter> = queue.flat_map(BTreeMap::values).cloned().collect();
-        let mut found = AdmissibleWaiters::default();
-        found
-            .check(&self.rows, limit, &waiting, self.now)
-            .expect(READABLE);
-        found
+        AdmissibleWaiters::find(&self.rows, &self.indexes, limit, self.now).expect(READABLE)
     }
 
     /// Builds messages for workers.

@@ -13,6 +13,7 @@ use holdfast_scheduler::{
         ended_runs::EndedRuns,
         failed_attempt::{AttemptKind, FailedAttempt},
         limit::{Limit, Scope},
+        limit_waiter::Arrival,
         map::Map,
         run::{
             Answer, BufferedSignal, CachedWorkflow, Call, CallNumbers, DriverLease,
@@ -213,7 +214,11 @@ message! {
         12 => attempts,
         60 => withdrawn,
         100 => key,
+        101 => turns,
+        102 => called,
+        103 => missed_calls,
     }
+    Arrival { 1 => since, (2, 3) => ticket }
     PendingUndo {
         1 => operation,
         2 => step,

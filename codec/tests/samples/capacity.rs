@@ -1,17 +1,18 @@
-//! Fixed samples of a worker with a capacity, and of a movable step.
+//! Fixed samples of a worker with a capacity, and of a movable and a called step.
 
 use std::sync::Arc;
 
 use holdfast_scheduler::{
     entry::*,
     rows::{Key, Row},
+    time::Timestamp,
     values::{
         capacity::{Capacity, Share},
         run::Session,
     },
 };
 
-use super::{entities, rows::session};
+use super::{entities, rows::session, runs::full_run};
 
 const CAPACITY: Capacity = Capacity {
     total: 8,
@@ -55,4 +56,15 @@ pub fn row() -> (Key, Row) {
         ..session(false)
     };
     (Key::Session(session.id), Row::Session(Arc::new(session)))
+}
+
+pub fn row_with_a_called_step() -> (Key, Row) {
+    let mut run = full_run();
+    let waiting = run.steps().find(|(_, step)| step.arrival().is_some());
+    let (operation, _) = waiting.unwrap();
+    let step = run.step_mut(operation).unwrap();
+    step.begin_call(Timestamp(9_000));
+    step.turns = vec![7];
+    step.missed_calls = 2;
+    (Key::Run(run.id.clone()), Row::Run(Arc::new(run)))
 }

@@ -222,6 +222,7 @@ pub fn rows() -> Vec<(Key, Row)> {
     rows.extend(super::entities::rows_of_a_sender());
     rows.extend(super::run_order::rows_with_tenant());
     rows.push(super::capacity::row());
+    rows.push(super::capacity::row_with_a_called_step());
     rows
 }
 

@@ -6,27 +6,22 @@
 //! `core` requests one search at a time for each limit. If something changes meanwhile, it requests the next one
 //! afterwards.
 
-use std::{ops::Bound, sync::Arc};
+use std::sync::Arc;
 
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
     bounds::RUNS_PER_COMMAND_MAX,
-    commands::admit_waiters::AdmissibleWaiters,
+    commands::waiter_search::{AdmissibleWaiters, WaiterSearch},
     effect::Effect,
     entry::{AdmitWaiters, LeaderCommand},
     ids::LimitName,
     leader::{CommandOutcome, Input},
     reply::Reply,
     time::Timestamp,
-    values::{run::LimitWaiter, run_order::QueuePlace},
 };
 
 use super::{LeaderTask, ProposalEnd, ProposalResult};
 use crate::{machine::SnapshotRows, partitions::Partition};
-
-/// The most waiting steps that are checked in one read of the rows. No entry is applied meanwhile, and each step may
-/// have limits of its own, whose rows are read.
-const WAITERS_PER_READ: usize = 512;
 
 pub(super) struct SearchResult {
     /// The id of the command for which `core` needs the result.
@@ -86,38 +81,24 @@ impl LeaderTask {
     }
 }
 
+/// No entry is applied during a read, so a long search takes several.
 async fn search(
     partition: &Partition,
     limit: &LimitName,
     now: Timestamp,
 ) -> Option<AdmissibleWaiters> {
-    let mut found = AdmissibleWaiters::default();
-    let mut after = Bound::Unbounded;
-    while !found.is_full() && !found.is_closed {
-        let (places, waiters) = next_waiters(partition, limit, after);
-        let Some(last) = places.last() else { break };
-        after = Bound::Excluded(*last);
-        let limit = limit.clone();
+    let (indexes, limit) = (Arc::clone(&partition.indexes), limit.clone());
+    let read = partition.replica.read(Freshness::Stale, move |rows| {
+        WaiterSearch::begin(&SnapshotRows(rows), &indexes.read(), limit, now)
+    });
+    let mut search = read.await.ok()?.0.ok()?;
+    while !search.is_over() {
+        let indexes = Arc::clone(&partition.indexes);
         let read = partition.replica.read(Freshness::Stale, move |rows| {
-            let checked = found.check(&SnapshotRows(rows), &limit, &waiters, now);
-            checked.map(|()| found)
+            let checked = search.check_more(&SnapshotRows(rows), &indexes.read());
+            checked.map(|()| search)
         });
-        found = read.await.ok()?.0.ok()?;
+        search = read.await.ok()?.0.ok()?;
     }
-    Some(found)
-}
-
-/// The next steps that wait at a limit, with their places in its queue.
-fn next_waiters(
-    partition: &Partition,
-    limit: &LimitName,
-    after: Bound<QueuePlace>,
-) -> (Vec<QueuePlace>, Vec<LimitWaiter>) {
-    let indexes = partition.indexes.read();
-    let Some(waiters) = indexes.limit_queues.get(limit) else {
-        return (Vec::new(), Vec::new());
-    };
-    let next = waiters.range((after, Bound::Unbounded));
-    let next = next.take(WAITERS_PER_READ);
-    next.map(|(place, waiter)| (*place, waiter.clone())).unzip()
+    Some(search.found)
 }

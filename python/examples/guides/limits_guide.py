@@ -73,19 +73,16 @@ def send_mail(number: int) -> None:
     print(f"mail {number} is sent")
 
 
-@dataclass
-class Campaign:
-    customer: str
-    mails: int
-
-
 @hf.workflow
-async def send_campaign(cx: hf.Cx, campaign: Campaign) -> None:
-    limits = [f"mail:{campaign.customer}", "mail"]
-    await asyncio.gather(*(cx.step(send_mail, number, limit=limits) for number in range(campaign.mails)))
+async def send_campaign(cx: hf.Cx, mails: int) -> None:
+    await asyncio.gather(*(cx.step(send_mail, number, limit="mail") for number in range(mails)))
 
 
-MAIL_LIMITS = {"mail": hf.Limit(rate=10, per=1), "mail:*": hf.Limit(rate=2, per=1)}
+def start_campaign(client: hf.Client, run_id: str, customer: str, mails: int) -> hf.Run[None]:
+    return client.start(send_campaign, run_id, mails, tenant=customer)
+
+
+MAIL_LIMITS = {"mail": hf.Limit(rate=10, per=1)}
 
 
 # Changes of one account, one after the other.

@@ -37,10 +37,10 @@ def test_each_account_has_a_rate_of_its_own(holdfast: Cluster) -> None:
 
 def test_a_small_campaign_does_not_wait_for_a_large_one(holdfast: Cluster) -> None:
     holdfast.serve(limits_guide, limits=limits_guide.MAIL_LIMITS)
-    holdfast.start(limits_guide.send_campaign, "large", limits_guide.Campaign("acme", 100))
+    limits_guide.start_campaign(holdfast, "large", "acme", 100)
     holdfast.advance(1)
     begin = holdfast.now()
-    holdfast.start(limits_guide.send_campaign, "small", limits_guide.Campaign("ada", 2)).result()
+    limits_guide.start_campaign(holdfast, "small", "ada", 2).result()
     assert holdfast.now() - begin <= timedelta(seconds=1)
 
 

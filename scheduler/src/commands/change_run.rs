@@ -13,6 +13,7 @@ use crate::{
         },
         idempotency::{CallIdentity, CallLookup},
         limit_queue::{check_limits_again, schedule_step},
+        limit_turns,
         lost_lease::{lose_driver_lease, lose_local_step_leases},
         run_status,
         stopping_attempts::{keep_place_of_undo, keep_places},
@@ -269,6 +270,7 @@ pub fn resume_run<R: Rows>(
     };
     context.deliver(run, Delivery::note(note));
     run.resume(context.now);
+    limit_turns::assign_again(context, run)?;
     // Collected first: the lost leases below may hold further steps, and no person has decided
     // about those yet.
     let held: Vec<OperationNo> = run

@@ -14,6 +14,7 @@ use crate::{
     bounds,
     commands::entities,
     commands::{
+        limit_calls::admit_for_lease,
         limit_queue::check_limits_again,
         room::{self, Room},
         start::version_for,
@@ -64,6 +65,13 @@ pub fn apply<R: Rows>(
         }
         Work::Step(_, operation) => {
             let is_local = run.step(*operation).is_some_and(Step::is_local);
+            if !admit_for_lease(context, run, *operation)? {
+                if is_local && !run.has_local_work() {
+                    room::release_run(context, run, "its steps wait for a limit")?;
+                }
+                context.store_run(row);
+                return Ok(Reply::NothingToDo); // the leader returns the credit
+            }
             let driver = run.drive.filter(|_| is_local).map(|drive| drive.fence);
             let grant = grant_step_lease(context, run, *operation, command.session);
             announce(context, command, grant, driver);
@@ -140,20 +148,24 @@ pub fn grant_local_step_leases<R: Rows>(
     }
     let mut room = room::for_driver(context, run, session, free_slots)?;
     let mut scheduled = Vec::new();
-    for (operation, step) in run.steps() {
-        if !step.is_local() || step.scheduled_since().is_none() {
-            continue;
-        }
+    let steps = run.steps();
+    let waiting = steps.filter(|(_, step)| step.is_local() && step.scheduled_since().is_some());
+    let waiting: Vec<OperationNo> = waiting.map(|(operation, _)| operation).collect();
+    for operation in waiting {
         if scheduled.len() == bounds::GRANTS_PER_COMMAND_MAX {
             break;
         }
-        match &mut room {
-            Room::Slots(_) if run.is_item(operation) => {}
+        let room_left = match room {
+            Room::Slots(_) if run.is_item(operation) => room,
             Room::Slots(0) => continue,
             Room::Places(0) => break,
-            Room::Slots(free) | Room::Places(free) => *free -= 1,
+            Room::Slots(free) => Room::Slots(free - 1),
+            Room::Places(free) => Room::Places(free - 1),
+        };
+        if admit_for_lease(context, run, operation)? {
+            room = room_left;
+            scheduled.push(operation);
         }
-        scheduled.push(operation);
     }
     let mut grants = Vec::with_capacity(scheduled.len());
     for operation in scheduled {

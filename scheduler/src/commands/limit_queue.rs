@@ -4,14 +4,17 @@ use std::collections::BTreeSet;
 
 use crate::{
     apply_context::ApplyContext,
+    commands::{
+        limit_calls::{call_step, is_admission_left},
+        limit_turns, room,
+    },
     effect::Effect,
     ids::{LimitName, OperationNo},
     levels, limit_families,
     rows::{Fault, Key, Row, Rows, TypedRows},
     values::{
         limit::Limit,
-        run::{LimitWaiter, Run},
-        run_order::QueuePlace,
+        run::Run,
         step::{AttemptState, Step},
     },
 };
@@ -20,19 +23,27 @@ use crate::{
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum QueueOrder {
     FirstComeFirstServed,
-    /// The leader has chosen the step. Steps before it have no worker.
+    /// The leader has chosen the step, or it is called. Steps before it have no worker or no room.
     ChosenByLeader,
 }
 
 /// Lets a step wait for its next attempt: first for its limits, then for a worker. A local step of
-/// a run with a driver is admitted at once if its limits allow.
+/// a run with a driver is admitted or called at once if its limits allow.
 pub fn schedule_step<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
     operation: OperationNo,
 ) -> Result<(), Fault> {
     schedule_unadmitted_step(context, run, operation)?;
-    if run.drive.is_some() && run.step(operation).is_some_and(Step::is_local) {
+    let may_pass_now = run
+        .step(operation)
+        .is_some_and(|step| step.is_local() && step.is_limited());
+    let Some(drive) = run.drive.filter(|_| may_pass_now) else {
+        return Ok(());
+    };
+    if room::has_capacity(context, drive.session)? {
+        call_step(context, run, operation, QueueOrder::FirstComeFirstServed)?;
+    } else {
         admit_step(context, run, operation, QueueOrder::FirstComeFirstServed)?;
     }
     Ok(())
@@ -51,13 +62,14 @@ pub fn schedule_unadmitted_step<R: Rows>(
     let Some(step) = run.step_mut(operation) else {
         return Ok(());
     };
+    step.leave_queues();
     if step.is_limited() {
         step.attempts.wait_for_limit(ticket, now);
         // Not the limits of all steps of the run, because an Advance may open many steps.
         for limit in step.limits.clone() {
             context.emit(Effect::LimitWaits { limit, at: now });
         }
-        return Ok(());
+        return limit_turns::assign(context, run, operation);
     }
     step.attempts.schedule(now);
     if step.is_local() {
@@ -73,42 +85,16 @@ pub fn admit_step<R: Rows>(
     operation: OperationNo,
     order: QueueOrder,
 ) -> Result<bool, Fault> {
-    let Some(step) = run.step(operation).filter(|_| run.is_live()) else {
-        return Ok(false); // a paused run takes no place
-    };
-    if step.is_local() && run.is_drive_interrupted() && context.level >= levels::RELEASE_0_1_1 {
-        return Ok(false); // neither does a step that this driver does not get any more
-    }
-    let AttemptState::WaitingForLimit { ticket, .. } = step.attempts.state else {
+    let Some(limits) = open_limits(context, run, operation, order)? else {
         return Ok(false);
     };
-    let place = QueuePlace::new(run.order.priority, ticket);
-    let names = step.limits.clone();
-    if context.level >= levels::RELEASE_0_1_1 {
-        limit_families::tidy(context, &names)?; // their families may have changed a moment ago
-    }
     let now = context.now;
-    let mut limits = Vec::with_capacity(names.len());
-    for name in &names {
-        let limit = limit_families::current(context, name, now)?;
-        let limit = limit.unwrap_or_else(|| Limit::undeclared(now));
-        let has_to_wait = order == QueueOrder::FirstComeFirstServed
-            && others_come_first(context, run, name, place);
-        if has_to_wait || !limit.admits(now) {
-            let at = limit.next_admission(now).unwrap_or(now);
-            context.emit(Effect::LimitWaits {
-                limit: name.clone(),
-                at,
-            });
-            return Ok(false);
-        }
-        limits.push(limit);
-    }
-    for (name, mut limit) in names.into_iter().zip(limits) {
+    for (name, mut limit) in limits {
         limit.take(now);
         context.put(Key::Limit(name), Row::Limit(limit));
     }
     if let Some(step) = run.step_mut(operation) {
+        step.leave_queues();
         step.admitted = true;
         step.attempts.state = AttemptState::Scheduled { since: now };
     }
@@ -118,19 +104,69 @@ pub fn admit_step<R: Rows>(
     Ok(true)
 }
 
+/// The limits of a waiting step, if all of them would admit it now.
+pub fn open_limits<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &Run,
+    operation: OperationNo,
+    order: QueueOrder,
+) -> Result<Option<Vec<(LimitName, Limit)>>, Fault> {
+    let Some(step) = run.step(operation).filter(|_| run.is_live()) else {
+        return Ok(None); // a paused run takes no place
+    };
+    if step.is_local() && run.is_drive_interrupted() && context.level >= levels::RELEASE_0_1_1 {
+        return Ok(None); // neither does a step that this driver does not get any more
+    }
+    if step.arrival().is_none() {
+        return Ok(None);
+    }
+    if context.level >= levels::RELEASE_0_1_1 {
+        limit_families::tidy(context, &step.limits)?; // their families may have changed a moment ago
+    }
+    let now = context.now;
+    let mut limits = Vec::with_capacity(step.limits.len());
+    for name in &step.limits {
+        let limit = limit_families::current(context, name, now)?;
+        let limit = limit.unwrap_or_else(|| Limit::undeclared(now));
+        let has_to_wait = order == QueueOrder::FirstComeFirstServed
+            && others_come_first(context, run, step, name, limit.admissions(now));
+        if has_to_wait || !limit.admits(now) {
+            let at = limit.next_admission(now).unwrap_or(now);
+            context.emit(Effect::LimitWaits {
+                limit: name.clone(),
+                at,
+            });
+            return Ok(None);
+        }
+        limits.push((name.clone(), limit));
+    }
+    Ok(Some(limits))
+}
+
+/// A step may pass only called ones, and only if the limit admits them as well.
 fn others_come_first<R: Rows>(
     context: &ApplyContext<'_, R>,
     run: &Run,
+    step: &Step,
     limit: &LimitName,
-    place: QueuePlace,
+    admissions: u32,
 ) -> bool {
+    let Some(place) = run.queue_place(step, limit) else {
+        return false;
+    };
     // The memory indexes do not know yet what this command has changed in the run.
-    let is_other_run = |waiter: &LimitWaiter| waiter.work.run() != &run.id;
-    let queue = context.indexes().limit_queues.get(limit);
-    let in_other_runs =
-        queue.is_some_and(|queue| queue.range(..place).any(|(_, waiter)| is_other_run(waiter)));
-    let mut steps = run.steps_at_limits();
-    in_other_runs || steps.any(|(_, step, other)| other < place && step.limits.contains(limit))
+    let queue = context.indexes().limit_queues.get(limit).into_iter();
+    let in_other_runs = queue
+        .flat_map(|queue| queue.waiters().range(..place))
+        .filter(|(_, waiter)| waiter.work.run() != &run.id)
+        .map(|(_, waiter)| waiter.called_at.is_some());
+    let in_this_run = run.places_at(limit).filter(|(other, _)| *other < place);
+    let ahead = in_this_run
+        .map(|(_, step)| step.is_called())
+        .chain(in_other_runs);
+    ahead
+        .zip(1..)
+        .any(|(is_called, calls)| !is_called || !is_admission_left(admissions, calls))
 }
 
 /// Frees the places that a step holds at its limits.
@@ -171,7 +207,7 @@ pub fn free_places<R: Rows>(
 }
 
 /// Frees the places of steps that no worker can begin now: those of a paused run, and local ones that have to wait for
-/// the next driver. They wait for their limits again.
+/// the next driver. They wait for their limits again, and so do called ones.
 pub fn free_unused_places<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
@@ -182,12 +218,15 @@ pub fn free_unused_places<R: Rows>(
     }
     let is_unused = |step: &Step| {
         let is_scheduled = matches!(step.attempts.state, AttemptState::Scheduled { .. });
-        step.admitted && is_scheduled && (is_held || step.is_local())
+        (step.admitted || step.is_called()) && is_scheduled && (is_held || step.is_local())
     };
     let unused = run.steps().filter(|(_, step)| is_unused(step));
     let unused: Vec<OperationNo> = unused.map(|(operation, _)| operation).collect();
     for operation in unused {
-        schedule_unadmitted_step(context, run, operation)?;
+        match run.step_mut(operation).filter(|step| step.is_called()) {
+            Some(step) => step.end_call(),
+            None => schedule_unadmitted_step(context, run, operation)?,
+        }
     }
     Ok(())
 }

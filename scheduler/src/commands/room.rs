@@ -18,6 +18,7 @@ use crate::{
     rows::{Fault, Key, Row, Rows, TypedRows},
     values::{
         capacity::Capacity,
+        limit_waiter::WorkerPool,
         ready_work::{Stage, WorkClass},
         run::{Run, Session},
     },
@@ -70,6 +71,23 @@ pub fn has_capacity<R: Rows>(
     Ok(session.is_some_and(|session| session.capacity.is_some()))
 }
 
+pub fn has_capacities(sessions: &[Arc<Session>]) -> bool {
+    sessions.iter().any(|session| session.capacity.is_some())
+}
+
+/// The free places of a pool. A worker without a capacity has any number of them.
+pub fn in_pool(indexes: &MemoryIndexes, sessions: &[Arc<Session>], pool: &WorkerPool) -> u32 {
+    let free = |session: &Arc<Session>| {
+        let places = places_of(indexes, session.id);
+        let used = places.attempts + places.idle_drivers;
+        session
+            .capacity
+            .map_or(u32::MAX, |capacity| capacity.free(used))
+    };
+    let members = sessions.iter().filter(|session| pool.contains(session));
+    members.map(free).fold(0, u32::saturating_add)
+}
+
 /// Whether the leader may give a session one more attempt, or a run.
 pub fn has_room(indexes: &MemoryIndexes, session: &Session) -> bool {
     let attempts = places_of(indexes, session.id).attempts;
@@ -90,16 +108,24 @@ pub fn waits_for_room<R: Rows>(context: &ApplyContext<'_, R>, run: &Run) -> Resu
     }
 }
 
-/// Takes a paused run from a worker at which it waits for room. The driver has nothing to report, so it would stay.
+/// Takes a paused run from a worker at which it waits for room.
 pub fn release_paused_run<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
 ) -> Result<(), Fault> {
-    if let Some(drive) = run.drive
-        && run.is_paused_or_quarantined()
-        && waits_for_room(context, run)?
-    {
-        let why = "the run was paused";
+    if run.is_paused_or_quarantined() && waits_for_room(context, run)? {
+        release_run(context, run, "the run was paused")?;
+    }
+    Ok(())
+}
+
+/// Takes a run from a driver that has waited for room in vain. It has nothing to report, so it would stay.
+pub fn release_run<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    why: &'static str,
+) -> Result<(), Fault> {
+    if let Some(drive) = run.drive {
         context.emit(Effect::Stop {
             work: Work::Run(run.id.clone()),
             session: drive.session,

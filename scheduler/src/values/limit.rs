@@ -197,6 +197,19 @@ impl Limit {
         }
     }
 
+    /// How many steps may pass now.
+    pub fn admissions(&self, now: Timestamp) -> u32 {
+        if !self.admits(now) {
+            return 0;
+        }
+        let concurrency = self.enforced().and_then(|spec| spec.concurrency);
+        let places = concurrency.map_or(u32::MAX, |max| max.saturating_sub(self.held));
+        if self.refill_rate(now).is_none() {
+            return places;
+        }
+        places.min(u32::try_from(self.available_milli(now) / MILLI).unwrap_or(u32::MAX))
+    }
+
     /// Takes a token and a place. The caller has checked `admits`.
     pub fn take(&mut self, now: Timestamp) {
         assert!(

@@ -13,6 +13,7 @@ pub mod entity;
 pub mod failed_attempt;
 pub mod kept_journal;
 pub mod limit;
+pub mod limit_waiter;
 pub mod map;
 pub mod named_key;
 pub mod outgoing;

@@ -52,7 +52,7 @@ pub use open_operations::{OpenKind, OpenOperation, OpenOperations};
 pub use partition::{LostEntries, PartitionRow};
 pub use session::Session;
 pub use signals::{BufferedSignal, NumberedSignal, Question, SignalNumbers};
-pub use wake_sources::{LeaseTarget, LimitWaiter, LiveLease, WakeSource};
+pub use wake_sources::{LeaseTarget, LiveLease, WakeSource};
 pub use workflow::{Failures, Ramp, VersionRow, Workflow};
 
 /// An open run, which is one that has not ended. `FinishedRun` takes its place at the end.

@@ -27,36 +27,17 @@ pub struct SerialPlace {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct QueuePlace {
     pub priority: Reverse<Priority>,
+    /// See `commands::limit_turns`.
+    pub turn: u64,
     pub ticket: Ticket,
 }
 
 impl QueuePlace {
-    pub fn new(priority: Priority, ticket: Ticket) -> Self {
+    pub fn new(priority: Priority, turn: u64, ticket: Ticket) -> Self {
         Self {
             priority: Reverse(priority),
+            turn,
             ticket,
         }
-    }
-
-    /// The place after all steps of this priority, and before those of lower ones.
-    #[must_use]
-    pub fn after_its_priority(self) -> Self {
-        Self {
-            ticket: (u64::MAX, u32::MAX),
-            ..self
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Otherwise the search for the longest wait would look at each of the thousands of steps in a queue.
-    #[test]
-    fn all_steps_of_a_priority_can_be_skipped_at_once() {
-        let place = |priority, index| QueuePlace::new(Priority(priority), (index, 0));
-        let after = place(5, 1).after_its_priority();
-        assert!(place(5, u64::MAX) < after && after < place(4, 0));
     }
 }

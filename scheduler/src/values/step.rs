@@ -12,12 +12,12 @@ use crate::{
     levels,
     time::{Millis, Timestamp},
     values::retry_policy::{DelayInputs, RetryDecision, RetryPolicy},
-    values::{named_key::NamedKey, outgoing::OutgoingKey},
+    values::{limit_waiter::Arrival, named_key::NamedKey, outgoing::OutgoingKey},
 };
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AttemptState {
-    /// Waits for a place at its limits. The smallest ticket is admitted first.
+    /// Waits for a place at its limits. `QueuePlace` has the order of their queues.
     WaitingForLimit { since: Timestamp, ticket: Ticket },
     /// Waits for a worker.
     Scheduled { since: Timestamp },
@@ -319,6 +319,12 @@ pub struct Step {
     pub phase: Phase,
     /// Whether the step holds a place at its limits.
     pub admitted: bool,
+    /// Its turn at each of its limits, while it waits for them. Empty below level `RELEASE_0_4_0`.
+    pub turns: Vec<u64>,
+    /// Set if it is scheduled, but still in the queues of its limits (`commands::limit_calls`).
+    pub called: Option<Arrival>,
+    /// How often it has found room as the first of its pool, but a closed limit.
+    pub missed_calls: u32,
     /// The workflow does not need the result any more. The step is open until its attempt has
     /// ended, and there is no other.
     pub withdrawn: bool,
@@ -365,6 +371,9 @@ impl Step {
             undo: spec.undo.clone(),
             phase: Phase::Body,
             admitted: false,
+            turns: Vec::new(),
+            called: None,
+            missed_calls: 0,
             withdrawn: false,
             attempts: Attempts::new(AttemptState::Scheduled { since: now }),
             key: None,
@@ -382,6 +391,39 @@ impl Step {
             return None;
         };
         Some(since)
+    }
+
+    /// `None` if the step is not in the queues of its limits.
+    pub fn arrival(&self) -> Option<Arrival> {
+        match self.attempts.state {
+            AttemptState::WaitingForLimit { since, ticket } => Some(Arrival { since, ticket }),
+            AttemptState::Scheduled { .. } => self.called,
+            AttemptState::Leased(_)
+            | AttemptState::Backoff { .. }
+            | AttemptState::Held
+            | AttemptState::Sent(_) => None,
+        }
+    }
+
+    pub fn is_called(&self) -> bool {
+        self.called.is_some() && self.scheduled_since().is_some()
+    }
+
+    pub fn begin_call(&mut self, now: Timestamp) {
+        self.called = self.arrival();
+        self.attempts.state = AttemptState::Scheduled { since: now };
+    }
+
+    pub fn end_call(&mut self) {
+        if let Some(Arrival { since, ticket }) = self.called.take() {
+            self.attempts.state = AttemptState::WaitingForLimit { since, ticket };
+        }
+    }
+
+    pub fn leave_queues(&mut self) {
+        self.turns = Vec::new();
+        self.called = None;
+        self.missed_calls = 0;
     }
 
     pub fn after_lost_lease(&self) -> AfterLostLease {

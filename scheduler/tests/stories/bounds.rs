@@ -1,10 +1,6 @@
 //! Maxima: the last value that is accepted, and the first that is refused.
 
-use holdfast_scheduler::{
-    bounds,
-    commands::admit_waiters::AdmissibleWaiters,
-    values::run::{LimitWaiter, Run},
-};
+use holdfast_scheduler::{bounds, commands::waiter_search::AdmissibleWaiters, values::run::Run};
 
 use super::{
     limits::{ONE_AT_A_TIME, admit, limited, set, stripe},
@@ -483,12 +479,7 @@ fn one_command_admits_a_limited_number_of_steps_and_says_that_there_are_more() {
         story.advance(&mut driver, vec![], vec![limited(); count]);
     }
     story.send(set(LimitSpec::default(), "2"));
-    let waiting = story.indexes.limit_queues[&stripe()].values();
-    let waiting: Vec<LimitWaiter> = waiting.cloned().collect();
-    let mut found = AdmissibleWaiters::default();
-    found
-        .check(&story.rows, &stripe(), &waiting, story.now)
-        .unwrap();
+    let found = AdmissibleWaiters::find(&story.rows, &story.indexes, &stripe(), story.now).unwrap();
     assert_eq!((found.waiters.len(), found.is_full()), (max, true));
     let reply = story.propose(LeaderCommand::AdmitWaiters(AdmitWaiters {
         limit: stripe(),

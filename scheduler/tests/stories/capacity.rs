@@ -5,7 +5,7 @@ use holdfast_scheduler::{
     values::capacity::Share,
 };
 
-use crate::{fleet::*, story::*};
+use crate::{fleet::*, maps::map, story::*};
 
 fn backlog(runs: usize, rounds: &Rounds) -> Fleet {
     let mut fleet = Fleet::new();
@@ -252,4 +252,16 @@ fn a_run_that_finds_no_room_for_its_first_step_returns_to_the_cluster() {
     let reply = story.advance(&mut driver, vec![], vec![charge()]);
     assert_eq!(outcome(&reply), &AdvanceOutcome::Suspended);
     assert_eq!(story.drive(&id, second).grants[0].attempt, 1);
+}
+
+#[test]
+fn the_items_of_a_map_stay_on_their_worker_and_count_against_its_capacity() {
+    let mut fleet = backlog(1, &vec![vec![OperationKind::Map(map(7, 5))]]);
+    let (own, other) = (fleet.worker(2), fleet.worker(8));
+    for _ in 0..6 {
+        assert_eq!((fleet.attempts_at(own), fleet.attempts_at(other)), (2, 0));
+        fleet.finish(1);
+    }
+    fleet.finish(1);
+    assert_eq!(fleet.story.status(&run_id("r0")), Status::Completed);
 }

@@ -5,10 +5,9 @@ use std::cell::Cell;
 
 use holdfast_scheduler::{
     bounds::OPERATIONS_PER_ADVANCE_MAX,
-    commands::admit_waiters::AdmissibleWaiters,
+    commands::waiter_search::AdmissibleWaiters,
     effect::{EndedRun, Needs},
     levels,
-    values::run::LimitWaiter,
 };
 
 use super::{
@@ -274,14 +273,11 @@ impl ReadRows for CountedRows<'_> {
 #[test]
 fn the_leader_reads_no_run_to_find_the_step_that_may_pass_before_hundreds_of_others() {
     let (story, waiter) = waiter_behind_many(levels::NEWEST);
-    let queue = story.indexes.limit_queues[&stripe()].values();
-    let queue: Vec<LimitWaiter> = queue.cloned().collect();
     let rows = CountedRows {
         rows: &story.rows,
         count: Cell::new(0),
     };
-    let mut found = AdmissibleWaiters::default();
-    found.check(&rows, &stripe(), &queue, story.now).unwrap();
+    let found = AdmissibleWaiters::find(&rows, &story.indexes, &stripe(), story.now).unwrap();
     assert_eq!(found.waiters, [waiter]);
     assert_eq!(rows.count.get(), 2, "the limit and the only worker");
 }

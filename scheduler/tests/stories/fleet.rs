@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use holdfast_scheduler::{
-    commands::lost_lease::local_step_leases,
+    commands::{lost_lease::local_step_leases, waiter_search::AdmissibleWaiters},
+    effect::Effect,
     entry::*,
     ids::*,
     leader::{CommandOutcome, Demand, Input, LeaderCore, Output},
@@ -40,7 +41,7 @@ pub struct Fleet {
     pub demand: BTreeMap<SessionId, Demand>,
     leader: LeaderCore,
     outputs: VecDeque<Output>,
-    sessions: Vec<SessionId>,
+    pub sessions: Vec<SessionId>,
     functions: BTreeMap<RunId, VecDeque<Vec<OperationKind>>>,
     drivers: BTreeMap<RunId, Driver>,
 }
@@ -76,18 +77,26 @@ impl Fleet {
     }
 
     pub fn worker(&mut self, capacity: u32) -> SessionId {
+        self.worker_on("q", Some(capacity))
+    }
+
+    /// Only the workers of the queue `q` drive runs.
+    pub fn worker_on(&mut self, queue: &str, capacity: Option<u32>) -> SessionId {
+        let workflows = ["order", "invoice"].into_iter().filter(|_| queue == "q");
         let process = format!("worker-{}", self.story.last_index);
         let attach = ClientCommand::Attach(Attach {
             session: None,
             process: ProcessId::new(&process).unwrap(),
             worker: name(&process),
-            queue: name("q"),
-            workflows: vec![(name("order"), Version(1)), (name("invoice"), Version(1))],
+            queue: name(queue),
+            workflows: workflows
+                .map(|workflow| (name(workflow), Version(1)))
+                .collect(),
             shapes: Vec::new(),
             steps: vec![name("charge"), name("refund")],
             limits: Vec::new(),
-            slots: capacity,
-            capacity: Some(Capacity::undivided(capacity)),
+            slots: capacity.unwrap_or(10),
+            capacity: capacity.map(Capacity::undivided),
             protocol: Protocol::ENTITIES,
             entities: Vec::new(),
         });
@@ -178,15 +187,22 @@ impl Fleet {
 
     /// Ends this many attempts, each time the oldest. Returns their runs.
     pub fn finish(&mut self, count: usize) -> String {
-        let runs: Vec<String> = (0..count)
-            .map(|_| self.finish_oldest().to_string())
-            .collect();
+        let runs: Vec<String> = (0..count).map(|_| self.finish_nth(0).to_string()).collect();
         runs.join(" ")
     }
 
-    fn finish_oldest(&mut self) -> RunId {
+    /// Ends the oldest attempt of a worker.
+    pub fn finish_at(&mut self, session: SessionId) -> RunId {
+        let nth = self
+            .running
+            .iter()
+            .position(|attempt| attempt.session == session);
+        self.finish_nth(nth.unwrap())
+    }
+
+    pub fn finish_nth(&mut self, nth: usize) -> RunId {
         self.story.wait(1);
-        let attempt = self.running.remove(0);
+        let attempt = self.running.remove(nth);
         let (Work::Step(run, operation) | Work::Undo(run, operation)) = attempt.work else {
             panic!("a run is no attempt");
         };
@@ -243,6 +259,13 @@ impl Fleet {
 
     fn perform(&mut self, output: Output) {
         match output {
+            Output::Propose {
+                id,
+                command: LeaderCommand::AdmitWaiters(admit),
+            } => {
+                let outcome = self.admit(admit.limit);
+                self.input(Input::CommandDone { id, outcome });
+            }
             Output::Propose { id, command } => {
                 let outcome = CommandOutcome::of(&self.apply(|story| story.propose(command)));
                 self.input(Input::CommandDone { id, outcome });
@@ -259,7 +282,7 @@ impl Fleet {
                 self.drivers.insert(run.clone(), driver);
                 self.advance(&run, Vec::new());
             }
-            Output::News { run, .. } => self.begin_local_steps(&run),
+            Output::News { run, .. } => self.continue_run(&run),
             Output::Execute {
                 session,
                 work,
@@ -277,8 +300,42 @@ impl Fleet {
         }
     }
 
+    /// Names the waiters as a node does.
+    fn admit(&mut self, limit: LimitName) -> CommandOutcome {
+        let story = &self.story;
+        let found =
+            AdmissibleWaiters::find(&story.rows, &story.indexes, &limit, story.now).unwrap();
+        let outcome = if found.is_full() {
+            CommandOutcome::More
+        } else {
+            CommandOutcome::Done
+        };
+        for (limit, at) in found.reopening {
+            self.input(Input::Effects(vec![Effect::LimitWaits { limit, at }]));
+        }
+        if !found.waiters.is_empty() {
+            let waiters = found.waiters;
+            let admit = LeaderCommand::AdmitWaiters(AdmitWaiters { limit, waiters });
+            self.apply(|story| story.propose(admit));
+        }
+        outcome
+    }
+
+    fn continue_run(&mut self, id: &RunId) {
+        self.begin_local_steps(id);
+        if !self.story.status(id).is_final() && self.story.live_run(id).idle_driver().is_some() {
+            self.advance(id, Vec::new());
+        }
+    }
+
     fn advance(&mut self, id: &RunId, results: Vec<StepResult>) {
         let run = self.story.live_run(id);
+        let Some(drive) = run
+            .drive
+            .filter(|drive| drive.fence == self.drivers[id].fence)
+        else {
+            return; // the run was taken from this driver
+        };
         let is_round_over =
             run.open.len() == results.len() && run.open_children == 0 && run.maps.is_empty();
         let function = self.functions.get_mut(id).unwrap();
@@ -288,7 +345,7 @@ impl Fleet {
             Vec::new()
         };
         let driver = self.drivers.get_mut(id).unwrap();
-        driver.seen = run.drive.unwrap().delivery.0;
+        driver.seen = drive.delivery.0;
         let advance = ClientCommand::Advance(driver.next_advance(results, operations));
         outcome(&self.apply(|story| story.send(advance)));
         self.begin_local_steps(id);

@@ -1,8 +1,6 @@
 //! Which steps of a limit's queue a command checks, and which ones the leader finds for it.
 
-use holdfast_scheduler::{
-    bounds, commands::admit_waiters::AdmissibleWaiters, levels, values::run::LimitWaiter,
-};
+use holdfast_scheduler::{bounds, commands::waiter_search::AdmissibleWaiters, levels};
 
 use super::{
     limits::{admit, limited, stripe, throttled},
@@ -51,14 +49,12 @@ fn a_command_checks_a_limited_number_of_waiters_and_the_leader_can_name_later_on
         }
     );
 
-    let waiting = |story: &Story| -> Vec<LimitWaiter> {
-        let waiters = story.indexes.limit_queues[&stripe()].values();
-        waiters.cloned().collect()
+    let waiting = |story: &Story| -> Vec<_> {
+        let waiters = story.indexes.limit_queues[&stripe()].waiters();
+        waiters.values().cloned().collect()
     };
-    let (mut found, all) = (AdmissibleWaiters::default(), waiting(&story));
-    found
-        .check(&story.rows, &stripe(), &all, story.now)
-        .unwrap();
+    let all = waiting(&story);
+    let found = AdmissibleWaiters::find(&story.rows, &story.indexes, &stripe(), story.now).unwrap();
     assert_eq!(found.waiters, [waiter]);
     let (count, more) = (1, false);
     let reply = story.propose(command(found.waiters));
@@ -112,20 +108,13 @@ fn a_search_for_waiters_reports_when_a_blocking_limit_admits_again() {
     story.advance(&mut driver, vec![], Vec::from([0, 1].map(both)));
     assert_eq!(admit(&mut story), 1);
 
-    let waiting: Vec<LimitWaiter> = story.indexes.limit_queues[&stripe()]
-        .values()
-        .cloned()
-        .collect();
     let admits_at = story.now.after(Millis(10_000));
-    for (searched, is_closed) in [(stripe(), false), (slow.clone(), true)] {
-        let mut found = AdmissibleWaiters::default();
-        found
-            .check(&story.rows, &searched, &waiting, story.now)
-            .unwrap();
+    for searched in [stripe(), slow.clone()] {
+        let found =
+            AdmissibleWaiters::find(&story.rows, &story.indexes, &searched, story.now).unwrap();
         let expected = AdmissibleWaiters {
             waiters: vec![],
             reopening: [(slow.clone(), admits_at)].into(),
-            is_closed,
         };
         assert_eq!(found, expected);
     }

@@ -1,8 +1,6 @@
 //! Limits: which steps have to wait for them, how long, and how that is explained to users.
 
-use holdfast_scheduler::{
-    commands::admit_waiters::AdmissibleWaiters, levels, values::run::LimitWaiter,
-};
+use holdfast_scheduler::{commands::waiter_search::AdmissibleWaiters, levels};
 
 use super::*;
 
@@ -300,12 +298,7 @@ fn a_step_that_has_to_wait_for_the_next_driver_keeps_no_place_from_others() {
 #[test]
 fn the_leader_admits_no_step_that_has_to_wait_for_the_next_driver() {
     let (story, _, waits) = interrupted_run(levels::NEWEST, false);
-    let queue = story.indexes.limit_queues[&stripe()].values();
-    let queue: Vec<LimitWaiter> = queue.cloned().collect();
-    let mut found = AdmissibleWaiters::default();
-    found
-        .check(&story.rows, &stripe(), &queue, story.now)
-        .unwrap();
+    let found = AdmissibleWaiters::find(&story.rows, &story.indexes, &stripe(), story.now).unwrap();
     assert_eq!(found.waiters, [Work::Step(waits.run, OperationNo(0))]);
 }
 

@@ -48,11 +48,11 @@ test("each account has a rate of its own", async (t) => {
 
 test("a small campaign does not wait for a large one", async (t) => {
   const holdfast = await serveGuide(t, guide.mailLimits);
-  await holdfast.start(guide.sendCampaign, "large", { customer: "acme", to: Array(100).fill("mary@example.com") });
+  await guide.startCampaign(holdfast, "large", "acme", Array(100).fill("mary@example.com"));
   await holdfast.advance("1s");
-  const small = { customer: "ada", to: ["grace@example.com", "edsger@example.com"] };
-  const ms = await timeOf(holdfast, () => holdfast.start(guide.sendCampaign, "small", small));
-  assert.ok(ms >= 500 && ms <= 1000, `${ms} ms`);
+  const to = ["grace@example.com", "edsger@example.com"];
+  const ms = await timeOf(holdfast, () => guide.startCampaign(holdfast, "small", "ada", to));
+  assert.equal(ms, 400); // every second mail is one of these
 });
 
 test("deposits to one account do not overlap", async (t) => {

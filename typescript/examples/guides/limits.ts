@@ -45,12 +45,15 @@ export const stripeLimits = { "stripe:*": { rate: 20 } }; // per second
 
 export const sendMail = step("send-mail", (_address: string) => {});
 
-export const sendCampaign = workflow("send-campaign", async (cx, campaign: { customer: string; to: string[] }) => {
-  const limit = [`mail:${campaign.customer}`, "mail"];
-  await Promise.all(campaign.to.map((address) => cx.step(sendMail, address, { limit })));
+export const sendCampaign = workflow("send-campaign", async (cx, to: string[]) => {
+  await Promise.all(to.map((address) => cx.step(sendMail, address, { limit: "mail" })));
 });
 
-export const mailLimits = { mail: { rate: 10 }, "mail:*": { rate: 2 } }; // per second
+export function startCampaign(client: Client, id: string, customer: string, to: string[]): Promise<Run<void>> {
+  return client.start(sendCampaign, id, to, { tenant: customer });
+}
+
+export const mailLimits = { mail: { rate: 10 } }; // per second
 
 // Changes of one account, one after the other.
 

@@ -17,6 +17,7 @@ use holdfast_scheduler::{
         ended_runs::EndedRuns,
         failed_attempt::{AttemptKind, FailedAttempt},
         limit::{Limit, Scope},
+        limit_waiter::Arrival,
         map::Map,
         request::{RequestInput, RequestNumbers, SettledRequest},
         run::{
@@ -641,6 +642,12 @@ impl Choices {
                 undo: self.maybe(Self::name),
                 phase: self.one_of(&[Phase::Body, Phase::Probe]),
                 admitted: self.flag(),
+                turns: self.list(Self::n64),
+                called: self.maybe(|choices| Arrival {
+                    since: choices.time(),
+                    ticket: (choices.n64(), choices.n32()),
+                }),
+                missed_calls: self.n32(),
                 withdrawn: self.flag(),
                 attempts: self.attempts(),
                 key: self.maybe(Self::named_key),

@@ -10,6 +10,7 @@ use crate::{
     reply::AdvanceOutcome,
     time::{Millis, Timestamp},
     values::{
+        limit_waiter::{Arrival, LimitWaiter, WorkerPool},
         ready_work::{ReadyWork, Stage, WorkClass},
         run_order::QueuePlace,
         step::{AttemptState, Attempts, Step, StepLease},
@@ -43,16 +44,6 @@ impl LeaseTarget {
             Self::Undo(operation) => Work::Undo(run.clone(), operation),
         }
     }
-}
-
-/// A step in the queue of a limit, with what it needs besides a place at this limit.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LimitWaiter {
-    pub work: Work,
-    /// Which sessions can execute the step, or drive its run if the driver executes it. `None` while the step has to
-    /// wait for the next driver.
-    pub needs: Option<Needs>,
-    pub other_limits: Vec<LimitName>,
 }
 
 /// What will move a run that has not ended.
@@ -141,6 +132,17 @@ impl Run {
             self.driver_needs()
         } else {
             self.step_needs(step)
+        }
+    }
+
+    pub fn worker_pool(&self, step: &Step) -> WorkerPool {
+        let drive = self.drive.filter(|_| step.is_local());
+        WorkerPool {
+            needs: self.worker_needs(step),
+            driver: drive.map(|drive| drive.session),
+            workflow: self.workflow.clone(),
+            exclusive: self.is_exclusive(),
+            refused_by: self.refused_by.clone(),
         }
     }
 
@@ -268,24 +270,43 @@ impl Run {
         Some(drive.session)
     }
 
-    /// The steps that wait for limits, each with its place in the queues of all its limits.
-    pub fn steps_at_limits(&self) -> impl Iterator<Item = (OperationNo, &Step, QueuePlace)> {
+    /// The steps in the queues of limits, including the called ones.
+    pub fn steps_at_limits(&self) -> impl Iterator<Item = (OperationNo, &Step, Arrival)> {
         let steps = self.steps().filter(move |_| self.is_live());
-        steps.filter_map(move |(operation, step)| {
-            let AttemptState::WaitingForLimit { ticket, .. } = step.attempts.state else {
-                return None;
-            };
-            let place = QueuePlace::new(self.order.priority, ticket);
-            Some((operation, step, place))
+        steps.filter_map(|(operation, step)| Some((operation, step, step.arrival()?)))
+    }
+
+    /// `None` if the step does not wait for this limit.
+    pub fn queue_place(&self, step: &Step, limit: &LimitName) -> Option<QueuePlace> {
+        let mut places = self.queue_places(step, step.arrival()?);
+        places.find_map(|(name, place)| (name == limit).then_some(place))
+    }
+
+    fn queue_places<'s>(
+        &self,
+        step: &'s Step,
+        arrival: Arrival,
+    ) -> impl Iterator<Item = (&'s LimitName, QueuePlace)> {
+        step.limits.iter().enumerate().map(move |(nth, limit)| {
+            let turn = step.turns.get(nth).copied().unwrap_or(0);
+            (
+                limit,
+                QueuePlace::new(self.order.priority, turn, arrival.ticket),
+            )
         })
     }
 
+    /// The steps in the queue of one limit.
+    pub fn places_at(&self, limit: &LimitName) -> impl Iterator<Item = (QueuePlace, &Step)> {
+        let steps = self.steps_at_limits();
+        steps.filter_map(move |(_, step, _)| Some((self.queue_place(step, limit)?, step)))
+    }
+
     /// The limits for which steps wait, with the place of each step, and since when it waits.
-    pub fn limit_waits(&self) -> impl Iterator<Item = (&LimitName, QueuePlace, Option<Timestamp>)> {
-        self.steps_at_limits().flat_map(|(_, step, place)| {
-            let since = step.attempts.state.since();
-            let limits = step.limits.iter();
-            limits.map(move |limit| (limit, place, since))
+    pub fn limit_waits(&self) -> impl Iterator<Item = (&LimitName, QueuePlace, Timestamp)> {
+        self.steps_at_limits().flat_map(|(_, step, arrival)| {
+            let places = self.queue_places(step, arrival);
+            places.map(move |(limit, place)| (limit, place, arrival.since))
         })
     }
 
@@ -293,34 +314,22 @@ impl Run {
     pub fn limit_waiters(&self) -> Vec<(LimitName, QueuePlace, LimitWaiter)> {
         let mut waiters = Vec::new();
         let is_interrupted = self.is_drive_interrupted();
-        for (operation, step, place) in self.steps_at_limits() {
+        for (operation, step, arrival) in self.steps_at_limits() {
             let must_wait = is_interrupted && step.is_local();
-            for limit in &step.limits {
+            for (limit, place) in self.queue_places(step, arrival) {
                 let other_limits = step.limits.iter().filter(|other| *other != limit);
                 let waiter = LimitWaiter {
                     work: Work::Step(self.id.clone(), operation),
-                    needs: (!must_wait).then(|| self.worker_needs(step)),
+                    tenant: self.order.tenant.clone(),
+                    since: arrival.since,
+                    called_at: step.scheduled_since(),
+                    pool: (!must_wait).then(|| Arc::new(self.worker_pool(step))),
                     other_limits: other_limits.cloned().collect(),
                 };
                 waiters.push((limit.clone(), place, waiter));
             }
         }
         waiters
-    }
-
-    /// When a step began to wait for its limits. `None` if it does not wait for them.
-    pub fn limit_wait_since(&self, work: &Work) -> Option<Timestamp> {
-        let Work::Step(_, operation) = work else {
-            return None;
-        };
-        match self.step(*operation)?.attempts.state {
-            AttemptState::WaitingForLimit { since, .. } => Some(since),
-            AttemptState::Scheduled { .. }
-            | AttemptState::Leased(_)
-            | AttemptState::Backoff { .. }
-            | AttemptState::Held
-            | AttemptState::Sent(_) => None,
-        }
     }
 
     /// The next time at which something in the run falls due.

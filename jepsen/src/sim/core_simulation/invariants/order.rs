@@ -1,14 +1,8 @@
-//! The invariant of queues at limits: the highest priority comes first, and then the step that waits longest.
-
-use std::cmp::Reverse;
+//! The invariant of queues at limits: the highest priority comes first, tenants take turns, and each keeps its order.
 
 use holdfast_scheduler::{
-    ids::Ticket,
     rows::Key,
-    values::{
-        run::Run,
-        step::{AttemptState, Step},
-    },
+    values::{limit_waiter::WorkerPool, run::Run, step::Step},
 };
 
 use super::{
@@ -33,18 +27,22 @@ impl InvariantChecker {
         for (id, _, _) in changes.clone() {
             self.open_runs.remove(id);
         }
+        let changed = changes
+            .clone()
+            .flat_map(|(_, before, after)| [before, after]);
+        let has_calls =
+            changed.flatten().any(|run| has_call(run)) || self.open_runs.values().any(|run| has_call(run));
         for (_, before, after) in changes.clone() {
             let Some(run) = after else { continue };
-            for (operation, step) in run.steps().filter(|(_, step)| step.admitted) {
+            for (operation, step) in run.steps().filter(|(_, step)| has_had_turn(step)) {
                 let earlier = before.and_then(|run| run.step(operation));
-                if earlier.is_some_and(|step| step.admitted) {
+                if earlier.is_some_and(has_had_turn) {
                     continue;
                 }
-                let ticket = match earlier.map(|step| &step.attempts.state) {
-                    Some(AttemptState::WaitingForLimit { ticket, .. }) => *ticket,
-                    _ => (entry.index, 0), // it was admitted without having to wait
-                };
-                self.check_admission_order(run, step, ticket)?;
+                // Steps that wait for room in other pools may be passed.
+                let pool = has_calls.then(|| run.worker_pool(step));
+                let queued = earlier.filter(|step| step.arrival().is_some());
+                self.check_admission_order(run, queued.unwrap_or(step), pool.as_ref())?;
             }
         }
         // An entry may write a run several times. Only the last write says whether the run is still open.
@@ -57,27 +55,30 @@ impl InvariantChecker {
         Ok(())
     }
 
-    /// Compares an admitted step only with those that need the same worker and the same limits. Any other step may have
+    /// Compares an admitted or called step only with those that need the same worker and the same limits. Any other step may have
     /// to wait for something else.
     fn check_admission_order(
         &self,
         run: &Run,
         step: &Step,
-        ticket: Ticket,
+        pool: Option<&WorkerPool>,
     ) -> Result<(), Violation> {
         let needs = run.worker_needs(step);
-        let place = (Reverse(run.order.priority), ticket);
         for other in self.open_runs.values() {
             let is_interrupted = other.is_drive_interrupted();
-            for (_, waiting, queued) in other.steps_at_limits() {
+            for (_, waiting, _) in other.steps_at_limits() {
                 if is_interrupted && waiting.is_local() {
                     continue; // it waits for the next driver
                 }
-                let comes_first = (Reverse(other.order.priority), queued.ticket) < place;
+                if waiting.is_called()
+                    || pool.is_some_and(|pool| *pool != other.worker_pool(waiting))
+                {
+                    continue;
+                }
                 let is_alike =
                     waiting.limits == step.limits && other.worker_needs(waiting) == needs;
                 require!(
-                    !(comes_first && is_alike),
+                    !(is_alike && comes_first(other, waiting, run, step)),
                     "order",
                     "step {} of run {} was admitted before step {} of run {}, which comes first",
                     step.step,
@@ -89,4 +90,29 @@ impl InvariantChecker {
         }
         Ok(())
     }
+}
+
+fn has_call(run: &Run) -> bool {
+    run.steps().any(|(_, step)| step.is_called())
+}
+
+fn has_had_turn(step: &Step) -> bool {
+    step.admitted || step.is_called()
+}
+
+/// Whether `waiting` comes before `step`, which has no arrival if it was admitted without having to wait.
+fn comes_first(other: &Run, waiting: &Step, run: &Run, step: &Step) -> bool {
+    if other.order.priority != run.order.priority {
+        return other.order.priority > run.order.priority;
+    }
+    let is_same_tenant = other.order.tenant == run.order.tenant;
+    let Some((theirs, own)) = waiting.arrival().zip(step.arrival()) else {
+        return is_same_tenant;
+    };
+    if is_same_tenant {
+        return theirs.ticket < own.ticket;
+    }
+    // Each of its limits may admit a step.
+    let mut limits = step.limits.iter();
+    limits.all(|limit| other.queue_place(waiting, limit) < run.queue_place(step, limit))
 }

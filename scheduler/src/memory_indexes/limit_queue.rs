@@ -1,0 +1,120 @@
+//! `LimitQueue`: the steps that wait for one limit, in their order, and by pool, tenant and age.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::{Bound, RangeInclusive},
+    sync::Arc,
+};
+
+use crate::{
+    ids::{LimitName, Priority, Tenant, Ticket},
+    time::Timestamp,
+    values::{
+        limit_waiter::{LimitWaiter, WorkerPool},
+        run_order::{QueuePlace, RunOrder},
+    },
+};
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct LimitQueue {
+    waiters: BTreeMap<QueuePlace, LimitWaiter>,
+    by_pool: BTreeMap<Arc<WorkerPool>, BTreeSet<QueuePlace>>,
+    /// The turn of each waiter.
+    by_tenant: BTreeMap<(Option<Tenant>, Priority, Ticket), u64>,
+    by_age: BTreeMap<Ticket, Timestamp>,
+    /// How many of the waiters also wait for each other limit.
+    shared: BTreeMap<LimitName, usize>,
+    calls: usize,
+}
+
+impl LimitQueue {
+    pub fn waiters(&self) -> &BTreeMap<QueuePlace, LimitWaiter> {
+        &self.waiters
+    }
+
+    /// Since when each waiter waits, the longest first.
+    pub fn by_age(&self) -> &BTreeMap<Ticket, Timestamp> {
+        &self.by_age
+    }
+
+    pub fn has_calls(&self) -> bool {
+        self.calls > 0
+    }
+
+    pub fn has_tenants(&self) -> bool {
+        let last = self.by_tenant.last_key_value();
+        last.is_some_and(|((tenant, ..), _)| tenant.is_some())
+    }
+
+    pub fn pools(&self) -> impl Iterator<Item = &Arc<WorkerPool>> {
+        self.by_pool.keys()
+    }
+
+    pub fn first_in_pool(&self, pool: &WorkerPool, from: Bound<QueuePlace>) -> Option<QueuePlace> {
+        let mut places = self.by_pool.get(pool)?.range((from, Bound::Unbounded));
+        places.next().copied()
+    }
+
+    /// The places of the waiters with the tenant and the priority of a run, in the order of their arrival.
+    pub fn places_of_tenant(
+        &self,
+        order: &RunOrder,
+        tickets: RangeInclusive<Ticket>,
+    ) -> impl DoubleEndedIterator<Item = QueuePlace> {
+        let key = |ticket| (order.tenant.clone(), order.priority, ticket);
+        let (first, last) = tickets.into_inner();
+        let turns = self.by_tenant.range(key(first)..=key(last));
+        turns.map(|((_, priority, ticket), turn)| QueuePlace::new(*priority, *turn, *ticket))
+    }
+
+    /// The other limits for which all of the waiters wait.
+    pub fn common_limits(&self) -> impl Iterator<Item = &LimitName> {
+        let first = self.waiters.values().take(1);
+        let limits = first.flat_map(|waiter| &waiter.other_limits);
+        limits.filter(|limit| self.shared.get(*limit) == Some(&self.waiters.len()))
+    }
+
+    pub(super) fn insert(&mut self, place: QueuePlace, mut waiter: LimitWaiter) {
+        if self.waiters.get(&place) == Some(&waiter) {
+            return;
+        }
+        self.remove(place);
+        if let Some(pool) = &mut waiter.pool {
+            let places = self.by_pool.entry(Arc::clone(pool));
+            *pool = Arc::clone(places.key()); // all waiters share one copy
+            places.or_default().insert(place);
+        }
+        let key = (waiter.tenant.clone(), place.priority.0, place.ticket);
+        self.by_tenant.insert(key, place.turn);
+        self.by_age.insert(place.ticket, waiter.since);
+        for limit in &waiter.other_limits {
+            *self.shared.entry(limit.clone()).or_default() += 1;
+        }
+        self.calls += usize::from(waiter.called_at.is_some());
+        self.waiters.insert(place, waiter);
+    }
+
+    pub(super) fn remove(&mut self, place: QueuePlace) {
+        let Some(waiter) = self.waiters.remove(&place) else {
+            return;
+        };
+        if let Some(pool) = &waiter.pool
+            && let Some(places) = self.by_pool.get_mut(pool)
+        {
+            places.remove(&place);
+            if places.is_empty() {
+                self.by_pool.remove(pool);
+            }
+        }
+        let key = (waiter.tenant, place.priority.0, place.ticket);
+        self.by_tenant.remove(&key);
+        self.by_age.remove(&place.ticket);
+        for limit in &waiter.other_limits {
+            match self.shared.get_mut(limit) {
+                Some(count) if *count > 1 => *count -= 1,
+                Some(_) | None => drop(self.shared.remove(limit)),
+            }
+        }
+        self.calls -= usize::from(waiter.called_at.is_some());
+    }
+}

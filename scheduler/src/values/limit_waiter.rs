@@ -1,0 +1,57 @@
+//! What a step has while it is in the queues of its limits.
+
+use std::sync::Arc;
+
+use crate::{
+    effect::Needs,
+    entry::Work,
+    ids::{LimitName, Name, SessionId, Tenant, Ticket},
+    time::Timestamp,
+    values::run::Session,
+};
+
+/// When a step has joined the queues of its limits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Arrival {
+    pub since: Timestamp,
+    pub ticket: Ticket,
+}
+
+/// A step in the queue of a limit, with what it needs besides a place at this limit.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LimitWaiter {
+    pub work: Work,
+    pub tenant: Option<Tenant>,
+    pub since: Timestamp,
+    /// Since when it waits for room at a worker (`commands::limit_calls`).
+    pub called_at: Option<Timestamp>,
+    /// `None` while the step has to wait for the next driver.
+    pub pool: Option<Arc<WorkerPool>>,
+    pub other_limits: Vec<LimitName>,
+}
+
+/// The workers that can get a step. If one step finds no room in a pool, no other does.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct WorkerPool {
+    /// Which sessions can execute the step, or drive its run if the driver executes it.
+    pub needs: Needs,
+    /// Set for a local step of a run that has a driver.
+    pub driver: Option<SessionId>,
+    /// This field and the next ones restrict the workers as those of `WorkClass` do.
+    pub workflow: Name,
+    pub exclusive: bool,
+    pub refused_by: Vec<SessionId>,
+}
+
+impl WorkerPool {
+    pub fn has_worker(&self, sessions: &[Arc<Session>]) -> bool {
+        sessions.iter().any(|session| session.can_take(&self.needs))
+    }
+
+    pub fn contains(&self, session: &Session) -> bool {
+        match self.driver {
+            Some(driver) => driver == session.id,
+            None => session.can_take(&self.needs),
+        }
+    }
+}
