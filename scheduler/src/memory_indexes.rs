@@ -5,8 +5,8 @@
 //! without reading the runs that only wait.
 
 mod deadlines;
-mod limited_steps;
 mod limit_queue;
+mod limited_steps;
 mod ready;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,8 +27,8 @@ use crate::{
 };
 
 pub use deadlines::Deadlines;
-pub use limited_steps::LimitedSteps;
 pub use limit_queue::LimitQueue;
+pub use limited_steps::LimitedSteps;
 pub use ready::{ClassCounts, ReadyIndex};
 
 /// Positions in queues are counted no further than this, because nothing is applied meanwhile.

@@ -30,5 +30,6 @@ impl LimitedSteps {
 
 fn needs_of(run: &Run) -> impl Iterator<Item = Needs> {
     run.steps_at_limits()
+        .filter(|(_, step, _)| !step.is_called()) // those are ready work
         .map(|(_, step, _)| run.worker_needs(step))
 }

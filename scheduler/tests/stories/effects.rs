@@ -1,6 +1,6 @@
 //! What a command announces to the leader, and what it changes in the memory indexes.
 
-use holdfast_scheduler::values::ready_work::WorkClass;
+use holdfast_scheduler::values::ready_work::{Stage, WorkClass};
 use std::cell::Cell;
 
 use holdfast_scheduler::{
@@ -110,6 +110,7 @@ fn a_run_that_wakes_up_is_offered_with_the_worker_that_has_it_in_memory() {
         Work::Run(id),
         WorkClass {
             preferred_session: Some(worker),
+            stage: Stage::Begun,
             ..WorkClass::new(
                 name("order"),
                 Needs::Workflow(name("order"), Version(1), Protocol::FIRST),

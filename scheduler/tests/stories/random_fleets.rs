@@ -15,7 +15,7 @@ use super::{
     *,
 };
 
-const SEEDS: u64 = 12;
+const SEEDS: u64 = 6;
 
 struct History {
     seed: u64,

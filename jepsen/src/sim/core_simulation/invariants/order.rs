@@ -30,8 +30,8 @@ impl InvariantChecker {
         let changed = changes
             .clone()
             .flat_map(|(_, before, after)| [before, after]);
-        let has_calls =
-            changed.flatten().any(|run| has_call(run)) || self.open_runs.values().any(|run| has_call(run));
+        let has_calls = changed.flatten().any(|run| has_call(run))
+            || self.open_runs.values().any(|run| has_call(run));
         for (_, before, after) in changes.clone() {
             let Some(run) = after else { continue };
             for (operation, step) in run.steps().filter(|(_, step)| has_had_turn(step)) {
