@@ -16,6 +16,7 @@ use crate::{
     commands::{
         limit_calls::admit_for_lease,
         limit_queue::check_limits_again,
+        lost_lease::lose_driver_lease,
         room::{self, Room},
         start::version_for,
     },
@@ -67,7 +68,8 @@ pub fn apply<R: Rows>(
             let is_local = run.step(*operation).is_some_and(Step::is_local);
             if !admit_for_lease(context, run, *operation)? {
                 if is_local && !run.has_local_work() {
-                    room::release_run(context, run, "its steps wait for a limit")?;
+                    // The driver has nothing to report, so it would keep its place.
+                    lose_driver_lease(context, run, "its steps wait for a limit")?;
                 }
                 context.store_run(row);
                 return Ok(Reply::NothingToDo); // the leader returns the credit

@@ -108,24 +108,16 @@ pub fn waits_for_room<R: Rows>(context: &ApplyContext<'_, R>, run: &Run) -> Resu
     }
 }
 
-/// Takes a paused run from a worker at which it waits for room.
+/// Takes a paused run from a worker at which it waits for room. The driver has nothing to report, so it would stay.
 pub fn release_paused_run<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
 ) -> Result<(), Fault> {
-    if run.is_paused_or_quarantined() && waits_for_room(context, run)? {
-        release_run(context, run, "the run was paused")?;
-    }
-    Ok(())
-}
-
-/// Takes a run from a driver that has waited for room in vain. It has nothing to report, so it would stay.
-pub fn release_run<R: Rows>(
-    context: &mut ApplyContext<'_, R>,
-    run: &mut Run,
-    why: &'static str,
-) -> Result<(), Fault> {
-    if let Some(drive) = run.drive {
+    if let Some(drive) = run.drive
+        && run.is_paused_or_quarantined()
+        && waits_for_room(context, run)?
+    {
+        let why = "the run was paused";
         context.emit(Effect::Stop {
             work: Work::Run(run.id.clone()),
             session: drive.session,
