@@ -16,6 +16,7 @@ import { PROGRAM } from './cluster';
 const WORKER = join(dirname(PROGRAM), 'examples', 'checkout');
 const HOST = join(dirname(PROGRAM), 'holdfast-host');
 const TRIPS = fileURLToPath(new URL('trips.py', import.meta.url));
+const BOOKS = fileURLToPath(new URL('books.py', import.meta.url));
 const DESK = fileURLToPath(new URL('desk.py', import.meta.url));
 const PYTHON_PACKAGE = fileURLToPath(new URL('../../python', import.meta.url));
 const PYTHON_VARIABLES = { PYTHONPATH: PYTHON_PACKAGE, HOLDFAST_HOST: HOST };
@@ -103,6 +104,12 @@ export class Shop {
   /** Starts the worker of `desk.py`, and returns once the cluster knows it. */
   async startDeskWorker() {
     await this.addWorker('python3', ['-B', DESK, this.folder], PYTHON_VARIABLES);
+  }
+
+  /** Starts the worker of `books.py`, and returns once the cluster knows it. */
+  async startBookWorker(capacity?: number) {
+    const options = capacity ? [String(capacity)] : [];
+    await this.addWorker('python3', ['-B', BOOKS, ...options], PYTHON_VARIABLES);
   }
 
   private async addWorker(program: string, options: string[], variables = {}) {

@@ -2726,8 +2726,12 @@ export interface components {
         Purpose: "step" | "probe" | "undo";
         /** @description A queue of one partition. */
         Queue: {
+            /** @description Sum of the capacities of the workers. All partitions share it, so do not add it up. */
+            capacity: string;
             /** @description Runs and steps that wait for a worker. */
             depth: string;
+            /** @description The part of `depth` that waits for room at the worker of its run. More workers do not help these steps. */
+            local_steps: string;
             name: string;
             /**
              * Format: date-time
@@ -2736,13 +2740,25 @@ export interface components {
             oldest_ready: string | null;
             /** Format: u-int32 */
             partition: number;
-            /** @description Steps that these workers can execute at the same time. */
+            /**
+             * @description Places that this partition uses, and its attempts at workers without a capacity. `null` if its leader has a release
+             *     before 0.4.0.
+             */
+            places_in_use: string | null;
+            /** @description Sum of the slots of these workers. */
             slots: string;
+            /** @description Steps that wait at limits. They are not part of `depth`. */
+            steps_at_limits: string;
             /**
              * Format: u-int32
              * @description Connected workers.
              */
             workers: number;
+            /**
+             * Format: u-int32
+             * @description Workers that have set no capacity.
+             */
+            workers_without_capacity: number;
         };
         /** @description Queues. */
         Queues: {
@@ -3784,6 +3800,16 @@ export interface components {
         };
         /** @description A worker process in one partition. */
         Worker: {
+            /**
+             * Format: u-int32
+             * @description Attempts in progress in this partition. `null` if its leader has a release before 0.4.0.
+             */
+            attempts: number | null;
+            /**
+             * Format: u-int32
+             * @description Attempts that the worker executes at the same time, in all partitions together. `null` if it has set none.
+             */
+            capacity: number | null;
             /** @description Whether the worker is connected to the leader. */
             connected: boolean;
             /**
@@ -3808,6 +3834,11 @@ export interface components {
             process: string;
             /** @description The queue that the worker serves. */
             queue: string;
+            /**
+             * Format: u-int32
+             * @description Runs that the worker drives in this partition. `null` if its leader has a release before 0.4.0.
+             */
+            runs: number | null;
             /** @description SDK and its version. `null` if the worker is not connected, or written in another language. */
             sdk: string | null;
             /** @description Session ID. */
@@ -3819,7 +3850,7 @@ export interface components {
             since: string;
             /**
              * Format: u-int32
-             * @description Steps that the worker can execute at the same time.
+             * @description Steps from the queue that the worker executes at the same time. The steps of its own runs do not count.
              */
             slots: number;
             /** @description Steps that the worker can execute. */

@@ -12,28 +12,48 @@ import { perform } from '../components/notice';
 import { PageHeader } from '../components/page-header';
 import { RunLink } from '../components/run-table';
 import { Section } from '../components/section';
-import { type Column, numberColumn, partitionColumn, Table } from '../components/table';
+import { type Column, numberColumn, Table } from '../components/table';
 import { Ago, Duration } from '../components/time';
 import { OrUnknown } from '../components/unknown';
 import { formatNumber, listOf, plural, sum, toNumber } from '../lib/text';
+import { capacityOfQueue, capacityOfWorker, joinQueues, joinWorkers } from '../lib/workers';
 
 const INTERVAL_MS = 3_000;
 const WORK_LABELS = { run: 'running workflow code of', step: 'running a step of', undo: 'undoing a step of' };
 
 const QUEUE_COLUMNS: Column<Queue>[] = [
   { name: 'Queue', cell: (queue) => queue.name },
-  numberColumn('Waiting', (queue) => queue.depth),
+  {
+    name: 'Waiting',
+    kind: 'number',
+    cell: ({ depth, local_steps }) => (
+      <>
+        {formatNumber(depth)}
+        {toNumber(local_steps) > 0 && (
+          <p class="faint" title="More workers do not help these steps.">
+            {formatNumber(local_steps)} for their own worker
+          </p>
+        )}
+      </>
+    ),
+  },
   {
     name: 'Longest wait',
     kind: 'number',
     cell: ({ oldest_ready }) => (oldest_ready ? <Duration from={oldest_ready} /> : '–'),
   },
+  numberColumn('At limits', (queue) => queue.steps_at_limits),
   {
     name: 'Workers',
     kind: 'number',
     cell: ({ workers }) => workers || <Badge icon="alert" tone="attention" label="No worker" />,
   },
-  numberColumn('Slots', (queue) => queue.slots),
+  {
+    name: 'In use',
+    kind: 'number',
+    cell: ({ places_in_use }) => <OrUnknown>{places_in_use && formatNumber(places_in_use)}</OrUnknown>,
+  },
+  { name: 'Capacity', kind: 'number', cell: capacityOfQueue },
 ];
 
 const WORKER_COLUMNS: Column<Worker>[] = [
@@ -59,7 +79,7 @@ const WORKER_COLUMNS: Column<Worker>[] = [
     ),
   },
   {
-    name: 'In use',
+    name: 'In progress',
     cell: (worker) => (
       <>
         <CurrentWork worker={worker} />
@@ -67,6 +87,7 @@ const WORKER_COLUMNS: Column<Worker>[] = [
       </>
     ),
   },
+  { name: 'Capacity', kind: 'number', cell: capacityOfWorker },
   {
     name: 'Last heartbeat',
     kind: 'number wide',
@@ -82,16 +103,16 @@ export function WorkersPage() {
   return (
     <>
       <PageHeader title="Workers">
-        {workers.data && queues.data && summaryOf(workers.data.workers, queues.data.queues)}
+        {workers.data && queues.data && summaryOf(workers.data.workers, joinQueues(queues.data.queues))}
       </PageHeader>
       <Section title="Queues">
         <Loaded reading={queues} what="queues">
           {({ queues }) => (
             <Table
               caption="Queues"
-              columns={[...QUEUE_COLUMNS, ...partitionColumn(queues)]}
-              rows={queues}
-              keyOf={(queue) => `${queue.partition} ${queue.name}`}
+              columns={QUEUE_COLUMNS}
+              rows={joinQueues(queues)}
+              keyOf={(queue) => queue.name}
               empty="No queues yet. They appear when a worker connects."
             />
           )}
@@ -102,9 +123,9 @@ export function WorkersPage() {
           {({ workers }) => (
             <Table
               caption="Workers"
-              columns={[...WORKER_COLUMNS, ...partitionColumn(workers)]}
-              rows={workers}
-              keyOf={(worker) => `${worker.partition} ${worker.session}`}
+              columns={WORKER_COLUMNS}
+              rows={joinWorkers(workers)}
+              keyOf={(worker) => worker.process}
               empty="No workers connected. Runs are kept, and continue when a worker connects."
             />
           )}
@@ -115,7 +136,9 @@ export function WorkersPage() {
 }
 
 function summaryOf(workers: Worker[], queues: Queue[]): string {
-  const unserved = queues.filter((queue) => queue.workers === 0 && toNumber(queue.depth) > 0);
+  const unserved = queues.filter(
+    (queue) => queue.workers === 0 && toNumber(queue.depth) + toNumber(queue.steps_at_limits) > 0,
+  );
   if (unserved.length)
     return `Work is waiting on queue ${listOf(unserved.map((q) => q.name))}, but there is no worker`;
   const processes = new Set(workers.filter((w) => w.connected).map((w) => w.process)).size;
@@ -129,15 +152,15 @@ function WorkerStatus({ worker }: { worker: Worker }) {
   return <Badge label="Connected" />;
 }
 
-function CurrentWork({ worker: { holding, slots, holds } }: { worker: Worker }) {
-  const usage = `${holding} / ${plural(slots, 'slot')}`;
+function CurrentWork({ worker: { holding, attempts, holds } }: { worker: Worker }) {
+  const usage = typeof attempts === 'number' ? plural(attempts, 'attempt') : plural(holding, 'lease');
   if (!holding) return <span class="faint">{usage}</span>;
   return (
     <details>
       <summary>{usage}</summary>
       <ul>
         {holds.map((work) => (
-          <li key={work.fence}>
+          <li key={`${work.run_id} ${work.fence}`}>
             {WORK_LABELS[work.kind]} <RunLink id={work.run_id} />
           </li>
         ))}
