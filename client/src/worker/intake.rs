@@ -26,8 +26,15 @@ const AHEAD_MAX: u64 = 512;
 const QUIET_TICKS: u32 = 10;
 /// If no run has ended for this long, new ones may use a part of the memory that is kept in reserve.
 const STALLED_TICKS: u32 = 50;
-/// A partition that has had no credit for this long gets some for one run, even without memory for it.
-const STARVED_TICKS: u32 = 300;
+/// If no run has ended for this long, a full window gets one more place, even without memory for it. Short runs, such as
+/// those that handle a signal, then pass through this place.
+const STUCK_TICKS: u32 = 300;
+/// The same the first time, if one run still fits.
+const FIRST_STUCK_TICKS: u32 = 20;
+/// A partition that has had no credit for this long goes before the others.
+const STARVED_TICKS: u32 = 10;
+/// A partition that does not use new credit for this long has no backlog.
+const FRESH_TICKS: u32 = 3;
 /// A worker without runs reads its memory only this often.
 const IDLE_TICKS: u32 = 10;
 
@@ -50,6 +57,8 @@ struct Partition {
     progress: u64,
     quiet_ticks: u32,
     starved_ticks: u32,
+    /// Counts down after the partition has got credit.
+    fresh_ticks: u32,
 }
 
 pub(super) struct Intake {
@@ -118,27 +127,42 @@ impl Intake {
         self.peak = self.peak.max(self.held());
         let all_ahead = self.ahead().max(1);
         let room = self.window.saturating_sub(self.held()).min(all_ahead);
+        let more_max = self.places_for(partition, room);
         let partition = self.partition(partition);
-        let mut share = (room * partition.ahead).div_ceil(all_ahead);
-        if partition.starved_ticks >= STARVED_TICKS {
-            share = share.max(1);
-            partition.quiet_ticks = 0; // the node needs time to use it
+        let share = (room * partition.ahead).div_ceil(all_ahead);
+        let share = share.min(RUNS_MAX.saturating_sub(held));
+        let more = share.saturating_sub(partition.unused).min(more_max);
+        partition.unused += more;
+        if more > 0 {
+            partition.fresh_ticks = FRESH_TICKS;
         }
-        if share > 0 {
+        if partition.unused > 0 || held >= RUNS_MAX {
             partition.starved_ticks = 0;
         }
-        let share = share.min(RUNS_MAX.saturating_sub(held));
-        let more = share.saturating_sub(partition.unused);
-        partition.unused += more;
         let is_quiet = partition.quiet_ticks >= QUIET_TICKS;
         if is_quiet {
             partition.quiet_ticks = 0;
-            partition.unused = share;
+            partition.unused = partition.unused.min(share);
         }
         Offer {
             more,
-            unused: is_quiet.then_some(share),
+            unused: is_quiet.then_some(partition.unused),
         }
+    }
+
+    /// With fewer places than partitions, those take turns. Credit that stays unused does not count for long, so that an
+    /// idle worker can get a run from each partition at once.
+    fn places_for(&self, partition: u32, room: u64) -> u64 {
+        if room >= self.partitions.len() as u64 {
+            return room;
+        }
+        let starved_ticks = self.partitions[partition as usize - 1].starved_ticks;
+        let claims = self.partitions.iter().filter(|other| {
+            let has_stream = other.quiet_ticks <= QUIET_TICKS; // `offer` resets it
+            let goes_first = has_stream && other.starved_ticks > starved_ticks.max(STARVED_TICKS);
+            goes_first || (other.fresh_ticks > 0 && other.unused > 0)
+        });
+        room.saturating_sub(claims.count() as u64)
     }
 
     /// Does nothing if the stream of another partition has just called it. Ticks that were missed are not caught up.
@@ -156,6 +180,7 @@ impl Intake {
                 .clamp(ahead_min, AHEAD_MAX);
             partition.quiet_ticks = partition.quiet_ticks.saturating_add(1);
             partition.starved_ticks = partition.starved_ticks.saturating_add(1);
+            partition.fresh_ticks = partition.fresh_ticks.saturating_sub(1);
         }
         self.memory.note_runs(self.peak, mem::take(&mut self.ended));
         if self.memory.is_idle() {
@@ -172,6 +197,7 @@ impl Intake {
             self.fitting_in_memory = self.memory.count_fitting(available_bytes());
         }
         self.idle_ticks = (self.idle_ticks + 1) % IDLE_TICKS;
+        self.ticks_without_end = 0;
         self.window = self.fitting_in_memory.clamp(1, FIRST_WINDOW);
     }
 
@@ -180,13 +206,34 @@ impl Intake {
         self.fitting_in_memory = self.memory.count_fitting(available_bytes);
         self.window -= self.window.saturating_sub(self.needed()).div_ceil(8);
         self.grow_to(FIRST_WINDOW.max(self.window + GROWTH_PER_TICK));
-        self.ticks_without_end += 1;
-        if self.ticks_without_end == STALLED_TICKS {
-            self.ticks_without_end = 0;
-            if self.window <= self.held() {
-                let more = self.memory.count_fitting_in_reserve();
-                self.window += more.min(FIRST_WINDOW);
-            }
+        if available_bytes.is_some_and(|bytes| self.memory.has_become_scarcer(bytes)) {
+            self.shrink();
+        }
+        self.ticks_without_end = self.ticks_without_end.wrapping_add(1);
+        if self.window <= self.held() {
+            self.widen_if_stalled();
+        }
+    }
+
+    /// Gives up at most a quarter of the places in use, because something else than runs may have taken the memory.
+    fn shrink(&mut self) {
+        let kept = self.fitting_in_memory.max(self.peak * 3 / 4).max(1);
+        self.window = self.window.min(kept);
+        for partition in &mut self.partitions {
+            partition.quiet_ticks = partition.quiet_ticks.max(QUIET_TICKS); // takes its credit back
+        }
+    }
+
+    fn widen_if_stalled(&mut self) {
+        let fitting = self.memory.count_fitting_in_reserve();
+        let more = match self.ticks_without_end {
+            FIRST_STUCK_TICKS => u64::from(fitting > 0),
+            ticks if ticks.is_multiple_of(STUCK_TICKS) => (fitting / 2).max(1),
+            ticks if ticks.is_multiple_of(STALLED_TICKS) => fitting / 2,
+            _ => 0,
+        };
+        if more > 0 {
+            self.window = self.held() + more.min(FIRST_WINDOW);
         }
     }
 

@@ -4,11 +4,11 @@
 //! only exception are undos, which get at least every second lease whatever their priority is.
 //!
 //! A run goes to the session that has its workflow in memory, if that has room. Otherwise it goes
-//! to the session with the most room, or with the fewest leases if it has no capacity.
+//! to the session with the most room, or with the fewest leases if any has no capacity.
 //!
 //! Exclusive work goes only to an idle session, so that two runs
 //! that kill their workers never share one: each would be suspected for the other's deaths. It also
-//! comes last, because a backlog would join it, and could exhaust the memory of the worker again.
+//! comes last at first, because a backlog would join it, and could exhaust the memory of the worker again.
 //!
 //! A session gets only the steps that the API key of its worker permits.
 
@@ -25,13 +25,17 @@ use crate::{
     effect::Needs,
     entry::{GrantLease, Work},
     ids::{Name, Priority, Protocol, RunId, SessionId, Version},
+    time::Timestamp,
     values::{ready_work::WorkClass, run::Run},
 };
+
+/// How long exclusive work lets other work go first. Under a steady load, it would otherwise never find an idle session.
+const EXCLUSIVE_LAST_MS: u64 = 60_000;
 
 /// The first work of a queue, with a session that can take it. The smallest one is next.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Match {
-    is_exclusive: bool,
+    goes_last: bool,
     goes_first: Reverse<bool>,
     priority: Reverse<Priority>,
     awaits_other_session: bool,
@@ -47,10 +51,11 @@ impl LeaderView {
         &mut self,
         sessions: &mut Sessions,
         max_grants: usize,
+        now: Timestamp,
     ) -> Vec<(GrantLease, UsedCredit)> {
         let mut grants = Vec::new();
         while grants.len() < max_grants {
-            let Some(next) = self.next_match(sessions) else {
+            let Some(next) = self.next_match(sessions, now) else {
                 self.transient.cut_off.clear();
                 break;
             };
@@ -78,13 +83,13 @@ impl LeaderView {
     }
 
     /// Finds the next work in the changed queues. Those whose work finds no session count as unchanged from now on.
-    fn next_match(&mut self, sessions: &Sessions) -> Option<Match> {
+    fn next_match(&mut self, sessions: &Sessions, now: Timestamp) -> Option<Match> {
         let mut changed = mem::take(&mut self.transient.changed_queues);
         let mut next = None;
         changed.retain(|needs| {
             let queues = self.transient.waiting.queues(needs);
             let first = queues
-                .filter_map(|queue| self.match_first(queue, sessions))
+                .filter_map(|queue| self.match_first(queue, sessions, now))
                 .min();
             let has_match = first.is_some();
             next = next.take().into_iter().chain(first).min();
@@ -94,15 +99,17 @@ impl LeaderView {
         next
     }
 
-    fn match_first(&self, queue: &Queue, sessions: &Sessions) -> Option<Match> {
+    fn match_first(&self, queue: &Queue, sessions: &Sessions, now: Timestamp) -> Option<Match> {
         let head = queue.first()?;
-        let class = &self.ready.get(&head.work)?.class;
+        let ready = self.ready.get(&head.work)?;
+        let class = &ready.class;
+        let waited_ms = now.0.saturating_sub(ready.since.0);
         let session = self.choose_session(class, sessions)?;
         let is_full = |other| other != session && self.transient.loads.contains_key(&other);
         Some(Match {
             session,
             awaits_other_session: class.awaited_session().is_some_and(is_full),
-            is_exclusive: class.exclusive,
+            goes_last: class.exclusive && waited_ms < EXCLUSIVE_LAST_MS,
             goes_first: Reverse(class.is_undo && !self.transient.has_granted_undo_last),
             priority: head.priority,
             was_cut_off: self.transient.cut_off.contains(&class.needs),
@@ -202,11 +209,12 @@ impl LeaderView {
         }
         let needs_its_room = |session| self.transient.waiting.has(&Needs::Session(session));
         // A worker without a capacity gives its credit for runs gradually, so that says nothing about its load.
-        let least_work = |session: &SessionId| {
-            let is_run = credit_kind(&class.needs) == CreditKind::Drive;
-            let is_unlimited = is_run && !self.transient.loads.contains_key(session);
-            is_unlimited.then(|| Reverse(self.amount_of_work(*session)))
-        };
+        let is_unlimited =
+            |session: &SessionId| !self.transient.loads.contains_key(session) && can_take(session);
+        let compares_work =
+            credit_kind(&class.needs) == CreditKind::Drive && servers.iter().any(is_unlimited);
+        let least_work =
+            |session: &SessionId| compares_work.then(|| Reverse(self.amount_of_work(*session)));
         let able = servers.iter().copied().filter(can_take);
         able.max_by_key(|session| {
             (

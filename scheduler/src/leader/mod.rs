@@ -347,7 +347,9 @@ impl LeaderCore {
             self.propose(Proposal::RunSchedule(schedule), command);
         }
         let max_grants = PROPOSALS_MAX.saturating_sub(self.proposals.len());
-        let grants = self.view.match_ready_work(&mut self.sessions, max_grants);
+        let grants = self
+            .view
+            .match_ready_work(&mut self.sessions, max_grants, now);
         for (grant, credit) in grants {
             self.grant_lease(grant, credit);
         }

@@ -5,7 +5,7 @@ const SETTLE_TICKS: usize = 10;
 /// The size of one imaginary run that is part of the average, so that few runs lead to a careful estimate.
 const UNKNOWN_RUN_BYTES: u64 = 64 << 20;
 /// Memory that becomes free is trusted only over about this number of ticks, because steps need it in bursts.
-const RECOVERY_TICKS: u64 = 100;
+const RECOVERY_TICKS: u64 = 1_200;
 
 #[derive(Default)]
 pub(super) struct MemoryUse {
@@ -17,6 +17,8 @@ pub(super) struct MemoryUse {
     idle_bytes: u64,
     /// The least that was available recently.
     low_bytes: u64,
+    /// While the reserve is in use: what was available when the intake last reacted to that.
+    scarce_bytes: Option<u64>,
 }
 
 impl MemoryUse {
@@ -48,9 +50,24 @@ impl MemoryUse {
         for_runs / self.bytes_per_run()
     }
 
-    /// How many further runs fit into half of all that is left.
+    /// Whether the reserve has just come into use, or has lost another quarter.
+    pub(super) fn has_become_scarcer(&mut self, available: u64) -> bool {
+        if available >= self.idle_bytes / 4 {
+            self.scarce_bytes = None;
+            return false;
+        }
+        let is_scarcer = self
+            .scarce_bytes
+            .is_none_or(|before| available < before - before / 4);
+        if is_scarcer {
+            self.scarce_bytes = Some(available);
+        }
+        is_scarcer
+    }
+
+    /// How many further runs fit into all that is left.
     pub(super) fn count_fitting_in_reserve(&self) -> u64 {
-        self.low_bytes / 2 / self.bytes_per_run()
+        self.low_bytes / self.bytes_per_run()
     }
 
     fn bytes_per_run(&self) -> u64 {

@@ -145,3 +145,47 @@ fn partitions_share_the_window_and_its_growth() {
     (0..4).for_each(|_| intake.tick(now + TICK, || None));
     assert_eq!(intake.offer(3, 0).more, GROWTH_PER_TICK.div_ceil(4));
 }
+
+#[test]
+fn short_runs_pass_a_window_that_is_full_of_long_ones() {
+    let mut model = Model::with_backlog(5);
+    model.free_bytes = 500 * MIB;
+    model.bytes_per_run = 80 * MIB;
+    model.pass_seconds(3);
+    model.waiting = 20;
+    model.round_trip();
+    model.ends_per_tick = 1;
+    assert_eq!(model.held, 6);
+    model.bytes_per_run = 66 * MIB; // the sixth run needs nothing
+    model.pass_seconds(2);
+    assert_eq!(model.waiting, 0);
+}
+
+#[test]
+fn a_worker_takes_fewer_runs_when_they_begin_to_need_more_memory() {
+    let mut model = Model::with_backlog(100_000);
+    model.free_bytes = 500 * MIB;
+    model.ends_per_tick = 5;
+    for tenths in 20..80 {
+        model.bytes_per_run = tenths * MIB / 10;
+        model.pass_seconds(2); // which fails if the runs do not fit
+    }
+    assert!(model.held > 30, "{}", model.held);
+}
+
+#[test]
+fn many_partitions_take_turns_at_a_few_places() {
+    let (mut intake, now) = (Intake::new(16), Instant::now());
+    let mut offer_all = |tick: u32| -> u64 {
+        intake.tick(now + TICK * tick, || Some(256 * MIB));
+        (1..=16)
+            .map(|partition| intake.offer(partition, 0).more)
+            .sum()
+    };
+    assert_eq!(offer_all(0), 3);
+    assert_eq!(
+        (1..30).map(offer_all).sum::<u64>(),
+        13,
+        "none has a backlog"
+    );
+}

@@ -275,3 +275,11 @@ fn a_run_that_has_lost_two_workers_does_not_share_the_third_with_a_backlog() {
     let runs: Vec<&str> = grants.iter().map(|(_, run)| run.as_str()).collect();
     assert_eq!(runs, ["order-2"]);
 }
+
+#[test]
+fn a_run_that_has_lost_two_workers_lets_others_go_first_only_for_a_minute() {
+    let mut core = leader_with_worker(8);
+    let ready = vec![ready_run("order-1", true), ready_run("order-2", false)];
+    let outputs = core.handle_input(Input::Effects(ready), 4, Timestamp(60_000));
+    assert_eq!(granted(&outputs)[0].1, "order-1");
+}
