@@ -101,7 +101,7 @@ class Guest:
         blocked_after_s = self._registry_of(function).blocked_after_s
         if not function.in_turn.acquire(timeout=2 * blocked_after_s):
             return  # a function is dropped while it blocks
-        turn = Turn(function, call, threading.current_thread(), blocked_after_s)
+        turn = Turn(function, fields["function"] if fields else None, call, threading.current_thread(), blocked_after_s)
         self.watchdog.turns[turn] = True
         answer = None
         try:

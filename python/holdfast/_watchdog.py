@@ -7,9 +7,11 @@ import os
 import sys
 import threading
 import traceback
+from collections import deque
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass
+from time import CLOCK_MONOTONIC, clock_gettime
 from types import FrameType
 from typing import NoReturn
 
@@ -20,13 +22,17 @@ from ._execution import Execution
 from ._function import Function
 from ._pipe import Frame, Pipe, error_frame
 from ._places import place_of
+from ._thread_clock import ThreadClock, processor_time_s
 from ._threads import pause
 
 # The watchdog counts its checks instead of time. It does not run either while a step keeps the interpreter to itself.
 CHECK_EVERY_S = 0.1
 SLOW_AFTER_CHECKS = 10
+KEEP_LEASE_EVERY_CHECKS = 10
 # No value that a cluster accepts takes five minutes.
 CONVERSION_CHECKS_MAX = 3000
+# The GIL counts as busy if the watchdog had to wait for it before one of this many checks.
+GIL_CHECKS = 3
 STOP_AFTER_CHECKS = 2
 EXIT_AFTER_CHECKS = 4
 BLOCKED_THREADS_MAX = 32
@@ -38,10 +44,16 @@ class Turn:
     """A turn in progress. Whoever removes it from `Watchdog.turns` answers it: its thread, or the watchdog."""
 
     function: Function
+    function_number: int | None
+    """The number by which the host knows the function, unless it has dropped it."""
     call: int | None
     thread: threading.Thread
     blocked_after_s: float
+    clock: ThreadClock | None = None
+    """It starts at the first check, which most turns never see."""
+    all_checks: int = 0
     checks: int = 0
+    """Those that count as blocking."""
     checks_in_conversions: int = 0
     guesses: int = 0
     """Those of the function at the last check. Each begins a turn with its own time."""
@@ -99,7 +111,7 @@ class Watchdog:
     def __init__(self, pipe: Pipe, *, exits_if_stuck: bool) -> None:
         self.turns: dict[Turn, bool] = {}
         self.executions: dict[int, Execution] = {}
-        self.blocked: dict[threading.Thread, int] = {}
+        self.blocked: dict[threading.Thread, float] = {}
         """The threads that it has given up on, with the processor time that they had used at its last check."""
         self._pipe = pipe
         self._exits_if_stuck = exits_if_stuck
@@ -107,17 +119,27 @@ class Watchdog:
         threading.Thread(target=self._watch, name="holdfast-watchdog", daemon=True).start()
 
     def _watch(self) -> None:
+        delays_s = deque[float](maxlen=GIL_CHECKS)
         while self._pipe.is_open or self.executions or self.turns:
-            pause(CHECK_EVERY_S)
+            delays_s.append(_wait_for_next_check())
+            is_gil_busy = max(delays_s) > sys.getswitchinterval() / 2
             for turn in list(self.turns):
-                self._check_turn(turn)
+                self._check_turn(turn, is_gil_busy=is_gil_busy)
             executions = list(self.executions.values())
             self._check_loops(executions)
             for execution in executions:
                 self._check_lease(execution)
             self.blocked = {one: _interrupt(one, used) for one, used in self.blocked.items() if one.is_alive()}
 
-    def _check_turn(self, turn: Turn) -> None:
+    def _check_turn(self, turn: Turn, *, is_gil_busy: bool) -> None:
+        turn.all_checks += 1
+        if turn.all_checks % KEEP_LEASE_EVERY_CHECKS == 0 and turn.function_number is not None:
+            self._pipe.call({"working": {"function": turn.function_number}})
+        if turn.clock is None:
+            turn.clock = ThreadClock(turn.thread)
+            return
+        if not turn.clock.has_spent(CHECK_EVERY_S, is_gil_busy=is_gil_busy):
+            return
         frame = sys._current_frames().get(turn.thread.ident or 0)
         if frame is None or _guard.is_inside(frame, _guard.DEBUGGERS):
             return
@@ -176,14 +198,19 @@ class Watchdog:
         _end_process(f"{overdue}, and may run elsewhere by now; it is at {execution.place()}: {advice}")
 
 
-def _interrupt(thread: threading.Thread, used_ns: int) -> int:
+def _wait_for_next_check() -> float:
+    """Returns by how many seconds the check is late."""
+    due_s = clock_gettime(CLOCK_MONOTONIC) + CHECK_EVERY_S
+    pause(CHECK_EVERY_S)
+    return clock_gettime(CLOCK_MONOTONIC) - due_s
+
+
+def _interrupt(thread: threading.Thread, before_s: float) -> float:
     """Raises `Dropped` in a thread that computes. If it waited instead, Python 3.11 would hang all profiled threads."""
-    with suppress(OSError, ValueError):  # it has ended, or this is not Linux
-        with open(f"/proc/self/task/{thread.native_id}/schedstat") as statistics:
-            before, used_ns = used_ns, int(statistics.read().split()[0])
-        if 0 < before < used_ns:
-            ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread.ident or 0), ctypes.py_object(Dropped))
-    return used_ns
+    used_s = processor_time_s(thread)
+    if 0 < before_s < used_s:
+        ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread.ident or 0), ctypes.py_object(Dropped))
+    return used_s
 
 
 def _end_process(why: str) -> NoReturn:

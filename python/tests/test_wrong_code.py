@@ -259,6 +259,32 @@ def test_a_function_that_never_returns_delays_only_its_run(
     until(lambda: not holdfast._guest.watchdog.blocked)  # no thread is left behind
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux tells what a thread waits for")
+def test_a_function_that_waits_for_the_gil_does_not_block(holdfast: Cluster) -> None:
+    has_begun, has_ended = threading.Event(), threading.Event()
+
+    def keep_gil_busy() -> None:
+        has_begun.wait(60)
+        while has_begun.is_set() and not has_ended.is_set():
+            pass
+
+    @hf.workflow
+    async def healthy(cx: hf.Cx) -> None:
+        has_begun.set()
+        with cx.unchecked():
+            ends = time.monotonic() + 1.5
+            while time.monotonic() < ends:
+                pass
+
+    for _ in range(6):
+        threading.Thread(target=keep_gil_busy, daemon=True).start()
+    holdfast.serve(healthy, blocked_after=0.6)
+    try:
+        holdfast.start(healthy, "run").result()
+    finally:
+        has_ended.set()
+
+
 def test_other_runs_end_while_a_function_blocks(holdfast: Cluster) -> None:
     has_begun, may_go_on = threading.Event(), threading.Lock()
     may_go_on.acquire()

@@ -1,7 +1,9 @@
 // A worker and its host as processes: leases, signals, and what happens if one of them dies or freezes.
 
 import assert from "node:assert/strict";
-import { existsSync, readdirSync, renameSync, symlinkSync, writeFileSync } from "node:fs";
+import { execFileSync, spawn } from "node:child_process";
+import { existsSync, readdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from "node:fs";
+import { getPriority, setPriority } from "node:os";
 import { join } from "node:path";
 import { after, describe, type TestContext, test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
@@ -89,6 +91,15 @@ function freeze(t: TestContext, pid: number): void {
   t.after(() => existsSync(`/proc/${pid}`) && process.kill(pid, "SIGCONT"));
 }
 
+/** Leaves the main thread of a process about a tenth of a core. */
+function starve(t: TestContext, pid: number): void {
+  const core = readFileSync("/proc/self/status", "utf8").match(/Cpus_allowed_list:\s*(\d+)/)?.[1] ?? "0";
+  execFileSync("taskset", ["-pc", core, `${pid}`]);
+  setPriority(pid, Math.min(getPriority() + 10, 19));
+  const rival = spawn("taskset", ["-c", core, process.execPath, "-e", "while (process.uptime() < 60);"]);
+  t.after(() => rival.kill());
+}
+
 describe("a worker", { concurrency: 3 }, () => {
   test("keeps the lease of a step that computes or waits in execSync, and warns with its line", async (t) => {
     const worker = await WorkerProgram.start(t);
@@ -156,6 +167,13 @@ describe("a worker", { concurrency: 3 }, () => {
     await run.result();
     // The host shares the standard error of the program, so this waits for the end of both.
     assert.equal(await worker.stop("SIGKILL"), "SIGKILL");
+  });
+
+  test("does not blame a function for waiting for a processor", async (t) => {
+    const worker = await WorkerProgram.start(t, { blockedAfter: 700 });
+    starve(t, worker.pid);
+    await (await worker.run("spins")).result();
+    assert.doesNotMatch(worker.output, /has blocked/);
   });
 
   test("finishes its steps after SIGTERM", async (t) => {

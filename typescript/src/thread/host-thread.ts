@@ -16,6 +16,7 @@ import {
   type ToThread,
 } from "./messages.ts";
 import { nativeCall } from "./native-call.ts";
+import { statFileOfThisThread } from "./thread-clock.ts";
 
 /** The bundle of `main.ts`, which `build.js` puts here. */
 declare const THREAD_SOURCE: string;
@@ -35,7 +36,14 @@ export class HostThread implements Transport {
 
   constructor(program: HostProgram, listener: Listener) {
     const { port1, port2 } = new MessageChannel();
-    const workerData: ThreadData = { program, port: port2, slots: this.#slots, nativeCall, canInspect: isMainThread };
+    const workerData: ThreadData = {
+      program,
+      port: port2,
+      slots: this.#slots,
+      nativeCall,
+      canInspect: isMainThread,
+      statFile: statFileOfThisThread(),
+    };
     // Without options and variables of Node, the thread runs none of the loaders and agents of the program.
     const thread = new Worker(THREAD_SOURCE, { eval: true, workerData, transferList: [port2], execArgv: [], env: {} });
     const { threadId } = thread;

@@ -6,7 +6,7 @@ import type { Frame } from "../host/protocol.ts";
 import { monotonicMs } from "../real.ts";
 import { HostClock } from "./host-clock.ts";
 import type { FromThread, ThreadData, ToThread } from "./messages.ts";
-import { CHECK_EVERY_MS, Watchdog } from "./watchdog.ts";
+import { CHECK_EVERY_MS, Watchdog, WORKING_CALL } from "./watchdog.ts";
 
 /** The main thread numbers its calls from 1. */
 const CLOCK_CALL = 0;
@@ -56,7 +56,7 @@ function onFrames(frames: Frame[]): void {
     } else if (held) {
       held.push(frame);
       askForClock();
-    } else {
+    } else if (frame.id !== WORKING_CALL) {
       passed.push(frame);
     }
   }

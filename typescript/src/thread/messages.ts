@@ -30,6 +30,8 @@ export interface ThreadData {
   nativeCall: Uint8Array;
   /** The inspector reaches only the main thread of the process. */
   canInspect: boolean;
+  /** Where Linux describes the thread that executes the code of the program. */
+  statFile: string | undefined;
 }
 
 /** What a worker asks of its thread. Without it, as in a test cluster, the thread ends neither program nor host. */

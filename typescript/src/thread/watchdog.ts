@@ -6,9 +6,13 @@ import { monotonicMs } from "../real.ts";
 import type { HostClock } from "./host-clock.ts";
 import { evaluate, interrupt, type Question } from "./inspector.ts";
 import { describeOverdue, type FromThread, type Overdue, Slot, type Supervision, type ThreadData } from "./messages.ts";
+import { ThreadClock } from "./thread-clock.ts";
 
 /** The watchdog counts its checks instead of time, so that a process which was suspended is not blamed for it. */
 export const CHECK_EVERY_MS = 100;
+/** The ID of the calls `working`, whose answers nothing needs. */
+export const WORKING_CALL = Number.MAX_SAFE_INTEGER;
+const KEEP_LEASE_EVERY_CHECKS = 10;
 const SLOW_AFTER_CHECKS = 10;
 const STOP_AFTER_CHECKS = 2;
 const EXIT_AFTER_CHECKS = 4;
@@ -42,10 +46,12 @@ export class Watchdog {
   readonly #data: ThreadData;
   readonly #clock: HostClock;
   readonly #outlets: Outlets;
+  readonly #mainClock: ThreadClock;
   readonly #leases = new Map<number, Lease>();
   /** The latest turn of each function. */
   readonly #turns = new Map<number, OpenTurn>();
   #stepsSent = 0;
+  #checks = 0;
   #turn = 0;
   #turnChecks = 0;
   /** The value of `#turnChecks` when the inspector last paused this turn. */
@@ -59,6 +65,7 @@ export class Watchdog {
     this.#data = data;
     this.#clock = clock;
     this.#outlets = outlets;
+    this.#mainClock = new ThreadClock(data.statFile);
   }
 
   /** Whether code still runs for which it may have to end the program. */
@@ -97,10 +104,19 @@ export class Watchdog {
   }
 
   check(): void {
-    this.#checkTurn();
-    this.#checkEventLoop();
+    const hasWork = this.#read("turn") !== 0 || this.#leases.size > 0;
+    if (++this.#checks % KEEP_LEASE_EVERY_CHECKS === 0) this.#keepLeaseOfRun();
+    if (!hasWork || this.#mainClock.hasSpent(CHECK_EVERY_MS)) {
+      this.#checkTurn();
+      this.#checkEventLoop();
+    }
     const nowMs = monotonicMs();
     for (const lease of this.#leases.values()) this.#checkLease(lease, nowMs);
+  }
+
+  #keepLeaseOfRun(): void {
+    if (this.#read("turn") === 0) return;
+    this.#outlets.send(JSON.stringify({ id: WORKING_CALL, call: { working: { function: this.#read("function") } } }));
   }
 
   #checkTurn(): void {

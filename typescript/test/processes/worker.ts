@@ -42,6 +42,12 @@ const blocks = step("blocks", () => {
   for (;;) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
 });
 
+/** Keeps the thread ready to run for this long, however little of a processor it gets. */
+function spin(durationMs: number): void {
+  const endMs = performance.now() + durationMs;
+  while (performance.now() < endMs);
+}
+
 const quick = step("quick", () => "quick");
 const shared = new Promise(() => {});
 
@@ -52,6 +58,7 @@ const scenarios: Record<string, (cx: Cx) => unknown> = {
   behind: (cx) => Promise.all([cx.step(executes, (2 * LONG_MS) / 1000), cx.step(quick, undefined, { timeout: 100 })]),
   blocks: (cx) => Promise.all([cx.step(gated, undefined, { timeout: 500 }), cx.step(blocks)]),
   executes: (cx) => cx.step(executes, 8, { timeout: 100 }),
+  spins: (cx) => cx.unchecked(() => spin(1500)),
   clock: () => typeof Date.now(),
   shared: async () => await shared,
   forgets: () => void Promise.reject(new Error("forgotten")),
