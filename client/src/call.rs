@@ -302,6 +302,7 @@ impl Caller {
             let mut last_error = None;
             let mut explanation = None;
             let mut may_succeed_later = false;
+            let mut requested_delay = None;
             let mut nodes = NodesToTry::new(self, run).await;
             while let Some(address) = nodes.next() {
                 let tried = self.try_while_overloaded(address, try_within, attempt, &mut limit);
@@ -329,6 +330,13 @@ impl Caller {
                         may_succeed_later = true;
                         explanation = Some(error);
                     }
+                    CallError::NodeFull { delay, error } => {
+                        tracing::debug!(address, %error, "trying the next node");
+                        may_succeed_later = true;
+                        requested_delay = Some(delay);
+                        explanation = Some(error);
+                        continue; // the leader has not changed
+                    }
                     CallError::NoSpace(error) => {
                         tracing::debug!(address, %error, "trying the next node");
                         may_succeed_later |= backoff.elapsed() < SPACE_WITHIN;
@@ -345,7 +353,10 @@ impl Caller {
                 let no_answer = || ClientError::Unavailable("no node answered".to_owned());
                 return Err(explanation.or(last_error).unwrap_or_else(no_answer));
             }
-            backoff.wait().await;
+            match requested_delay {
+                Some(delay) => wait_at_least(delay).await,
+                None => backoff.wait().await,
+            }
         }
     }
 
@@ -366,6 +377,10 @@ impl Caller {
             };
             limit.extend(started_at.elapsed());
             match failed {
+                // Nodes of an older release do not say whose limit it is.
+                CallError::Overloaded { delay, error } if self.is_for_any_node => {
+                    return Err(CallError::NodeFull { delay, error });
+                }
                 CallError::Overloaded { delay, .. } if Instant::now() + delay <= limit.until => {
                     tracing::debug!(address, ?delay, "waiting for an overloaded node");
                     wait_at_least(delay).await;
@@ -401,6 +416,7 @@ impl Caller {
             CallError::Final(_)
                 | CallError::Moved { .. }
                 | CallError::Overloaded { .. }
+                | CallError::NodeFull { .. }
                 | CallError::NoSpace(_)
         );
         if !has_answered {

@@ -32,6 +32,8 @@ pub(super) enum CallError {
     Explained(ClientError),
     /// The node has too much to do, and asks for another attempt after this delay.
     Overloaded { delay: Duration, error: ClientError },
+    /// The same, but the limit is that of one node, so another one may answer at once.
+    NodeFull { delay: Duration, error: ClientError },
     /// The disk of the node is full. If another one has space, it soon becomes the leader.
     NoSpace(ClientError),
     /// The server at this address is not a node, or this program and the node cannot agree on TLS. Another node may
@@ -46,6 +48,7 @@ impl CallError {
         | Self::Temporary(error)
         | Self::Explained(error)
         | Self::Overloaded { error, .. }
+        | Self::NodeFull { error, .. }
         | Self::NoSpace(error)
         | Self::Unusable(error)) = self;
         error
@@ -92,7 +95,11 @@ pub(super) fn classify(address: &str, status: &Status) -> CallError {
         Code::ResourceExhausted if code.as_deref() == Some(codes::OVERLOADED.id) => {
             let requested = retry_delay(status).unwrap_or_default();
             let delay = requested.max(OVERLOADED_DELAY_MIN);
-            CallError::Overloaded { delay, error }
+            if is_about_one_node(status) {
+                CallError::NodeFull { delay, error }
+            } else {
+                CallError::Overloaded { delay, error }
+            }
         }
         // With a longer delay, the leader refuses only new runs, and stays the leader.
         Code::ResourceExhausted
@@ -108,6 +115,12 @@ pub(super) fn classify(address: &str, status: &Status) -> CallError {
 /// Whether the node asks for a retry only after the time that a call may take.
 fn is_refused_for_long(status: &Status) -> bool {
     retry_delay(status).is_some_and(|delay| delay > CALL_WITHIN)
+}
+
+fn is_about_one_node(status: &Status) -> bool {
+    let info = status.get_details_error_info();
+    let scope = info.and_then(|mut info| info.metadata.remove("scope"));
+    scope.as_deref() == Some("node")
 }
 
 fn retry_delay(status: &Status) -> Option<Duration> {

@@ -28,6 +28,8 @@ pub const RUN_ID: &str = "run_id";
 const LEADER: &str = "leader";
 /// This metadata key is present if a change may or may not have been made.
 pub const OUTCOME: &str = "outcome";
+/// This metadata key has the value `node` if a limit of one node was reached, so that another one may answer.
+const SCOPE: &str = "scope";
 
 /// An election takes at most about half a second after a node has died.
 /// Clients retry a little earlier.
@@ -150,17 +152,22 @@ pub fn bad_request(error: BadRequest) -> Status {
     with_code(error.code(), error.to_string())
 }
 
+fn node_is_full(message: impl Into<String>, retry_after: Duration) -> Status {
+    let scope = metadata(SCOPE, "node");
+    build(codes::OVERLOADED, message, scope, Some(retry_after))
+}
+
 /// The large payloads of other calls take all the memory that this node has for them.
 pub fn no_memory() -> Status {
     let message =
         "this node is busy with the large payloads of other calls; retry, or use another node";
-    with_retry(codes::OVERLOADED, message, MEMORY_RETRY)
+    node_is_full(message, MEMORY_RETRY)
 }
 
 /// This node has as many calls of a kind as it allows. `what` names them, as in `readers of streams`.
 pub fn no_place(max: usize, what: &str) -> Status {
     let message = format!("this node already has {max} {what}; retry, or use another node");
-    with_retry(codes::OVERLOADED, message, OVERFLOW_RETRY)
+    node_is_full(message, OVERFLOW_RETRY)
 }
 
 /// A field with an invalid value.
