@@ -23,6 +23,7 @@ mod place;
 mod prune;
 mod replay;
 mod repository;
+mod reserve;
 mod restore;
 pub mod schedule;
 #[cfg(test)]

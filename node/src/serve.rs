@@ -215,8 +215,6 @@ pub struct Node {
     partitions: Arc<Partitions>,
     /// The number of open connections to the API.
     connections: watch::Sender<usize>,
-    /// Makes the API refuse new calls.
-    closing: watch::Sender<bool>,
     /// The task that serves the API until the last call has ended.
     calls: Mutex<JoinSet<()>>,
     /// Stops all other tasks.
@@ -298,7 +296,6 @@ impl Node {
             partitions: Arc::clone(&api.partitions),
             api,
             connections: watch::Sender::default(),
-            closing: watch::Sender::new(false),
             calls: Mutex::new(JoinSet::new()),
             stop,
             tasks: Mutex::new(JoinSet::new()),
@@ -361,7 +358,7 @@ impl Node {
         clock: &Arc<dyn Clock>,
     ) -> Result<(), ServeError> {
         let listener = listeners::into_tokio(listener)?;
-        let closing = self.closing.subscribe();
+        let closing = self.api.closing.subscribe();
         let encryption = tls.zip(settings.tls.clone());
         let encryption = encryption.map(|(tls, settings)| Encryption {
             tls,
@@ -533,6 +530,7 @@ fn new_api(
         decoder: settings.decoder.clone(),
         is_demo: settings.demo,
         demo_show: settings.demo_show,
+        closing: watch::Sender::new(false),
     })
 }
 
@@ -603,5 +601,6 @@ fn raft_settings(
         tls,
         users: settings.listen.users,
         holds_level: release::LevelHold::in_folder(&settings.data).is_set(),
+        reserves_log: true,
     }
 }

@@ -87,6 +87,8 @@ pub struct Settings {
     pub users: platform::Users,
     /// Whether the node holds the feature level from its start on, as after [`Groups::hold_level`].
     pub holds_level: bool,
+    /// Whether the whole log is reserved for an archive until the first call of `Groups::reserve_log_after`.
+    pub reserves_log: bool,
 }
 
 /// How much log is kept, and how long deleted data stays in files.
@@ -249,6 +251,10 @@ impl<M: Machine> Groups<M> {
         let peers = Peers::new(Arc::clone(&identity), settings.tls.clone());
         peers.hold_level(settings.holds_level);
         let (replicas, _) = watch::channel(Vec::new());
+        let bounds = purge::LogBounds {
+            reserved: Mutex::new(settings.reserves_log.then(BTreeMap::new)),
+            ..purge::LogBounds::default()
+        };
         Ok(Arc::new(Self {
             settings,
             environment,
@@ -271,7 +277,7 @@ impl<M: Machine> Groups<M> {
             aborting: tokio::sync::Notify::new(),
             restored: Mutex::new(restored),
             archived: Mutex::default(),
-            bounds: purge::LogBounds::default(),
+            bounds,
             working_times: Mutex::new(working_times),
         }))
     }

@@ -104,6 +104,8 @@ pub struct Api {
     pub is_demo: bool,
     /// Where `holdfast demo` takes the requests for its show.
     pub demo_show: Option<std::net::SocketAddr>,
+    /// Makes the API refuse new calls, and end those that follow a stream.
+    pub closing: tokio::sync::watch::Sender<bool>,
 }
 
 impl Api {

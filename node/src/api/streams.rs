@@ -25,6 +25,7 @@ use super::{
     status,
     waiting::deadline,
 };
+use crate::stop::stopped;
 
 pub(crate) use self::event_source::{is_from_event_source, reconnect};
 
@@ -74,6 +75,8 @@ impl StreamsApi {
                 Ok::<_, Status>(Some((page, continues.then_some(reader))))
             })
         });
+        let mut closing = self.0.closing.subscribe();
+        let rest = rest.take_until(async move { stopped(&mut closing).await });
         Ok(Response::new(stream::iter([Ok(first)]).chain(rest).boxed()))
     }
 

@@ -189,6 +189,9 @@ impl Archive {
         let reservation = groups.reservation().ok_or_else(not_formed)?;
         let newest = verify_place(&repository, &reservation).await?;
         let archived = find_archived(&groups, &repository, &reservation, newest.as_ref()).await?;
+        for (group, last) in &archived {
+            groups.keep_log_after(GroupId(*group), Some(*last));
+        }
         let genesis = reservation.genesis.to_string();
         Ok(Self {
             groups,
@@ -217,7 +220,6 @@ impl Archive {
         let applied = self.applied();
         for (group, archived) in &mut self.archived {
             let id = GroupId(*group);
-            self.groups.keep_log_after(id, Some(*archived));
             let applied = applied.get(group).copied().unwrap_or_default();
             while *archived < applied {
                 let read = self
@@ -293,6 +295,7 @@ mod tests {
             tls: None,
             users: holdfast_raft::platform::Users::All,
             holds_level: false,
+            reserves_log: false,
         };
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::new(Duration::ZERO));
         let environment = Environment {

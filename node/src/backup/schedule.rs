@@ -20,7 +20,7 @@ use super::{
     blocking,
     jobs::{Backups, Job, Outcome},
     prune::{Times, prune},
-    trial,
+    reserve, trial,
 };
 use crate::{
     api::{Api, backups::record_backups, cluster::members::Members},
@@ -100,6 +100,7 @@ fn show_place_failed(has_failed: bool) {
 pub(crate) async fn follow(api: Arc<Api>, mut stop: watch::Receiver<bool>) {
     count_failures(0); // the metrics exist before the first failure
     show_place_failed(false);
+    let groups = Arc::clone(&api.groups);
     let mut scheduler = Scheduler {
         api,
         tried: None,
@@ -113,6 +114,7 @@ pub(crate) async fn follow(api: Arc<Api>, mut stop: watch::Receiver<bool>) {
     };
     tokio::select! {
         () = scheduler.run() => {}
+        () = reserve::follow(&groups) => {}
         () = stopped(&mut stop) => {}
     }
 }
@@ -165,10 +167,19 @@ impl Scheduler {
         let Ok((Ok((schedule, last, substitute, steady_now)), _)) = read.await else {
             return Ok(()); // The leader task needs the same rows, and logs the error.
         };
-        self.try_place(schedule.as_ref(), last.as_ref()).await;
         let this = self.api.groups.this().id;
-        let responsible = responsible(first, last.as_ref(), substitute);
-        let Some(schedule) = schedule.filter(|_| responsible == Some(this)) else {
+        let is_responsible = || responsible(first, last.as_ref(), substitute) == Some(this);
+        if self.archive.is_none() {
+            // Until the place can be read, any entry may be missing there.
+            let archived = (schedule.is_some() && is_responsible()).then_some(0);
+            for partition in &partitions {
+                self.api
+                    .groups
+                    .keep_log_after(partition.replica.group(), archived);
+            }
+        }
+        self.try_place(schedule.as_ref(), last.as_ref()).await;
+        let Some(schedule) = schedule.filter(|_| is_responsible()) else {
             self.archive = None;
             return Ok(());
         };

@@ -46,11 +46,11 @@ impl Node {
         // node while it follows the new leader. If consensus closed first, all of them would call again when the other
         // nodes are busiest.
         if self.hand_over_leadership().await {
-            self.closing.send_replace(true);
+            self.api.closing.send_replace(true);
             drain(&mut calls).await;
         }
         self.groups.shutdown().await; // Callers that still wait are sent to another node.
-        self.closing.send_replace(true);
+        self.api.closing.send_replace(true);
         self.stop.send_replace(true);
         for partition in self.partitions.all() {
             partition.redirect_workers();

@@ -172,9 +172,11 @@ fn held_log(node: &v1::NodeInfo) -> Vec<String> {
     let (id, held) = (node.node, node.held_log.unwrap_or_default());
     let archive = "the archive of backups lacks these entries; check that the node can write to the place in backup.to";
     let snapshot = "another node is copying its state and needs these entries next; wait for the copy, or raise raft.snapshot_rate";
+    let follower = "a follower is catching up and lacks these entries; check its disk and its network, or stop it";
     let holds = [
         (held.archive_bytes, archive),
         (held.snapshot_bytes, snapshot),
+        (held.follower_bytes, follower),
     ];
     let holds = holds.into_iter().filter(|(bytes, _)| *bytes > 0);
     let messages = holds.map(|(bytes, reason)| {
@@ -313,6 +315,7 @@ mod tests {
     fn a_log_that_is_held_back_is_reported_with_its_size_and_the_reason() {
         let mut status = healthy();
         status.nodes[1].held_log = Some(v1::HeldLog {
+            follower_bytes: 0,
             archive_bytes: 70_000_000,
             snapshot_bytes: 0,
         });

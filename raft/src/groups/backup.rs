@@ -1,5 +1,6 @@
 //! What backups need from the groups of a node: checkpoints of the state, and log entries.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::error::StorageFault;
@@ -67,6 +68,12 @@ impl<M: Machine> Groups<M> {
             }),
             Some(_) | None => Ok(AppliedEntries::Read(entries)),
         }
+    }
+
+    /// Exempts the entries after these from the bounds of size and age, because this node may have to archive them. A
+    /// group that is missing keeps all its entries. `None` ends that.
+    pub fn reserve_log_after(&self, last: Option<BTreeMap<GroupId, u64>>) {
+        *self.bounds.reserved.lock() = last;
     }
 
     /// Keeps the entries of a group after `archived` until this is called again. `None` ends that.

@@ -13,7 +13,7 @@ use super::Groups;
 use crate::log::LogBackend;
 use crate::machine::Machine;
 use crate::replica::{Replica, Status};
-use crate::types::GroupId;
+use crate::types::{GroupId, NodeId};
 
 /// The state is flushed after this much log, even if that is only a few entries.
 const FLUSH_AFTER_BYTES: u64 = 64 << 20;
@@ -31,8 +31,8 @@ const DISK_PERCENT_MAX: u64 = 5;
 pub(super) const LOW_DISK_BYTES: u64 = 4 << 20;
 /// With less for each of many groups, the state would be flushed all the time.
 const GROUP_BYTES_MIN: u64 = 1 << 20;
-/// A leader keeps this many times more bytes for a follower that is catching up.
-const CATCH_UP_FACTOR: u64 = 4;
+/// A follower that has stored nothing for this long holds no log. With a disk that hangs, it may still respond.
+const STALLED_AFTER: Duration = Duration::from_secs(15);
 
 /// The disk that holds the data folder.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,6 +61,8 @@ pub struct HeldLog {
     pub archive_bytes: u64,
     /// What the receivers of snapshots need next.
     pub snapshot_bytes: u64,
+    /// What followers lack that are catching up.
+    pub follower_bytes: u64,
 }
 
 /// What bounds the log besides the settings.
@@ -69,6 +71,16 @@ pub(super) struct LogBounds {
     pub(super) disk: watch::Sender<DiskUsage>,
     /// The newest entry of each group that is too old.
     pub(super) expired: Mutex<BTreeMap<GroupId, u64>>,
+    /// Entries after these are purged neither for their size nor for their age. A missing group keeps all.
+    pub(super) reserved: Mutex<Option<BTreeMap<GroupId, u64>>>,
+    pub(super) followers: Mutex<BTreeMap<(GroupId, NodeId), Progress>>,
+}
+
+/// The last entry of a follower, and since when it has lacked the next one.
+#[derive(Clone, Copy)]
+pub(super) struct Progress {
+    matched: u64,
+    since: Instant,
 }
 
 /// Starts a snapshot if one is due, and purges the log that is no longer needed.
@@ -84,7 +96,9 @@ pub(crate) async fn maintain_log<M: Machine>(
         return;
     };
     let retention = groups.settings.log_retention;
-    let excess = groups.last_excess(replica, &status);
+    // openraft would postpone the whole purge while it sends one of these entries, and then prefer a snapshot to them.
+    let replicated = groups.last_replicated(replica, &status).unwrap_or(u64::MAX);
+    let excess = groups.last_excess(group, &status).min(replicated);
     let excess = excess.min(groups.purge_max(group, applied));
     let is_excess_unflushed = excess > status.snapshot.unwrap_or(0);
     let unflushed = applied.saturating_sub(status.snapshot.unwrap_or(0));
@@ -114,7 +128,8 @@ pub(crate) async fn maintain_log<M: Machine>(
         return;
     };
     let flushed = snapshot.min(persisted);
-    let unneeded = flushed.saturating_sub(retention.entries).max(excess);
+    let unneeded = flushed.saturating_sub(retention.entries);
+    let unneeded = unneeded.min(replicated).max(excess);
     let up_to = unneeded.min(flushed).min(groups.purge_max(group, applied));
     let purged = status.purged.unwrap_or(0);
     let entries_min = if excess > purged {
@@ -143,15 +158,6 @@ pub(super) async fn limit_size_until_next_check<M: Machine>(
     }
 }
 
-/// On the leader: the last entry that all followers have which respond, and which need no snapshot anyway.
-fn last_replicated<M: Machine>(replica: &Replica<M>, status: &Status) -> u64 {
-    let followers = status.replication.keys().copied().collect();
-    let responding = replica.consensus.responding(&followers).into_iter();
-    let matched = responding.filter_map(|node| status.replication[&node]);
-    let in_log = matched.filter(|matched| Some(*matched) >= status.purged);
-    in_log.min().unwrap_or(u64::MAX)
-}
-
 impl<M: Machine> Groups<M> {
     /// Adapts the log to the disk. The node calls this about once a second.
     pub fn report_disk_usage(&self, usage: DiskUsage) {
@@ -164,7 +170,7 @@ impl<M: Machine> Groups<M> {
         let replicas = self.replicas.borrow().clone();
         for replica in &replicas {
             let (group, status) = (replica.group(), replica.consensus.status());
-            let excess = self.last_excess(replica, &status);
+            let excess = self.last_excess(group, &status);
             let bytes_after = |purge_max: Option<u64>| {
                 let holding =
                     purge_max.filter(|last| excess > status.purged.unwrap_or(0).max(*last));
@@ -173,6 +179,7 @@ impl<M: Machine> Groups<M> {
             held.archive_bytes +=
                 bytes_after(self.archived_up_to(group, status.applied.unwrap_or(0)));
             held.snapshot_bytes += bytes_after(self.transfers.purge_max(group));
+            held.follower_bytes += bytes_after(self.last_replicated(replica, &status));
         }
         held
     }
@@ -211,19 +218,39 @@ impl<M: Machine> Groups<M> {
     }
 
     /// The newest applied entry that makes the log too large or too old, or 0.
-    fn last_excess(&self, replica: &Replica<M>, status: &Status) -> u64 {
-        let group = replica.group();
-        let mut catch_up_bytes = self.usual_log_bytes_max();
-        if !self.disk_usage().is_low {
-            catch_up_bytes = catch_up_bytes.saturating_mul(CATCH_UP_FACTOR);
-        }
-        let too_large = self
-            .last_beyond(group, self.log_bytes_max())
-            .min(last_replicated(replica, status))
-            .max(self.last_beyond(group, catch_up_bytes));
+    fn last_excess(&self, group: GroupId, status: &Status) -> u64 {
+        let too_large = self.last_beyond(group, self.log_bytes_max());
         let too_old = self.bounds.expired.lock().get(&group).copied();
         let excess = too_large.max(too_old.unwrap_or(0));
-        excess.min(status.applied.unwrap_or(0))
+        let unreserved = self.last_unreserved(group).unwrap_or(u64::MAX);
+        excess.min(unreserved).min(status.applied.unwrap_or(0))
+    }
+
+    /// An archive on this node says exactly what it needs, so nothing is reserved then.
+    fn last_unreserved(&self, group: GroupId) -> Option<u64> {
+        if self.archived.lock().contains_key(&group) {
+            return None;
+        }
+        let reserved = self.bounds.reserved.lock();
+        Some(reserved.as_ref()?.get(&group).copied().unwrap_or(0))
+    }
+
+    /// On the leader: the last entry that all followers have which make progress, and which need no snapshot anyway.
+    fn last_replicated(&self, replica: &Replica<M>, status: &Status) -> Option<u64> {
+        let followers = status.replication.keys().copied().collect();
+        let responding = replica.consensus.responding(&followers).into_iter();
+        let mut known = self.bounds.followers.lock();
+        let holding = responding.filter_map(|node| {
+            let (matched, since) = (status.replication[&node]?, Instant::now());
+            let current = Progress { matched, since };
+            let progress = known.entry((replica.group(), node)).or_insert(current);
+            if progress.matched != matched || Some(matched) >= status.applied {
+                *progress = current;
+            }
+            let is_stalled = progress.since.elapsed() >= STALLED_AFTER;
+            (!is_stalled && Some(matched) >= status.purged).then_some(matched)
+        });
+        holding.min()
     }
 
     /// The last entry that neither an archive nor the receiver of a snapshot needs.

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Condvar, Mutex};
 use tokio::time::{Instant, timeout};
 
 use super::Groups;
@@ -27,11 +28,15 @@ const RETRY_AFTER: Duration = Duration::from_secs(10);
 
 pub(super) fn start<M: Machine>(groups: &Arc<Groups<M>>) {
     let mut log = LogFiles::default();
+    let mut state = StateFiles {
+        room: Arc::clone(&log.room),
+        ..StateFiles::default()
+    };
     groups.spawn(repeat(
         Arc::clone(groups),
         Box::new(move |groups| log.check(groups)),
     ));
-    let mut state = StateFiles::default();
+
     groups.spawn(repeat(
         Arc::clone(groups),
         Box::new(move |groups| state.check(groups)),
@@ -59,20 +64,60 @@ async fn repeat<M: Machine>(groups: Arc<Groups<M>>, mut check: Check<M>) {
     }
 }
 
-/// What a compaction may write before it deletes its old files. The rest is for the log, since the node ends if it
+/// What compactions may write before they delete their old files. The rest is for the log, since the node ends if it
 /// cannot write that.
 fn room_bytes<M: Machine>(groups: &Groups<M>) -> u64 {
     groups.disk_usage().free_bytes / 4 * 3
 }
 
-fn no_room(database: &str) -> StorageFault {
-    let cause = "the disk has no room for a copy of the data that is kept; free space there";
-    StorageFault::io(format!("compacting the {database}"), cause)
+/// Shares the free space between the compactions of both databases.
+#[derive(Default)]
+struct Room {
+    claimed_bytes: Mutex<u64>,
+    released: Condvar,
+}
+
+struct Claim<'a> {
+    room: &'a Room,
+    bytes: u64,
+}
+
+impl Room {
+    /// Waits for the other compaction if the disk has no room for both.
+    fn claim<M: Machine>(
+        &self,
+        groups: &Groups<M>,
+        database: &str,
+        bytes: u64,
+    ) -> Result<Claim<'_>, StorageFault> {
+        let mut claimed_bytes = self.claimed_bytes.lock();
+        while *claimed_bytes + bytes > room_bytes(groups) {
+            if *claimed_bytes == 0 {
+                let cause =
+                    "the disk has no room for a copy of the data that is kept; free space there";
+                return Err(StorageFault::io(
+                    format!("compacting the {database}"),
+                    cause,
+                ));
+            }
+            self.released.wait(&mut claimed_bytes);
+        }
+        *claimed_bytes += bytes;
+        Ok(Claim { room: self, bytes })
+    }
+}
+
+impl Drop for Claim<'_> {
+    fn drop(&mut self) {
+        *self.room.claimed_bytes.lock() -= self.bytes;
+        self.room.released.notify_all();
+    }
 }
 
 /// How many entries were purged when the files were last cleaned.
 #[derive(Default)]
 struct LogFiles {
+    room: Arc<Room>,
     compacted: u64,
     erased: u64,
 }
@@ -96,16 +141,18 @@ impl LogFiles {
         self.erase(groups, now_ms)
     }
 
-    /// Compacts the log once its files have more purged bytes than the log may keep. So it copies less than it frees.
+    /// Compacts the log once its files have more purged bytes than the log keeps or may keep. So it copies less
+    /// than it frees.
     fn free_space<M: Machine>(&mut self, groups: &Groups<M>) -> Result<(), StorageFault> {
-        let (log, bytes_max) = (&groups.log, groups.log_bytes_max());
+        let log = &groups.log;
         let purged = log.purged_entries()?;
         let Some(kept_bytes) = log.kept_bytes() else {
             return Ok(());
         };
+        let bytes_max = groups.log_bytes_max().max(kept_bytes);
         let has_news = purged != self.compacted || log.blob_garbage_bytes() > bytes_max;
         if has_news && log.data_bytes().saturating_sub(kept_bytes) > bytes_max {
-            compact_log(groups, bytes_max / 2)?;
+            compact_log(groups, &self.room, bytes_max / 2)?;
             self.compacted = purged;
         }
         Ok(())
@@ -114,7 +161,7 @@ impl LogFiles {
     /// Leaves no byte of a purged entry in any file, once in each period of the maximum age.
     fn erase<M: Machine>(&mut self, groups: &Groups<M>, now_ms: u64) -> Result<(), StorageFault> {
         let purged = groups.log.purged_entries()?;
-        if purged == self.erased {
+        if purged == self.erased || groups.db.has_checkpoint() {
             return Ok(());
         }
         let Some(erased_at_ms) = groups.log.erased_at_ms() else {
@@ -127,9 +174,9 @@ impl LogFiles {
         // The install of a snapshot deletes the old rows only in memory, and RocksDB counts only the age of tables.
         groups.db.flush()?;
         if groups.db.has_only_level_zero()? {
-            compact_state(groups)?;
+            compact_state(groups, &self.room)?;
         }
-        compact_log(groups, 0)?;
+        compact_log(groups, &self.room, 0)?;
         self.erased = purged;
         groups.log.store_erased_at(now_ms)
     }
@@ -161,12 +208,15 @@ fn find_expired<M: Machine>(
 }
 
 /// Removes purged entries from the files, except for `garbage_bytes_max` in blob files.
-fn compact_log<M: Machine>(groups: &Groups<M>, garbage_bytes_max: u64) -> Result<(), StorageFault> {
+fn compact_log<M: Machine>(
+    groups: &Groups<M>,
+    room: &Room,
+    garbage_bytes_max: u64,
+) -> Result<(), StorageFault> {
     let log = &groups.log;
     let data_bytes = log.data_bytes(); // less than what is kept, if that is compressed
-    if log.kept_bytes().unwrap_or(data_bytes).min(data_bytes) > room_bytes(groups) {
-        return Err(no_room("log"));
-    }
+    let bytes = log.kept_bytes().unwrap_or(data_bytes).min(data_bytes);
+    let _claim = room.claim(groups, "log", bytes)?;
     log.compact()?;
     if log.blob_garbage_bytes() > garbage_bytes_max {
         log.rewrite_blob_files()?;
@@ -174,15 +224,15 @@ fn compact_log<M: Machine>(groups: &Groups<M>, garbage_bytes_max: u64) -> Result
     Ok(())
 }
 
-fn compact_state<M: Machine>(groups: &Groups<M>) -> Result<(), StorageFault> {
-    if !groups.db.can_compact_within(room_bytes(groups))? {
-        return Err(no_room("state"));
-    }
+fn compact_state<M: Machine>(groups: &Groups<M>, room: &Room) -> Result<(), StorageFault> {
+    let bytes = groups.db.compaction_bytes(room_bytes(groups))?;
+    let _claim = room.claim(groups, "state", bytes)?;
     groups.db.compact()
 }
 
 #[derive(Default)]
 struct StateFiles {
+    room: Arc<Room>,
     /// How much was written before the last compaction.
     compacted: u64,
     paused_until: Option<Instant>,
@@ -194,6 +244,7 @@ impl StateFiles {
         let (db, began) = (&groups.db, Instant::now());
         let writes = db.writes();
         if !groups.disk_usage().is_low
+            || db.has_checkpoint()
             || writes == self.compacted
             || Some(began) < self.paused_until
         {
@@ -203,7 +254,7 @@ impl StateFiles {
         if bytes_before < LOW_DISK_BYTES {
             return Ok(());
         }
-        let result = compact_state(groups);
+        let result = compact_state(groups, &self.room);
         if bytes_before.saturating_sub(db.data_bytes()) < bytes_before / 100 * FREED_PERCENT_MIN {
             self.paused_until = Some(Instant::now() + began.elapsed() * PAUSE_FACTOR);
         }

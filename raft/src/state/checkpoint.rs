@@ -4,6 +4,7 @@
 //! keeps files that the database has replaced.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -22,6 +23,7 @@ pub struct Checkpoint {
     db: DB,
     files: Vec<CheckpointFile>,
     _folder: TemporaryFolder,
+    _counted: Arc<()>,
 }
 
 /// A file of a checkpoint. Tables never change, so two of the same node with the same name are equal.
@@ -33,9 +35,15 @@ pub struct CheckpointFile {
 }
 
 impl StateDb {
+    pub(crate) fn has_checkpoint(&self) -> bool {
+        Arc::strong_count(&self.checkpoints) > 1
+    }
+
     /// Makes a checkpoint of everything that is written. Blocking.
     pub(crate) fn checkpoint(&self) -> Result<Checkpoint, StorageFault> {
         let failed = |cause: String| StorageFault::io("making a checkpoint of the state", cause);
+        // A compaction that runs needs the space of the tables which it has replaced.
+        let _all_tables = self.all_tables.lock();
         let temporary = self.temporary();
         fs::create_dir_all(&temporary).map_err(|cause| failed(cause.to_string()))?;
         let folder = TemporaryFolder(temporary.join(format!("backup-{}", platform::uuid())));
@@ -51,6 +59,7 @@ impl StateDb {
             db,
             files,
             _folder: folder,
+            _counted: Arc::clone(&self.checkpoints),
         })
     }
 }

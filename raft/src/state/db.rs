@@ -37,6 +37,12 @@ pub struct StateDb {
     staging: PathBuf,
     /// Groups whose received parts are being installed.
     protected_parts: Mutex<BTreeMap<GroupId, Weak<()>>>,
+    /// Each checkpoint has a clone.
+    #[cfg(not(holdfast_sim))]
+    pub(super) checkpoints: Arc<()>,
+    /// Held while all tables are compacted, and while a checkpoint is made.
+    #[cfg(not(holdfast_sim))]
+    pub(super) all_tables: Mutex<()>,
 }
 
 #[cfg(holdfast_sim)]
@@ -107,6 +113,10 @@ impl StateDb {
             rocks: Arc::new(rocks),
             staging: folder.join("state-staging"),
             protected_parts: Mutex::default(),
+            #[cfg(not(holdfast_sim))]
+            checkpoints: Arc::default(),
+            #[cfg(not(holdfast_sim))]
+            all_tables: Mutex::default(),
         }
     }
 

@@ -21,10 +21,11 @@ impl StateDb {
         self.rocks.latest_sequence_number()
     }
 
-    /// Whether a compaction needs at most this much space for its new tables.
-    pub(crate) fn can_compact_within(&self, room_bytes: u64) -> Result<bool, StorageFault> {
-        if self.data_bytes().min(COMPACTION_BYTES_MAX) <= room_bytes {
-            return Ok(true);
+    /// The most space that a compaction needs for its new tables. It reads rows only to get below `room_bytes`.
+    pub(crate) fn compaction_bytes(&self, room_bytes: u64) -> Result<u64, StorageFault> {
+        let estimate = self.data_bytes().min(COMPACTION_BYTES_MAX);
+        if estimate <= room_bytes {
+            return Ok(estimate);
         }
         // RocksDB's estimates do not know how large the deleted rows are.
         let mut options = ReadOptions::default();
@@ -41,7 +42,7 @@ impl StateDb {
         }
         let status = rows.status();
         status.map_err(|cause| StorageFault::io("measuring the state", cause))?;
-        Ok(bytes <= room_bytes)
+        Ok(if bytes <= room_bytes { bytes } else { estimate })
     }
 
     /// Whether no tables were merged yet. The state is small then, and RocksDB ignores the age of its tables, because it
@@ -52,8 +53,15 @@ impl StateDb {
         Ok(tables.iter().all(|table| table.level == 0))
     }
 
-    /// Merges all changes into the oldest tables.
+    /// Merges all changes into the oldest tables. Fails while a checkpoint would keep the old ones on the disk.
     pub(crate) fn compact(&self) -> Result<(), StorageFault> {
+        let _all_tables = self.all_tables.lock();
+        if self.has_checkpoint() {
+            return Err(StorageFault::io(
+                "compacting the state",
+                "a backup is reading its files",
+            ));
+        }
         self.flush()?;
         self.rocks.compact_range(None::<&[u8]>, None::<&[u8]>);
         Ok(())

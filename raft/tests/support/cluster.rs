@@ -76,6 +76,7 @@ impl StampSource for TestEnvironment {
 }
 
 #[derive(Clone)]
+#[allow(clippy::struct_excessive_bools, reason = "the options are independent")]
 pub struct NodeOptions {
     pub log_retention: LogRetention,
     pub profile: Profile,
@@ -88,6 +89,7 @@ pub struct NodeOptions {
     pub delay: Duration,
     /// Whether the tasks of the node hardly run while it starts.
     pub is_starved: bool,
+    pub reserves_log: bool,
 }
 
 impl Default for NodeOptions {
@@ -101,6 +103,7 @@ impl Default for NodeOptions {
             has_proxy: false,
             delay: Duration::ZERO,
             is_starved: false,
+            reserves_log: false,
         }
     }
 }
@@ -283,6 +286,7 @@ impl Node {
             tls: None,
             users: holdfast_raft::platform::Users::All,
             holds_level: false,
+            reserves_log: self.options.reserves_log,
         }
     }
 

@@ -264,6 +264,7 @@ fn settings(node: &Node, plan: &Plan) -> Settings {
         tls: None,
         users: holdfast_raft::platform::Users::All,
         holds_level: false,
+        reserves_log: false,
     }
 }
 

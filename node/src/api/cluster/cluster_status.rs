@@ -113,6 +113,7 @@ impl ClusterApi {
             own.held_log = Some(v1::HeldLog {
                 archive_bytes: held.archive_bytes,
                 snapshot_bytes: held.snapshot_bytes,
+                follower_bytes: held.follower_bytes,
             });
             own.wall_clock_unix_ms = reply.wall_clock_unix_ms;
             own.wrong_clock_rate_permille = reply.wrong_clock_rate_permille;
