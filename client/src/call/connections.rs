@@ -3,11 +3,17 @@
 //! A node nearby that hangs should be left soon, but a node far away should not be considered dead. At first both look
 //! the same. Callers therefore wait only as long as a node nearby needs. Meanwhile a second connection finds out in the
 //! background, with more patience, whether the node is just far away. If it is, that connection is kept.
+//!
+//! If no node answers in time, there is none to prefer, and they or this program may only lack a processor. To give up and
+//! connect again would add to the load. So all nodes count as far away, until one of them answers quickly.
 
 use std::{
     collections::HashMap,
     error::Error,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::{Duration, Instant},
 };
 
@@ -65,6 +71,8 @@ impl Connection {
 pub(super) struct Connections {
     authorization: Authorization,
     addresses: Arc<Mutex<HashMap<String, Address>>>,
+    /// Whether no node has answered in time, and none has been quick since.
+    are_all_slow: Arc<AtomicBool>,
     pub(super) encryption: Option<Encryption>,
     /// The endpoint, if it is a folder. It decides where addresses lead.
     pub(super) folder: Option<Arc<Folder>>,
@@ -85,6 +93,7 @@ impl Connections {
     pub(super) fn new(encryption: Option<Encryption>, authorization: Authorization) -> Self {
         Self {
             addresses: Arc::default(),
+            are_all_slow: Arc::default(),
             encryption,
             authorization,
             folder: None,
@@ -127,7 +136,8 @@ impl Connections {
             return Ok(connection);
         }
         let started_at = Instant::now();
-        let connected = self.connect(address, NEAR).await;
+        let patience = if self.are_all_slow() { FAR } else { NEAR };
+        let connected = self.connect(address, patience).await;
         if started_at.elapsed() > SLOW {
             self.measure_in_background(address);
         }
@@ -205,6 +215,32 @@ impl Connections {
         }
     }
 
+    /// All nodes were asked, and none has answered in this time.
+    pub(super) fn note_silence(&self, took: Duration) {
+        if took >= NEAR {
+            self.are_all_slow.store(true, Ordering::Relaxed);
+            self.discard_all_with(NEAR);
+        }
+    }
+
+    pub(super) fn note_answer(&self, took: Duration) {
+        if took < QUICK && self.are_all_slow.swap(false, Ordering::Relaxed) {
+            self.discard_all_with(FAR);
+        }
+    }
+
+    fn are_all_slow(&self) -> bool {
+        self.are_all_slow.load(Ordering::Relaxed)
+    }
+
+    fn discard_all_with(&self, patience: Duration) {
+        for address in self.addresses.lock().values_mut() {
+            address
+                .connection
+                .take_if(|known| known.patience == patience);
+        }
+    }
+
     /// Discards a connection on which a call has failed after this time. The next caller connects again.
     pub(super) fn discard(&self, address: &str, failed: &Connection, after: Duration) {
         if let Some(entry) = self.addresses.lock().get_mut(address) {
@@ -224,7 +260,7 @@ impl Connections {
         let entry = addresses.entry(address.to_owned()).or_default();
         let known = entry.connection.as_ref();
         let is_far = known.is_some_and(|known| known.patience == FAR);
-        if is_far || std::mem::replace(&mut entry.is_being_measured, true) {
+        if is_far || self.are_all_slow() || std::mem::replace(&mut entry.is_being_measured, true) {
             return;
         }
         let (connections, address) = (self.clone(), address.to_owned());

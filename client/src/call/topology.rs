@@ -111,6 +111,9 @@ impl Caller {
                 Err(error) => last_error = error,
             }
         }
+        if incomplete.is_none() {
+            self.shared.connections.note_silence(backoff.elapsed());
+        }
         incomplete.ok_or(last_error)
     }
 
@@ -135,7 +138,11 @@ impl Caller {
         let started_at = Instant::now();
         let reply = grpc.topology(self.request(v1::TopologyRequest {}));
         let reply = tokio::time::timeout(connection.patience, reply).await;
-        connections.measure(address, &connection, started_at.elapsed());
+        let took = started_at.elapsed();
+        if matches!(reply, Ok(Ok(_))) {
+            connections.note_answer(took);
+        }
+        connections.measure(address, &connection, took);
         let reply = reply.map_err(silent)?;
         if reply.is_err()
             && let Some(refused) = connection.refused()

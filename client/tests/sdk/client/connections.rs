@@ -131,3 +131,13 @@ async fn a_connection_without_a_call_falls_silent() {
     let (topology, ()) = tokio::join!(client.topology(), relay_until_silent);
     topology.unwrap();
 }
+
+#[tokio::test]
+async fn after_no_node_has_answered_in_time_the_next_call_waits_longer() {
+    let node = Node::start().await;
+    let proxy = Proxy::start(&node.address, Duration::from_millis(500)).await;
+    let proxy = proxy.unwrap();
+    let client = Client::connect(&[&proxy.address()]).await.unwrap();
+    client.topology().await.unwrap_err();
+    client.topology().await.unwrap();
+}
