@@ -120,6 +120,20 @@ pub fn run_for<R: ReadRows + ?Sized>(
     }
 }
 
+/// Only the sentence of `run_for`, which reads much less than the evidence.
+pub fn sentence_for<R: ReadRows + ?Sized>(
+    reader: &Reader,
+    rows: &R,
+    queues: &dyn Queues,
+    run: &AnyRun,
+    now: Timestamp,
+) -> Result<String, Fault> {
+    match run {
+        AnyRun::Final(run) => Ok(explain_end(run, now)),
+        AnyRun::Live(run) => for_reader::sentence(reader, rows, queues, run, now),
+    }
+}
+
 /// Whether no connected worker serves the function of a run, or a step that it waits for.
 pub fn lacks_worker<R: ReadRows + ?Sized>(rows: &R, run: &AnyRun) -> Result<bool, Fault> {
     let AnyRun::Live(run) = run else {

@@ -87,16 +87,19 @@ fn cells(queue: &wire::QueueInfo) -> Vec<String> {
         0 => terminal::marked(Mark::NeedsAttention, "none"),
         workers => workers.to_string(),
     };
+    // Leaders before release 0.4.0 report none of these numbers.
+    let if_reported = |count: u64| match queue.places_in_use {
+        Some(_) => count.to_string(),
+        None => "unknown".to_owned(),
+    };
     vec![
         queue.name.clone(),
         queue.depth.to_string(),
-        queue.local_steps.to_string(),
+        if_reported(queue.local_steps),
         time::display_or_dash(queue.oldest_ready_unix_ms),
-        queue.steps_at_limits.to_string(),
+        if_reported(queue.steps_at_limits),
         workers,
-        queue
-            .places_in_use
-            .map_or("unknown".to_owned(), |places| places.to_string()),
+        if_reported(queue.places_in_use()),
         capacity(queue),
     ]
 }

@@ -12,7 +12,7 @@ import { perform } from '../components/notice';
 import { PageHeader } from '../components/page-header';
 import { RunLink } from '../components/run-table';
 import { Section } from '../components/section';
-import { type Column, numberColumn, Table } from '../components/table';
+import { type Column, Table } from '../components/table';
 import { Ago, Duration } from '../components/time';
 import { OrUnknown } from '../components/unknown';
 import { formatNumber, listOf, plural, sum, toNumber } from '../lib/text';
@@ -42,7 +42,12 @@ const QUEUE_COLUMNS: Column<Queue>[] = [
     kind: 'number',
     cell: ({ oldest_ready }) => (oldest_ready ? <Duration from={oldest_ready} /> : '–'),
   },
-  numberColumn('At limits', (queue) => queue.steps_at_limits),
+  {
+    name: 'At limits',
+    kind: 'number',
+    // A leader reports both numbers, or neither.
+    cell: (queue) => <OrUnknown>{queue.places_in_use && formatNumber(queue.steps_at_limits)}</OrUnknown>,
+  },
   {
     name: 'Workers',
     kind: 'number',

@@ -103,7 +103,7 @@ impl<'a> WatchedRequest<'a> {
             let mut sentence = String::new();
             if request.record.outcome.is_none() {
                 let (reader, now) = (reader_of(&caller, run), latest_time(rows, now)?);
-                sentence = explain::run_for(&reader, rows, &queues, run, now)?.sentence;
+                sentence = explain::sentence_for(&reader, rows, &queues, run, now)?;
             }
             Ok(Some((request, sentence)))
         });
