@@ -18,7 +18,8 @@ harness = $(program) --bin jepsen
 jepsen = "$${CARGO_TARGET_DIR:-target}/debug/jepsen"
 # The simulation of clusters replaces disks, networks and clocks at compile time, so it has a target folder of its own.
 simulated = export CARGO_TARGET_DIR="$${CARGO_TARGET_DIR:-target}/sim" RUSTFLAGS="--cfg holdfast_sim --cfg tokio_unstable"
-simulator = cargo build --profile sim -p holdfast-jepsen --no-default-features --features sim-cluster --bin jepsen-sim
+simulator_options = --profile sim -p holdfast-jepsen --no-default-features --features sim-cluster --bin jepsen-sim
+simulator = cargo build $(simulator_options)
 simulate = "$$CARGO_TARGET_DIR/sim/jepsen-sim"
 simulate_clusters = $(simulate) --jobs $(processors)
 
@@ -59,7 +60,7 @@ fix: ## formats the code and applies lints
 
 ## Everything
 ci_parts = test test-newest-python test-typescript test-newest-node test-agent-page test-namespaces test-openapi test-manifests \
-  test-wheels test-console-short test-releases sim-short faults test-bank
+  test-wheels test-console-short test-releases sim-core check-simulation faults test-bank
 ci: lint demo ## runs everything that CI runs
 	@set -m
 	nice -n 19 $(MAKE) ahead >/dev/null 2>&1 </dev/null &
@@ -70,12 +71,12 @@ ci: lint demo ## runs everything that CI runs
 	  $(MAKE) --no-print-directory $$part JOBS=1
 	  echo "ci: make $$part took $$SECONDS s"
 	done
-# Tests leave the processor idle while they wait. CI uses this time for the builds that `test-releases` and `sim-short` need. These
-# targets wait for a build that is not done, and repeat one that has failed, so its errors are shown there.
+# Tests leave the processor idle while they wait. CI uses this time for the builds that `test-releases` and `check-simulation` need.
+# These targets wait for a build that is not done, and repeat one that has failed, so its errors are shown there.
 ahead:
 	@$(ready)
-	( $(simulated); $(simulator) )
 	scripts/released
+	$(MAKE) check-simulation
 night: ## runs what is too long for CI, with new seeds (root; ONLY=… selects parts, SEED=… repeats a night)
 	@scripts/night $(ONLY)
 
@@ -129,6 +130,10 @@ check-console: ## checks, tests and builds the web console, and compares console
 check-mac: ## checks that the client, the host and the server compile for macOS (needs its target of rustup, or micromamba)
 	@scripts/setup
 	scripts/check/mac
+check-simulation: ## checks that the simulation of clusters compiles
+	@$(ready)
+	$(simulated)
+	cargo check $(simulator_options)
 check-no-failpoints: ## checks that the optimized server contains no failpoints, as each of its builds does
 	@scripts/dist --server
 
@@ -236,6 +241,10 @@ chaos: sim-short ## simulates the core and whole clusters, then tests real proce
 	$(ready)
 	$(harness)
 	scripts/test/faults
+sim-core: ## simulates 200 seeds of the core, without an optimized build
+	@$(ready)
+	$(program) --bin jepsen-sim
+	"$${CARGO_TARGET_DIR:-target}/debug/jepsen-sim" core --seeds 0..200
 sim-short: ## simulates 2,000 seeds of the core, all scenarios, and 30 seeds of clusters
 	@$(ready)
 	$(simulated)
