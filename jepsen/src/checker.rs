@@ -5,6 +5,7 @@
 //! with the recorded lines that show it.
 
 mod attempts;
+mod capacity;
 pub(crate) mod clock_rates;
 mod consistency;
 mod effects;
@@ -31,7 +32,9 @@ mod replays;
 mod replicas;
 mod requests;
 mod restores;
+mod room;
 mod saved_values;
+mod sessions;
 mod signals;
 pub mod spans;
 mod starts;
@@ -209,6 +212,16 @@ const INVARIANTS: &[(&str, &str, Checker)] = &[
         "priorities",
         "work of a higher priority gets workers before other work that waits for the same ones",
         priorities::priorities,
+    ),
+    (
+        "capacity",
+        "no worker executes or gets more attempts than its capacity",
+        capacity::capacity,
+    ),
+    (
+        "room",
+        "no work waits long while a worker that could do it has room",
+        room::room,
     ),
     (
         "requests",

@@ -11,6 +11,7 @@ mod deploys;
 mod disk;
 mod failpoints;
 mod fault_client;
+mod flood;
 mod herd;
 mod hosts;
 mod interrupted_batch;
@@ -29,6 +30,7 @@ mod schedules;
 mod sparse;
 mod spreading;
 mod targets;
+mod throttle;
 mod wrong_payload;
 
 use std::path::Path;
@@ -97,6 +99,8 @@ pub enum FaultKind {
     FsyncError,
     SlowDisk,
     Cpu,
+    Throttle,
+    Flood,
     Oom,
     Clock,
     Clocks,
@@ -154,6 +158,8 @@ pub const FAULTS: &[(FaultKind, &str, &str)] = &[
     (FaultKind::FsyncError, "fsync-error", "a sync of a node fails: the node must end"),
     (FaultKind::SlowDisk, "slow-disk", "each sync of a node takes 150 ms longer"),
     (FaultKind::Cpu, "cpu", "a node gets only 5 % of one processor"),
+    (FaultKind::Throttle, "throttle", "nodes and workers get 10 to 50 ms of processor time in each 100 ms, as with a container's CPU limit"),
+    (FaultKind::Flood, "flood", "one tenant starts 400 runs as fast as it can: all of them must complete"),
     (FaultKind::Oom, "oom", "a node gets no more memory, so the kernel kills it"),
     (FaultKind::Clock, "clock", "a node's clock is up to a day ahead; with feature chaos it also changes while the node runs"),
     (FaultKind::Clocks, "clocks", "the clocks of most nodes are hours ahead for some seconds; needs a binary with feature chaos"),
@@ -249,6 +255,7 @@ impl FaultKind {
         matches!(
             self,
             Self::Herd
+                | Self::Flood
                 | Self::InterruptedBatch
                 | Self::RolledBackWorker
                 | Self::WrongPayload
@@ -278,6 +285,9 @@ impl FaultKind {
                 && !Path::new("/proc/net/tcp").exists() =>
             {
                 Some("needs /proc, to identify connections")
+            }
+            Self::Throttle if !Path::new("/proc/self/stat").exists() => {
+                Some("needs /proc, to measure processor time")
             }
             Self::Cpu => cgroup::missing_for_cpu(),
             Self::Oom => cgroup::missing_for_memory(),
@@ -497,6 +507,8 @@ async fn inject(kind: FaultKind, testbed: &Arc<Testbed>, clients: &Arc<Clients>,
         FaultKind::Wipe => membership::wipe(testbed, fault, dice).await,
         FaultKind::Bitrot => membership::damage_files(testbed, fault, dice).await,
         FaultKind::Cpu => cgroup::limit_cpu(testbed, fault, dice).await,
+        FaultKind::Throttle => throttle::throttle(testbed, fault, dice).await,
+        FaultKind::Flood => flood::flood(testbed, fault, clients).await,
         FaultKind::Oom => cgroup::limit_memory(testbed, fault, dice).await,
         FaultKind::DiskFull => disk::fill(testbed, fault, dice).await,
         FaultKind::FsyncError => disk::fail_sync(testbed, fault, dice).await,

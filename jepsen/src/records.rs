@@ -425,6 +425,10 @@ pub struct Setup {
     pub nodes: u16,
     pub partitions: u32,
     pub workers: u16,
+    /// The capacity of each worker of the harness.
+    pub capacity: Option<u16>,
+    /// How often a worker ended although nothing had killed it, and was started again.
+    pub worker_exits: u32,
     pub clients: u32,
     pub workload: String,
     /// The names of the faults.

@@ -76,7 +76,9 @@ fn concerns(command: &AppliedCommand, run: &str) -> bool {
 /// Whether an event has changed the run, or is about its waits for workers, its requests or its streams.
 fn is_about(event: &TapEvent, run: &str) -> bool {
     match event {
-        TapEvent::Ready { work, .. } | TapEvent::NotReady { work } => run_of(work) == run,
+        TapEvent::Ready { work, .. }
+        | TapEvent::WaitsForRoom { work, .. }
+        | TapEvent::NotReady { work } => run_of(work) == run,
         TapEvent::RequestSettled { run: of, .. } | TapEvent::Emitted { run: of } => of == run,
         _ => run_of_event(event) == Some(run),
     }
@@ -314,6 +316,19 @@ fn describe_event(event: &TapEvent) -> String {
         TapEvent::SessionAttached { session, process } => {
             format!("session {session} of process {process} attached")
         }
+        TapEvent::WaitsForRoom { work, session } => format!(
+            "{} waits for room at session {session}",
+            describe_work(work)
+        ),
+        TapEvent::Serves { session, needs, .. } => {
+            format!("session {session} serves {}", needs.join(", "))
+        }
+        TapEvent::Capacity {
+            session,
+            total,
+            share,
+            ..
+        } => format!("session {session} offers {share} of its {total} places"),
         TapEvent::SessionEnded { session } => format!("session {session} ended"),
         TapEvent::RequestSettled {
             request, outcome, ..

@@ -27,10 +27,10 @@ pub fn l1(test: &TestRun<'_>) -> Verdict {
             until,
             limit_ns: FAILOVER_MAX_NS,
         };
-        let election = of_others.judge(wait_until(lost.leaderless_until), setup);
+        let election = test.judge(wait_until(lost.leaderless_until), &of_others);
         let excuses: Spans = of_others.iter().chain(without_workers.iter()).collect();
         let first_step = lost.first_step_at.unwrap_or(setup.phases[3]);
-        match (election, excuses.judge(wait_until(first_step), setup)) {
+        match (election, test.judge(wait_until(first_step), &excuses)) {
             (Timing::Late { .. }, _) => findings.violation(|| describe(test, &lost)),
             (_, Timing::Late { since }) if had_work(test, lost.group, since) => {
                 findings.violation(|| describe(test, &lost));
@@ -109,7 +109,7 @@ fn has_waiting_work(test: &TestRun<'_>, group: u32, ready_by: u64, until: u64) -
     let entries = test.log.groups[&group].values();
     for entry in entries.take_while(|entry| entry.applied_at <= until) {
         for event in &entry.record.events {
-            if let TapEvent::Ready { work, .. } = event
+            if let TapEvent::Ready { work, .. } | TapEvent::WaitsForRoom { work, .. } = event
                 && entry.applied_at < ready_by
             {
                 waiting.insert(work);

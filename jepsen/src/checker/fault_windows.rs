@@ -1,7 +1,7 @@
 //! Pairs the beginning of each fault with its end, and finds out when its nodes had recovered.
 
 use crate::checker::clock_rates::is_tolerated;
-use crate::checker::impact::Impact;
+use crate::checker::impact::{Impact, Reach};
 use crate::checker::log::Log;
 use crate::checker::recorded::Records;
 use crate::checker::test_run::MS;
@@ -120,7 +120,8 @@ impl<'a> FaultWindow<'a> {
     }
 
     fn find_recovery(&mut self, recorded: &Records, log: &Log<'_>) {
-        let nodes = self.nodes().filter(|_| self.impact.impairs_nodes());
+        let may_lag = self.impact.impairs_nodes() || self.impact.reach == Reach::Speed;
+        let nodes = self.nodes().filter(|_| may_lag);
         let times = nodes.filter_map(|node| caught_up_at(recorded, log, node, self.to));
         self.caught_up_at = times.max().unwrap_or(self.to);
         // With real packets, a sender doubles the time between its attempts. So a connection may stay silent for as

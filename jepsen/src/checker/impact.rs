@@ -7,6 +7,8 @@ use crate::nemesis::FaultKind;
 pub enum Reach {
     /// The fault only sends requests.
     Nothing,
+    /// Everything works, but slowly. This excuses nothing, and only makes time limits longer.
+    Speed,
     /// Workers are lost, or cannot reach a node.
     Workers,
     /// Clients cannot reach a node.
@@ -55,7 +57,9 @@ impl Impact {
     pub fn impairs_nodes(self) -> bool {
         match self.reach {
             Reach::Node | Reach::SilentNode | Reach::HamperedNode | Reach::Cluster => true,
-            Reach::Nothing | Reach::Workers | Reach::Clients | Reach::Handover => false,
+            Reach::Nothing | Reach::Speed | Reach::Workers | Reach::Clients | Reach::Handover => {
+                false
+            }
         }
     }
 }
@@ -68,6 +72,7 @@ fn impact_of(kind: FaultKind) -> (Reach, Process) {
         | F::Clocks => (Reach::Nothing, Process::Lives),
         F::KillWorker | F::KillHost | F::KillGuest | F::PauseWorker | F::CutWorkers | F::MixedWorkers
         | F::RolledBackWorker => (Reach::Workers, Process::Lives),
+        F::Throttle | F::Flood => (Reach::Speed, Process::Lives),
         F::CutClients => (Reach::Clients, Process::Lives),
         F::Transfer => (Reach::Handover, Process::Lives),
         F::KillLeader | F::KillQuick | F::Kill | F::Stop | F::Vanish | F::Wipe | F::Bitrot | F::Failpoint

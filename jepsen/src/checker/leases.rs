@@ -128,8 +128,10 @@ fn may_have_silenced_worker(test: &TestRun<'_>, entry: &LogEntry<'_>) -> bool {
     let mut windows = test.fault_windows.iter();
     setup.stalled_ns(silent_since, entry.applied_at) > setup.term_ms * MS / 2
         || windows.any(|window| {
-            !matches!(window.impact.reach, Reach::Nothing | Reach::Clients)
-                && window.from <= entry.applied_at
+            !matches!(
+                window.impact.reach,
+                Reach::Nothing | Reach::Speed | Reach::Clients
+            ) && window.from <= entry.applied_at
                 && silent_since <= window.recovered_at
         })
 }

@@ -130,7 +130,7 @@ fn check_replica(
             until,
             limit_ns: LAG_MAX_NS,
         };
-        excuses.judge(wait, &test.recorded.setup)
+        test.judge(wait, &excuses)
     };
     let joined_at = records.first().map_or(0, |record| record.t);
     let mut last = 0;
@@ -319,20 +319,34 @@ pub fn l6(test: &TestRun<'_>) -> Verdict {
         let excuses = excuses.or_insert_with(|| excuses::of_requests(test, &op.node));
         let wait = Wait {
             from: op.t_inv,
-            until: op.t_ret,
+            until: end_of_wait(test, op),
             limit_ns: deadline_ms.saturating_sub(EARLY_MS) * MS,
         };
-        let timing = match excuses.judge(wait, setup) {
+        let timing = match test.judge(wait, excuses) {
             Timing::Late { .. } if is_served(op) => Timing::InTime,
             timing => timing,
         };
         findings.timed(timing, || {
-            let node = &op.node;
+            let (node, waited_ms) = (&op.node, wait.until.saturating_sub(wait.from) / MS);
             let headline = format!(
-                "L6: {node} did not serve a request in {took_ms} ms, and no fault explains that"
+                "L6: {node} did not serve a request in {waited_ms} ms, and no fault explains that"
             );
             evidence::about_ops(test, &headline, &[op])
         });
     }
     findings.verdict()
+}
+
+/// The limit of a slow cluster is longer than a client waits. So there the wait lasts until the node serves another request.
+fn end_of_wait(test: &TestRun<'_>, op: &Op) -> u64 {
+    if is_served(op) || !test.slow_times.overlaps(op.t_inv, op.t_ret) {
+        return op.t_ret;
+    }
+    let history = &test.recorded.history;
+    let later = history[history.partition_point(|other| other.t_inv < op.t_inv)..].iter();
+    let mut of_node = later.filter(|other| other.node == op.node);
+    // A node that has left the cluster gets no further requests.
+    let last = of_node.clone().next_back();
+    let next = of_node.find(|other| is_served(other)).or(last);
+    next.map_or(op.t_ret, |next| next.t_ret.max(op.t_ret))
 }

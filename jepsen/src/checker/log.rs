@@ -224,6 +224,9 @@ pub fn run_of_event(event: &TapEvent) -> Option<&str> {
         TapEvent::Run { run, .. } => Some(run),
         TapEvent::Ready { .. }
         | TapEvent::NotReady { .. }
+        | TapEvent::WaitsForRoom { .. }
+        | TapEvent::Serves { .. }
+        | TapEvent::Capacity { .. }
         | TapEvent::SessionAttached { .. }
         | TapEvent::SessionEnded { .. }
         | TapEvent::RequestSettled { .. }

@@ -9,7 +9,8 @@
 //! - The first `KNOWN_WITHIN_MS`, both on the group clock and in real time. The clock does not include the time until
 //!   the entries of a dead leader are applied, and real time does not include the time until the wait was committed.
 //! - Waits during a fault that may stall the leader. The leader may then decide by what it knew before.
-//! - Waits for a worker without other work.
+//! - Waits for a worker without other work, or for another one than those that have refused the run.
+//! - Waits of steps behind an undo, because undos get every second lease whatever their priority is.
 //!
 //! The order at limits is not checked, nor is that between the API keys of workers, which test runs do not have.
 
@@ -33,7 +34,8 @@ struct Waiting<'a> {
     work: &'a Work,
     needs: &'a str,
     priority: i32,
-    exclusive: bool,
+    /// Whether only some of the workers that serve its needs may get it.
+    is_restricted: bool,
     /// The entry from which on its wait counts.
     since: LogEntry<'a>,
 }
@@ -88,18 +90,19 @@ impl<'a> WaitingWork<'a> {
                 needs,
                 priority,
                 exclusive,
+                refused_by,
             } => {
                 let ready = Waiting {
                     work,
                     needs,
                     priority: *priority,
-                    exclusive: *exclusive,
+                    is_restricted: *exclusive || !refused_by.is_empty(),
                     since: entry,
                 };
                 self.0.insert(work, ready);
                 None
             }
-            TapEvent::NotReady { work } => {
+            TapEvent::NotReady { work } | TapEvent::WaitsForRoom { work, .. } => {
                 self.0.remove(work);
                 None
             }
@@ -108,6 +111,8 @@ impl<'a> WaitingWork<'a> {
             TapEvent::LeaseEnded { .. }
             | TapEvent::Run { .. }
             | TapEvent::SessionAttached { .. }
+            | TapEvent::Serves { .. }
+            | TapEvent::Capacity { .. }
             | TapEvent::SessionEnded { .. }
             | TapEvent::RequestSettled { .. }
             | TapEvent::Emitted { .. } => None,
@@ -140,7 +145,8 @@ impl<'a> WaitingWork<'a> {
         findings.checked();
         let overtaken = others
             .into_iter()
-            .filter(|other| other.priority > granted.priority && !other.exclusive)
+            .filter(|other| other.priority > granted.priority && !other.is_restricted)
+            .filter(|other| other.is_undo() || !granted.is_undo())
             .filter_map(|other| Some((other.certain_wait_ms(test, entry)?, other)));
         let Some((waited_ms, other)) = overtaken.max_by_key(|(waited_ms, _)| *waited_ms) else {
             return;
@@ -159,6 +165,10 @@ impl<'a> WaitingWork<'a> {
 }
 
 impl Waiting<'_> {
+    fn is_undo(&self) -> bool {
+        matches!(self.work, Work::Undo { .. })
+    }
+
     /// How long the work had waited at this entry. `None` if the leader may not have known of it all that time.
     fn certain_wait_ms(&self, test: &TestRun<'_>, entry: LogEntry<'_>) -> Option<u64> {
         let (from, to) = (self.since.applied_at, entry.applied_at);
@@ -189,6 +199,7 @@ mod tests {
             needs: "act on load".to_owned(),
             priority,
             exclusive: false,
+            refused_by: Vec::new(),
         }
     }
 
@@ -263,6 +274,20 @@ mod tests {
             let entries = [urgent_and_other(), between, grants(3_000, &["other"])];
             assert_eq!(verdict(entries), VALID, "{kind}");
         }
+    }
+
+    #[test]
+    fn an_undo_may_come_before_a_step_of_a_higher_priority() {
+        let mut entries = [urgent_and_other(), grants(3_000, &["other"])];
+        for event in entries.iter_mut().flat_map(|entry| &mut entry.events) {
+            if let TapEvent::Ready { work, .. } | TapEvent::LeaseBegan { work, .. } = event
+                && *work == step("other")
+            {
+                let run = "other".to_owned();
+                *work = Work::Undo { run, entry: 0 };
+            }
+        }
+        assert_eq!(verdict(entries), VALID);
     }
 
     #[test]

@@ -2,6 +2,9 @@
 
 use crate::records::Setup;
 
+/// Time limits are this many times as long while faults slow the cluster down.
+const SLOWDOWN: u64 = 3;
+
 /// Time spans that do not overlap, in order. Each includes its first and its last moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Spans(Vec<(u64, u64)>);
@@ -75,13 +78,24 @@ impl Spans {
         self.0[first..].iter().take_while(move |span| span.0 <= to)
     }
 
+    fn length_between(&self, from: u64, to: u64) -> u64 {
+        let spans = self.between(from, to);
+        spans
+            .map(|span| to.min(span.1).saturating_sub(from.max(span.0)))
+            .sum()
+    }
+
     /// Judges a wait for which these spans are excuses.
     ///
     /// An excuse does not last for the rest of the wait: the limit begins again when the excuse ends. The time in which
-    /// the machine did not even run the harness does not count.
-    pub fn judge(&self, wait: Wait, setup: &Setup) -> Timing {
+    /// the machine did not even run the harness does not count, and the `slow` time counts only in part.
+    pub fn judge(&self, wait: Wait, setup: &Setup, slow: &Self) -> Timing {
+        let counted_ns = |from: u64, to: u64| {
+            let slow_ns = slow.length_between(from, to);
+            to.saturating_sub(from) - slow_ns + slow_ns / SLOWDOWN
+        };
         let is_late = |from: u64, to: u64| {
-            let waited_ns = to.saturating_sub(from);
+            let waited_ns = counted_ns(from, to);
             waited_ns > wait.limit_ns && waited_ns > wait.limit_ns + setup.stalled_ns(from, to)
         };
         let mut since = wait.from;
@@ -94,7 +108,7 @@ impl Spans {
         if is_late(since, wait.until) {
             return Timing::Late { since };
         }
-        let took_long = wait.until.saturating_sub(wait.from) > wait.limit_ns;
+        let took_long = counted_ns(wait.from, wait.until) > wait.limit_ns;
         if took_long || self.overlaps(wait.from, wait.until) {
             return Timing::Excused;
         }
@@ -120,7 +134,9 @@ mod tests {
 
     #[test]
     fn the_limit_begins_again_when_an_excuse_ends() {
-        let judge = |from, until| spans(&[(10, 20)]).judge(wait(from, until), &Setup::default());
+        let judge = |from, until| {
+            spans(&[(10, 20)]).judge(wait(from, until), &Setup::default(), &spans(&[]))
+        };
         assert_eq!(judge(0, 5), Timing::InTime);
         assert_eq!(judge(0, 6), Timing::Late { since: 0 });
         assert_eq!(judge(0, 22), Timing::Late { since: 0 });
@@ -136,7 +152,7 @@ mod tests {
             stalls: vec![(1, 3)],
             ..Setup::default()
         };
-        let judge = |until| Spans::default().judge(wait(0, until), &setup);
+        let judge = |until| Spans::default().judge(wait(0, until), &setup, &spans(&[]));
         assert_eq!(judge(5), Timing::InTime);
         assert_eq!(judge(7), Timing::Excused);
         assert_eq!(judge(8), Timing::Late { since: 0 });

@@ -150,7 +150,7 @@ pub fn check_committed_is_applied(test: &TestRun<'_>, findings: &mut Findings) {
                 until: status.t,
                 limit_ns: APPLY_LAG_MAX_NS,
             };
-            let timing = excuses.judge(wait, &test.recorded.setup);
+            let timing = test.judge(wait, &excuses);
             findings.timed(timing, || {
                 format!(
                     "L3: at {}, n{node} had stopped applying entries of group {group} at index {} for {} ms, although entries up to {} were committed",

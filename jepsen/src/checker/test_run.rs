@@ -5,8 +5,10 @@
 use std::collections::BTreeMap;
 
 use crate::checker::fault_windows::{FaultWindow, fault_windows};
+use crate::checker::impact::Reach;
 use crate::checker::log::{self, Lease, Log, RunKey, Timeline};
 use crate::checker::recorded::Records;
+use crate::checker::spans::{Spans, Timing, Wait};
 use crate::records::{FinalRun, Op, Outcome};
 
 /// One millisecond in nanoseconds, the unit of all recorded times.
@@ -20,19 +22,30 @@ pub struct TestRun<'a> {
     /// Every lease by run and fence.
     pub leases: BTreeMap<(&'a str, u64), Lease<'a>>,
     pub fault_windows: Vec<FaultWindow<'a>>,
+    /// The times in which faults slowed the cluster down.
+    pub slow_times: Spans,
 }
 
 impl<'a> TestRun<'a> {
     pub fn new(recorded: &'a Records) -> Self {
         let log = Log::merge(recorded);
         let timelines = log::timelines(&log);
+        let fault_windows = fault_windows(recorded, &log);
+        let slowing = fault_windows
+            .iter()
+            .filter(|w| w.impact.reach == Reach::Speed);
         Self {
             recorded,
             leases: log::leases(&timelines),
-            fault_windows: fault_windows(recorded, &log),
+            slow_times: slowing.map(FaultWindow::span).collect(),
+            fault_windows,
             timelines,
             log,
         }
+    }
+
+    pub fn judge(&self, wait: Wait, excuses: &Spans) -> Timing {
+        excuses.judge(wait, &self.recorded.setup, &self.slow_times)
     }
 
     pub fn successful_ops(&self) -> impl Iterator<Item = &'a Op> {

@@ -147,7 +147,7 @@ impl Timer<'_> {
         let timing = if was_paused {
             Timing::Excused
         } else {
-            excuses.late.judge(wait, &test.recorded.setup)
+            test.judge(wait, &excuses.late)
         };
         let timing = match timing {
             Timing::InTime if was_too_fast => Timing::Excused,

@@ -14,21 +14,22 @@ use serde_json::Value;
 /// long election timeouts keep a busy machine from deposing a leader, and do not delay the takeover from a killed one.
 const CI: [&str; 6] = [
     "--workload mix --nemesis none --duration 5s",
-    "--workload mix --nemesis kill-leader,partition,schedule --nemesis-interval 4s --duration 45s --partitions 3 --require kill-leader>=2,partition>=2,requests>=30,streams>=6",
-    "--workload mix --nemesis kill-all,kill-worker,pause-worker --sink fenced --nodes 1 --nemesis-interval 5s --duration 25s --require requests,streams",
+    "--workload mix --nemesis kill-leader,partition,schedule --nemesis-interval 4s --duration 45s --partitions 3 --capacity 8 --require kill-leader>=2,partition>=2,requests>=30,streams>=6,capacity",
+    "--workload mix --nemesis kill-all,kill-worker,pause-worker,throttle,flood --sink fenced --nodes 1 --nemesis-interval 5s --duration 20s --rate 25 --require requests,streams,throttle,flood",
     "--workload mix --nemesis half-open,loss --net netns --nemesis-interval 5s --duration 25s --rate 25",
     "--workload mix --nemesis restored-copy,remove-while-down,changed-setting,interrupted-batch,mixed-workers,wrong-payload,deploy,schedule --nemesis-interval 4s --duration 45s --rate 25 --require restored-copy>=1,wrong-payload>=1",
-    "--workload mix --nemesis kill-leader,kill --sparse --nemesis-interval 3s --duration 30s --rate 15 --workers 2 --require liveness --node-env HOLDFAST_RAFT__PROFILE=wan",
+    "--workload mix --nemesis kill-leader,kill --sparse --nemesis-interval 3s --duration 30s --rate 15 --workers 2 --capacity 4 --require liveness,capacity,room --node-env HOLDFAST_RAFT__PROFILE=wan",
 ];
 
 /// More than a thousand killed leaders, over several workloads and partition counts. Frequent snapshots make restarts
 /// short, which allows frequent kills.
-const RELEASE: [&str; 5] = [
+const RELEASE: [&str; 6] = [
     "--workload mix --nemesis kill-leader --nemesis-interval 2s --duration 5m --test-count 10 --require kill-leader>=100 --node-env HOLDFAST_RAFT__SNAPSHOT_ENTRIES=5000",
     "--workload mix --nemesis kill-leader --nemesis-interval 4s --duration 30m --partitions 3",
     "--workload mix --nemesis mixed-cluster,kill-leader --nemesis-interval 5s --duration 10m",
     "--workload mix --nemesis chaos --duration 60m --sink fenced",
     "--workload mix --nemesis chaos --duration 60m --sink naive --nodes 5",
+    "--workload mix --nemesis throttle,flood,kill-leader --nemesis-interval 20s --duration 10m --partitions 3 --capacity 8",
 ];
 
 /// Kinds of faults in one test run of the profile `night`: ten pairs meet, and the cluster still gets work done in
@@ -43,7 +44,8 @@ pub fn lines(profile: &str, store: &Path) -> Option<Vec<String>> {
         "ci" => Some(CI.map(ToString::to_string).to_vec()),
         "night" => {
             let lines = other_workloads().chain(all_faults_and_pairs());
-            Some(lines.chain(with_three_partitions()).collect())
+            let lines = lines.chain(with_three_partitions());
+            Some(lines.chain(with_capacity()).collect())
         }
         "rest" => Some(remaining_pairs(&pairs_in_store(store))),
         "release" => Some(RELEASE.map(ToString::to_string).to_vec()),
@@ -114,6 +116,24 @@ fn with_three_partitions() -> [String; 3] {
         format!(
             "--workload {workload} --nemesis kill-leader,partition,transfer,schedule --nemesis-interval 6s --duration 45s --rate 25 --partitions 3"
         )
+    })
+}
+
+/// More work than the workers have room for, with one and with three partitions.
+fn with_capacity() -> impl Iterator<Item = String> {
+    let loads = [
+        ("mix", "throttle,flood"),
+        ("fanout", "kill-leader,kill-worker"),
+        ("maps", "partition,pause-worker"),
+        ("priorities", "flood,transfer"),
+        ("cancel", "throttle,cut-workers"),
+    ];
+    loads.into_iter().flat_map(|(workload, faults)| {
+        [1, 3].map(|partitions| {
+            format!(
+                "--workload {workload} --nemesis {faults} --nemesis-interval 12s --duration 45s --rate 25 --partitions {partitions} --capacity 4 --require capacity,room"
+            )
+        })
     })
 }
 

@@ -44,6 +44,9 @@ pub struct Run {
     /// Number of worker processes
     #[arg(long, default_value_t = 4)]
     workers: u16,
+    /// Number of attempts that each worker executes at the same time; by default the workers have no capacity
+    #[arg(long, conflicts_with = "worker_cmd", value_parser = clap::value_parser!(u16).range(1..))]
+    capacity: Option<u16>,
     /// Number of clients
     #[arg(long, default_value_t = 10)]
     clients: u32,
@@ -359,6 +362,7 @@ impl Run {
         options.nodes = self.nodes.max(1);
         options.partitions = self.partitions.max(1);
         options.workers = self.workers;
+        options.capacity = self.capacity;
         options.clients = self.clients.max(1);
         options.rate = self.rate.max(1);
         options.faults = FaultKind::parse_list(&self.nemesis)?;

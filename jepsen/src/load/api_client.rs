@@ -15,7 +15,7 @@ use tonic_types::StatusExt;
 use v1::runs_client::RunsClient;
 
 use super::NodeClient;
-use super::generator::order_of;
+use super::generator::{order_of, tenant_of};
 use crate::clock::monotonic_ns;
 use crate::records::{Answer, Call, Outcome, Position};
 
@@ -170,6 +170,7 @@ async fn start_or_read_run(
                 input: input.unwrap_or("null").to_string().into_bytes().into(),
                 serial_key,
                 priority,
+                tenant: tenant_of(run).map(str::to_owned),
                 ..Default::default()
             };
             let reply = client.start(with_deadline(request)).await?.into_inner();

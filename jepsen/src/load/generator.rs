@@ -25,6 +25,10 @@ const REPEATABLE_SIGNALS_MAX: usize = 32;
 /// The runs of the workload `turns` share this many serial keys.
 const SERIAL_KEYS: u64 = 8;
 const SERIAL_KEY_PREFIX: &str = "key-";
+/// The tenant of the fault `flood`, and the beginning of the IDs of its runs.
+pub(crate) const FLOOD: &str = "flood";
+/// `mix` has none, because it also runs on nodes of 0.3.0.
+const WORKLOADS_WITH_TENANTS: [&str; 4] = [PRIORITIES, "ratelimit", "fanout", "children"];
 
 /// The serial key and the priority of a run, if its workload has them. They follow from its id, so that a repeated
 /// start has the same.
@@ -37,6 +41,20 @@ pub(super) fn order_of(run: &str) -> Option<(Option<String>, i32)> {
         TURNS => Some((Some(serial_key(client, number)), priority)),
         PRIORITIES => Some((None, priority)),
         _ => None,
+    }
+}
+
+/// The tenant of a run follows from its id as well.
+pub(super) fn tenant_of(run: &str) -> Option<&'static str> {
+    let mut parts = run.split('-');
+    let workload = parts.next()?;
+    if !WORKLOADS_WITH_TENANTS.contains(&workload) {
+        return (workload == FLOOD).then_some(FLOOD);
+    }
+    match parts.next_back()?.parse::<u64>().ok()? % 5 {
+        1 => None,
+        2 => Some("small"),
+        _ => Some("large"),
     }
 }
 
@@ -124,6 +142,13 @@ impl Generator {
     #[must_use]
     pub fn with_user_workflow(mut self, workflow: &str, input: &str) -> Self {
         self.user_workflow = Some((workflow.to_string(), input.to_string()));
+        self
+    }
+
+    /// Lets some steps move to other workers, which nodes up to 0.3.0 do not support.
+    #[must_use]
+    pub fn with_movable_steps(mut self) -> Self {
+        self.programs.movable = 30;
         self
     }
 

@@ -169,6 +169,8 @@ async fn run_step(cx: &Cx, step: &StepAction) -> Result<(), Fail> {
     let mut call = cx.step(ACT, step.clone()).retry(retry());
     if step.is_queued {
         call = call.queue(QUEUE);
+    } else if step.is_movable {
+        call = call.movable();
     }
     if step.has_undo {
         call = call.undo(TAKE_BACK);

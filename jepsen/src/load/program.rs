@@ -133,6 +133,28 @@ pub struct StepAction {
     pub saves: bool,
     /// Whether the step waits for any worker with a free slot, instead of running on the one that drives its run.
     pub is_queued: bool,
+    /// Whether another worker may execute it if that of its run has no room.
+    #[serde(default)]
+    pub is_movable: bool,
+}
+
+impl StepAction {
+    /// A step without options, whose first attempt succeeds.
+    pub(crate) fn plain(serial: u64, duration_ms: u64) -> Self {
+        Self {
+            serial,
+            duration_ms,
+            attempts: Vec::new(),
+            has_undo: false,
+            certainty: Certainty::AtLeastOnce,
+            is_limited: false,
+            throttled_calls: 0,
+            may_fail: false,
+            saves: false,
+            is_queued: false,
+            is_movable: false,
+        }
+    }
 }
 
 /// Generates a program. Its serials begin with `first_serial`.
@@ -289,6 +311,7 @@ impl ActionGenerator<'_> {
             may_fail: dice.chance(30),
             saves: shape.save > 0 && dice.chance(shape.save),
             is_queued: shape.has_queued_steps,
+            is_movable: shape.movable > 0 && dice.chance(shape.movable),
         }
     }
 }

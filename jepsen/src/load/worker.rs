@@ -50,8 +50,9 @@ pub struct WorkerConfig {
     pub folder: PathBuf,
     /// Whether each attempt announces its fence to the sink before it does anything else.
     pub registers_fences: bool,
-    /// How many steps it executes at the same time.
+    /// How many steps from a queue it executes at the same time.
     pub slots: usize,
+    pub capacity: Option<u16>,
     /// Whether it has the code from before the change of the workflow `patched`.
     pub is_rolled_back: bool,
 }
@@ -125,7 +126,10 @@ async fn run_herd(config: WorkerConfig, workers: u16) -> Result<(), ClientError>
 }
 
 fn worker(client: &Client, state: Arc<WorkerState>) -> Worker {
-    let worker = Worker::new(client, QUEUE);
+    let mut worker = Worker::new(client, QUEUE);
+    if let Some(capacity) = state.config.capacity {
+        worker = worker.capacity(capacity.into());
+    }
     let worker = if state.config.is_rolled_back {
         worker.workflow(PATCHED, play_unchanged)
     } else {

@@ -83,6 +83,8 @@ pub(super) struct ProgramShape {
     pub save: u64,
     /// Whether steps wait for any worker with a free slot, instead of running on the one that drives their run.
     pub has_queued_steps: bool,
+    /// A step that may move to another worker.
+    pub movable: u64,
     /// The longest duration of a step in milliseconds.
     pub step_ms_max: u64,
 }
@@ -106,6 +108,7 @@ const PROGRAMS: ProgramShape = ProgramShape {
     certainty: 0,
     save: 0,
     has_queued_steps: false,
+    movable: 0,
     step_ms_max: 20,
 };
 

@@ -14,9 +14,7 @@ use tonic::Code;
 use super::fault_client::FaultClient;
 use super::leader_call::call_leader;
 use crate::clock::monotonic_ns;
-use crate::load::{
-    Action, CALL_TIMEOUT, Certainty, Clients, MOVED, StepAction, UNUSED, with_timeout,
-};
+use crate::load::{Action, CALL_TIMEOUT, Clients, MOVED, StepAction, UNUSED, with_timeout};
 use crate::records::FaultStatus::{Healed, Indeterminate, Installed};
 use crate::run::{Injection, Testbed};
 
@@ -108,18 +106,7 @@ async fn restart_once(testbed: &Testbed, client: &mut FaultClient) -> bool {
 }
 
 fn actions(run_serial: u64) -> Vec<Action> {
-    let step = |serial| StepAction {
-        serial,
-        duration_ms: 50,
-        attempts: Vec::new(),
-        has_undo: false,
-        certainty: Certainty::AtLeastOnce,
-        is_limited: false,
-        throttled_calls: 0,
-        may_fail: false,
-        saves: false,
-        is_queued: false,
-    };
+    let step = |serial| StepAction::plain(serial, 50);
     let wait = Action::Wait {
         signal: 0,
         timeout_ms: WAIT_MS,

@@ -103,6 +103,15 @@ pub enum TapEvent {
         priority: i32,
         /// Only a worker without other work may get it, because workers died while they had it.
         exclusive: bool,
+        /// The sessions whose code cannot continue the run.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        refused_by: Vec<u64>,
+    },
+    /// A step waits for the session that drives its run.
+    WaitsForRoom {
+        #[serde(flatten)]
+        work: Work,
+        session: u64,
     },
     /// The work does not wait for a free worker any more.
     NotReady {
@@ -133,6 +142,23 @@ pub enum TapEvent {
         session: u64,
         /// The process of the worker.
         process: String,
+    },
+    /// What a session that has just attached can do. Nodes up to 0.3.0 do not record this.
+    Serves {
+        session: u64,
+        /// Written as in `Ready`, but without a protocol.
+        needs: Vec<String>,
+        protocol: u32,
+        slots: u32,
+    },
+    /// A worker with a capacity has attached, or one of these numbers has changed.
+    Capacity {
+        session: u64,
+        total: u32,
+        /// The places that this group may use.
+        share: u32,
+        /// The attempts that have lost their leases, and keep their places until they have stopped.
+        stopping: u32,
     },
     SessionEnded {
         session: u64,

@@ -121,6 +121,10 @@ fn write_totals(test: &TestRun<'_>, report: &Report, text: &mut String) {
 /// Helps to tell a slow cluster from an overloaded machine.
 fn write_overload(test: &TestRun<'_>, text: &mut String) {
     let setup = &test.recorded.setup;
+    if setup.worker_exits > 0 {
+        let exits = setup.worker_exits;
+        let _ = writeln!(text, "RESTARTS {exits} of workers that ended by themselves");
+    }
     if !setup.starvation.is_empty() {
         let starved_ns: u64 = setup.starvation.iter().map(|(from, to)| to - from).sum();
         let all_ns = setup.phases[3].saturating_sub(setup.phases[0]);

@@ -83,10 +83,15 @@ async fn go_through_phases(
     let clients = Clients::new(testbed.node_addresses(), history, options.clients);
 
     let mut errors = Vec::new();
-    let mut sampling = JoinSet::new();
-    sampling.spawn(samples::sample(Arc::clone(&testbed)));
-    sampling.spawn(samples::record_stalls(Arc::clone(&testbed)));
-    sampling.spawn(starvation::record_starvation(Arc::clone(&testbed)));
+    let mut background = JoinSet::new();
+    background.spawn(samples::sample(Arc::clone(&testbed)));
+    background.spawn(samples::record_stalls(Arc::clone(&testbed)));
+    background.spawn(starvation::record_starvation(Arc::clone(&testbed)));
+    let supervised = Arc::clone(&testbed);
+    background.spawn(async move {
+        supervised.restart_ended_workers().await;
+        Ok(())
+    });
     let (stop_load, load_stopped) = watch::channel(false);
     let load = start_load(&testbed, &clients, load_stopped);
     setup.phases[0] = monotonic_ns();
@@ -130,7 +135,7 @@ async fn go_through_phases(
         );
     }
     errors.extend(journals::write_journals(&testbed).await);
-    sampling.shutdown().await;
+    background.shutdown().await;
     setup.phases[3] = monotonic_ns();
     finish(testbed, &clients, setup, open_runs, errors).await
 }
@@ -177,6 +182,7 @@ pub(super) async fn finish(
     setup.observed_violations.clone_from(&violations);
     setup.stalls.clone_from(&testbed.stalls.lock());
     setup.starvation.clone_from(&testbed.starvation.lock());
+    setup.worker_exits = testbed.worker_exits();
     write_setup(&testbed.store, &setup)?;
     Ok(FinishedTestRun {
         store: testbed.store.clone(),
@@ -197,7 +203,10 @@ fn generators(options: &Options) -> Vec<Generator> {
 /// The generator of a client, which is one of this number of clients.
 pub(super) fn generator(options: &Options, client: u32, clients: u32) -> Generator {
     let generator = Generator::new(options.seed, options.workload, client, clients);
-    let generator = generator.with_partitions(options.partitions);
+    let mut generator = generator.with_partitions(options.partitions);
+    if options.capacity.is_some() {
+        generator = generator.with_movable_steps();
+    }
     match &options.user_workflow {
         Some((workflow, input)) => generator.with_user_workflow(workflow, input),
         None => generator,
@@ -222,6 +231,8 @@ pub(crate) fn setup_of(options: &Options) -> Setup {
         nodes: options.nodes,
         partitions: options.partitions,
         workers: options.workers,
+        capacity: options.capacity,
+        worker_exits: 0,
         clients: options.clients,
         workload: options.workload.name.to_string(),
         nemeses: faults.map(|kind| kind.name().to_string()).collect(),

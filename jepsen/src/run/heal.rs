@@ -34,6 +34,8 @@ pub(crate) async fn repair_everything(testbed: &Arc<Testbed>) -> Vec<String> {
     for worker in testbed.workers() {
         if worker.resume().is_err()
             && let Err(cause) = worker.restart()
+// The supervisor may have been faster.
+&& !worker.is_running()
         {
             errors.push(cause.to_string());
         }

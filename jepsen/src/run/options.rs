@@ -63,6 +63,8 @@ pub struct Options {
     pub nodes: u16,
     pub partitions: u32,
     pub workers: u16,
+    /// The capacity of each worker of the harness.
+    pub capacity: Option<u16>,
     pub clients: u32,
     /// Calls per second, over all clients.
     pub rate: u32,
@@ -118,6 +120,7 @@ impl Options {
             nodes: 3,
             partitions: 1,
             workers: 2,
+            capacity: None,
             clients: 4,
             rate: 40,
             workload,

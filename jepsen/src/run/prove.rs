@@ -10,7 +10,6 @@ mod plan;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use futures::future::{LocalBoxFuture, join_all};
@@ -46,7 +45,6 @@ const LEASE_SETTINGS: [(&str, &str); 2] = [
 /// The longest that the client repeats a call.
 const CALL_TIME_MS: u64 = 15_000;
 const REPLY_POLL_INTERVAL: Duration = Duration::from_millis(5);
-const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Clone)]
 pub struct ProofOptions {
@@ -78,7 +76,6 @@ struct Prover {
     interrupted: watch::Receiver<bool>,
     /// Why runs did not end as expected.
     reasons: Mutex<BTreeMap<String, String>>,
-    worker_exits: AtomicU32,
 }
 
 /// Makes a proof. An error means that there was nothing to judge; everything that was started has been stopped again.
@@ -158,7 +155,6 @@ impl Prover {
             commits: Commits::new(taps),
             interrupted,
             reasons: Mutex::default(),
-            worker_exits: AtomicU32::new(0),
         })
     }
 
@@ -184,7 +180,7 @@ impl Prover {
             commits: first.commits,
             moments,
             reasons: self.reasons.lock().clone(),
-            worker_exits: self.worker_exits.load(Ordering::Relaxed),
+            worker_exits: self.testbed.worker_exits(),
         };
         let text = serde_json::to_string_pretty(&plan).unwrap_or_default();
         if let Err(cause) = self.testbed.store.write(PROOF, &text) {
@@ -251,23 +247,9 @@ impl Prover {
         let lanes = (0..self.options.test.workers).map(|_| self.make_runs(&plan, moments));
         tokio::select! {
             _ = join_all(lanes) => {}
-            () = self.restart_ended_workers() => {}
+            () = self.testbed.restart_ended_workers() => {}
         }
         plan.into_inner().into_moments()
-    }
-
-    /// Starts workers again that have ended by themselves, as a supervisor does. Never returns.
-    async fn restart_ended_workers(&self) {
-        loop {
-            tokio::time::sleep(EXIT_POLL_INTERVAL).await;
-            for worker in self.testbed.workers() {
-                if worker.exited_unexpectedly() {
-                    self.worker_exits.fetch_add(1, Ordering::Relaxed);
-                    // If it cannot be started now, the next round tries it again.
-                    let _ = worker.restart();
-                }
-            }
-        }
     }
 
     /// Reads the first run on every node, until each has answered often enough to show that it serves requests again.

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU16;
+use std::sync::atomic::{AtomicU16, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use futures::stream::{FuturesUnordered, StreamExt};
@@ -28,6 +28,7 @@ const STATUS_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Once one node has answered, the others get this much more time.
 const OTHERS_TIMEOUT: Duration = Duration::from_millis(200);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(200);
 const WORKER_STOP_TIMEOUT: Duration = Duration::from_secs(15);
 const SINK_STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -64,6 +65,7 @@ pub struct Testbed {
     pub stalls: Mutex<Vec<(u64, u64)>>,
     /// When a healthy node waited long for a processor.
     pub starvation: Mutex<Vec<(u64, u64)>>,
+    worker_exits: AtomicU32,
     members: Arc<RwLock<Vec<Arc<Member>>>>,
     workers: Arc<RwLock<Vec<Arc<Process>>>>,
     /// Former members. They are kept so that `tear_down` can end them, should anything start them again.
@@ -203,6 +205,25 @@ impl Testbed {
             Err(cause) => return Err(cause.into()),
         }
         self.wait_until_ok(member, "/livez", START_TIMEOUT).await
+    }
+
+    /// Starts workers again that have ended by themselves, as a supervisor does. Never returns.
+    pub(super) async fn restart_ended_workers(&self) {
+        loop {
+            tokio::time::sleep(EXIT_POLL_INTERVAL).await;
+            for worker in self.workers() {
+                // If it cannot be started now, the next round tries it again.
+                if worker.exited_unexpectedly() && worker.restart().is_ok() {
+                    self.worker_exits.fetch_add(1, Ordering::Relaxed);
+                    self.log(&format!("{} ended by itself, restarted", worker.name()));
+                }
+            }
+        }
+    }
+
+    /// How often `restart_ended_workers` has started one.
+    pub(super) fn worker_exits(&self) -> u32 {
+        self.worker_exits.load(Ordering::Relaxed)
     }
 
     /// Waits until a node answers a path of its admin port with 200.

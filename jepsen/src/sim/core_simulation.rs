@@ -192,6 +192,9 @@ fn generate_history(generator: &mut Generator) -> Result<(), Violation> {
     }
     if generator.swarm.finishes_all_runs {
         generator.finish_all_runs()?;
+    } else if generator.swarm.has_capacities() {
+        generator.history.group.check_full_state()?;
+        generator.add_part_with_capacities()?;
     }
     check_at_end(&generator.history.group, generator.swarm.replay_every)
 }

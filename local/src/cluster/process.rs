@@ -130,6 +130,7 @@ struct State {
     exit_status: Option<ExitStatus>,
     /// Whether SIGTERM or SIGKILL was sent by this program.
     stop_requested: bool,
+    is_paused: bool,
 }
 
 impl Process {
@@ -145,6 +146,7 @@ impl Process {
                 child,
                 exit_status: None,
                 stop_requested: false,
+                is_paused: false,
             }),
         })
     }
@@ -212,12 +214,27 @@ impl Process {
 
     /// Sends SIGSTOP: the process keeps its ports and locks but does not run.
     pub fn pause(&self) -> Result<(), ProcessError> {
-        self.signal(Signal::STOP)
+        let mut state = self.state.lock();
+        state.is_paused = true;
+        self.signal_locked(&mut state, Signal::STOP)
     }
 
     /// Sends SIGCONT.
     pub fn resume(&self) -> Result<(), ProcessError> {
-        self.signal(Signal::CONT)
+        let mut state = self.state.lock();
+        state.is_paused = false;
+        self.signal_locked(&mut state, Signal::CONT)
+    }
+
+    /// Stops the process while `during` runs. If it is [paused](Self::pause) before or meanwhile, it stays so.
+    pub fn stop_during<T>(&self, during: impl FnOnce() -> T) -> Result<T, ProcessError> {
+        self.signal(Signal::STOP)?;
+        let result = during();
+        let mut state = self.state.lock();
+        if !state.is_paused {
+            self.signal_locked(&mut state, Signal::CONT)?;
+        }
+        Ok(result)
     }
 
     /// Waits until the process exits. It keeps running if the time is over.
@@ -267,6 +284,7 @@ impl Process {
         state.child = spawn(&state.spec)?;
         state.exit_status = None;
         state.stop_requested = false;
+        state.is_paused = false;
         Ok(())
     }
 

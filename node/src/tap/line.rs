@@ -14,7 +14,7 @@ use holdfast_scheduler::{
     ids::{Fence, LogIndex, OperationNo, RequestId, RunId},
     reply::{Reply, Status},
     rows::{self, ReadRows, TypedRows},
-    values::request::RequestOutcome,
+    values::{ready_work::WorkClass, request::RequestOutcome},
 };
 
 use super::command::{self, AppliedCommand};
@@ -68,6 +68,13 @@ pub(super) enum TapEvent {
         #[serde(skip_serializing_if = "Option::is_none")]
         tenant: Option<String>,
         exclusive: bool,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        refused_by: Vec<u64>,
+    },
+    WaitsForRoom {
+        #[serde(flatten)]
+        work: TapWork,
+        session: u64,
     },
     NotReady {
         #[serde(flatten)]
@@ -93,6 +100,18 @@ pub(super) enum TapEvent {
     SessionAttached {
         session: u64,
         process: String,
+    },
+    Serves {
+        session: u64,
+        needs: Vec<String>,
+        protocol: u32,
+        slots: u32,
+    },
+    Capacity {
+        session: u64,
+        total: u32,
+        share: u32,
+        stopping: u32,
     },
     SessionEnded {
         session: u64,
@@ -136,16 +155,7 @@ fn events(rows: &dyn ReadRows, entry: &Entry, applied: &Applied) -> Vec<TapEvent
     let attempts = attempts(applied);
     let processes = processes(entry, applied);
     let event = |effect: &Effect| match effect {
-        Effect::Ready(work, ready) => Some(match describe_needs(&ready.class.needs) {
-            Some(needs) => TapEvent::Ready {
-                work: work.into(),
-                needs,
-                priority: ready.class.priority.0,
-                tenant: ready.class.tenant.as_ref().map(ToString::to_string),
-                exclusive: ready.class.exclusive,
-            },
-            None => TapEvent::NotReady { work: work.into() },
-        }),
+        Effect::Ready(work, ready) => Some(waiting(work.into(), &ready.class)),
         Effect::NotReady(work) => Some(TapEvent::NotReady { work: work.into() }),
         Effect::LeaseBegan {
             work,
@@ -172,6 +182,12 @@ fn events(rows: &dyn ReadRows, entry: &Entry, applied: &Applied) -> Vec<TapEvent
             session: session.0,
             process: processes.get(&session.0).cloned().unwrap_or_default(),
         }),
+        Effect::CapacityChanged(session, capacity) => Some(TapEvent::Capacity {
+            session: session.0,
+            total: capacity.total,
+            share: capacity.share.places,
+            stopping: capacity.stopping,
+        }),
         Effect::SessionEnded(session) => Some(TapEvent::SessionEnded { session: session.0 }),
         Effect::RequestSettled { run, id } => Some(settled(rows, run, id)),
         Effect::Emitted(run) => Some(TapEvent::Emitted {
@@ -179,7 +195,9 @@ fn events(rows: &dyn ReadRows, entry: &Entry, applied: &Applied) -> Vec<TapEvent
         }),
         _ => None,
     };
-    applied.effects.iter().filter_map(event).collect()
+    let effects = applied.effects.iter();
+    let events = effects.flat_map(|effect| [event(effect), served_needs(effect)]);
+    events.flatten().collect()
 }
 
 fn changed(run: &RunId, status: Status) -> TapEvent {
@@ -206,15 +224,50 @@ fn settled(rows: &dyn ReadRows, run: &RunId, id: &RequestId) -> TapEvent {
     }
 }
 
-/// Work with the same text waits for the same workers. `None` for a step of a driver, which needs no free slot.
-fn describe_needs(needs: &Needs) -> Option<String> {
-    match needs {
+fn waiting(work: TapWork, class: &WorkClass) -> TapEvent {
+    // Work with the same text waits for the same workers.
+    let needs = match &class.needs {
         Needs::Workflow(name, version, protocol) => {
-            Some(format!("{name}@v{version}, protocol {protocol}"))
+            format!("{name}@v{version}, protocol {protocol}")
         }
-        Needs::Step { queue, step } => Some(format!("{step} on {queue}")),
-        Needs::Session(_) => None,
+        Needs::Step { queue, step } => format!("{step} on {queue}"),
+        Needs::Session(driver) => {
+            let session = driver.0;
+            return TapEvent::WaitsForRoom { work, session };
+        }
+    };
+    TapEvent::Ready {
+        work,
+        needs,
+        priority: class.priority.0,
+        tenant: class.tenant.as_ref().map(ToString::to_string),
+        exclusive: class.exclusive,
+        refused_by: class.refused_by.iter().map(|session| session.0).collect(),
     }
+}
+
+fn served_needs(effect: &Effect) -> Option<TapEvent> {
+    let Effect::SessionAttached {
+        session,
+        queue,
+        workflows,
+        steps,
+        slots,
+        protocol,
+    } = effect
+    else {
+        return None;
+    };
+    let workflows = workflows
+        .iter()
+        .map(|(name, version)| format!("{name}@v{version}"));
+    let steps = steps.iter().map(|step| format!("{step} on {queue}"));
+    Some(TapEvent::Serves {
+        session: session.0,
+        needs: workflows.chain(steps).collect(),
+        protocol: protocol.0,
+        slots: *slots,
+    })
 }
 
 /// The number of the attempt for each new lease of a step or an undo.

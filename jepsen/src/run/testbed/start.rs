@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::atomic::{AtomicU16, AtomicU32, Ordering};
 use std::time::Instant;
 
 use holdfast::wire as v1;
@@ -62,6 +62,7 @@ impl Testbed {
             violations: Mutex::default(),
             stalls: Mutex::default(),
             starvation: Mutex::default(),
+            worker_exits: AtomicU32::new(0),
             members,
             workers,
             removed: Mutex::default(),
@@ -148,6 +149,7 @@ impl Testbed {
             sink: self.sink_address,
             registers_fences: self.options.sink != SinkMode::Naive,
             slots: self.options.workload.worker_slots(),
+            capacity: self.options.capacity,
             is_rolled_back: false,
         }
     }

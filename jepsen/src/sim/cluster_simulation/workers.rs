@@ -20,12 +20,15 @@ use holdfast_scheduler::{
     },
     reply::Reply,
     rows::TypedRows,
+    values::capacity::Capacity,
 };
 
 use super::{Bug, clients::WORKFLOW};
 
 /// The number of runs that a worker drives at the same time.
 const DRIVES_MAX: u64 = 8;
+/// The workers of every other epoch have this capacity.
+const CAPACITY: u32 = 6;
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
 /// How often a worker tries again while the disk of its node is full.
 const DISK_RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -39,12 +42,15 @@ pub async fn run_worker(
     disk: Option<Arc<Disk>>,
     bug: Option<Bug>,
 ) {
+    let capacity = epoch
+        .is_multiple_of(2)
+        .then(|| Capacity::undivided(CAPACITY));
     let mut process = 0;
     while partition.clock.epoch() == Some(epoch) {
         process += 1;
         wait_for_disk(disk.as_deref()).await;
         let name = format!("{name}-{process}");
-        run_worker_process(&partition, &name, disk.as_deref(), bug).await;
+        run_worker_process(&partition, &name, capacity, disk.as_deref(), bug).await;
         tokio::time::sleep(HEARTBEAT_INTERVAL).await;
     }
 }
@@ -53,6 +59,7 @@ pub async fn run_worker(
 async fn run_worker_process(
     partition: &Partition,
     name: &str,
+    capacity: Option<Capacity>,
     disk: Option<&Disk>,
     bug: Option<Bug>,
 ) {
@@ -66,6 +73,7 @@ async fn run_worker_process(
         steps: Vec::new(),
         limits: Vec::new(),
         slots: 8,
+        capacity,
         protocol: Protocol::FIRST,
         entities: Vec::new(),
     });

@@ -62,7 +62,7 @@ milestones! {
     Collect "command collect", ChangeSchedule "command change schedule",
     RunSchedule "command run schedule", TidyLimits "command tidy limits",
     JumpClock "command jump clock", SendRequest "command send request",
-    WithdrawRequest "command withdraw request", Emit "command emit",
+    WithdrawRequest "command withdraw request", Emit "command emit", SetShare "command set share",
 
     UnknownWorkflow "refused: unknown workflow", UnknownVersion "refused: unknown version",
     VersionInUse "refused: version in use", IdConflict "refused: id conflict", KeyReused "refused: key reused",
@@ -126,6 +126,8 @@ milestones! {
     LeasesOfferedAgain "leases offered again", Polled "a worker asked for steps", SessionExpired "a silent session expired",
     ProposalLost "a proposal lost", LateProposal "a proposal of a deposed leader",
     AttemptStopping "an attempt that keeps its places until it has stopped",
+    ShareFilled "an attempt in the last place of a share", StepMoved "a movable step given to all workers",
+    WaitsForRoom "work that a leader holds back from a full worker",
     AllRunsFinished "every run finished", Encoded "an entry and its rows encoded and decoded",
 }
 
@@ -416,7 +418,8 @@ fn kind_of_client_command(command: &ClientCommand) -> Milestone {
         ClientCommand::RepairEntity(_) | ClientCommand::SettleOutgoing(_) => {
             unreachable!("{NOT_GENERATED}")
         }
-        ClientCommand::Attach(_) | ClientCommand::SetShare(_) => Milestone::Attach,
+        ClientCommand::Attach(_) => Milestone::Attach,
+        ClientCommand::SetShare(_) => Milestone::SetShare,
         ClientCommand::Advance(_) => Milestone::Advance,
         ClientCommand::Report(_) => Milestone::Report,
         ClientCommand::Progress(_) => Milestone::Progress,

@@ -370,7 +370,10 @@ fn describe_attach(attach: &Attach) -> String {
     } else {
         format!(", sets limits {:?}", attach.limits)
     };
-    format!("{} attaches {session}{limits}", attach.process)
+    let capacity = attach
+        .capacity
+        .map_or(String::new(), |capacity| format!(", with {capacity:?}"));
+    format!("{} attaches {session}{limits}{capacity}", attach.process)
 }
 
 fn describe_leader_command(command: &LeaderCommand) -> String {

@@ -3,6 +3,7 @@
 //! Most commands are chosen to fit the current rows. Some are late, repeated, too large or invalid
 //! on purpose. Nothing is checked here.
 
+mod capacities;
 mod client_commands;
 mod invalid_commands;
 mod limits;
@@ -81,6 +82,7 @@ pub struct Generator {
     recent_commands: Vec<ClientCommand>,
     old_leases: Vec<(Work, Fence)>,
     is_in_second_part: bool,
+    has_capacities: bool,
     sent_requests: Vec<SendRequest>,
     sent_batches: Vec<Emit>,
     /// The number of all batches, which gives each its own piece.
@@ -106,6 +108,7 @@ impl Generator {
             recent_commands: Vec::new(),
             old_leases: Vec::new(),
             is_in_second_part: false,
+            has_capacities: false,
             sent_requests: Vec::new(),
             sent_batches: Vec::new(),
             batches: 0,
@@ -398,6 +401,9 @@ impl Generator {
     }
 
     fn next_command(&mut self) -> Command {
+        if self.has_capacities && self.dice.chance(5) {
+            return Command::Client(self.set_share());
+        }
         if self.swarm.has_schedules() && self.dice.chance(15) {
             let command = self.schedule_command();
             return self.sometimes_audited(command);

@@ -4,6 +4,7 @@
 //! decides anything. The state is known only between entries. If an entry has several commands, it
 //! may be unclear which of them came before a change; the core then gets the benefit of the doubt.
 
+mod capacity;
 mod children;
 mod journal;
 mod leases;
@@ -41,6 +42,7 @@ use holdfast_scheduler::{
     time::Timestamp,
     values::run::FinishedRun,
     values::{
+        capacity::Capacity,
         run::{Run, Session},
         step::SavedValue,
     },
@@ -245,6 +247,8 @@ pub struct InvariantChecker {
     /// The parts of large payloads that are stored.
     parts: BTreeSet<(RunId, PayloadId, u32)>,
     sessions: BTreeMap<SessionId, Arc<Session>>,
+    /// What the workers with a capacity have said last.
+    capacities: BTreeMap<SessionId, Capacity>,
     /// The digests of the ids that people have deleted.
     deleted: BTreeSet<RunId>,
     /// What completed runs have returned.
@@ -409,6 +413,7 @@ impl InvariantChecker {
             }
         }
         self.check_ready_runs()?;
+        self.check_capacities(entry)?;
         self.check_ends_of_parents(entry)?;
         self.check_buffered_signals(entry)?;
         self.check_acknowledged_change(entry)?;

@@ -8,6 +8,9 @@
 //! - A session expires only after a silent lease term.
 //! - A node sends nothing to a session without an open stream.
 //! - A node knows the same ready work, leases, sessions and times of schedules as the rows.
+//! - A leader leaves no work waiting while a worker that could do it has room.
+
+mod room;
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -185,6 +188,7 @@ pub struct Node {
     expiring: BTreeSet<SessionId>,
     /// The sessions that have ended, although they may still have leases.
     ended: BTreeSet<SessionId>,
+    grants: room::PossibleGrants,
 }
 
 impl Nodes {
@@ -232,6 +236,9 @@ impl Nodes {
                 }
                 if let Some(input) = event.input() {
                     node.receive(event, input, coverage)?;
+                }
+                if matches!(event, NodeEvent::Tick { .. }) {
+                    node.check_room(rows, indexes, coverage)?;
                 }
             }
         }
@@ -292,6 +299,7 @@ impl Node {
             last_signs_of_life: BTreeMap::new(),
             expiring: BTreeSet::new(),
             ended: BTreeSet::new(),
+            grants: room::PossibleGrants::default(),
         }
     }
 
@@ -334,6 +342,7 @@ impl Node {
             }
             _ => {}
         }
+        self.grants.observe(event, self.mono_ms);
         self.step(input, Some(event), coverage)
     }
 
@@ -525,6 +534,7 @@ impl Node {
             }
             LeaderCommand::GrantLease(grant) => {
                 let session = grant.session;
+                self.grants.use_credit(session);
                 self.check_stream(session)?;
                 require!(
                     !self.expiring.contains(&session),

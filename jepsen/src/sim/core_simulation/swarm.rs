@@ -221,6 +221,11 @@ impl Swarm {
         self.entries % 5 == 1
     }
 
+    /// Whether the history continues with workers that have capacities. As with schedules, the dice do not decide this.
+    pub fn has_capacities(&self) -> bool {
+        self.entries % 5 == 3 || (self.has_leaders && self.entries % 5 == 4)
+    }
+
     pub fn next_action(&self, dice: &mut Dice) -> Action {
         self.actions[dice.weighted(&self.weights)]
     }

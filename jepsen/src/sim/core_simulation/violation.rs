@@ -35,6 +35,8 @@ pub const INVARIANTS: &[&str] = &[
     "S33",
     "S50",
     "workers",
+    "capacity",
+    "room",
     "turns",
     "order",
     "requests",

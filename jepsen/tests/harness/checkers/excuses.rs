@@ -47,6 +47,7 @@ fn a_failover_without_steps_violates_l1_only_if_there_was_work() {
         needs: String::new(),
         priority: 0,
         exclusive: false,
+        refused_by: Vec::new(),
     };
     let waiting = idle().with_event(11_000, &ready);
     waiting.assert_violates("L1", "no step completed");

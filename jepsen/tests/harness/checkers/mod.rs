@@ -13,6 +13,7 @@ mod mutations;
 mod mutations_of_cluster;
 mod mutations_of_runs;
 mod mutations_of_work;
+mod overload;
 mod proof;
 mod requests;
 mod restores;

@@ -358,6 +358,7 @@ fn urgent_work_that_is_overtaken_violates_priorities() {
         needs: "play".into(),
         priority,
         exclusive: false,
+        refused_by: Vec::new(),
     };
     SteadyCluster::new()
         .with_event(1_000, &ready("urgent", 50))

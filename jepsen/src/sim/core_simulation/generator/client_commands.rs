@@ -364,7 +364,8 @@ impl Generator {
         if self.dice.chance(30) {
             let sessions = sessions(self.group());
             if let Some((session, process)) = self.dice.choose(&sessions) {
-                return ClientCommand::Attach(attach(process.as_str(), Some(*session)));
+                let worker = attach(process.as_str(), Some(*session));
+                return ClientCommand::Attach(self.with_capacity(worker));
             }
         }
         self.processes += u64::from(self.dice.chance(80));
@@ -386,7 +387,7 @@ impl Generator {
             let name = self.set_limit_name(limit);
             worker.limits.push((name, self.limit_spec()));
         }
-        ClientCommand::Attach(worker)
+        ClientCommand::Attach(self.with_capacity(worker))
     }
 
     fn return_leases(&mut self) -> ClientCommand {

@@ -24,6 +24,7 @@ impl Generator {
                 queue: None,
                 certainty: Certainty::AtLeastOnce,
                 undo: None,
+                movable: false,
                 ..step
             },
             items: self.dice.below_u32(7),

@@ -227,7 +227,7 @@ impl Generator {
             inline: false,
             output_shape: None,
             key_name: None,
-            movable: false,
+            movable: self.has_capacities && self.dice.chance(30),
             request: None,
         }
     }
