@@ -1,4 +1,4 @@
-//! The fault `throttle`: nodes and workers get a quota of processor time in each period, as in a container with a CPU limit.
+//! The fault `throttle`: nodes and workers get a quota of processor time in each period, as in a container.
 //!
 //! A process that has used its quota is stopped by a signal until the next period, together with all that it has started.
 //! So the fault needs no root. It reserves no node, because a slow node has to count as healthy.

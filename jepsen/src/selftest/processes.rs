@@ -22,6 +22,9 @@ pub struct ProcessBug {
 const PARTITION: &str = "--workload register --nemesis partition --nemesis-interval 4s --duration 20s --rate 80 \
                          --workers 2 --clients 6";
 
+/// More runs wait than the workers have room for, and some of them have parallel steps.
+const BACKLOG: &str = "--workload mix --nemesis flood --sparse --duration 12s --rate 15 --nodes 1 --workers 3 --capacity 2";
+
 /// Bugs with the same test run follow each other, because they share the test run without a bug.
 pub const PROCESS_BUGS: &[ProcessBug] = &[
     ProcessBug {
@@ -51,6 +54,16 @@ pub const PROCESS_BUGS: &[ProcessBug] = &[
         arguments: "--workload timers --nemesis clock --nemesis-interval 5s --duration 25s --rate 40 \
                     --workers 2 --clients 6",
         invariants: &["S26", "S13"],
+    },
+    ProcessBug {
+        name: "local-steps-need-no-room",
+        arguments: BACKLOG,
+        invariants: &["capacity"],
+    },
+    ProcessBug {
+        name: "backlog-waits-for-first-worker",
+        arguments: BACKLOG,
+        invariants: &["room"],
     },
 ];
 
