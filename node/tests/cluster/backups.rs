@@ -204,3 +204,36 @@ async fn the_backups_in_the_place_of_the_cluster_are_listed_over_http() {
     assert_eq!(listed["place"], TO);
     assert_eq!(listed["backups"][0]["cluster"], "test", "{listed}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_log_is_held_for_an_archive_that_cannot_be_opened() {
+    let s3 = S3::start(Quirks::default());
+    let set = |overrides: Overrides| {
+        overrides
+            .set("backup.endpoint", format!("http://{}", s3.address))
+            .set("backup.credentials", s3.credentials().display())
+            .set("raft.keep_age", "3s")
+    };
+    let cluster = Cluster::formed_with(1, set).await;
+    let mut admin = cluster.admin(0);
+    let request = v1::SetSettingRequest {
+        name: "backup.to".to_owned(),
+        value: TO.to_owned(),
+        request_id: "to".to_owned(),
+    };
+    admin.set(request).await.unwrap();
+    s3.is_down.store(true, Ordering::Relaxed);
+    let _worker = cluster.worker(1).await;
+    cluster.start("order-1").await;
+    let began = Instant::now();
+    loop {
+        let status = admin.status(v1::ClusterStatusRequest::default()).await;
+        let nodes = status.unwrap().into_inner().nodes;
+        let mut held = nodes.iter().filter_map(|node| node.held_log);
+        if held.any(|held| held.archive_bytes > 0) {
+            return;
+        }
+        assert!(began.elapsed() < PATIENCE, "{nodes:?}");
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+}

@@ -9,6 +9,7 @@ use holdfast_proto::v1::{
 };
 use tokio::task::JoinHandle;
 use tonic::{Code, Status, Streaming, transport::Channel};
+use tonic_types::StatusExt;
 
 use crate::{
     change, codes,
@@ -279,6 +280,8 @@ async fn a_reader_past_the_limit_is_refused_at_once(cluster: &Cluster) {
         codes(&refused),
         (Code::ResourceExhausted, "HF1005".to_owned())
     );
+    let info = refused.get_details_error_info().unwrap();
+    assert_eq!(info.metadata["scope"], "node");
     taken.pop();
     for _ in 0..2 {
         read(cluster.channel(0), "talks", "").await.unwrap();
@@ -391,4 +394,23 @@ async fn a_killed_leader_causes_no_gap_no_repeat_and_no_early_end_and_a_lone_nod
         text.starts_with("retry: ") && !text.contains("event:"),
         "{text}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_stops_ends_the_calls_that_follow_a_stream_before_it_closes_its_replicas() {
+    let mut cluster = Cluster::formed_with(1, long_leases).await;
+    let _worker = cluster.worker(1).await;
+    cluster.start("silent").await;
+    let follower = cluster.follower().await;
+    let request = v1::ReadStreamRequest {
+        run_id: "silent".into(),
+        stream: "tokens".into(),
+        after: String::new(),
+        wait_ms: 30_000,
+    };
+    let mut streams = StreamsClient::new(cluster.channel(follower));
+    let mut pages = streams.follow(request).await.unwrap().into_inner();
+    assert!(!next_page(&mut pages).await.unwrap().ended);
+    cluster.nodes[follower].stop().await;
+    assert_eq!(pages.message().await.unwrap(), None);
 }

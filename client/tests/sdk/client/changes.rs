@@ -63,6 +63,28 @@ async fn a_call_waits_as_long_as_an_overloaded_node_asks_and_tries_no_other_node
 }
 
 #[tokio::test]
+async fn a_call_leaves_a_node_that_is_at_its_own_limit_and_waits_once_all_nodes_are() {
+    let (leader, follower) = (Node::start().await, Node::start().await);
+    let (delay, scope) = (
+        Duration::from_millis(300),
+        ("scope".to_owned(), "node".to_owned()),
+    );
+    let mut details = ErrorDetails::with_error_info("HF1005", "holdfast", [scope]);
+    details.set_retry_info(Some(delay));
+    let refusal = tonic::Status::with_error_details(Code::ResourceExhausted, "too many", details);
+    for node in [&leader, &follower] {
+        *node.script.topology.lock() = led_by(1, &[&leader.address, &follower.address]);
+        node.script.signals.then(Err(refusal.clone()));
+    }
+    leader.script.signals.then(Ok(wire::ChangeReply::default()));
+    let (client, began) = (leader.client().await, std::time::Instant::now());
+    let run = client.run(ORDER, "order-1");
+    run.signal(APPROVAL, true).await.unwrap();
+    assert!(began.elapsed() >= delay);
+    assert_eq!(follower.script.signals.requests().len(), 1);
+}
+
+#[tokio::test]
 async fn an_empty_name_does_not_retry_all_steps() {
     let node = Node::start().await;
     let client = node.client().await;

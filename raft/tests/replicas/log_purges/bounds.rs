@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use crate::support::{
     Command, TIMEOUT,
-    cluster::{Cluster, Node, NodeOptions},
+    cluster::{Cluster, Node, NodeOptions, hold_syncs},
     counters, files, new_id, wait_until,
 };
 
@@ -116,7 +116,8 @@ async fn an_idle_node_shrinks_the_log_of_an_earlier_process_although_partitions_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_nearly_full_disk_gets_back_the_space_of_the_log_and_of_deleted_rows() {
+async fn a_nearly_full_disk_gets_back_the_space_of_the_log_and_after_a_backup_that_of_deleted_rows()
+{
     let cluster = form_single_node(1, keeping(100 * MIB)).await;
     let node = cluster.node(1);
     let rows = store_mebibytes(&cluster, 10).await;
@@ -128,8 +129,15 @@ async fn a_nearly_full_disk_gets_back_the_space_of_the_log_and_of_deleted_rows()
     node.replica(1).snapshot(TIMEOUT).await;
     assert!(bytes_in(node, "log").min(bytes_in(node, "state")) > 9 * MIB);
 
+    let checkpoint = node.groups().checkpoint().await.unwrap();
     node.groups().report_disk_usage(LOW_DISK);
     wait_until("the log shrinks", || bytes_in(node, "log") < 5 * MIB).await;
+    tokio::time::sleep(EVERY * 4).await;
+    assert!(
+        bytes_in(node, "state") > 9 * MIB,
+        "a compaction would only take space"
+    );
+    drop(checkpoint);
     wait_until("the state shrinks", || bytes_in(node, "state") < MIB).await;
 }
 
@@ -252,5 +260,56 @@ async fn a_snapshot_in_transfer_holds_the_log_and_the_node_says_so() {
     assert!(leader.groups().held_log().snapshot_bytes >= 2 * MIB);
     leader.groups().limit_snapshots(100 * MIB);
     cluster.wait_agreed(1).await;
-    assert_eq!(leader.groups().held_log(), HeldLog::default());
+    assert_eq!(leader.groups().held_log().snapshot_bytes, 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_slow_follower_holds_only_the_entries_that_it_lacks_and_the_leader_says_so() {
+    let mut options = keeping(MIB);
+    options.reserves_log = true; // so the first purge finds the follower far behind
+    options.profile = Profile::Custom {
+        heartbeat_ms: 100,
+        election_min_ms: 2_000,
+        election_max_ms: 5_000, // after this time, a node whose disk hangs stops responding
+    };
+    let cluster = Cluster::form_with(1, options).await;
+    let stored = store(&cluster, 1, 500).await.index;
+    let slow = cluster.node(cluster.follower(1).await);
+    let leader = cluster.node(cluster.leader(1).await);
+    let is_replicated = || {
+        leader
+            .status(1)
+            .replication
+            .values()
+            .all(|last| *last >= Some(stored))
+    };
+    wait_until("all nodes have the entry", is_replicated).await;
+    let held = hold_syncs(slow.folder());
+    let rows = store_mebibytes(&cluster, 2).await;
+    leader.groups().reserve_log_after(None);
+    wait_until("the log is purged", || leader.status(1).purged.is_some()).await;
+    assert!(leader.status(1).purged < Some(rows[0].index));
+    assert_eq!(leader.groups().held_log().follower_bytes / MIB, 2);
+
+    drop(held);
+    wait_until("more is purged", || {
+        leader.status(1).purged > Some(rows[0].index)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_log_is_reserved_from_the_start_until_an_archive_says_what_it_needs() {
+    let mut options = keeping(MIB);
+    options.reserves_log = true;
+    let cluster = form_single_node(1, options).await;
+    let (node, rows) = (cluster.node(1), store_mebibytes(&cluster, 3).await);
+    let groups = node.groups();
+    groups.maintain_log(&node.replica(1)).await;
+    let is_purged_up_to = |row: &Row| node.status(1).purged == Some(row.index);
+
+    groups.reserve_log_after(Some([(GroupId(1), rows[0].index)].into()));
+    wait_until("only the reserve is left", || is_purged_up_to(&rows[0])).await;
+    groups.keep_log_after(GroupId(1), Some(rows[2].index));
+    wait_until("the archive decides", || is_purged_up_to(&rows[2])).await;
 }
