@@ -25,6 +25,8 @@ const THRESHOLDS: [Millis; 4] = [
 ];
 /// The most runs that are reported at a time. The others follow in the next seconds.
 const REPORTS_MAX: usize = 10;
+/// The time between two reports about further runs that wait for a worker.
+const BACKLOG_PAUSE: Millis = Millis::from_secs(60);
 /// The most runs that are remembered. If more are stalled, a line for each would not help.
 const REMEMBERED_MAX: usize = 10_000;
 
@@ -37,6 +39,16 @@ pub(super) struct StalledRun {
     pub(super) attempt: Option<StalledAttempt>,
     /// The code with which the run has failed, if it is undoing its steps after that.
     pub(super) code: Option<String>,
+}
+
+impl StalledRun {
+    fn waits_for_worker(&self) -> bool {
+        self.duration.is_some()
+            && self
+                .attempt
+                .as_ref()
+                .is_none_or(|attempt| attempt.number == 0)
+    }
 }
 
 /// An attempt that does not end, that no worker takes, or after which a person has to decide.
@@ -112,6 +124,8 @@ fn failure_code(run: &Run) -> Option<String> {
 pub(super) struct Reports {
     runs: BTreeMap<RunId, Report>,
     round: u64,
+    /// When the next run is reported that waits for a worker. A backlog would fill the log, and hide other runs.
+    next_of_backlog: Timestamp,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -127,7 +141,14 @@ impl Reports {
     /// Returns the runs that have passed a threshold since their last report.
     pub(super) fn due(&mut self, stalled: Vec<StalledRun>, now: Timestamp) -> Vec<StalledRun> {
         let mut due = Vec::new();
+        let is_backlog_due = now >= self.next_of_backlog;
         for run in stalled {
+            if run.waits_for_worker() && !self.runs.contains_key(&run.run) {
+                if !is_backlog_due || due.len() == REPORTS_MAX {
+                    continue;
+                }
+                self.next_of_backlog = now.after(BACKLOG_PAUSE);
+            }
             if self.runs.len() >= REMEMBERED_MAX && !self.runs.contains_key(&run.run) {
                 continue;
             }
@@ -265,21 +286,28 @@ mod tests {
         assert_eq!(check(&run_with_stuck_undo(), at(0)), Some(expected));
     }
 
+    fn many(duration: Option<Millis>) -> Vec<StalledRun> {
+        let runs = (0..25).map(|n| StalledRun {
+            run: RunId::from_stored(&format!("order-{n}")),
+            duration,
+            attempt: None,
+            code: None,
+        });
+        runs.collect()
+    }
+
     #[test]
-    fn many_stalled_runs_are_reported_a_few_at_a_time() {
-        let many = |count: usize| -> Vec<StalledRun> {
-            let runs = (0..count).map(|n| StalledRun {
-                run: RunId::from_stored(&format!("order-{n}")),
-                duration: Some(Millis::from_secs(61)),
-                attempt: None,
-                code: None,
-            });
-            runs.collect()
-        };
+    fn many_held_runs_are_reported_a_few_at_a_time() {
         let mut reports = Reports::default();
-        assert_eq!(reports.due(many(25), at(100)).len(), REPORTS_MAX);
-        assert_eq!(reports.due(many(25), at(101)).len(), REPORTS_MAX);
-        assert_eq!(reports.due(many(25), at(102)).len(), 5);
-        assert_eq!(reports.due(many(25), at(103)), []);
+        let counts = [100, 101, 102, 103].map(|secs| reports.due(many(None), at(secs)).len());
+        assert_eq!(counts, [REPORTS_MAX, REPORTS_MAX, 5, 0]);
+    }
+
+    #[test]
+    fn a_few_runs_of_a_backlog_are_reported_each_minute() {
+        let mut reports = Reports::default();
+        let backlog = many(Some(Millis::from_secs(61)));
+        let counts = [100, 101, 159, 160].map(|secs| reports.due(backlog.clone(), at(secs)).len());
+        assert_eq!(counts, [REPORTS_MAX, 0, 0, REPORTS_MAX]);
     }
 }
