@@ -9,12 +9,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::LocalBoxFuture;
+use futures::future::{FutureExt, LocalBoxFuture};
 use holdfast::{
     Client, ClientError, Cx, Found, LimitSpec, Probe, StepCx, StepError, StepResult, Undo, Worker,
     Workflow,
 };
 use serde::{Deserialize, Serialize};
+use tokio::runtime::Builder;
+use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 
 use super::entities::{COUNTER, Chapter, STORY, TELL, count, emit_words, narrate};
@@ -38,6 +40,10 @@ pub(crate) const REGISTER_VALUES: u32 = 9;
 const THROTTLED_FOR: Duration = Duration::from_millis(100);
 /// Steps that each worker of a herd runs at the same time.
 const HERD_SLOTS: usize = 2;
+/// The time between the starts of two workers of a herd. They come at once only after they have lost their leader.
+const HERD_START_INTERVAL: Duration = Duration::from_millis(10);
+/// The lowest priority. Real workers have their own machines, but here their thousand threads would crowd out the nodes.
+const HERD_NICENESS: i32 = 19;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct WorkerConfig {
@@ -95,6 +101,7 @@ pub fn run_worker(config: WorkerConfig) -> LocalBoxFuture<'static, Result<(), Cl
 }
 
 /// Runs many workers until SIGTERM. Each has its own name, connection and session, as if it were a process of its own.
+/// There can be at most 512, which is the number of blocking threads of a runtime.
 pub fn run_worker_herd(
     config: WorkerConfig,
     workers: u16,
@@ -105,24 +112,47 @@ pub fn run_worker_herd(
 async fn run_herd(config: WorkerConfig, workers: u16) -> Result<(), ClientError> {
     let shared = WorkerState::new(config)?;
     let mut herd = JoinSet::new();
+    // One listener serves all workers, so that those which start after the signal stop as well.
+    let mut signals = signal(SignalKind::terminate()).expect("SIGTERM can be handled");
+    let stop = async move {
+        signals.recv().await;
+    }
+    .shared();
     for number in 1..=workers {
         let config = WorkerConfig {
             name: format!("{}.{number}", shared.config.name),
             ..shared.config.clone()
         };
         let state = Arc::new(WorkerState {
+            sink: Arc::new(SinkClient::new(config.sink)), // Connections end with their runtime.
             config,
-            sink: Arc::clone(&shared.sink),
             attempts: Arc::clone(&shared.attempts),
         });
-        let client = Client::connect(&state.config.endpoints).await?;
-        herd.spawn(worker(&client, state).slots(HERD_SLOTS).run());
+        let stop = stop.clone();
+        herd.spawn_blocking(move || run_member_of_herd(state, stop));
+        tokio::time::sleep(HERD_START_INTERVAL).await;
     }
+    let mut result = Ok(());
     while let Some(ended) = herd.join_next().await {
         // A worker that panicked has printed why, and the others continue.
-        ended.unwrap_or(Ok(()))?;
+        result = result.and(ended.unwrap_or(Ok(())));
     }
-    Ok(())
+    result
+}
+
+/// Each worker has a runtime of its own. A shared one would get no more of a busy processor than the threads of one worker.
+fn run_member_of_herd(
+    state: Arc<WorkerState>,
+    stop: impl Future<Output = ()>,
+) -> Result<(), ClientError> {
+    // The threads of the worker inherit this.
+    rustix::process::setpriority_process(None, HERD_NICENESS).expect("a priority can be lowered");
+    let runtime = Builder::new_current_thread().enable_all().build();
+    runtime.expect("a runtime can be built").block_on(async {
+        let client = Client::connect(&state.config.endpoints).await?;
+        let worker = worker(&client, state).slots(HERD_SLOTS);
+        worker.run_until(stop).await
+    })
 }
 
 fn worker(client: &Client, state: Arc<WorkerState>) -> Worker {
