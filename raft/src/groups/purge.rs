@@ -31,7 +31,7 @@ const DISK_PERCENT_MAX: u64 = 5;
 pub(super) const LOW_DISK_BYTES: u64 = 4 << 20;
 /// With less for each of many groups, the state would be flushed all the time.
 const GROUP_BYTES_MIN: u64 = 1 << 20;
-/// A follower that has stored nothing for this long holds no log. With a disk that hangs, it may still respond.
+/// A follower that has stored nothing for this long holds no log.
 const STALLED_AFTER: Duration = Duration::from_secs(15);
 
 /// The disk that holds the data folder.
