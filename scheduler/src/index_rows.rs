@@ -131,6 +131,8 @@ struct QueueChange {
     left: BTreeSet<Ticket>,
     /// The new tickets, each with the time since which its step waits.
     joined: BTreeMap<Ticket, Timestamp>,
+    /// Whether a waiter has another pool now. A search in progress may miss it there.
+    has_pool_changed: bool,
 }
 
 /// Keeps `Limit::waiting` and `Limit::oldest` up to date.
@@ -152,11 +154,18 @@ fn count_limit_waiters<R: Rows>(
                 queue.joined.insert(place.ticket, since);
             }
         }
+        if let (Some(before), Some(after)) = (&change.before, &change.after) {
+            let steps = after.steps_at_limits().map(|(_, step, _)| step);
+            let moved = steps.filter(|step| before.worker_pool(step) != after.worker_pool(step));
+            for limit in moved.flat_map(|step| &step.limits) {
+                queues.entry(limit.clone()).or_default().has_pool_changed = true;
+            }
+        }
     }
     for (name, queue) in queues {
         let before = context.indexes().limit_queues.get(&name);
-        if before.is_some_and(LimitQueue::has_calls) && !queue.left.is_empty() {
-            // A call may have ended, or a waiter may have another pool now.
+        let may_end_call = before.is_some_and(LimitQueue::has_calls);
+        if (may_end_call || queue.has_pool_changed) && !queue.left.is_empty() {
             let (limit, at) = (name.clone(), context.now);
             context.emit(Effect::LimitWaits { limit, at });
         }
@@ -168,6 +177,9 @@ fn count_limit_waiters<R: Rows>(
         let limit = limit_families::current(context, &name, now)?;
         let mut limit = limit.unwrap_or_else(|| Limit::undeclared(now));
         (limit.waiting, limit.oldest) = (waiting, oldest);
+        if waiting == 0 {
+            limit.served.clear();
+        }
         context.store_limit(name, limit);
     }
     Ok(())

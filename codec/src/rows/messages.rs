@@ -12,7 +12,7 @@ use holdfast_scheduler::{
         cluster_call::{ClusterCall, FirstReply},
         ended_runs::EndedRuns,
         failed_attempt::{AttemptKind, FailedAttempt},
-        limit::{Limit, Scope},
+        limit::{Limit, Scope, ServedTurn},
         limit_waiter::Arrival,
         map::Map,
         run::{
@@ -333,7 +333,9 @@ message! {
         6 => waiting,
         7 => oldest,
         8 => scope,
+        100 => served,
     }
+    ServedTurn { 1 => priority, 2 => turn }
     Workflow { 1 => name, 2 => current, 23 => ramp, 24 => failures }
     Failures { 1 => count, 2 => last }
     Ramp { 1 => version, 2 => percent }

@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use holdfast_scheduler::{
     entry::*,
+    ids::{LimitName, Priority},
     rows::{Key, Row},
     time::Timestamp,
     values::{
         capacity::{Capacity, Share},
+        limit::{Limit, ServedTurn},
         run::Session,
     },
 };
@@ -56,6 +58,20 @@ pub fn row() -> (Key, Row) {
         ..session(false)
     };
     (Key::Session(session.id), Row::Session(Arc::new(session)))
+}
+
+pub fn row_with_a_served_turn() -> (Key, Row) {
+    let limit = Limit {
+        served: vec![ServedTurn {
+            priority: Priority(-1),
+            turn: 7,
+        }],
+        ..Limit::undeclared(Timestamp(1_000))
+    };
+    (
+        Key::Limit(LimitName::from_stored("mail")),
+        Row::Limit(limit),
+    )
 }
 
 pub fn row_with_a_called_step() -> (Key, Row) {

@@ -132,6 +132,7 @@ pub fn rows() -> Vec<(Key, Row)> {
         closed_until: Some(AT),
         waiting: 4,
         oldest: Some(AT),
+        served: Vec::new(),
     };
     rows.push((Key::Limit(limit("erp")), Row::Limit(declared)));
     rows.push((Key::Limit(limit("erp")), Row::Limit(Limit::undeclared(AT))));
@@ -223,6 +224,7 @@ pub fn rows() -> Vec<(Key, Row)> {
     rows.extend(super::run_order::rows_with_tenant());
     rows.push(super::capacity::row());
     rows.push(super::capacity::row_with_a_called_step());
+    rows.push(super::capacity::row_with_a_served_turn());
     rows
 }
 

@@ -13,7 +13,7 @@ use crate::{
         limit_calls::{call_step, needs_call},
         limit_queue::{QueueOrder, admit_step},
         room::has_capacities,
-        waiter_search::WaiterSearch,
+        waiter_search::{CHECK_AGAIN_AFTER, WaiterSearch},
     },
     effect::Effect,
     entry::{AdmitWaiters, Work},
@@ -21,7 +21,7 @@ use crate::{
     levels,
     reply::Reply,
     rows::{Fault, Rows, TypedRows},
-    time::Timestamp,
+    time::{Millis, Timestamp},
     values::run::Session,
     views,
 };
@@ -39,6 +39,7 @@ pub fn apply<R: Rows>(
         waiters_to_check(context, command)
     };
     let mut count = 0;
+    let mut has_refused = false;
     for work in &waiters {
         if count as usize >= bounds::RUNS_PER_COMMAND_MAX {
             has_more = true;
@@ -55,10 +56,19 @@ pub fn apply<R: Rows>(
         let reply = context
             .with_run_savepoint(run, |context| admit(context, run, *operation, &sessions))?;
         count += u32::from(reply == Reply::Done);
+        has_refused |= reply != Reply::Done;
     }
     if has_capacities && !waiters.is_empty() {
         // The search has kept admissions for these steps, and has not looked behind them.
         check_at(context, command.limit.clone(), context.now)?;
+    } else if has_refused && !command.waiters.is_empty() {
+        // There may have been capacities during the search. Without progress, a pause prevents a busy loop.
+        let pause = if count == 0 {
+            CHECK_AGAIN_AFTER
+        } else {
+            Millis(0)
+        };
+        check_at(context, command.limit.clone(), context.now.after(pause))?;
     }
     schedule_next_check(context, &command.limit)?;
     Ok(Reply::Processed { count, has_more })

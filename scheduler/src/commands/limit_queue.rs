@@ -91,6 +91,12 @@ pub fn admit_step<R: Rows>(
     let now = context.now;
     for (name, mut limit) in limits {
         limit.take(now);
+        if let Some(place) = run
+            .step(operation)
+            .and_then(|step| run.queue_place(step, &name))
+        {
+            limit_turns::record_admission(&mut limit, place);
+        }
         context.put(Key::Limit(name), Row::Limit(limit));
     }
     if let Some(step) = run.step_mut(operation) {

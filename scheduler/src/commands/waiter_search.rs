@@ -1,7 +1,7 @@
 //! The leader's search for the waiters of a limit that can be admitted or called.
 //!
-//! It follows the order of the queue, but leaves out all further waiters of a pool that has no worker, or enough calls. It
-//! reads no runs.
+//! It follows the order of the queue, but leaves out all further waiters of a pool that has no worker, or enough calls. So it
+//! does with a group, the waiters of a pool that have the same limits, if one of those is closed. It reads no runs.
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
@@ -29,7 +29,7 @@ use crate::{
 /// than this, because the worker with the room may be unreachable.
 const LEASE_EXPECTED_WITHIN: Millis = Millis(1_000);
 /// Meanwhile the limit is checked this often, because other work may take the room.
-const CHECK_AGAIN_AFTER: Millis = Millis(100);
+pub(super) const CHECK_AGAIN_AFTER: Millis = Millis(100);
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct AdmissibleWaiters {
@@ -83,6 +83,17 @@ struct SearchedPool {
     room: Option<u32>,
     /// The calls at each limit that find no room. Other pools may take their admissions.
     calls: BTreeMap<LimitName, u32>,
+    /// The other limits of the groups that have passed so far, by their next waiters.
+    open_groups: BTreeMap<QueuePlace, Vec<LimitName>>,
+}
+
+impl SearchedPool {
+    /// The next waiter that is the first of its group, or whose group is open.
+    fn next_after(&self, queue: &LimitQueue, place: QueuePlace) -> Option<QueuePlace> {
+        let in_open_group = self.open_groups.keys().next().copied();
+        let in_new_group = queue.next_group(&self.workers, place);
+        in_open_group.into_iter().chain(in_new_group).min()
+    }
 }
 
 impl WaiterSearch {
@@ -142,10 +153,18 @@ impl WaiterSearch {
             if !self.admits(rows, &limit, &pool)? {
                 continue;
             }
+            // A group stays open if its waiter has left since the last part of the search.
+            let mut open_group = pool.open_groups.remove(&place);
             if let Some(waiter) = queue.waiters().get(&place) {
-                self.check_waiter(rows, indexes, waiter, &mut pool)?;
+                let passes = self.check_waiter(rows, indexes, waiter, &mut pool)?;
+                open_group = passes.then(|| waiter.other_limits.clone());
             }
-            if let Some(next) = queue.first_in_pool(&pool.workers, Bound::Excluded(place)) {
+            if let Some(limits) = open_group
+                && let Some(next) = queue.next_in_group(&pool.workers, &limits, place)
+            {
+                pool.open_groups.insert(next, limits);
+            }
+            if let Some(next) = pool.next_after(queue, place) {
                 self.pools.insert(next, pool);
             }
         }
@@ -174,21 +193,23 @@ impl WaiterSearch {
                 workers: Arc::clone(workers),
                 room: None,
                 calls: BTreeMap::new(),
+                open_groups: BTreeMap::new(),
             };
             self.pools.extend(first.map(|first| (first, pool)));
         }
     }
 
+    /// Returns whether the other limits of the waiter admit it.
     fn check_waiter<R: ReadRows + ?Sized>(
         &mut self,
         rows: &R,
         indexes: &MemoryIndexes,
         waiter: &LimitWaiter,
         pool: &mut SearchedPool,
-    ) -> Result<(), Fault> {
+    ) -> Result<bool, Fault> {
         for limit in &waiter.other_limits {
             if !self.admits(rows, limit, pool)? {
-                return Ok(());
+                return Ok(false);
             }
         }
         if waiter.called_at.is_none() {
@@ -197,7 +218,7 @@ impl WaiterSearch {
         if self.has_capacities {
             self.count_call(indexes, waiter, pool);
         }
-        Ok(())
+        Ok(true)
     }
 
     fn count_call(

@@ -18,13 +18,58 @@ use crate::{
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LimitQueue {
     waiters: BTreeMap<QueuePlace, LimitWaiter>,
-    by_pool: BTreeMap<Arc<WorkerPool>, BTreeSet<QueuePlace>>,
+    by_pool: BTreeMap<Arc<WorkerPool>, PoolQueue>,
     /// The turn of each waiter.
     by_tenant: BTreeMap<(Option<Tenant>, Priority, Ticket), u64>,
+    tenant_counts: BTreeMap<(Option<Tenant>, Priority), usize>,
     by_age: BTreeMap<Ticket, Timestamp>,
     /// How many of the waiters also wait for each other limit.
     shared: BTreeMap<LimitName, usize>,
     calls: usize,
+}
+
+/// The waiters of one pool. Those with the same other limits form a group.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct PoolQueue {
+    places: BTreeSet<QueuePlace>,
+    groups: BTreeMap<Vec<LimitName>, BTreeSet<QueuePlace>>,
+    /// The first waiter of each group.
+    heads: BTreeSet<QueuePlace>,
+}
+
+impl PoolQueue {
+    fn insert(&mut self, place: QueuePlace, other_limits: &[LimitName]) {
+        self.places.insert(place);
+        let group = self.groups.entry(other_limits.to_vec()).or_default();
+        if let Some(head) = group.first() {
+            self.heads.remove(head);
+        }
+        group.insert(place);
+        self.heads.extend(group.first());
+    }
+
+    fn remove(&mut self, place: QueuePlace, other_limits: &[LimitName]) {
+        self.places.remove(&place);
+        self.heads.remove(&place);
+        if let Some(group) = self.groups.get_mut(other_limits) {
+            group.remove(&place);
+            self.heads.extend(group.first());
+            if group.is_empty() {
+                self.groups.remove(other_limits);
+            }
+        }
+    }
+}
+
+fn count_down<K: Ord>(counts: &mut BTreeMap<K, usize>, key: &K) {
+    match counts.get_mut(key) {
+        Some(count) if *count > 1 => *count -= 1,
+        Some(_) | None => drop(counts.remove(key)),
+    }
+}
+
+fn first_from(places: &BTreeSet<QueuePlace>, from: Bound<QueuePlace>) -> Option<QueuePlace> {
+    places.range((from, Bound::Unbounded)).next().copied()
 }
 
 impl LimitQueue {
@@ -51,8 +96,28 @@ impl LimitQueue {
     }
 
     pub fn first_in_pool(&self, pool: &WorkerPool, from: Bound<QueuePlace>) -> Option<QueuePlace> {
-        let mut places = self.by_pool.get(pool)?.range((from, Bound::Unbounded));
-        places.next().copied()
+        first_from(&self.by_pool.get(pool)?.places, from)
+    }
+
+    /// The next waiter of a pool that is the first with its other limits.
+    pub fn next_group(&self, pool: &WorkerPool, after: QueuePlace) -> Option<QueuePlace> {
+        first_from(&self.by_pool.get(pool)?.heads, Bound::Excluded(after))
+    }
+
+    pub fn next_in_group(
+        &self,
+        pool: &WorkerPool,
+        other_limits: &[LimitName],
+        after: QueuePlace,
+    ) -> Option<QueuePlace> {
+        let group = self.by_pool.get(pool)?.groups.get(other_limits)?;
+        first_from(group, Bound::Excluded(after))
+    }
+
+    /// How many waiters have the tenant and the priority of a run.
+    pub fn count_of_tenant(&self, order: &RunOrder) -> usize {
+        let key = (order.tenant.clone(), order.priority);
+        self.tenant_counts.get(&key).copied().unwrap_or(0)
     }
 
     /// The places of the waiters with the tenant and the priority of a run, in the order of their arrival.
@@ -82,8 +147,10 @@ impl LimitQueue {
         if let Some(pool) = &mut waiter.pool {
             let places = self.by_pool.entry(Arc::clone(pool));
             *pool = Arc::clone(places.key()); // all waiters share one copy
-            places.or_default().insert(place);
+            places.or_default().insert(place, &waiter.other_limits);
         }
+        let tenant = (waiter.tenant.clone(), place.priority.0);
+        *self.tenant_counts.entry(tenant).or_default() += 1;
         let key = (waiter.tenant.clone(), place.priority.0, place.ticket);
         self.by_tenant.insert(key, place.turn);
         self.by_age.insert(place.ticket, waiter.since);
@@ -99,21 +166,20 @@ impl LimitQueue {
             return;
         };
         if let Some(pool) = &waiter.pool
-            && let Some(places) = self.by_pool.get_mut(pool)
+            && let Some(queue) = self.by_pool.get_mut(pool)
         {
-            places.remove(&place);
-            if places.is_empty() {
+            queue.remove(place, &waiter.other_limits);
+            if queue.places.is_empty() {
                 self.by_pool.remove(pool);
             }
         }
+        let tenant = (waiter.tenant.clone(), place.priority.0);
+        count_down(&mut self.tenant_counts, &tenant);
         let key = (waiter.tenant, place.priority.0, place.ticket);
         self.by_tenant.remove(&key);
         self.by_age.remove(&place.ticket);
         for limit in &waiter.other_limits {
-            match self.shared.get_mut(limit) {
-                Some(count) if *count > 1 => *count -= 1,
-                Some(_) | None => drop(self.shared.remove(limit)),
-            }
+            count_down(&mut self.shared, limit);
         }
         self.calls -= usize::from(waiter.called_at.is_some());
     }

@@ -5,7 +5,10 @@
 //! only gets faster. So refilling an interval at the rate of its beginning never adds too many
 //! tokens.
 
-use crate::time::{Millis, Timestamp};
+use crate::{
+    ids::Priority,
+    time::{Millis, Timestamp},
+};
 
 /// Tokens are counted in thousandths, so that slow rates lose nothing to rounding.
 const MILLI: u64 = 1000;
@@ -109,6 +112,15 @@ pub struct Limit {
     pub waiting: u32,
     /// When the first of them began to wait.
     pub oldest: Option<Timestamp>,
+    /// How far the queue has got at each priority. Empty while no step waits.
+    pub served: Vec<ServedTurn>,
+}
+
+/// The highest turn that a limit has admitted at one priority (`commands::limit_turns`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ServedTurn {
+    pub priority: Priority,
+    pub turn: u64,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -129,6 +141,7 @@ impl Limit {
             closed_until: None,
             waiting: 0,
             oldest: None,
+            served: Vec::new(),
         }
     }
 

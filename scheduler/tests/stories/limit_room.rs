@@ -6,6 +6,7 @@ use holdfast_scheduler::{
         limit_calls::MISSED_CALLS_MAX,
         waiter_search::{AdmissibleWaiters, WaiterSearch},
     },
+    effect::Effect,
     values::limit::Limit,
 };
 
@@ -240,4 +241,53 @@ fn a_long_queue_without_room_is_neither_searched_nor_changed() {
         commands <= 4 * 5,
         "{commands}: a step needs a call, a lease, a report, a drive and an Advance"
     );
+}
+
+fn is_check_requested(story: &Story) -> bool {
+    let mut effects = story.effects.iter();
+    effects.any(|effect| matches!(effect, Effect::LimitWaits { .. }))
+}
+
+#[test]
+fn a_limit_is_checked_again_if_a_waiter_gets_another_pool() {
+    let mut story = Story::new();
+    let worker = story.worker("w1");
+    story.send(set(ONE_AT_A_TIME, "1"));
+    let id = story.start("a");
+    let mut driver = story.drive(&id, worker);
+    story.advance(&mut driver, vec![], vec![limited()]);
+    let id = story.start("b");
+    let mut driver = story.drive(&id, worker);
+    story.advance(&mut driver, vec![], vec![limited(), charge()]);
+    let result = StepResult {
+        operation: driver.grants[0].operation,
+        fence: driver.grants[0].fence,
+        outcome: AttemptOutcome::Done(bytes("1")),
+        traceback: String::new(),
+    };
+    story.advance(&mut driver, vec![result], vec![]);
+    assert!(story.live_run(&id).drive.is_none());
+    assert!(is_check_requested(&story));
+}
+
+#[test]
+fn a_limit_is_checked_again_if_the_worker_of_a_named_waiter_has_left() {
+    let mut fleet = Fleet::new();
+    fleet.send(set(ONE_AT_A_TIME, "1"));
+    let staying = fleet.worker_on("q", None);
+    let leaving = fleet.worker_on("other", Some(1));
+    let story = &mut fleet.story;
+    let id = story.start("a");
+    let mut driver = story.drive(&id, staying);
+    story.advance(
+        &mut driver,
+        vec![],
+        vec![limited_on("other"), limited_on("q")],
+    );
+    let found = AdmissibleWaiters::find(&story.rows, &story.indexes, &stripe(), story.now).unwrap();
+    let (limit, waiters) = (stripe(), found.waiters);
+    assert_eq!(waiters.len(), 1);
+    story.send(ClientCommand::Detach(leaving));
+    story.propose(LeaderCommand::AdmitWaiters(AdmitWaiters { limit, waiters }));
+    assert!(is_check_requested(story));
 }

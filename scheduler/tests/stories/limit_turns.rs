@@ -1,6 +1,6 @@
 //! Tenants take turns at limits.
 
-use holdfast_scheduler::levels;
+use holdfast_scheduler::{bounds, commands::waiter_search::WaiterSearch, levels};
 
 use super::{
     fleet::*,
@@ -118,4 +118,63 @@ fn no_turns_are_stored_while_nodes_of_an_earlier_release_are_members() {
     story.advance(&mut driver, vec![], vec![limited(); 3]);
     let run = story.live_run(&id);
     assert!(run.steps().all(|(_, step)| step.turns.is_empty()));
+}
+
+/// Lets the tenant `a` queue steps that also need a limit of its own, whose only place stays taken.
+fn start_held_backlog(fleet: &mut Fleet, runs: usize, steps: usize) {
+    let own = LimitName::new("account:a").unwrap();
+    fleet.send(ClientCommand::SetLimit(SetLimit {
+        name: own.clone(),
+        spec: ONE_AT_A_TIME,
+        request: RequestId::new("2").unwrap(),
+    }));
+    let step_with = |limits| {
+        OperationKind::Step(StepSpec {
+            limits,
+            ..step("charge")
+        })
+    };
+    fleet.start_for_tenant("a", vec![vec![step_with(vec![own.clone()])]]);
+    fleet.running.clear();
+    let both = step_with(vec![own, stripe()]);
+    for number in 0..runs {
+        fleet.start_for_tenant(&format!("a{number}"), vec![vec![both.clone(); steps]]);
+    }
+}
+
+#[test]
+fn a_backlog_that_another_limit_holds_gives_a_later_tenant_no_head_start() {
+    for mut fleet in fleets() {
+        start_held_backlog(&mut fleet, 1, 2);
+        fleet.start_for_tenant("b", vec![vec![limited(); 9]]);
+        fleet.finish(5);
+        fleet.fail_over();
+        fleet.start_for_tenant("c", vec![vec![limited(); 3]]);
+        assert_eq!(fleet.finish(7), "b b c b c b c");
+    }
+}
+
+#[test]
+fn a_search_skips_a_backlog_that_another_limit_holds() {
+    let [_, mut fleet] = fleets();
+    start_held_backlog(&mut fleet, bounds::WAITERS_PER_COMMAND_MAX / 100 + 1, 100);
+    let story = &fleet.story;
+    let search = WaiterSearch::begin(&story.rows, &story.indexes, stripe(), story.now);
+    assert!(search.unwrap().is_over());
+    start_all(&mut fleet, "b");
+    assert_eq!(fleet.running_runs(), "b");
+}
+
+#[test]
+fn a_cancelled_backlog_does_not_delay_the_later_steps_of_its_tenant() {
+    let [mut fleet, _] = fleets();
+    fleet.start_for_tenant("b", vec![vec![limited(); 9]]);
+    let backlog =
+        ["a0", "a1", "a2"].map(|id| fleet.start_for_tenant(id, vec![vec![limited(); 100]]));
+    start_all(&mut fleet, "a3");
+    for id in backlog {
+        fleet.send(RunAction::Cancel.command(fleet.story.change(&id, "cancel")));
+    }
+    start_all(&mut fleet, "a4 a5");
+    assert_eq!(fleet.finish(6), "b b b a4 b a5");
 }

@@ -410,8 +410,8 @@ fn a_worker_that_connects_again_as_before_lets_only_its_own_limits_be_checked() 
 }
 
 #[test]
-fn the_limits_of_a_run_are_checked_again_when_it_gets_a_driver_from_another_queue() {
-    for (queue, expected) in [("q", false), ("new", true)] {
+fn the_limits_of_a_run_are_checked_again_when_it_gets_a_driver_from_any_queue() {
+    for queue in ["q", "new"] {
         let mut story = Story::new();
         let lost = story.worker("w1");
         let ClientCommand::Attach(attach) = attach_with(LimitSpec::default(), "w2") else {
@@ -427,7 +427,7 @@ fn the_limits_of_a_run_are_checked_again_when_it_gets_a_driver_from_another_queu
         story.advance(&mut driver, vec![], vec![limited()]);
         story.lose_worker(lost);
         story.drive(&id, session);
-        assert_eq!(is_checked_again(&story), expected);
+        assert!(is_checked_again(&story));
     }
 }
 

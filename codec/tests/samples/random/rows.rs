@@ -16,7 +16,7 @@ use holdfast_scheduler::{
         cluster_call::{ClusterCall, ClusterPart, Day, FirstReply},
         ended_runs::EndedRuns,
         failed_attempt::{AttemptKind, FailedAttempt},
-        limit::{Limit, Scope},
+        limit::{Limit, Scope, ServedTurn},
         limit_waiter::Arrival,
         map::Map,
         request::{RequestInput, RequestNumbers, SettledRequest},
@@ -261,6 +261,7 @@ impl Choices {
                 closed_until: self.maybe(Self::time),
                 waiting: self.n32(),
                 oldest: self.maybe(Self::time),
+                served: self.list(Self::served_turn),
             }),
             Key::Workflow(_) => Row::Workflow(Workflow {
                 name: self.name(),
@@ -380,6 +381,13 @@ impl Choices {
                     CallKind::RefuseRequest,
                 ]),
             }),
+        }
+    }
+
+    fn served_turn(&mut self) -> ServedTurn {
+        ServedTurn {
+            priority: Priority(self.n32().cast_signed()),
+            turn: self.n64(),
         }
     }
 
