@@ -243,8 +243,8 @@ chaos: sim-short ## simulates the core and whole clusters, then tests real proce
 	scripts/test/faults
 sim-core: ## simulates 200 seeds of the core, without an optimized build
 	@$(ready)
-	$(program) --bin jepsen-sim
-	"$${CARGO_TARGET_DIR:-target}/debug/jepsen-sim" core --seeds 0..200
+	$(harness)
+	$(jepsen) sim --seeds 0..200
 sim-short: ## simulates 2,000 seeds of the core, all scenarios, and 30 seeds of clusters
 	@$(ready)
 	$(simulated)

@@ -211,7 +211,7 @@ impl<'a> GroupSessions<'a> {
         let attach =
             commands.find(|command| command.kind == "attach" && command.session == Some(id));
         self.change(id, |session| {
-            session.attached_again_at.push(entry.applied_at)
+            session.attached_again_at.push(entry.applied_at);
         });
         self.sessions.entry(id).or_insert_with(|| Session {
             group: entry.record.group,

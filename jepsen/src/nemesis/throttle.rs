@@ -155,7 +155,8 @@ impl Meter {
     }
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use holdfast_local::cluster::ProcessSpec;
 

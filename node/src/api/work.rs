@@ -422,35 +422,7 @@ impl StreamReader {
         match message {
             FromWorker::Advance(advance) => self.advance(advance).await,
             FromWorker::Beat(beat) => self.beat(session, &beat).await,
-            FromWorker::Credit(v1::Credit {
-                drives,
-                steps,
-                forgotten_fence,
-                leaving,
-                unused_drives,
-            }) => {
-                let held = &self.stream.worker().leases;
-                held.forget_functions(Fence::from_wire(forgotten_fence));
-                if leaving {
-                    self.notify_leader(ToLeader::Draining(session)).await;
-                }
-                self.notify_leader(ToLeader::Credit {
-                    session,
-                    stream: self.stream.id(),
-                    drives,
-                    steps,
-                })
-                .await;
-                if let Some(unused) = unused_drives {
-                    let stream = self.stream.id();
-                    let message = ToLeader::UnusedDrives {
-                        session,
-                        stream,
-                        unused,
-                    };
-                    self.notify_leader(message).await;
-                }
-            }
+            FromWorker::Credit(credit) => self.credit(session, credit).await,
             FromWorker::Report(report) => self.report(report).await?,
             FromWorker::Progress(progress) => self.progress(progress).await,
             FromWorker::Save(save) => self.save(save).await,
@@ -489,6 +461,37 @@ impl StreamReader {
             }
         }
         Ok(())
+    }
+
+    async fn credit(&self, session: SessionId, credit: v1::Credit) {
+        let v1::Credit {
+            drives,
+            steps,
+            forgotten_fence,
+            leaving,
+            unused_drives,
+        } = credit;
+        let held = &self.stream.worker().leases;
+        held.forget_functions(Fence::from_wire(forgotten_fence));
+        if leaving {
+            self.notify_leader(ToLeader::Draining(session)).await;
+        }
+        self.notify_leader(ToLeader::Credit {
+            session,
+            stream: self.stream.id(),
+            drives,
+            steps,
+        })
+        .await;
+        if let Some(unused) = unused_drives {
+            let stream = self.stream.id();
+            let message = ToLeader::UnusedDrives {
+                session,
+                stream,
+                unused,
+            };
+            self.notify_leader(message).await;
+        }
     }
 
     async fn set_share(&self, session: SessionId, share: v1::Share) -> Result<(), BadRequest> {

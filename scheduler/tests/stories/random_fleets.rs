@@ -25,11 +25,9 @@ struct History {
     starving: BTreeSet<Work>,
 }
 
-/// `SEEDS=1000` tries more histories.
 #[test]
 fn no_limit_and_no_worker_is_idle_without_need_and_all_runs_end() {
-    let seeds = std::env::var("SEEDS").map_or(SEEDS, |seeds| seeds.parse().unwrap());
-    for seed in 0..seeds {
+    for seed in 0..SEEDS {
         println!("seed {seed}");
         let mut history = History::new(seed);
         for _ in 0..50 {

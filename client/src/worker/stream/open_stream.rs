@@ -20,6 +20,10 @@ const HEARTBEATS_MAX: usize = 64;
 /// The connection is lost.
 pub(super) struct Disconnected;
 
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each is a fact of its own about the stream"
+)]
 pub(super) struct OpenStream {
     out: mpsc::Sender<StreamMessage>,
     /// Messages behind a large one that is being sent.

@@ -64,7 +64,7 @@ impl SteadyCluster {
         self.change(at..at + 1, |entry| {
             entry
                 .events
-                .extend((entry.group == group).then(|| event.clone()))
+                .extend((entry.group == group).then(|| event.clone()));
         })
     }
 
@@ -205,7 +205,7 @@ fn a_throttled_node_that_fails_a_request_has_to_serve_another_one_in_time() {
         let slow = SteadyCluster::new().fault("throttle", "n2", 5_000..40_000);
         time.step_by(100).fold(slow, |cluster, at| {
             cluster.request("n2", at, |op| {
-                (op.outcome, op.answer, op.position) = (Outcome::Info, None, None)
+                (op.outcome, op.answer, op.position) = (Outcome::Info, None, None);
             })
         })
     };
