@@ -531,7 +531,10 @@ async fn scheduled_backups_write_a_damaged_file_that_they_share_again_within_a_d
     let (clocks, to) = (folder.path().join("clocks"), folder.path().join("backups"));
     let test = TestCluster::start(ClusterOptions {
         nodes: 1,
-        env: &[("HOLDFAST_CHAOS_CLOCK", clocks.to_str().unwrap())],
+        env: &[
+            ("HOLDFAST_CHAOS_CLOCK", clocks.to_str().unwrap()),
+            ("HOLDFAST_RAFT__KEEP_AGE", "7d"), // or a compaction replaces the shared file
+        ],
         ..ClusterOptions::default()
     })
     .await;

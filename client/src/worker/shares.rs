@@ -22,6 +22,8 @@ struct Partition {
     held: u32,
     /// `None` until it has confirmed its newest share.
     demand: Option<v1::Demand>,
+    /// Whether work has waited there, according to its last demand.
+    has_backlog: bool,
     /// The number of the raise with which it last got more places.
     last_raise: u64,
 }
@@ -76,6 +78,7 @@ impl Shares {
             demand.used = demand.used.min(partition.held);
             partition.held = partition.share.places.max(demand.used);
             partition.demand = Some(demand);
+            partition.has_backlog = demand.waiting > 0;
         }
     }
 
@@ -90,6 +93,7 @@ impl Shares {
         let mut free = self.capacity;
         for (number, (index, partition)) in (1..).zip(self.partitions.iter_mut().enumerate()) {
             if is_lost(number) {
+                partition.has_backlog = false;
                 if partition.held > 0 {
                     partition.give(0);
                     partition.held = 0;
@@ -111,7 +115,14 @@ impl Shares {
         let equal_part = self.capacity.div_ceil(partitions);
         fill(&mut plans, &mut free, Plan::wanted);
         fill(&mut plans, &mut free, |plan| plan.share);
-        fill(&mut plans, &mut free, |_| equal_part);
+        // Otherwise the rest is for a partition that has yet to confirm its share.
+        if !self
+            .partitions
+            .iter()
+            .any(|partition| partition.has_backlog)
+        {
+            fill(&mut plans, &mut free, |_| equal_part);
+        }
         make_room(&mut plans);
         self.carry_out(plans);
 

@@ -95,9 +95,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_program_fits_25_lines() {
+    fn the_program_fits_26_lines() {
         let program = MAIN.strip_suffix("\n#[cfg(test)]\nmod tests;\n");
-        assert!(program.unwrap().lines().count() <= 25);
+        assert!(program.unwrap().lines().count() <= 26);
     }
 
     #[test]

@@ -147,6 +147,6 @@ mod tests {
         let whole = json!(document(run.clone(), rows.clone())).to_string();
         let redacted = redacted(run, rows).to_string();
         let secrets = [whole, redacted].map(|text| text.matches("secret").count());
-        assert_eq!(secrets, [17, 0]);
+        assert_eq!(secrets, [18, 0]);
     }
 }

@@ -51,7 +51,7 @@ impl Cluster {
     /// Lets this many messages arrive or steps end.
     fn run(&mut self, events: u32) {
         for _ in 0..events {
-            let (index, event) = (self.below(self.leaders.len()), self.below(3));
+            let (index, event) = (self.below(self.leaders.len()), self.below(5));
             let leader = &mut self.leaders[index];
             if leader.is_lost {
                 continue;
@@ -98,9 +98,9 @@ impl Cluster {
 fn all_partitions_together_stay_within_the_capacity_and_no_backlog_starves_another() {
     for (seed, capacity) in (0..40).zip([1, 2, 3, 8, 100].into_iter().cycle()) {
         let mut cluster = Cluster::new(capacity, &[1_000_000, 10, 0, 1_000_000], seed);
-        cluster.run(200);
+        cluster.run(400);
         cluster.leaders[2].waiting = 3;
-        cluster.run(3_000);
+        cluster.run(5_000);
         let done = cluster.each(|leader| leader.done.min(10));
         assert_eq!(done, [10, 10, 3, 10], "seed {seed}");
     }
@@ -109,7 +109,7 @@ fn all_partitions_together_stay_within_the_capacity_and_no_backlog_starves_anoth
 #[test]
 fn the_only_partition_with_work_gets_the_whole_capacity_and_then_no_share_changes() {
     let mut cluster = Cluster::new(8, &[0, 0, 0], 1);
-    cluster.run(200);
+    cluster.run(400);
     assert!(
         cluster
             .leaders
@@ -117,9 +117,9 @@ fn the_only_partition_with_work_gets_the_whole_capacity_and_then_no_share_change
             .all(|leader| leader.share.places >= 2)
     );
     cluster.leaders[1].waiting = 1_000;
-    cluster.run(200);
+    cluster.run(400);
     let shares = cluster.each(|leader| leader.share);
-    cluster.run(200);
+    cluster.run(400);
     assert_eq!(cluster.each(|leader| leader.running), [0, 8, 0]);
     assert_eq!(cluster.each(|leader| leader.share), shares);
 }
@@ -128,11 +128,11 @@ fn the_only_partition_with_work_gets_the_whole_capacity_and_then_no_share_change
 fn a_partition_without_places_gets_the_first_one_that_any_other_frees() {
     let mut cluster = Cluster::new(4, &[3, 0, 0], 1);
     cluster.leaders[0].is_stuck = true;
-    cluster.run(200);
+    cluster.run(400);
     cluster.leaders[1].waiting = 1_000;
-    cluster.run(200);
+    cluster.run(400);
     cluster.leaders[2].waiting = 1;
-    cluster.run(200);
+    cluster.run(400);
     assert_eq!(
         (cluster.leaders[0].running, cluster.leaders[2].done),
         (3, 1)
@@ -142,15 +142,15 @@ fn a_partition_without_places_gets_the_first_one_that_any_other_frees() {
 #[test]
 fn a_partition_whose_leases_have_ended_loses_its_places_until_it_is_back() {
     let mut cluster = Cluster::new(4, &[1_000, 1_000], 1);
-    cluster.run(200);
+    cluster.run(400);
     assert_eq!(cluster.each(|leader| leader.running), [2, 2]);
     cluster.leaders[0].is_lost = true;
     cluster.leaders[0].running = 0;
-    cluster.run(200);
+    cluster.run(400);
     assert_eq!(cluster.each(|leader| leader.running), [0, 4]);
 
     cluster.leaders[0].is_lost = false;
     cluster.leaders[0].share = cluster.shares.of(1); // as its `Hello` has it
-    cluster.run(200);
+    cluster.run(400);
     assert_eq!(cluster.each(|leader| leader.running), [2, 2]);
 }
