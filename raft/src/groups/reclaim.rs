@@ -1,6 +1,6 @@
 //! Returns the space of purged entries and deleted rows to the disk, and finds the entries that are too old.
 //!
-//! RocksDB compacts when much is written, so a node that is idle, or that refuses runs, would keep its files for ever.
+//! RocksDB compacts when much is written, so a node that is idle, or that refuses runs, would keep its files forever.
 //! All groups share these files, so there is one task for each database.
 
 use std::sync::Arc;
