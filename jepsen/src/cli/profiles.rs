@@ -39,6 +39,11 @@ const KINDS_PER_RUN: usize = 5;
 /// Fewer kinds a run for the profile `rest`, so that hardly any of its pairs is missed again.
 const KINDS_PER_RUN_OF_REST: usize = 3;
 
+/// The faults that do nothing, or less, to a server without the feature `chaos`, such as the optimized one.
+const NEED_FAILPOINTS: [FaultKind; 3] = [FaultKind::Failpoint, FaultKind::Clock, FaultKind::Clocks];
+/// The other kinds in one test run of the profile `failpoints`.
+const KINDS_BESIDE_FAILPOINTS: usize = 3;
+
 /// The runs of a profile. Those of `rest` depend on the runs in the store.
 pub fn lines(profile: &str, store: &Path) -> Option<Vec<String>> {
     match profile {
@@ -48,6 +53,7 @@ pub fn lines(profile: &str, store: &Path) -> Option<Vec<String>> {
             let lines = lines.chain(with_three_partitions());
             Some(lines.chain(with_capacity()).collect())
         }
+        "failpoints" => Some(with_failpoints()),
         "rest" => Some(remaining_pairs(&pairs_in_store(store))),
         "release" => Some(RELEASE.map(ToString::to_string).to_vec()),
         _ => None,
@@ -161,6 +167,26 @@ fn all_faults_and_pairs() -> Vec<String> {
     single.chain(link_faults).chain(groups).collect()
 }
 
+/// What a night with the optimized server leaves out: each fault that needs failpoints, alone and with the other kinds.
+fn with_failpoints() -> Vec<String> {
+    let mut lines = Vec::from(NEED_FAILPOINTS.map(|kind| sparse_line(kind, NetworkKind::Proxy)));
+    for network in [NetworkKind::Proxy, NetworkKind::Namespaces] {
+        let others: Vec<FaultKind> = all_kinds()
+            .filter(|kind| can_join_failpoints(*kind) && network_for(&[*kind]) == network)
+            .collect();
+        for kinds in others.chunks(KINDS_BESIDE_FAILPOINTS) {
+            lines.push(line(&[&NEED_FAILPOINTS, kinds].concat(), 7, 45, network));
+        }
+    }
+    lines
+}
+
+fn can_join_failpoints(kind: FaultKind) -> bool {
+    let fits = |other: &FaultKind| kind != *other && kind.is_compatible_with(*other);
+    // A herd is too much for nodes that are not optimized.
+    kind != FaultKind::Herd && NEED_FAILPOINTS.iter().all(fits)
+}
+
 /// Runs for the pairs of faults that have not occurred yet. Faults strike at random, and only while enough nodes are
 /// healthy, so a night misses some pairs.
 fn remaining_pairs(seen: &BTreeSet<(FaultKind, FaultKind)>) -> Vec<String> {
@@ -269,6 +295,12 @@ fn faults_of_valid_run(folder: &Path) -> Vec<FaultKind> {
 mod tests {
     use super::*;
 
+    fn kinds_of(line: &str) -> Vec<FaultKind> {
+        let (_, rest) = line.split_once("--nemesis ").unwrap();
+        let (names, _) = rest.split_once(' ').unwrap();
+        FaultKind::parse_list(names).unwrap()
+    }
+
     /// Writes the folder of a test run. Each fault is a name and a status, as in `kill installed`.
     fn write_run(store: &Path, name: &str, overall: &str, faults: &[&str]) {
         let folder = store.join("mix").join(name);
@@ -345,6 +377,18 @@ mod tests {
     }
 
     #[test]
+    fn failpoints_meet_every_fault_except_a_herd_and_an_earlier_release() {
+        let mut missing: BTreeSet<FaultKind> = all_kinds().collect();
+        for line in with_failpoints() {
+            let kinds = kinds_of(&line);
+            if NEED_FAILPOINTS.iter().all(|kind| kinds.contains(kind)) {
+                missing.retain(|kind| !kinds.contains(kind));
+            }
+        }
+        assert_eq!(missing, [FaultKind::Herd, FaultKind::MixedCluster].into());
+    }
+
+    #[test]
     fn every_workload_is_in_the_night() {
         let night = lines("night", Path::new("store")).unwrap();
         for workload in WORKLOADS {
@@ -358,10 +402,8 @@ mod tests {
 
     #[test]
     fn each_run_of_the_night_has_the_network_that_its_faults_need() {
-        for line in all_faults_and_pairs() {
-            let (_, rest) = line.split_once("--nemesis ").unwrap();
-            let (names, _) = rest.split_once(' ').unwrap();
-            let kinds = FaultKind::parse_list(names).unwrap();
+        for line in [all_faults_and_pairs(), with_failpoints()].concat() {
+            let kinds = kinds_of(&line);
             let needs = |network| {
                 let mut required = kinds.iter().map(|kind| kind.required_network());
                 required.any(|required| required == Some(network))

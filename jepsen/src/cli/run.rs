@@ -108,8 +108,8 @@ pub struct Run {
     /// Setting of every node, as an environment variable NAME=VALUE (repeatable)
     #[arg(long)]
     node_env: Vec<String>,
-    /// Make a list of runs: ci, night (every workload, every fault and every pair of faults), rest (the pairs that are missing from
-    /// the valid runs in --store) or release
+    /// Make a list of runs: ci, night (every workload, every fault and every pair of faults), failpoints (the faults that need
+    /// the feature chaos), rest (the pairs that are missing from the valid runs in --store) or release
     #[arg(long)]
     profile: Option<String>,
     /// Only these lines of the profile, counted from 0: FIRST.. or FIRST..END
@@ -188,7 +188,7 @@ impl Run {
     async fn run_profile(&self, profile: &str, interrupted: watch::Receiver<bool>) -> u8 {
         let Some(lines) = profiles::lines(profile, &self.store) else {
             print_error(&format!(
-                "unknown profile {profile}; expected ci, night, rest or release"
+                "unknown profile {profile}; expected ci, night, failpoints, rest or release"
             ));
             return BAD_ARGUMENTS;
         };
@@ -553,7 +553,7 @@ mod tests {
     fn every_line_of_every_profile_is_a_valid_command_line() {
         let run = Line::parse_run("--seed 7").unwrap();
         let store = tempfile::tempdir().unwrap();
-        for profile in ["ci", "night", "rest", "release"] {
+        for profile in ["ci", "night", "failpoints", "rest", "release"] {
             for line in profiles::lines(profile, store.path()).unwrap() {
                 let run = Line::parse_run(&run.args_of_line(&line).join(" ")).unwrap();
                 assert_eq!(run.options(run.seed).unwrap().seed, 7);
