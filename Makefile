@@ -12,10 +12,12 @@ ready = scripts/setup; exports=$$(scripts/rocksdb); eval "$$exports"
 # The program is not optimized, so it compiles in half the time. `make dist` builds the optimized one.
 program = scripts/build
 processors = $$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
-bin = "$${CARGO_TARGET_DIR:-target}/debug/holdfast"
+# PROGRAMS names another folder with holdfast, holdfast-host and jepsen, such as that of `scripts/dist --harness`.
+programs = $${PROGRAMS:-$${CARGO_TARGET_DIR:-target}/debug}
+bin = "$(programs)/holdfast"
 debug_packages = "$${CARGO_TARGET_DIR:-target}/debug/package"
-harness = $(program) --bin jepsen
-jepsen = "$${CARGO_TARGET_DIR:-target}/debug/jepsen"
+harness = $(if $(PROGRAMS),,$(program) --bin jepsen)
+jepsen = "$(programs)/jepsen"
 # The simulation of clusters replaces disks, networks and clocks at compile time, so it has a target folder of its own.
 simulated = export CARGO_TARGET_DIR="$${CARGO_TARGET_DIR:-target}/sim" RUSTFLAGS="--cfg holdfast_sim --cfg tokio_unstable"
 simulator_options = --profile sim -p holdfast-jepsen --no-default-features --features sim-cluster --bin jepsen-sim
@@ -96,7 +98,7 @@ package: wheel ## packs the wheels and a Debian package, in target/package
 release: check-dependencies ## packs all packages, tests the packed files, and prints their checksums; publishes nothing (root)
 	@scripts/setup python3/ensurepip:python3-venv dpkg-shlibdeps:dpkg-dev pgrep:procps ip:iproute2 iptables
 	$(ready)
-	cargo build --workspace --all-features --bin jepsen --example languages
+	cargo build --workspace --all-features --example languages
 	scripts/release
 book: ## builds the documentation in target/book; installs mdbook first if it is missing
 	@scripts/setup
@@ -260,7 +262,7 @@ test-nginx: ## tests deploy/nginx with workers and clients that reach nothing bu
 	scripts/test/nginx $(if $(filter long,$(LENGTH)),,-m 'not long') $(if $(ONLY),-k '$(ONLY)')
 
 ## Test under faults
-chaos: sim-short ## simulates the core and whole clusters, then tests real processes under faults (PROFILE=ci, night, rest or release)
+chaos: sim-short ## simulates the core and whole clusters, then tests real processes under faults (PROFILE=ci, night, failpoints, rest or release)
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
 	$(harness)
@@ -298,11 +300,13 @@ test-sites: ## audits payments while whole sites are cut off or killed, and meas
 	$(harness)
 	scripts/test/bank sites-$(or $(LENGTH),short)
 faults: ## only tests real processes with workers in Rust under faults (PROFILE=ci, JOBS=1 at the same time)
-	@scripts/setup ip:iproute2 iptables faketime
+	@scripts/setup ip:iproute2 iptables faketime strace
 	$(ready)
 	$(harness)
 	scripts/released >/dev/null
 	$(jepsen) run --bin $(bin) --profile $(or $(PROFILE),ci) --seed $(or $(SEED),42) --jobs $(or $(JOBS),$(processors))
+test-failpoints: ## tests the faults that need a server with failpoints, alone and with the other faults
+	@$(MAKE) --no-print-directory faults PROFILE=failpoints JOBS=$(or $(JOBS),1)
 sim: ## simulates the core (SEEDS=0..100000) and whole clusters (CLUSTERS=0..200)
 	@[ "$$(uname)" != Linux ] || scripts/setup faketime
 	$(ready)

@@ -13,7 +13,7 @@ import type { Run, Status } from '../src/api/types';
 import { call } from './api';
 import { PROGRAM } from './cluster';
 
-const WORKER = join(dirname(PROGRAM), 'examples', 'checkout');
+const WORKER = join(process.env.HOLDFAST_EXAMPLES ?? join(dirname(PROGRAM), 'examples'), 'checkout');
 const HOST = join(dirname(PROGRAM), 'holdfast-host');
 const TRIPS = fileURLToPath(new URL('trips.py', import.meta.url));
 const BOOKS = fileURLToPath(new URL('books.py', import.meta.url));
