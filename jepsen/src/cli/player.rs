@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 
 use futures::stream::{FuturesUnordered, StreamExt as _};
+use holdfast_jepsen::nemesis::FaultKind;
 use holdfast_jepsen::network::{self, NetworkKind};
 use holdfast_jepsen::run::ChildCommand;
 use rustix::process::{Pid, Signal, kill_process};
@@ -29,6 +30,13 @@ impl ProfileLine {
     fn command(&self) -> String {
         let words: Vec<String> = self.args.iter().map(|arg| quote(arg)).collect();
         format!("jepsen run {}", words.join(" "))
+    }
+
+    /// The workers of a herd have the lowest priority. Beside another line, they would freeze for longer than a lease.
+    fn needs_whole_machine(&self) -> bool {
+        let has_herd = |list: &str| list.split(',').any(|name| name == FaultKind::Herd.name());
+        let mut pairs = self.args.windows(2);
+        pairs.any(|pair| pair[0] == "--nemesis" && has_herd(&pair[1]))
     }
 
     /// What this machine lacks for the line, or `None`.
@@ -57,12 +65,18 @@ struct PlayedLine {
 
 impl Player {
     /// Returns the worst exit code, and the summary of all lines.
-    pub async fn play(&self, lines: Vec<ProfileLine>) -> (u8, Summary) {
+    pub async fn play(&self, mut lines: Vec<ProfileLine>) -> (u8, Summary) {
         let (mut worst, mut summary) = (VALID, Summary::default());
-        let mut lines = lines.into_iter();
+        // Such lines come last, so that no other line begins beside them.
+        lines.sort_by_key(ProfileLine::needs_whole_machine);
+        let mut lines = lines.into_iter().peekable();
         let mut playing = FuturesUnordered::new();
         loop {
-            let may_begin = playing.len() < self.jobs
+            let jobs = match lines.peek() {
+                Some(line) if line.needs_whole_machine() => 1,
+                _ => self.jobs,
+            };
+            let may_begin = playing.len() < jobs
                 && !*self.interrupted.borrow()
                 && (worst == VALID || !self.stops_at_failure);
             if may_begin && let Some(line) = lines.next() {
@@ -161,10 +175,15 @@ mod tests {
 
     /// Plays shell scripts instead of test runs. Each gets the file for its summary as `$2`.
     async fn play(scripts: &[&str], jobs: usize) -> (u8, String) {
+        let lines: Vec<_> = scripts.iter().map(|script| ("none", *script)).collect();
+        play_with_faults(&lines, jobs).await
+    }
+
+    async fn play_with_faults(lines: &[(&str, &str)], jobs: usize) -> (u8, String) {
         let folder = tempfile::tempdir().unwrap();
         let store = folder.path().to_owned();
         Summary::default().write(&store.join("valid")).unwrap();
-        let script = r#"cd "$0"; script=$1; shift; eval "$script""#;
+        let script = r#"cd "$0"; script=$1; shift 3; eval "$script""#;
         let child = ChildCommand {
             program: "sh".into(),
             args: vec!["-c".into(), script.into(), store.clone().into()],
@@ -178,10 +197,10 @@ mod tests {
             stops_at_failure: false,
             interrupted,
         };
-        let lines = scripts.iter().enumerate();
-        let lines = lines.map(|(number, script)| ProfileLine {
+        let lines = lines.iter().enumerate();
+        let lines = lines.map(|(number, &(faults, script))| ProfileLine {
             number,
-            args: vec![(*script).to_owned()],
+            args: [script, "--nemesis", faults].map(str::to_owned).to_vec(),
         });
         let (code, summary) = player.play(lines.collect()).await;
         (code, summary.text())
@@ -192,8 +211,16 @@ mod tests {
         let (code, text) = play(&["exit 101", "cp valid $2"], 1).await;
         assert_eq!(code, HARNESS_FAILED);
         assert!(text.contains("\n0  line 1: "), "{text}");
-        let end = "line 0, unknown: jepsen run 'exit 101'\n  UNKNOWN the line ended without a verdict (exit status: 101)";
+        let end = "line 0, unknown: jepsen run 'exit 101' --nemesis none\n  UNKNOWN the line ended without a verdict (exit status: 101)";
         assert!(text.ends_with(end), "{text}");
+    }
+
+    #[tokio::test]
+    async fn a_line_with_a_herd_has_the_machine_to_itself() {
+        let alone = "mkdir busy && sleep 0.2 && rmdir busy && cp valid $2";
+        let lines = [("herd", alone), ("kill", alone), ("kill,herd", alone)];
+        let (code, text) = play_with_faults(&lines, 3).await;
+        assert_eq!(code, VALID, "{text}");
     }
 
     #[tokio::test]
