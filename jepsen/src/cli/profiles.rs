@@ -132,17 +132,18 @@ fn with_three_partitions() -> [String; 4] {
 
 /// More work than the workers have room for, with one and with three partitions.
 fn with_capacity() -> impl Iterator<Item = String> {
+    // One fan-out or map fills all workers. At the rate of the others, their backlog would outlast the test run.
     let loads = [
-        ("mix", "throttle,flood"),
-        ("fanout", "kill-leader,kill-worker"),
-        ("maps", "partition,pause-worker"),
-        ("priorities", "flood,transfer"),
-        ("cancel", "throttle,cut-workers"),
+        ("mix", 25, "throttle,flood"),
+        ("fanout", 6, "kill-leader,kill-worker"),
+        ("maps", 6, "partition,pause-worker"),
+        ("priorities", 25, "flood,transfer"),
+        ("cancel", 25, "throttle,cut-workers"),
     ];
-    loads.into_iter().flat_map(|(workload, faults)| {
+    loads.into_iter().flat_map(|(workload, rate, faults)| {
         [1, 3].map(|partitions| {
             format!(
-                "--workload {workload} --nemesis {faults} --nemesis-interval 12s --duration 45s --rate 25 --partitions {partitions} --capacity 4 --require capacity,room"
+                "--workload {workload} --nemesis {faults} --nemesis-interval 12s --duration 45s --rate {rate} --partitions {partitions} --capacity 4 --require capacity,room"
             )
         })
     })
