@@ -110,6 +110,25 @@ describe("with a node", async () => {
     assert.equal(output, "true\ntimed_out\ntimed_out\ntimed_out\nTimeoutError\n");
   });
 
+  test("a program goes on after a close during which its last call has ended", async (t) => {
+    await client.start(waiting, "awaited");
+    const file = join(node.folder, "closing.mjs");
+    await writeFile(
+      file,
+      `import { Client } from ${JSON.stringify(import.meta.resolve("holdfast"))};
+      for (let round = 0; round < 10; round++) {
+        const [client, controller] = [new Client(), new AbortController()];
+        const run = client.run("awaited");
+        run.result({ signal: controller.signal }).catch(() => {});
+        await run.status();
+        process.nextTick(() => controller.abort());
+        await client.close();
+      }
+      console.log("closed");`,
+    );
+    assert.equal(await new Program(t, file, { env: node.env }).succeeded(), "closed\n");
+  });
+
   test("the timeout of a client ends a call that no node answers", async (t) => {
     const port = await freePorts();
     const silent = createServer((socket) => socket.on("error", () => {}).resume()).listen(port, "127.0.0.1");

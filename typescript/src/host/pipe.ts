@@ -46,6 +46,8 @@ export class Pipe {
   /** Frames that `poll` has taken, and that come before all others. */
   #backlog: Frame[] = [];
   #lastId = 0;
+  /** `close` holds the process until the host has ended, even if the last call ends earlier. */
+  #isClosing = false;
 
   /** Starts a host, and agrees with it on the protocol. */
   static async open(options: PipeOptions): Promise<Pipe> {
@@ -147,6 +149,7 @@ export class Pipe {
   /** Ends the host like a killed worker, and returns when it has ended. */
   async close(): Promise<void> {
     if (this.isOpen) {
+      this.#isClosing = true;
       this.#transport.kill();
       this.#transport.hold(true);
     }
@@ -172,7 +175,7 @@ export class Pipe {
 
   #take(id: number): OpenCall | undefined {
     const open = this.#calls.get(id);
-    if (this.#calls.delete(id) && this.#calls.size === 0) this.#transport.hold(false);
+    if (this.#calls.delete(id) && this.#calls.size === 0 && !this.#isClosing) this.#transport.hold(false);
     return open;
   }
 
