@@ -136,6 +136,24 @@ fn may_have_silenced_worker(test: &TestRun<'_>, entry: &LogEntry<'_>) -> bool {
         })
 }
 
+/// Whether a session never had a lease, and its process has opened another one before this entry. That happens when a
+/// worker stops waiting for the answer to its first `Hello`, which is committed nevertheless.
+fn was_replaced_unused(test: &TestRun<'_>, expired: u64, entry: &LogEntry<'_>) -> bool {
+    let earlier = test.log.groups[&entry.record.group].range(..=entry.record.index);
+    let (mut owner, mut is_replaced) = (None, false);
+    for event in earlier.flat_map(|(_, entry)| &entry.record.events) {
+        match event {
+            TapEvent::LeaseBegan { session, .. } if *session == expired => return false,
+            TapEvent::SessionAttached { session, process } if *session == expired => {
+                (owner, is_replaced) = (Some(process), false);
+            }
+            TapEvent::SessionAttached { process, .. } => is_replaced |= owner == Some(process),
+            _ => {}
+        }
+    }
+    is_replaced
+}
+
 /// A new leader has to give every worker a full lease term, and no worker falls silent without a fault.
 fn check_session_expiries(test: &TestRun<'_>, findings: &mut Findings) {
     let term_ms = test.recorded.setup.term_ms;
@@ -181,7 +199,10 @@ fn check_session_expiries(test: &TestRun<'_>, findings: &mut Findings) {
                 )
             });
         }
-        if entry.applied_at < test.healed_at() && !may_have_silenced_worker(test, entry) {
+        if entry.applied_at < test.healed_at()
+            && !may_have_silenced_worker(test, entry)
+            && !was_replaced_unused(test, session, entry)
+        {
             findings.violation(|| format!("{}, and no fault explains that", expired()));
         }
     }

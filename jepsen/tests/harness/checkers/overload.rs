@@ -225,3 +225,27 @@ fn throttling_does_not_explain_an_expired_session() {
     });
     expired.assert_violates("S6", "no fault explains that");
 }
+
+#[test]
+fn a_session_may_expire_without_a_fault_only_if_its_worker_has_replaced_it_unused() {
+    let attached = |session, process: &str| TapEvent::SessionAttached {
+        session,
+        process: process.into(),
+    };
+    let unused = || SteadyCluster::new().with_event_in(1, 200, &attached(SESSION, "w1"));
+    let expires = |cluster: SteadyCluster, process: &str, attached_at| {
+        let cluster = cluster.with_event_in(1, attached_at, &attached(SESSION + 1, process));
+        cluster.change(20_000..20_001, |entry| {
+            entry.commands.push(AppliedCommand {
+                session: Some(SESSION),
+                answer: "ok".into(),
+                ..command("expire")
+            });
+        })
+    };
+    expires(unused(), "w1", 16_000).assert_keeps("S6");
+    expires(unused(), "w2", 16_000).assert_violates("S6", "no fault explains");
+    expires(unused(), "w1", 21_000).assert_violates("S6", "no fault explains");
+    let used = unused().lease(1, 1_000..2_000);
+    expires(used, "w1", 16_000).assert_violates("S6", "no fault explains");
+}
