@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::FaultKind;
 use super::process::is_gone;
 use super::targets::random_leader;
 use crate::clock::monotonic_ns;
@@ -79,9 +80,10 @@ fn busiest_second(by_second: &BTreeMap<u64, u64>) -> u64 {
     by_second.values().copied().max().unwrap_or_default()
 }
 
-/// A point in time, and the length of each node's tap at that time.
+/// A point in time, with the number of transfers so far and the length of each node's tap.
 struct Checkpoint {
     t: u64,
+    transfers: u32,
     tap_lengths: BTreeMap<u16, u64>,
 }
 
@@ -94,6 +96,7 @@ impl Checkpoint {
             .map(|member| (member.id, length(member.tap())));
         Self {
             t: monotonic_ns(),
+            transfers: testbed.times_installed(FaultKind::Transfer.name()),
             tap_lengths: lengths.collect(),
         }
     }
@@ -234,13 +237,13 @@ async fn check_limits(testbed: &Testbed, killed_at: &Checkpoint, killed: u16, by
     ));
     let workers = u64::from(WORKERS) + u64::from(testbed.options.workers);
     let sessions = workers * u64::from(testbed.options.partitions);
+    // Each transfer that the harness requests sends all workers to another leader. An election without a cause does not
+    // raise the limit.
+    let transfers = Checkpoint::now(testbed).transfers - killed_at.transfers;
+    let attaches_max = sessions * (ATTACHES_PER_WORKER_MAX + u64::from(transfers));
     let grants_max = u64::from(testbed.options.rate) * GRANTS_PER_CALL_MAX;
     for (what, count, limit) in [
-        (
-            "sessions opened",
-            attaches,
-            sessions * ATTACHES_PER_WORKER_MAX,
-        ),
+        ("sessions opened", attaches, attaches_max),
         ("grants in a second", grants, grants_max),
         ("bytes in a second", bytes, sessions * BYTES_PER_WORKER_MAX),
     ] {

@@ -274,9 +274,14 @@ impl Testbed {
         Injection::new(&self.fault_log, name)
     }
 
+    /// How often the kind of fault with this name has occurred.
+    pub fn times_installed(&self, name: &str) -> u32 {
+        self.fault_log.times_installed(name)
+    }
+
     /// Whether the kind of fault with this name has occurred less often than the test run requires.
     pub fn lacks_fault(&self, name: &str) -> bool {
-        let installed = self.fault_log.times_installed(name);
+        let installed = self.times_installed(name);
         let mut requirements = self.options.requirements.iter();
         requirements.any(|required| required.name == name && installed < required.count)
     }
