@@ -69,10 +69,11 @@ ci: lint demo ## runs everything that CI runs
 	nice -n 19 $(MAKE) ahead >/dev/null 2>&1 </dev/null &
 	trap "kill -- -$$! 2>/dev/null || true" EXIT
 	set +m
+	mkdir -p store
 	for part in $(ci_parts); do
 	  SECONDS=0
 	  $(MAKE) --no-print-directory $$part JOBS=1
-	  echo "ci: make $$part took $$SECONDS s"
+	  echo "ci: make $$part took $$SECONDS s" | tee -a store/ci-times.log
 	done
 # Tests leave the processor idle while they wait. CI uses this time for the builds that `test-releases` needs.
 # That target waits for a build that is not done, and repeats one that has failed, so its errors are shown there.
@@ -166,12 +167,12 @@ test-typescript: ## runs the tests of the TypeScript package and of its examples
 	$(ready)
 	$(program) --example languages
 	scripts/test/typescript $(if $(ONLY),'--only=$(ONLY)')
-test-newest-node: ## runs the quick tests in TypeScript, `make test-npm` and the examples agent and mcp with the newest Node.js (needs it, or micromamba)
+test-newest-node: ## runs the quick tests in TypeScript, `make demo-typescript` and the examples agent and mcp with the newest Node.js (needs it, or micromamba)
 	@scripts/setup python3 strip:binutils pgrep:procps
 	$(ready)
 	$(program)
 	scripts/tools/with-node newest scripts/test/typescript --quick
-	scripts/tools/with-node newest $(MAKE) --no-print-directory test-npm
+	scripts/tools/with-node newest scripts/try/first-project typescript
 	scripts/tools/with-node newest scripts/try/examples $(bin) agent mcp
 test-node-versions: ## runs all tests in TypeScript and `make test-npm` with Node.js 20, 22, 24 and 26 (VERSIONS='22 24' selects some)
 	@scripts/setup python3/ensurepip:python3-venv strip:binutils pgrep:procps

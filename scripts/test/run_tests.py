@@ -34,7 +34,7 @@ COMPILING = (
     "cli/builds new::the_tests_of_a_new_project",
 )
 # `make test-long` runs them, and the tests that play whole campaigns of faults.
-LONG = (*COMPILING, "cli/program jepsen_prove::", "cli/program jepsen_run::")
+LONG = (*COMPILING, "cli/program jepsen_prove::", "cli/program jepsen_run::", "jepsen/harness sim::random_histories")
 
 
 @dataclass(frozen=True)
