@@ -170,11 +170,13 @@ impl Observation<'_> {
 
     /// Whether a person deletes this run or one above it, and the digest of its id stays.
     fn deletes_by_hand(&self, id: &RunId) -> bool {
-        let is_requested = self
-            .client_commands()
-            .any(|(command, _)| matches!(command, ClientCommand::ChangeRun(RunAction::Delete, _)));
         let digest = || Key::Deleted(digest_of(id.as_str()));
-        is_requested && self.writes.iter().any(|write| write.key == digest())
+        self.has_delete() && self.writes.iter().any(|write| write.key == digest())
+    }
+
+    fn has_delete(&self) -> bool {
+        self.client_commands()
+            .any(|(command, _)| matches!(command, ClientCommand::ChangeRun(RunAction::Delete, _)))
     }
 
     /// Whether the entry deletes everything about a run except its final status.

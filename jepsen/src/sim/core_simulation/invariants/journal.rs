@@ -129,7 +129,8 @@ impl InvariantChecker {
             return self.check_deleted_final_state(id, write, entry);
         };
         if let Some(Row::Finished(before)) = &write.before {
-            if is_same_end(before, finished) {
+            let is_being_deleted = entry.has_delete() && has_fewer_starts(before, finished);
+            if is_being_deleted || is_same_end(before, finished) {
                 return Ok(());
             }
             let is_expired = entry.has_collect(|collect| has_expired(before, collect));
@@ -557,6 +558,15 @@ fn has_expired(run: &FinishedRun, collect: &CollectExpiredRuns) -> bool {
         _ => RetentionClass::Failed,
     };
     run.ended_steadily() < collect.cutoff(class, &run.workflow)
+}
+
+/// Whether an ended run has only forgotten merged starts, with which a deletion that needs several commands begins.
+fn has_fewer_starts(before: &FinishedRun, after: &FinishedRun) -> bool {
+    let rest = FinishedRun {
+        merged_starts: after.merged_starts,
+        ..before.clone()
+    };
+    after.merged_starts < before.merged_starts && rest == *after
 }
 
 /// Whether an ended run differs only as it may: the data of its parent was deleted, or its function has requested
