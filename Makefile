@@ -157,7 +157,7 @@ test-python: ## runs only the tests of the Python package (ONLY=… selects some
 test-python-versions: ## runs the tests of the Python package with the oldest and the newest Python (needs both, or micromamba)
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
-	scripts/test/python-versions
+	scripts/test/python-versions --numprocesses 2 --dist worksteal
 test-newest-python: ## runs the quick tests of the Python package with the newest Python
 	@scripts/setup python3/ensurepip:python3-venv
 	$(ready)
