@@ -7,6 +7,8 @@
 
 use std::cell::RefCell;
 use std::io::Write;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use holdfast_raft::NodeId;
 use holdfast_raft::groups::InitMember;
@@ -257,16 +259,20 @@ impl World {
         if !self.cut_power_before_forming() {
             return false;
         }
-        // A fault of a disk may interrupt this, so it is repeated, as a person would do.
+        // A fault may interrupt this when only some partitions have a log. So it is repeated until it succeeds, as a person
+        // would do.
+        let has_succeeded = Arc::new(AtomicBool::new(false));
+        let is_formed =
+            |world: &Self| has_succeeded.load(Ordering::Relaxed) && world.leader().is_some();
         for round in 0..5 {
-            self.request_init();
+            self.request_init(Arc::clone(&has_succeeded));
             let has_power_cuts = self.plan.disk_faults.loses_names && round < 2;
             if has_power_cuts && self.disk_nemesis.cuts_power_again() {
                 let wait_ms = self.disk_nemesis.time_to_power_cut_ms();
                 self.run_for(wait_ms);
                 self.nemesis.ends += self.disk_nemesis.cut_power(&mut self.nodes);
             }
-            if self.run_until(FORM_TIME_LIMIT_MS, |world| world.leader().is_some()) {
+            if self.run_until(FORM_TIME_LIMIT_MS, is_formed) {
                 return true;
             }
         }
@@ -280,7 +286,7 @@ impl World {
     }
 
     /// Requests a new cluster of all nodes from the first one.
-    fn request_init(&self) {
+    fn request_init(&self, has_succeeded: Arc<AtomicBool>) {
         let (Some(process), Some(groups)) = (&self.nodes[0].process, self.nodes[0].groups()) else {
             return;
         };
@@ -293,6 +299,7 @@ impl World {
             (members.collect(), self.plan.partitions);
         process.runtime.spawn(async move {
             let formed = groups.init("sim", partitions, members).await;
+            has_succeeded.fetch_or(formed.is_ok(), Ordering::Relaxed);
             sim::trace(&format!("init: {:?}", formed.map(|formed| formed.already)));
         });
     }
