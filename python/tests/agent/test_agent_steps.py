@@ -292,7 +292,8 @@ def test_the_package_works_without_pydantic_ai_and_the_adapter_says_what_to_inst
         import holdfast.pydantic_ai
     """)
     assert result.stdout == "imported\n"
-    requirement = result.stderr.rpartition("pip install ")[2].strip("'\n")
+    # Python 3.15 appends the name of a similar module.
+    requirement = result.stderr.rpartition("pip install ")[2].split("'")[1]
     assert f'"pydantic-ai": ["{requirement}"]' in (Path(__file__).parents[2] / "wheels/hook.py").read_text()
 
 
