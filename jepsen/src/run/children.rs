@@ -14,6 +14,11 @@ use holdfast_local::cluster::ProcessSpec;
 /// can therefore be a child.
 pub const CHILD_ROLE_VARIABLE: &str = "JEPSEN_PART";
 
+/// Gives each thread of a herd its own arena of glibc's allocator, with room for 4 MiB. By default, about a hundred of
+/// them would share the lock of one arena, and wait for seconds while its holder waits for more memory or a processor.
+const HERD_ALLOCATOR: [(&str, &str); 2] =
+    [("MALLOC_ARENA_MAX", "4096"), ("MALLOC_TOP_PAD_", "4194304")];
+
 /// The command that starts a child process.
 #[derive(Debug, Clone)]
 pub struct ChildCommand {
@@ -23,10 +28,14 @@ pub struct ChildCommand {
 
 impl ChildCommand {
     pub(super) fn spec(&self, name: &str, log: PathBuf, role: &ChildRole) -> ProcessSpec {
-        let role = serde_json::to_string(role).unwrap_or_default();
-        ProcessSpec::new(name, &self.program, log)
+        let json = serde_json::to_string(role).unwrap_or_default();
+        let spec = ProcessSpec::new(name, &self.program, log)
             .args(self.args.clone())
-            .env(CHILD_ROLE_VARIABLE, role)
+            .env(CHILD_ROLE_VARIABLE, json);
+        match role {
+            ChildRole::Herd { .. } => spec.envs(HERD_ALLOCATOR),
+            ChildRole::Sink { .. } | ChildRole::Worker(_) => spec,
+        }
     }
 }
 
