@@ -217,6 +217,12 @@ async fn bytes_in_busiest_second(testbed: &Testbed) -> u64 {
     most
 }
 
+/// Each transfer that the harness requests sends all workers to another leader. An election without a cause does not
+/// raise the limit.
+fn attaches_max(sessions: u64, transfers: u32) -> u64 {
+    sessions * (ATTACHES_PER_WORKER_MAX + u64::from(transfers))
+}
+
 async fn check_limits(testbed: &Testbed, killed_at: &Checkpoint, killed: u16, bytes: u64) {
     let mut events = EventCounts::default();
     for member in testbed.members() {
@@ -237,10 +243,8 @@ async fn check_limits(testbed: &Testbed, killed_at: &Checkpoint, killed: u16, by
     ));
     let workers = u64::from(WORKERS) + u64::from(testbed.options.workers);
     let sessions = workers * u64::from(testbed.options.partitions);
-    // Each transfer that the harness requests sends all workers to another leader. An election without a cause does not
-    // raise the limit.
     let transfers = Checkpoint::now(testbed).transfers - killed_at.transfers;
-    let attaches_max = sessions * (ATTACHES_PER_WORKER_MAX + u64::from(transfers));
+    let attaches_max = attaches_max(sessions, transfers);
     let grants_max = u64::from(testbed.options.rate) * GRANTS_PER_CALL_MAX;
     for (what, count, limit) in [
         ("sessions opened", attaches, attaches_max),
@@ -290,6 +294,12 @@ mod tests {
             fence: 1,
             attempt: None,
         }
+    }
+
+    #[test]
+    fn each_transfer_allows_one_more_attach_for_each_session() {
+        assert_eq!(attaches_max(504, 0), 1512);
+        assert_eq!(attaches_max(504, 2), 2520);
     }
 
     #[test]
