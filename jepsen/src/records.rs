@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::applied::{AppliedCommand, AppliedEntry, TapEvent, TapLimit, TapResult};
+pub use self::applied::{AppliedCommand, AppliedEntry, TapEvent, TapLimit, TapResult, Work};
 pub use self::entities::{
     Piece, ReadBatch, ReadResult, RequestAction, RequestAnswer, RequestCall, StreamRead,
 };
@@ -274,26 +274,6 @@ pub enum AttemptEventKind {
     Failed,
     /// The worker stopped the step before it returned.
     Stopped,
-}
-
-/// Work for which a lease is granted.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(tag = "work", rename_all = "kebab-case")]
-pub enum Work {
-    /// Driving a run.
-    Drive { run: String },
-    /// A step, or the probe of a step.
-    Step {
-        run: String,
-        /// The number of its intent.
-        entry: u32,
-    },
-    /// The undo of a step.
-    Undo {
-        run: String,
-        /// The number of the step's intent.
-        entry: u32,
-    },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

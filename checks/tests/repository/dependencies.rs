@@ -37,7 +37,6 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str, Option<&str>)] = &[
     ("holdfast-cli", "holdfast-proto", None),
     ("holdfast-cli", "holdfast-node", Some("server")),
     ("holdfast-cli", "holdfast-local", Some("server")),
-    ("holdfast-cli", "holdfast-jepsen", Some(TESTS_ONLY)),
     ("holdfast-jepsen", "holdfast", None),
     ("holdfast-jepsen", "holdfast-local", None),
     ("holdfast-jepsen", "holdfast-proto", None),

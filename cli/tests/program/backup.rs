@@ -338,6 +338,7 @@ async fn the_schedule_archives_the_log_so_that_a_restore_reaches_any_later_time(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the /proc of Linux")]
 async fn a_node_that_has_a_folder_of_its_own_instead_of_the_shared_one_is_named() {
     let folder = tempfile::tempdir().unwrap();
     let [shared, own, started_in, program] =

@@ -1,4 +1,4 @@
-//! The program `holdfast` as its users see it, with real nodes and workers, faults, and the harness.
+//! The program `holdfast` as its users see it, with real nodes and workers, and with faults.
 //!
 //! These tests are one program, because each further one would be linked with the whole server again.
 
@@ -17,8 +17,6 @@ mod deploys;
 mod dev;
 mod entities;
 mod faults;
-mod jepsen_prove;
-mod jepsen_run;
 mod json;
 mod logs;
 mod loops;

@@ -1,12 +1,16 @@
 //! A node can write all that it applies to a file, its tap, in the form that the checkers of `holdfast-jepsen` read.
 
+// With a dependency on the harness, each test of this crate would wait for its compilation.
+#[path = "../../../jepsen/src/records/applied.rs"]
+mod applied;
+
 use std::{collections::BTreeMap, path::Path, process::Command, time::Duration};
 
 use holdfast::{
     Cx, Fail, LimitSpec, Retry, Signal, Status, Step, StepCx, StepError, Undo, Worker, Workflow,
 };
-use holdfast_jepsen::records::{AppliedCommand, AppliedEntry, TapEvent, Work};
 
+use self::applied::{AppliedCommand, AppliedEntry, TapEvent, Work};
 use crate::support::{ClusterOptions, TIMEOUT, TestCluster, worker_client};
 
 const ORDER: Workflow<u32, String> = Workflow::new("order");

@@ -333,8 +333,7 @@ pub fn restart_with(cluster: &Cluster, id: u16, variable: &str, value: &str) {
 }
 
 fn tap_path(folder: &Path, id: u16) -> PathBuf {
-    let prefix = holdfast_jepsen::records::TAP_PREFIX;
-    folder.join(format!("{prefix}{id}.jsonl"))
+    folder.join(format!("tap.n{id}.jsonl"))
 }
 
 /// The client of a worker process, with the addresses that [`TestCluster::worker`] passed.

@@ -2,8 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Work;
-
 /// A log entry that a node applied.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppliedEntry {
@@ -176,5 +174,25 @@ pub enum TapEvent {
     /// A stream of the run has another batch.
     Emitted {
         run: String,
+    },
+}
+
+/// Work for which a lease is granted.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(tag = "work", rename_all = "kebab-case")]
+pub enum Work {
+    /// Driving a run.
+    Drive { run: String },
+    /// A step, or the probe of a step.
+    Step {
+        run: String,
+        /// The number of its intent.
+        entry: u32,
+    },
+    /// The undo of a step.
+    Undo {
+        run: String,
+        /// The number of the step's intent.
+        entry: u32,
     },
 }

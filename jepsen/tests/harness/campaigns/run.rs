@@ -1,7 +1,6 @@
 //! Short test runs of the harness against this build, with and without faults.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsString;
 use std::path::Path;
 use std::time::Duration;
 
@@ -13,26 +12,18 @@ use holdfast_jepsen::records::{
     Answer, AttemptEvent, AttemptEventKind, Call, EFFECTS, Effect, Fault, FaultStatus, FinalRun,
     HISTORY, NEMESIS, Op, Outcome, SETUP, Setup, SinkResponse, TAP_PREFIX, WORKERS_PREFIX,
 };
-use holdfast_jepsen::run::{ChildCommand, ChildRole, FinishedTestRun, Options, conduct};
+use holdfast_jepsen::run::{FinishedTestRun, Options, conduct};
 use holdfast_local::procfs::Socket;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 
-use crate::support::RAFT_TIMES;
+use super::{RAFT_TIMES, child_command, holdfast_program, node_env};
 
 /// Every run waits this long for the end of a lease after its worker was killed.
 const LEASE_TIMES: [(&str, &str); 2] = [
     ("HOLDFAST_LEASE__BEAT", "500ms"),
     ("HOLDFAST_LEASE__TERM", "3s"),
 ];
-
-#[test]
-#[ignore = "a child process of the other tests"]
-fn child_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    let role = ChildRole::from_env().unwrap();
-    runtime.block_on(role.run()).unwrap();
-}
 
 const GREET: Step<String, String> = Step::new("greet");
 
@@ -53,27 +44,8 @@ fn own_worker() {
     });
 }
 
-/// Starts this test binary as a child process.
-pub fn child_command() -> ChildCommand {
-    let test = "jepsen_run::child_process";
-    let args = ["--ignored", "--exact", test, "--nocapture"];
-    ChildCommand {
-        program: std::env::current_exe().unwrap(),
-        args: args.map(OsString::from).to_vec(),
-    }
-}
-
-/// Variables for the nodes. Without `RAFT_TIMES`, a leader on a busy machine can seem to be dead, and the next one
-/// waits for each lost worker for another term.
-pub fn node_env(settings: &[(&str, &str)]) -> Vec<(String, String)> {
-    let settings = settings.iter();
-    settings
-        .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
-        .collect()
-}
-
 async fn run(store: &Path, workload: &str, change: impl FnOnce(&mut Options)) -> FinishedTestRun {
-    let holdfast = env!("CARGO_BIN_EXE_holdfast");
+    let holdfast = holdfast_program();
     let workload = Workload::by_name(workload).unwrap();
     let mut options = Options::new(holdfast, child_command(), workload);
     options.store = store.to_owned();
@@ -274,7 +246,7 @@ async fn a_users_own_worker_can_be_tested_under_faults() {
     let program = std::env::current_exe().unwrap();
     let run = run(store.path(), "submit", |options| {
         options.worker_command = Some(format!(
-            "{} --ignored --exact jepsen_run::own_worker --nocapture",
+            "{} --ignored --exact campaigns::run::own_worker --nocapture",
             program.display()
         ));
         options.user_workflow = Some(("hello".to_string(), "\"you\"".to_string()));

@@ -14,8 +14,7 @@ use holdfast_local::http;
 use holdfast_local::shop::{Audit, Shop, ShopOptions, read_ledger};
 use tokio::sync::watch;
 
-use super::jepsen_run::{child_command, node_env};
-use crate::support::RAFT_TIMES;
+use super::{RAFT_TIMES, child_command, holdfast_program, node_env};
 
 const PAY: Workflow<String, ()> = Workflow::new("pay");
 const CHARGE: Step<String, ()> = Step::new("charge");
@@ -56,12 +55,12 @@ async fn charge(cx: StepCx, _: String) -> StepResult<()> {
 
 fn own_worker_command() -> String {
     let program = std::env::current_exe().unwrap();
-    let test = "jepsen_prove::own_worker";
+    let test = "campaigns::prove::own_worker";
     format!("{} --ignored --exact {test} --nocapture", program.display())
 }
 
 fn shop_worker_command(shop: SocketAddr) -> String {
-    let program = env!("CARGO_BIN_EXE_holdfast");
+    let program = holdfast_program().display().to_string();
     format!("{program} demo worker --endpoints $HOLDFAST_ENDPOINTS --shop {shop}")
 }
 
@@ -72,7 +71,7 @@ async fn records_of(
     (workflow, input): (&str, &str),
     change: impl FnOnce(&mut ProofOptions),
 ) -> Result<Records, SetupError> {
-    let mut test = Options::new(env!("CARGO_BIN_EXE_holdfast"), child_command(), PROVE);
+    let mut test = Options::new(holdfast_program(), child_command(), PROVE);
     test.store = store.to_owned();
     test.workers = 4;
     test.node_env = node_env(&RAFT_TIMES);
