@@ -20,11 +20,8 @@ def node(tmp_path: Path) -> Iterator[Node]:
 def shop(tmp_path: Path) -> Iterator[Shop]:
     shop = Shop(tmp_path)
     yield shop
-    shop.client.close()
-    for process in shop.processes:
-        process.kill()
+    shop.close()
     shop.kill_nodes()
-    print(*(process.log()[-3000:] for process in shop.processes), sep="\n---\n")  # for a test that has failed
 
 
 @pytest.fixture(autouse=True)

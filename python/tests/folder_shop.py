@@ -3,12 +3,11 @@
 import json
 import os
 import signal
-import socket
 from contextlib import suppress
 from pathlib import Path
 
 import holdfast as hf
-from support import PATIENCE_S, Node, Process, free_ports, until
+from support import PATIENCE_S, Node, Process, files_of_processes, until
 
 SHOP = """
     @hf.step
@@ -38,7 +37,7 @@ class Shop(Node):
     def nodes(self) -> list[int]:
         """The processes that clients have started on the folder."""
         found = []
-        for arguments in Path("/proc").glob("[0-9]*/cmdline"):
+        for arguments in files_of_processes("cmdline"):
             with suppress(OSError):
                 if arguments.read_bytes().endswith(f"\0serve-folder\0{self.data}\0".encode()):
                     found.append(int(arguments.parent.name))
@@ -64,27 +63,11 @@ class Shop(Node):
             assert client.run(id).result(PATIENCE_S) == f"shipped {id}"
         assert sorted((self.folder / "charges").read_text().split()) == sorted(ids)
 
-    def serve_node(self, id: int, data: Path, *settings: str) -> tuple[Process, int]:
-        """Starts `holdfast serve`. Returns it with its port for clients, after which comes that for other nodes."""
-        port = free_ports()
-        addresses = [f"--{name}=127.0.0.1:{port + nth}" for nth, name in enumerate(["api", "peer", "admin"])]
-        options = [f"--node-id={id}", f"--data={data}", "--set=disk.soft=0", "--set=disk.hard=0", *addresses]
-        options += [f"--set={setting}" for setting in settings]
-        self.processes.append(Process([os.environ["HOLDFAST_BIN"], "serve", *options], self.folder / f"n{id}.log"))
-        until(lambda: is_listening(port))
-        return self.processes[-1], port
-
     def start_dev(self, data: Path, port: int, **variables: str) -> Process:
         command = [os.environ["HOLDFAST_BIN"], "dev", f"--data={data}", f"--port={port}"]
         self.processes.append(Process(command, self.folder / f"{len(self.processes)}.log", **variables))
         self.processes[-1].wait_for("export HOLDFAST_ENDPOINTS")
         return self.processes[-1]
-
-    def messages(self, *arguments: str, **variables: str) -> str:
-        """Runs a command that has to succeed."""
-        ended = self.command(*arguments, **variables)
-        assert ended.returncode == 0, ended.stderr
-        return ended.stderr
 
     def setting(self, name: str = "retention.completed", **variables: str) -> str:
         """The value that applies, as soon as it is known."""
@@ -101,8 +84,3 @@ class Shop(Node):
         listed = self.command("run", "list", *arguments, **variables)
         assert listed.returncode != 0
         return listed.stderr
-
-
-def is_listening(port: int) -> bool:
-    with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", port)) == 0

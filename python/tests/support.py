@@ -84,6 +84,12 @@ def until(check: Callable[[], T | None]) -> T:
     return found
 
 
+def files_of_processes(name: str) -> Iterator[Path]:
+    """The file with this name of each process in `/proc`."""
+    assert Path("/proc/self/stat").exists(), "this test needs the /proc of Linux"
+    return Path("/proc").glob(f"[0-9]*/{name}")
+
+
 class Process:
     """A process in a group of its own, whose output goes to a file."""
 
@@ -105,7 +111,7 @@ class Process:
 
     def hosts(self) -> list[int]:
         found = []
-        for stat in Path("/proc").glob("[0-9]*/stat"):
+        for stat in files_of_processes("stat"):
             with suppress(OSError):
                 name, _, rest = stat.read_text().rpartition(") ")
                 state, _, group = rest.split()[:3]
@@ -149,6 +155,33 @@ class Node:
         environment = os.environ | {"HOLDFAST_ENDPOINTS": self.address, "PYTHONPATH": str(PACKAGE), **variables}
         command = [os.environ["HOLDFAST_BIN"], *arguments]
         return subprocess.run(command, capture_output=True, text=True, env=environment, timeout=PATIENCE_S, check=False)
+
+    def serve_node(self, id: int, data: Path, *settings: str, port: int | None = None) -> tuple[Process, int]:
+        """Starts `holdfast serve`. Returns it with its port for clients, after which comes that for other nodes."""
+        port = port or free_ports()
+        addresses = [f"--{name}=127.0.0.1:{port + nth}" for nth, name in enumerate(["api", "peer", "admin"])]
+        options = [f"--node-id={id}", f"--data={data}", "--set=disk.soft=0", "--set=disk.hard=0", *addresses]
+        options += [f"--set={setting}" for setting in settings]
+        self.processes.append(Process([os.environ["HOLDFAST_BIN"], "serve", *options], self.folder / f"n{id}.log"))
+        until(lambda: is_listening(port))
+        return self.processes[-1], port
+
+    def messages(self, *arguments: str, **variables: str) -> str:
+        """Runs a command that has to succeed."""
+        ended = self.command(*arguments, **variables)
+        assert ended.returncode == 0, ended.stderr
+        return ended.stderr
+
+    def close(self) -> None:
+        self.client.close()
+        for process in self.processes:
+            process.kill()
+        print(*(process.log()[-3000:] for process in self.processes), sep="\n---\n")  # for a test that has failed
+
+
+def is_listening(port: int) -> bool:
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
 def marked_line(program: Path) -> str:
@@ -194,7 +227,5 @@ def running_node(folder: Path, port: int | None = None) -> Iterator[Node]:
         assert ready.exists(), server.log()
         yield node
     finally:
-        node.client.close()
-        for process in [*node.processes, server]:
-            process.kill()
-        print(*(process.log()[-3000:] for process in node.processes), sep="\n---\n")  # for a test that has failed
+        node.close()
+        server.kill()

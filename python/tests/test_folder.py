@@ -17,8 +17,8 @@ import httpx
 import pytest
 
 import holdfast as hf
-from folder_shop import SHOP, Shop, is_listening
-from support import PACKAGE, PATIENCE_S, Node, Process, free_ports, run_python, until
+from folder_shop import SHOP, Shop
+from support import PACKAGE, PATIENCE_S, Node, Process, free_ports, is_listening, run_python, until
 
 NOBODY = 65534
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="it becomes another user, or mounts a disk")

@@ -1,12 +1,13 @@
-// Real nodes for tests: `holdfast dev` on a free port, and a folder on which a client starts one.
+// Real nodes for tests: `holdfast dev` on a free port, a cluster of three, and a folder on which a client starts one.
 
-import { execFile, spawn } from "node:child_process";
+import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { mkdtemp, rm } from "node:fs/promises";
-import { createServer } from "node:net";
+import { connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { Client, type ClientOptions, startWorker, type Worker, type WorkerOptions } from "holdfast";
@@ -54,8 +55,17 @@ function isFree(port: number): Promise<boolean> {
   });
 }
 
+function isListening(port: number): Promise<boolean> {
+  const socket = connect(port, "127.0.0.1");
+  return once(socket, "connect")
+    .then(() => true)
+    .catch(() => false)
+    .finally(() => socket.destroy());
+}
+
 /** Returns the process IDs of the hosts that a process has started, and that still run. */
 export function hostsOf(pid = process.pid): number[] {
+  if (!existsSync("/proc/self/stat")) throw new Error("this test needs the /proc of Linux");
   return readdirSync("/proc")
     .filter((name) => /^\d+$/.test(name))
     .filter((name) => new RegExp(`\\(holdfast-host\\) [^Z] ${pid} `).test(statOf(name)))
@@ -80,6 +90,7 @@ export class TestNode {
   readonly env: { HOLDFAST_ENDPOINTS: string; HOLDFAST_FOLDER_IDLE: string };
   readonly client: Client;
   readonly #cleanUps: (() => unknown)[] = [];
+  readonly #members = new Map<string, ChildProcess>();
 
   /** Starts `holdfast dev`. `env` has further settings for it. */
   static async start(owner: Owner, env: NodeJS.ProcessEnv = {}, chosenPort?: number): Promise<TestNode> {
@@ -103,6 +114,15 @@ export class TestNode {
     return node;
   }
 
+  /** Starts `holdfast serve` three times, and forms a cluster. */
+  static async startThree(owner: Owner): Promise<TestNode> {
+    const ports = [await freePorts(), await freePorts(), await freePorts()];
+    const cluster = new TestNode(owner, ports.map((port) => `127.0.0.1:${port}`).join(), await temporaryFolder());
+    await Promise.all(ports.map((port, index) => cluster.#startMember(String(index + 1), port)));
+    await cluster.command(["cluster", "init", "--peers", ports.map((port) => `127.0.0.1:${port + 1}`).join()]);
+    return cluster;
+  }
+
   /** Names a folder as the endpoint. The first call starts a node, which ends by itself when the folder is deleted. */
   static async inFolder(owner: Owner): Promise<TestNode> {
     const folder = await temporaryFolder();
@@ -119,6 +139,26 @@ export class TestNode {
       await this.client.close();
       await rm(folder, { recursive: true, force: true, maxRetries: 5 });
     });
+  }
+
+  async #startMember(id: string, port: number): Promise<void> {
+    const addresses = ["api", "peer", "admin"].map((name, nth) => `--${name}=127.0.0.1:${port + nth}`);
+    const options = [`--node-id=${id}`, `--data=${join(this.folder, id)}`, "--set=disk.soft=0", "--set=disk.hard=0"];
+    const server = spawn(HOLDFAST, ["serve", ...options, ...addresses], { stdio: ["ignore", "ignore", "pipe"] });
+    const log = text(server.stderr);
+    this.#members.set(id, server);
+    this.#cleanUps.push(() => server.kill("SIGKILL") && log);
+    await until(async () => server.exitCode !== null || (await isListening(port)));
+    if (server.exitCode !== null) throw new Error(`node ${id} has not started:\n${await log}`);
+  }
+
+  /** Kills the leader of a cluster of `startThree`. */
+  async killLeader(): Promise<void> {
+    const status = async () => JSON.parse(await this.command(["cluster", "status", "-o", "json"]));
+    const id = await until(async () => (await status()).groups[0].leader);
+    const leader = this.#members.get(id) as ChildProcess;
+    leader.kill("SIGKILL");
+    await once(leader, "close");
   }
 
   /** Returns a further client. */
