@@ -1,22 +1,14 @@
 """Checks the test cases in the folder `sdk-cases`, and that they write the same journals as in Rust."""
 
-import json
 import logging
-import os
 import re
-from datetime import timedelta
-from pathlib import Path
 from typing import Any
 
 import pytest
-from programs import Steps, World, doubled, typed
+from stage import CASES, FOLDER, play, vary_guesses
 
-import holdfast as hf
-from guesses import CHANGES, change_guesses
-from holdfast.testing import Cluster, crash_everywhere
+from holdfast.testing import Cluster
 
-FOLDER = Path(__file__).parents[3] / "sdk-cases"
-CASES = {name: case for file in sorted(FOLDER.glob("*.json")) for name, case in json.loads(file.read_text()).items()}
 JOURNALS = dict(
     journal.removeprefix("# ").split("\n", 1)
     for file in FOLDER.glob("journals/*.txt")
@@ -24,16 +16,11 @@ JOURNALS = dict(
 )
 
 
-@pytest.fixture(autouse=True)
-def varied_guesses(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The replays take turns with right, wrong and no guesses. `GUESSES` chooses one of these changes for all."""
-    change_guesses(monkeypatch, *([os.environ["GUESSES"]] if "GUESSES" in os.environ else CHANGES))
-
-
 @pytest.mark.parametrize("name", CASES)
 def test_the_case_passes_with_the_journal_of_rust(
-    name: str, holdfast: Cluster, caplog: pytest.LogCaptureFixture
+    name: str, holdfast: Cluster, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    vary_guesses(monkeypatch)
     caplog.set_level(logging.DEBUG)
     case = CASES[name]
     observed = play(holdfast, name, case) | {"log": lines_of(caplog.records, name)}
@@ -42,94 +29,6 @@ def test_the_case_passes_with_the_journal_of_rust(
     assert {what: observed.get(what, "nothing") for what in case["expect"]} == case["expect"]
     journal = re.sub(r"panicked: SystemExit: (.*?) \(\S+\.py:\d+\)", r"panicked: \1", holdfast.journal(name).strip())
     assert re.sub("[0-9a-f]{32}", "TOKEN", journal) == JOURNALS[name]
-
-    def crashing(cluster: Cluster) -> None:
-        crashed = play(cluster, name, case)
-        for what in ("output", "fails", "details", "children", "executed", "replies"):
-            assert crashed.get(what) == observed.get(what)
-
-    if case.get("crash_everywhere"):
-        crash_everywhere(crashing)
-
-
-def play(cluster: Cluster, id: str, case: dict[str, Any]) -> dict[str, Any]:
-    """Runs the program of a test case, and returns what it can expect."""
-    world = World()
-    steps = Steps(world, "")
-    cluster.serve(steps.script(), steps.letters, typed, doubled, *steps.all, queue="main")
-    cluster.serve(*Steps(world, "other ").all, queue="other")
-    if "kill_worker_after" in case:
-        cluster.crash_worker_after(hf.Step(case["kill_worker_after"]))
-    if "fail_after" in case:
-        cluster.fail_after(hf.Step(case["fail_after"]))
-    begin = cluster.now()
-    run = cluster.start(hf.Workflow[Any, Any](case["program"]), id, case["input"])
-    requests = []
-    for second, action in case.get("outside", []):
-        cluster.advance(begin + timedelta(seconds=second) - cluster.now())
-        if sent := act(cluster, run, world, action):
-            requests.append(sent)
-    try:
-        end = {"output": run.result()}
-    except hf.RunFailed as failed:
-        end = {"cancelled": True} if failed.code == "CANCELLED" else {"fails": failed.code, "details": failed.details}
-    children = sorted(cluster.runs(parent=id), key=lambda child: child["id"])
-    return end | {
-        "executions": list(world.executions),
-        "executed": set(world.executions),
-        "seconds": (cluster.now() - begin) // timedelta(seconds=1),
-        "children": [child["status"].replace("_", " ") for child in children],
-        "recorded": recorded(run),
-        "replies": [outcome_of(sent) for sent in requests],
-        "streams": {stream.name: pieces_of(run, stream.name) for stream in run.streams()},
-    }
-
-
-def act(cluster: Cluster, run: hf.Run[Any], world: World, action: object) -> hf.SentRequest[Any] | None:
-    """Returns the request, if the action sends one."""
-
-    def token_of(wait: str) -> Any:
-        return world.tokens.get(wait) or next(one["token"] for one in cluster.waits() if one["signal"] == wait)
-
-    match action:
-        case {"answer": [wait, value]}:
-            cluster.resolve(token_of(wait), json.loads(json.dumps(value, sort_keys=True)))  # as Rust sends it
-        case {"reject": [wait, code]}:
-            cluster.reject(token_of(wait), "no", code=code)
-        case {"heartbeat": wait}:
-            cluster.heartbeat(token_of(wait))
-        case {"signal": [name, value]}:
-            run.signal(hf.Signal[Any](name), value)
-        case {"request": [name, input]}:
-            return run.send_request(hf.Request[Any, Any](name), input)
-        case _:
-            run.cancel("not needed")
-    return None
-
-
-def outcome_of(sent: hf.SentRequest[Any]) -> Any:
-    try:
-        return sent.result()
-    except hf.RequestRefused as refusal:
-        details = {} if refusal.details is None else {"details": refusal.details}
-        return {"refused": refusal.code, **details}
-    except hf.RequestNotReceived:
-        return "not received"
-    except hf.RequestUnanswered:
-        return "unanswered"
-
-
-def pieces_of(run: hf.Run[Any], stream: str) -> list[Any]:
-    batches = run.read(hf.Stream[Any](stream))
-    return [piece for batch in batches for piece in (["retry", *batch.pieces] if batch.is_retry else batch.pieces)]
-
-
-def recorded(run: hf.Run[Any]) -> list[Any]:
-    """The outputs of steps, items and children, and the answers to waits, as the journal has them."""
-    rows = run.journal()
-    maps = [intent["entry"] for row in rows for intent in row["intents"] if intent["kind"] == "map"]
-    outcomes = [outcome for row in rows for outcome in (row.get("items") or {}).get("outcomes", []) + row["outcomes"]]
-    return [one["value"] for one in outcomes if one["entry"] not in maps and one.get("value") is not None]
 
 
 def lines_of(records: list[Any], run: str) -> list[str]:
