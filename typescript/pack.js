@@ -27,7 +27,7 @@ const { values } = parseArgs({ options });
 if (!values.out || !values.host) throw new Error("pack.js needs --out FOLDER and --host PROGRAM");
 const out = resolve(values.out);
 const here = import.meta.dirname;
-const { scripts: _scripts, devDependencies: _tools, ...manifest } = readManifest(here);
+const { scripts: _scripts, devDependencies: _tools, workspaces: _workspaces, ...manifest } = readManifest(here);
 
 writeThisPlatform();
 writeIndex([PLATFORM, ...(values.also ? copyOtherPlatforms(values.also) : [])]);
