@@ -32,6 +32,7 @@ fn wait_until(what: &str, condition: impl Fn() -> bool) {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the /proc of Linux")]
 fn a_killed_process_has_exited_when_the_call_returns_and_can_be_restarted() {
     let folder = tempfile::tempdir().unwrap();
     let process = shell(folder.path(), "echo up $WHO; exec sleep 600");
@@ -55,6 +56,7 @@ fn a_killed_process_has_exited_when_the_call_returns_and_can_be_restarted() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the /proc of Linux")]
 fn a_process_is_paused_and_resumed() {
     let folder = tempfile::tempdir().unwrap();
     let process = shell(folder.path(), "exec sleep 600");
@@ -96,6 +98,7 @@ async fn a_process_that_ignores_sigterm_is_killed_and_reported() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the /proc of Linux")]
 fn a_dropped_process_is_killed() {
     let folder = tempfile::tempdir().unwrap();
     let process = shell(folder.path(), "exec sleep 600");
@@ -105,6 +108,7 @@ fn a_dropped_process_is_killed() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the /proc of Linux")]
 fn a_killed_script_takes_its_programs_with_it() {
     let folder = tempfile::tempdir().unwrap();
     let script = shell(folder.path(), "sleep 600 & echo $!; wait");
@@ -145,6 +149,7 @@ fn helper_parent() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the /proc of Linux")]
 fn children_die_with_a_killed_parent() {
     let folder = tempfile::tempdir().unwrap();
     let mut parent = Command::new(std::env::current_exe().unwrap())

@@ -188,6 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs the /proc of Linux")]
     fn a_busy_port_is_reported_with_its_process_and_the_next_free_base_is_used() {
         let base = claim_ports(21_100, 3).unwrap().base;
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, base + 101)).unwrap();

@@ -73,6 +73,7 @@ fn connections(ports: &BTreeSet<u16>) -> BTreeSet<(u16, u16)> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the /proc of Linux")]
 async fn an_idle_cluster_keeps_its_connections_its_leader_and_its_quorum() {
     let cluster = Cluster::form(1).await;
     cluster.propose(1, &add(new_id())).await;
