@@ -9,6 +9,8 @@ SHELL := /bin/bash
 export PATH := $(HOME)/.cargo/bin:$(PATH)
 # These are separate steps, because a failure inside of "eval $(…)" would not stop the target.
 ready = scripts/setup; exports=$$(scripts/rocksdb); eval "$$exports"
+python = python-3.11
+python_with_venv = $(python) python3/ensurepip:python3-venv
 # The program is not optimized, so it compiles in half the time. `make dist` builds the optimized one.
 program = scripts/build
 processors = $$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
@@ -35,25 +37,29 @@ demo: ## runs 30 orders on three nodes, kills the leader and audits the result (
 	$(program)
 	$(bin) demo --orders 30 --kill $(or $(KILL),leader) $(if $(STAY),,--exit)
 demo-python: ## creates a project in Python with the build of the demo, and executes its first run (PROJECT=shop-python)
-	@scripts/setup python3/ensurepip:python3-venv strip:binutils
+	@scripts/setup $(python_with_venv) strip:binutils
 	$(ready)
 	$(program)
 	exec scripts/first-project python "$${PROJECT:-shop-python}"
 demo-typescript: ## does the same in TypeScript (Node.js 20.19; PROJECT=shop-typescript)
 	@scripts/setup python3 strip:binutils
-	scripts/tools/node-modules typescript
+	scripts/tools/node-modules typescript packing
 	$(ready)
 	$(program)
 	exec scripts/first-project typescript "$${PROJECT:-shop-typescript}"
-test: ## runs the tests of all crates and of the Python package; needs no Docker, display or network service (ONLY=… selects Rust tests by name)
-	@scripts/setup python3/ensurepip:python3-venv
+test: ## tests the product in Rust, Python and TypeScript, with killed leaders and workers (ONLY=… selects any Rust tests by name)
+	@scripts/setup $(python_with_venv)
 	$(ready)
-	scripts/test/all $(if $(ONLY),'$(ONLY)')
+	$(if $(ONLY),scripts/test/rust '$(ONLY)',scripts/test/tiers first)
+test-all: ## runs all ordinary tests; like `make test`, it needs no Docker, display or network service
+	@scripts/setup /proc $(python_with_venv)
+	$(ready)
+	scripts/test/tiers first second
 quick: ## runs the tests that need no RocksDB: those of the core, the stored formats, the messages, the client library and the manual
-	@scripts/setup python3
+	@scripts/setup $(python)
 	python3 scripts/test/run_tests.py -- -p holdfast-scheduler -p holdfast-codec -p holdfast-proto -p holdfast -p holdfast-checks --all-features --tests
 fix: ## formats the code and applies lints
-	@scripts/setup python3/ensurepip:python3-venv
+	@scripts/setup $(python_with_venv)
 	$(ready)
 	scripts/check/python --fix
 	scripts/check/typescript --fix
@@ -62,24 +68,17 @@ fix: ## formats the code and applies lints
 	cargo clippy --workspace --all-targets --all-features --fix --allow-dirty --allow-staged
 
 ## Everything
-ci_parts = test test-typescript test-newest-node test-namespaces test-nginx test-openapi test-manifests \
-  test-wheels check-console test-releases faults test-bank
-ci: lint demo ## runs everything that CI runs
-	@set -m
-	nice -n 19 $(MAKE) ahead >/dev/null 2>&1 </dev/null &
-	trap "kill -- -$$! 2>/dev/null || true" EXIT
-	set +m
-	mkdir -p store
-	for part in $(ci_parts); do
-	  SECONDS=0
-	  $(MAKE) --no-print-directory $$part JOBS=1
-	  echo "ci: make $$part took $$SECONDS s" | tee -a store/ci-times.log
-	done
-# Tests leave the processor idle while they wait. CI uses this time for the builds that `test-releases` needs.
-# That target waits for a build that is not done, and repeats one that has failed, so its errors are shown there.
+ci_parts = demo test lint test-second-tier test-newest-node test-namespaces test-nginx test-openapi test-manifests \
+  test-wheels test-console-short test-guest-faults test-bank faults test-releases sim-short
+ci: ## runs everything that CI runs
+	@scripts/ci $(ci_parts)
+# scripts/ci makes these builds in the background. A part waits for a build that is not done, and repeats one that has failed, so its
+# errors are shown there.
 ahead:
 	@$(ready)
 	scripts/released
+	$(simulated)
+	$(simulator)
 night: ## runs what is too long for CI, with new seeds (root; ONLY=… selects parts, SEED=… repeats a night)
 	@scripts/night $(ONLY)
 
@@ -97,7 +96,7 @@ package: wheel ## packs the wheels and a Debian package, in target/package
 	@scripts/setup dpkg-shlibdeps:dpkg-dev python3
 	scripts/pack/debian
 release: check-dependencies ## packs all packages, tests the packed files, and prints their checksums; publishes nothing (root)
-	@scripts/setup python3/ensurepip:python3-venv dpkg-shlibdeps:dpkg-dev pgrep:procps ip:iproute2 iptables
+	@scripts/setup $(python_with_venv) dpkg-shlibdeps:dpkg-dev pgrep:procps ip:iproute2 iptables
 	$(ready)
 	cargo build --workspace --all-features --example languages
 	scripts/release
@@ -110,12 +109,12 @@ kubernetes-alerts: ## writes the alerts of deploy/monitoring/alerts.yml to the r
 bench: wheel ## prints the figures of docs/operate/performance.md; measures Restate as well if PEERS_DIR has restate3.sh
 	@scripts/bench "$${CARGO_TARGET_DIR:-target}/package" $(if $(PEERS_DIR),'$(PEERS_DIR)/restate3.sh')
 compare: ## measures Holdfast in turns with Restate and DBOS (ONLY=rust, typescript or python; PROGRAMS=FOLDER has built programs; Node.js 20.19, micromamba)
-	@scripts/setup python3/ensurepip:python3-venv
+	@scripts/setup $(python_with_venv)
 	PYTHONPATH=scripts exec python3 -m compare $(if $(ONLY),--only $(ONLY)) $(if $(PROGRAMS),--programs '$(PROGRAMS)') \
 	  $(if $(LOADS),--loads $(LOADS)) $(if $(SECS),--secs $(SECS)) $(if $(ROUNDS),--rounds $(ROUNDS))
 
 ## Check without running
-lint: check-format check-python check-typescript check-dependencies ## checks formatting and lints; changes no files
+lint: check-format check-python check-typescript check-dependencies check-workflows ## checks formatting and lints; changes no files
 	@$(ready)
 	cargo clippy --workspace --all-targets --all-features -- -D warnings
 check-format: ## checks the formatting of all Rust code
@@ -123,13 +122,15 @@ check-format: ## checks the formatting of all Rust code
 	cargo fmt --all --check
 	cargo fmt --manifest-path scripts/compare/restate/Cargo.toml --check
 check-python: ## checks the formatting, the lints and the types of all Python code
-	@scripts/setup python3/ensurepip:python3-venv
+	@scripts/setup $(python_with_venv)
 	scripts/check/python
 check-typescript: ## checks the formatting, the lints and the types of the TypeScript package (Node.js 20.19)
 	@scripts/check/typescript
 check-dependencies: ## checks the licences and the sources of all crates, and that none is banned
 	@scripts/setup
 	scripts/check/dependencies bans licenses sources
+check-workflows: ## checks the workflows for GitHub (needs actionlint, or micromamba)
+	@scripts/check/workflows
 check-advisories: ## checks that no crate has a known vulnerability; downloads the database of RustSec
 	@scripts/setup
 	scripts/check/dependencies advisories
@@ -146,24 +147,28 @@ check-no-failpoints: ## checks that the optimized server contains no failpoints,
 	@scripts/dist --server
 
 ## Test one part
-test-long: ## runs the Rust tests that `make test` leaves out, because they compile a project or play a campaign of faults
-	@scripts/setup python3
+test-second-tier: ## runs the tests that `make test-all` has in addition to those of `make test`
+	@scripts/setup /proc $(python_with_venv)
 	$(ready)
-	scripts/test/all --long
+	scripts/test/tiers second
+test-long: ## runs the Rust tests that `make test-all` leaves out, because they compile a project or play a campaign of faults
+	@scripts/setup /proc $(python)
+	$(ready)
+	scripts/test/rust --long
 test-python: ## runs only the tests of the Python package (ONLY=… selects some by name)
-	@scripts/setup python3/ensurepip:python3-venv
+	@scripts/setup $(python_with_venv)
 	$(ready)
 	scripts/test/python $(if $(ONLY),-k '$(ONLY)')
 test-python-versions: ## runs the tests of the Python package with the oldest and the newest Python (needs both, or micromamba)
-	@scripts/setup python3/ensurepip:python3-venv
+	@scripts/setup $(python_with_venv)
 	$(ready)
 	scripts/test/python-versions --numprocesses 2 --dist worksteal
 test-newest-python: ## runs the quick tests of the Python package with the newest Python
-	@scripts/setup python3/ensurepip:python3-venv
+	@scripts/setup $(python_with_venv)
 	$(ready)
 	VERSIONS=3.15 scripts/test/python-versions -m quick --numprocesses 2
 test-typescript: ## runs the tests of the TypeScript package and of its examples (Node.js 20.19; ONLY=… selects files and tests by name)
-	@scripts/setup python3
+	@scripts/setup $(python)
 	$(ready)
 	$(program) --example languages
 	scripts/test/typescript $(if $(ONLY),'--only=$(ONLY)')
@@ -175,7 +180,7 @@ test-newest-node: ## runs the quick tests in TypeScript, `make demo-typescript` 
 	scripts/tools/with-node newest scripts/try/first-project typescript
 	scripts/tools/with-node newest scripts/try/examples $(bin) agent mcp
 test-node-versions: ## runs all tests in TypeScript and `make test-npm` with Node.js 20, 22, 24 and 26 (VERSIONS='22 24' selects some)
-	@scripts/setup python3/ensurepip:python3-venv strip:binutils pgrep:procps
+	@scripts/setup $(python_with_venv) strip:binutils pgrep:procps
 	$(ready)
 	$(program) --example languages
 	for version in $(or $(VERSIONS),oldest 22 24 newest); do
@@ -193,25 +198,25 @@ test-console-short: ## does the same as `make test-console`, but only with the b
 	$(program) --example checkout
 	scripts/test/console $(bin) --grep @short
 test-agent-page: ## tests the page of the example agent in Chromium, while its worker is killed
-	@scripts/setup python3/ensurepip:python3-venv chromium
+	@scripts/setup $(python_with_venv) chromium
 	$(ready)
 	scripts/test/python -m browser python/examples/agent
 test-providers: ## tests the adapters for agents with the libraries of OpenAI, Anthropic and Google, against a mock with faults
-	@scripts/setup python3/ensurepip:python3-venv
+	@scripts/setup $(python_with_venv)
 	$(ready)
 	scripts/test/providers
 	$(program)
 	PROVIDERS=all scripts/tools/with-node newest scripts/test/typescript test/ai/providers.test.ts test/ai/chat.test.ts
 test-releases: ## tests programs, workers, nodes and data of earlier releases together with this one
-	@scripts/setup python3/ensurepip:python3-venv faketime
+	@scripts/setup /proc $(python_with_venv) faketime
 	$(ready)
 	scripts/test/releases
 test-older-releases: ## runs the tests that need a build of an older release than the last one
-	@scripts/setup python3/ensurepip:python3-venv faketime
+	@scripts/setup /proc $(python_with_venv) faketime
 	$(ready)
 	scripts/test/releases --night
 test-wheels: ## tries `make demo-python`, and installs its wheels without Rust (WHEELS=FOLDER tries these instead, as root)
-	@scripts/setup python3/ensurepip:python3-venv strip:binutils pgrep:procps
+	@scripts/setup $(python_with_venv) strip:binutils pgrep:procps
 	$(if $(WHEELS),,$(ready); $(program); scripts/try/first-project python)
 	scripts/try/wheels $(if $(WHEELS),'$(WHEELS)',$(debug_packages))
 	scripts/try/pip-git --without-cargo
@@ -220,7 +225,7 @@ test-npm: ## tries `make demo-typescript`, and installs its package with npm and
 	$(if $(TARBALL),,$(ready); $(program); scripts/try/first-project typescript)
 	scripts/try/npm $(if $(TARBALL),'$(TARBALL)',$(debug_packages)/holdfast-*.tgz)
 test-projects: ## installs the packed files into projects as people have them, and runs their tests (micromamba)
-	@scripts/setup python3/ensurepip:python3-venv strip:binutils
+	@scripts/setup $(python_with_venv) strip:binutils
 	$(ready)
 	$(program)
 	scripts/pack/npm $(bin) $(debug_packages)
@@ -228,7 +233,7 @@ test-projects: ## installs the packed files into projects as people have them, a
 	scripts/pack/wheels $(bin) $(debug_packages)
 	scripts/try/django $(debug_packages)
 test-pip-git: ## installs the Python package with pip from a git repository, which builds its host
-	@scripts/setup python3/ensurepip:python3-venv
+	@scripts/setup $(python_with_venv)
 	scripts/try/pip-git
 test-debian-package: ## installs, starts, upgrades and removes the Debian package in a Debian system of its own (root)
 	@scripts/setup debootstrap systemd-nspawn:systemd-container dpkg-shlibdeps:dpkg-dev strip:binutils
@@ -236,7 +241,7 @@ test-debian-package: ## installs, starts, upgrades and removes the Debian packag
 	$(program)
 	scripts/try/debian $(bin)
 test-manifests: ## validates the Kubernetes manifests and docker/compose.yaml, with their commands and settings
-	@scripts/setup python3/ensurepip:python3-venv
+	@scripts/setup $(python_with_venv)
 	$(ready)
 	$(program)
 	scripts/test/manifests $(bin)
@@ -247,24 +252,24 @@ test-monitoring: ## tests the alerts and the dashboard with Prometheus and three
 	promtool test rules deploy/monitoring/alerts.test.yml deploy/kubernetes/monitoring/pod-alerts.test.yml
 	cargo test --workspace --all-features --test program -- --ignored prometheus_
 test-openapi: ## validates docs/openapi.json, and starts a run with a Python client that is generated from it
-	@scripts/setup python3/ensurepip:python3-venv
+	@scripts/setup $(python_with_venv)
 	$(ready)
 	$(program)
 	scripts/test/openapi $(bin)
 test-namespaces: ## tests what needs namespaces: packet rules of the tests under faults, and signals in containers (root)
-	@scripts/setup ip:iproute2 iptables
+	@scripts/setup /proc ip:iproute2 iptables
 	$(ready)
 	cargo test --workspace --all-features --test netns -- --include-ignored --test-threads=1
 	cargo test --workspace --all-features --test program -- --ignored first_process --test-threads=1
 test-nginx: ## tests deploy/nginx with workers and clients that reach nothing but nginx (root, Node.js 20.19; LENGTH=long adds the long tests)
-	@scripts/setup python3/ensurepip:python3-venv ip:iproute2 iptables curl
+	@scripts/setup /proc $(python_with_venv) ip:iproute2 iptables curl
 	$(ready)
 	$(program)
 	scripts/test/nginx $(if $(filter long,$(LENGTH)),,-m 'not long') $(if $(ONLY),-k '$(ONLY)')
 
 ## Test under faults
 chaos: sim-short ## simulates the core and whole clusters, then tests real processes under faults (PROFILE=ci, night, failpoints, rest or release)
-	@scripts/setup python3/ensurepip:python3-venv
+	@scripts/setup /proc $(python_with_venv)
 	$(ready)
 	$(harness)
 	scripts/test/faults
@@ -279,29 +284,35 @@ sim-short: ## simulates 2,000 seeds of the core, all scenarios, and 30 seeds of 
 	$(simulate) core $(if $(FOR),--seeds 0..50000 --for $(FOR),--seeds 0..2000)
 	$(simulate_clusters) --scenario all
 	$(simulate_clusters) --seeds 0..30
+test-guest-faults: ## briefly tests workers in Python and TypeScript under faults (Node.js 20.19)
+	@scripts/setup /proc $(python_with_venv)
+	$(ready)
+	$(harness)
+	scripts/test/python jepsen/python
+	scripts/test/typescript test/faults/under-faults.ts
 typescript-faults: ## tests workers in TypeScript under faults, for about ten minutes (Node.js 20.19)
 	@$(ready)
 	$(harness)
 	FAULTS=long SEED=$(or $(SEED),42) scripts/test/typescript test/faults/under-faults.ts
 test-recipes: ## counts the effects of the guides' recipes in all languages, with a crash of the worker at every moment
-	@scripts/setup python3/ensurepip:python3-venv
+	@scripts/setup $(python_with_venv)
 	$(ready)
 	export CRASH_EVERYWHERE=1
-	scripts/test/all client/guides
+	scripts/test/rust client/guides
 	scripts/test/python python/examples/guides/test_recipes.py
 	scripts/test/typescript examples/guides/recipes.test.ts
 test-bank: ## only audits payments through faults, deploys and restores, in all languages (LENGTH=long, SEED=1)
-	@scripts/setup python3
+	@scripts/setup /proc $(python)
 	$(ready)
 	$(harness)
 	scripts/test/bank $(LENGTH)
 test-sites: ## audits payments while whole sites are cut off or killed, and measures steps and failovers (root; LENGTH=long, SEED=1)
-	@scripts/setup python3 ip:iproute2 iptables
+	@scripts/setup /proc $(python) ip:iproute2 iptables
 	$(ready)
 	$(harness)
 	scripts/test/bank sites-$(or $(LENGTH),short)
 faults: ## only tests real processes with workers in Rust under faults (PROFILE=ci, JOBS=1 at the same time)
-	@scripts/setup ip:iproute2 iptables faketime strace
+	@scripts/setup /proc ip:iproute2 iptables faketime strace
 	$(ready)
 	$(harness)
 	scripts/released >/dev/null
@@ -322,7 +333,7 @@ test-mixed-cluster: ## tests a cluster whose nodes change between this release a
 	scripts/released >/dev/null
 	$(jepsen) run --bin $(bin) --workload mix --nemesis mixed-cluster,kill-leader --duration $(or $(FOR),100s) --seed $(or $(SEED),42)
 test-crash-images: ## tests the disk of a node after power cuts and with damaged files (IMAGES=1200)
-	@scripts/setup strace
+	@scripts/setup /proc strace
 	$(ready)
 	$(harness)
 	$(jepsen) images --bin $(bin) --images $(or $(IMAGES),1200)
@@ -335,7 +346,7 @@ fuzz: ## gives arbitrary bytes to every decoder (FOR=1m of processor time for ea
 	$(harness)
 	$(jepsen) fuzz --for $(or $(FOR),1m) $(if $(SEED),--seed $(SEED))
 fuzz-api: ## sends a node random HTTP requests, and compares its responses with docs/openapi.json
-	@scripts/setup python3/ensurepip:python3-venv
+	@scripts/setup $(python_with_venv)
 	$(ready)
 	$(program)
 	scripts/test/fuzz-api $(bin) $(if $(SEED),--seed $(SEED))

@@ -1,4 +1,4 @@
-"""Short tests of Python workers under faults. They need `jepsen` next to HOLDFAST_BIN; `make chaos` runs them."""
+"""Short tests of Python workers under faults, for `make test-guest-faults`. They need `jepsen` beside HOLDFAST_BIN."""
 
 import json
 import os

@@ -1,8 +1,9 @@
 """Builds Rust tests, and runs each in a process of its own: several at a time, and with a time limit.
 
-    run_tests.py [--long | TEXT…] -- ARGUMENTS OF CARGO BUILD…
+    run_tests.py [--long | TEXT… | --except TEXT…] -- ARGUMENTS OF CARGO BUILD…
 
 Texts select the tests that have one of them in their names. Without any, all tests run except the long ones.
+TEST_TIMES names a file that gets the seconds of each test.
 
 `cargo test` runs the tests of a program in one process, where they would share failpoints, metrics and open files.
 It never stops one that hangs, either. cargo-nextest would do both, but a new user would have to compile it first.
@@ -34,7 +35,7 @@ COMPILING = (
     "cli/builds new::the_tests_of_a_new_project",
 )
 # `make test-long` runs them, and the tests that play whole campaigns of faults.
-LONG = (*COMPILING, "cli/program jepsen_prove::", "cli/program jepsen_run::", "jepsen/harness sim::random_histories")
+LONG = (*COMPILING, "jepsen/harness campaigns::", "jepsen/harness sim::random_histories")
 
 
 @dataclass(frozen=True)
@@ -58,7 +59,7 @@ class Test:
     def slots(self) -> int:
         if str(self).startswith(COMPILING):
             return SLOTS  # its compiler would slow down the clusters of other tests too much
-        if "jepsen_prove" in self.name:
+        if "campaigns::prove" in self.name:
             return 2  # it starts three nodes and four workers, and kills them again and again
         return 1
 
@@ -131,6 +132,11 @@ def tests_of(program: Program) -> list[Test]:
     return [Test(program, name) for name in listed() if name not in ignored]
 
 
+def record_time(ended: RunningTest) -> None:
+    with open(os.environ.get("TEST_TIMES", os.devnull), "a") as times:
+        times.write(f"{ended.seconds:.2f}\t{ended.test}\n")
+
+
 def run(tests: list[Test]) -> list[Test]:
     """Runs the tests in their order, and returns those that have failed. None is repeated."""
     waiting = deque(tests)
@@ -144,6 +150,7 @@ def run(tests: list[Test]) -> list[Test]:
             time.sleep(POLL_EVERY_S)
             for ended in [other for other in running if other.is_over()]:
                 running.remove(ended)
+                record_time(ended)
                 if failure := ended.finish():
                     failed.append(ended.test)
                     print(f"FAILED {ended.test}: {failure}", flush=True)
@@ -159,22 +166,36 @@ def run(tests: list[Test]) -> list[Test]:
     return failed
 
 
-def is_selected(test: Test, texts: list[str]) -> bool:
-    is_long = str(test).startswith(LONG)
-    if texts == ["--long"]:
-        return is_long
-    return any(text in str(test) for text in texts) if texts else not is_long
+def named_by(texts: list[str], tests: list[Test]) -> list[Test]:
+    """Each text has to name a test, so that a renamed test does not leave a list unseen."""
+    for text in texts:
+        if not any(text in str(test) for test in tests):
+            sys.exit(f"no test has this text in its name: {text}")
+    return [test for test in tests if any(text in str(test) for text in texts)]
+
+
+def select(tests: list[Test], arguments: list[str]) -> list[Test]:
+    ordinary = [test for test in tests if not str(test).startswith(LONG)]
+    match arguments:
+        case []:
+            return ordinary
+        case ["--long"]:
+            return named_by(list(LONG), tests)
+        case ["--except", *texts]:
+            left_out = set(named_by(texts, tests))
+            return [test for test in ordinary if test not in left_out]
+        case _:
+            return named_by(arguments, tests)
 
 
 def main(arguments: list[str]) -> int:
     if "--" not in arguments:
-        sys.exit("usage: run_tests.py [--long | TEXT…] -- ARGUMENTS OF CARGO BUILD…")
+        sys.exit("usage: run_tests.py [--long | TEXT… | --except TEXT…] -- ARGUMENTS OF CARGO BUILD…")
     split = arguments.index("--")
-    texts = arguments[:split]
     tests = [test for program in build(arguments[split + 1 :]) for test in tests_of(program)]
-    tests = [test for test in tests if is_selected(test, texts)]
+    tests = select(tests, arguments[:split])
     if not tests:
-        sys.exit(f"no test has one of these texts in its name: {', '.join(texts)}")
+        sys.exit("no test is selected")
     began = time.monotonic()
     failed = run(tests)
     for test in failed:

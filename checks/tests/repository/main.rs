@@ -9,10 +9,13 @@ mod dependencies;
 mod examples;
 mod features;
 mod files;
+mod image_context;
 mod links;
 mod recipes;
 mod registries;
 mod released;
+#[cfg(target_os = "linux")]
+mod requirements;
 mod snippets;
 
 use std::path::{Path, PathBuf};

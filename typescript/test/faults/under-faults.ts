@@ -1,4 +1,4 @@
-// Tests of TypeScript workers under faults. They need `jepsen` next to HOLDFAST_BIN, and `make chaos` runs them.
+// Tests of TypeScript workers under faults, for `make test-guest-faults`. They need `jepsen` next to HOLDFAST_BIN.
 //
 // With FAULTS=long they take about ten minutes. SEED chooses the random faults, and STORE keeps the results in a folder.
 

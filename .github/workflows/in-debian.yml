@@ -1,0 +1,57 @@
+# Runs a command in a clone with its whole history, as root on Debian 12. The other workflows call this one.
+name: In Debian
+
+on:
+  workflow_call:
+    inputs:
+      command:
+        type: string
+        required: true
+      name:
+        description: Names the cache, and the logs of a failure.
+        type: string
+        required: true
+      minutes:
+        type: number
+        required: true
+
+jobs:
+  run:
+    runs-on: ubuntu-24.04
+    timeout-minutes: ${{ inputs.minutes }}
+    container:
+      image: debian:12
+      # Tests create network namespaces, and wait until the children of killed processes are gone.
+      options: --privileged --init
+    env:
+      XDG_CACHE_HOME: /cache
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates curl git make procps zstd
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the tests of earlier releases build their commits
+          persist-credentials: false
+      - run: git config --system --add safe.directory '*'
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - uses: actions/cache@v4
+        with:
+          path: |
+            /cache/holdfast/jemalloc
+            /cache/holdfast/released
+            /cache/holdfast/rocksdb
+          key: ${{ inputs.name }}-${{ hashFiles('Cargo.lock', 'released/list') }}
+          restore-keys: ${{ inputs.name }}-
+      # rustup refuses a home folder that is not that of the user.
+      - run: HOME=/root ${{ inputs.command }}
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: ${{ inputs.name }}
+          path: |
+            store
+            /cache/holdfast/ci-sources/store
