@@ -85,6 +85,10 @@ fn is_in_book(path: &str) -> bool {
 }
 
 fn dead_links(pages: &Pages, exists: impl Fn(&str) -> bool) -> Vec<String> {
+    let headings: BTreeMap<&String, BTreeSet<String>> = pages
+        .iter()
+        .map(|(page, text)| (page, anchors(text)))
+        .collect();
     let mut found = Vec::new();
     for (page, text) in pages {
         let folder = page.rsplit_once('/').map_or("", |(folder, _)| folder);
@@ -105,8 +109,8 @@ fn dead_links(pages: &Pages, exists: impl Fn(&str) -> bool) -> Vec<String> {
                     "{page}:{number}: {link} is not in the book; write its path instead: `{target}`"
                 ));
             }
-            let has_anchor = |text: &String| anchor.is_empty() || anchors(text).contains(anchor);
-            if !pages.get(&target).is_none_or(has_anchor) {
+            let has_anchor = |names: &BTreeSet<String>| anchor.is_empty() || names.contains(anchor);
+            if !headings.get(&target).is_none_or(has_anchor) {
                 found.push(format!(
                     "{page}:{number}: {target} has no heading #{anchor}"
                 ));
