@@ -5,6 +5,7 @@
 //! replies and changed rows. `nodes` gives the same entries to the scheduling code of leaders. If a
 //! seed fails, `shrink` shortens its history and `describe` prints the rest.
 
+mod accounts;
 mod campaign;
 pub mod command;
 mod coverage;
@@ -198,6 +199,9 @@ fn generate_history(generator: &mut Generator) -> Result<(), Violation> {
     } else if generator.swarm.has_overlaps() {
         generator.history.group.check_full_state()?;
         generator.add_part_with_overlaps()?;
+    } else if generator.swarm.has_entities() {
+        check_at_end(&generator.history.group, generator.swarm.replay_every)?;
+        generator.add_part_with_entities()?;
     }
     check_at_end(&generator.history.group, generator.swarm.replay_every)
 }
@@ -265,6 +269,8 @@ fn play_without_checks(seed: u64) -> (Option<Violation>, History) {
             generator.add_second_part()?;
         } else if generator.swarm.has_overlaps() && !generator.swarm.finishes_all_runs {
             generator.add_part_with_overlaps()?;
+        } else if generator.swarm.has_entities() && !generator.swarm.finishes_all_runs {
+            generator.add_part_with_entities()?;
         }
         Ok(())
     }));

@@ -19,9 +19,6 @@ use holdfast_scheduler::{
     },
 };
 
-/// Their random histories are in `scheduler/tests/stories/entities`.
-const NOT_GENERATED: &str = "no seed generates entities, or requests that workflows send";
-
 macro_rules! milestones {
     ($($name:ident $text:literal,)*) => {
         /// A situation that a campaign has to reach.
@@ -41,7 +38,7 @@ milestones! {
     WaitsForDeadline "wake source: a deadline", WaitsForSignal "wake source: a signal",
     WaitsForLimit "wake source: a limit", WaitsForPerson "wake source: a person",
     WaitsForChild "wake source: a child run",
-    WaitsForTurn "wake source: its turn",
+    WaitsForTurn "wake source: its turn", WaitsForReply "wake source: a reply",
 
     Start "command start", Signal "command signal", Cancel "command cancel",
     Terminate "command terminate", Pause "command pause", Resume "command resume",
@@ -63,6 +60,7 @@ milestones! {
     RunSchedule "command run schedule", TidyLimits "command tidy limits",
     JumpClock "command jump clock", SendRequest "command send request",
     WithdrawRequest "command withdraw request", Emit "command emit", SetShare "command set share",
+    RepairEntity "command repair entity", SettleOutgoing "command settle outgoing",
 
     UnknownWorkflow "refused: unknown workflow", UnknownVersion "refused: unknown version",
     VersionInUse "refused: version in use", IdConflict "refused: id conflict", KeyReused "refused: key reused",
@@ -112,6 +110,22 @@ milestones! {
     EndNoticed "a notice of a failure or a timeout", PauseNoticed "a notice of a pause",
     QuarantineNoticed "a notice of a quarantine", NoticesJoined "a list of several notices",
     NoticeDeleted "a notice deleted with its run", HandlerInTrouble "trouble of a run that handles notices",
+
+    BatchCommitted "several requests in one commit", HandlerCommitted "a commit of a handler that has awaited something",
+    HandlerFailed "a request in progress that fails or is cancelled", CommitOutdated "an outdated commit",
+    RequestPostponed "a request that waits for its handler", NoHandler "a request without a handler",
+    StatePatched "a patch of a state", StateReplaced "a state replaced by an operator",
+    RefusedByOperator "a queued request refused by an operator", HistoryCut "an entity that deletes old history",
+    EntityClosed "an entity ended by a handler", EntityIdle "an entity ended by its idle timeout",
+    EntityTerminated "an entity terminated",
+
+    HandlerSent "a request sent with a commit", SentForLater "a request sent for later",
+    SentReplied "a sent request with a reply", SentRefused "a sent request refused",
+    SentWithdrawn "a sent request withdrawn", SentUnanswered "a sent request unanswered",
+    RepliedAfterGivingUp "a reply to a request that its sender has given up", SettledAgain "an outcome relayed twice",
+    SentAgainAfterRestart "a withdrawn request sent again after a restart",
+    RequestUndone "a request undone", UndoRefused "the undo of a request refused",
+    KeyKept "a named key used again", KeyChanged "a name with a new key",
 
     Audited "a command with its requester", NewGeneration "a new generation",
     EarlierReplaced "an earlier generation replaced", FailureStored "a failed attempt stored",
@@ -409,7 +423,7 @@ impl Coverage {
             WakeSource::SerialKey => Milestone::WaitsForTurn,
             WakeSource::Held => Milestone::WaitsForPerson,
             WakeSource::Child => Milestone::WaitsForChild,
-            WakeSource::Reply => unreachable!("{NOT_GENERATED}"),
+            WakeSource::Reply => Milestone::WaitsForReply,
         });
     }
 }
@@ -423,9 +437,8 @@ fn kind_of_client_command(command: &ClientCommand) -> Milestone {
         ClientCommand::ChangeRun(RunAction::Pause, _) => Milestone::Pause,
         ClientCommand::ChangeRun(RunAction::Resume, _) => Milestone::Resume,
         ClientCommand::RetryNow(_) => Milestone::Retry,
-        ClientCommand::RepairEntity(_) | ClientCommand::SettleOutgoing(_) => {
-            unreachable!("{NOT_GENERATED}")
-        }
+        ClientCommand::RepairEntity(_) => Milestone::RepairEntity,
+        ClientCommand::SettleOutgoing(_) => Milestone::SettleOutgoing,
         ClientCommand::Attach(_) => Milestone::Attach,
         ClientCommand::SetShare(_) => Milestone::SetShare,
         ClientCommand::Advance(_) => Milestone::Advance,

@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 
 use holdfast_scheduler::{
     entry::{
-        Advance, Attach, Body, ClientCommand, Command, Emit, ExpireLeases, LeaderCommand, MoveRun,
-        OperationKind, RampVersion, RestartPoint, RestartRun, RetireVersion, ReturnLeases,
+        Advance, Attach, Body, ClientCommand, Command, Commit, Emit, ExpireLeases, LeaderCommand,
+        MoveRun, OperationKind, RampVersion, RestartPoint, RestartRun, RetireVersion, ReturnLeases,
         SaveValue, ScheduleChange, SendRequest, Start, StepResult, StepSpec, Work,
     },
     ids::{LimitName, Name},
@@ -230,8 +230,13 @@ fn describe_client_command(command: &ClientCommand) -> String {
         ClientCommand::WithdrawRequest(withdrawal) => {
             format!("withdraw request {} to {}", withdrawal.id, withdrawal.run)
         }
-        ClientCommand::RepairEntity(repair) => format!("repair {}", repair.run),
-        ClientCommand::SettleOutgoing(sent) => format!("settle a request of {}", sent.sender),
+        ClientCommand::RepairEntity(repair) => {
+            format!("repair {}: {:?}", repair.run, repair.repair)
+        }
+        ClientCommand::SettleOutgoing(sent) => format!(
+            "settle the request of {} with ticket {:?}: {:?}",
+            sent.sender, sent.key.ticket, sent.reply
+        ),
         ClientCommand::Emit(emit) => describe_emit(emit),
         ClientCommand::Signal(signal) => {
             format!("signal {} {} to {}", signal.name, signal.id, signal.run)
@@ -447,7 +452,7 @@ fn describe_operation(kind: &OperationKind) -> String {
     match kind {
         OperationKind::Step(spec) => describe_step(spec),
         OperationKind::Handle(request) => format!("handle {}", request.id),
-        OperationKind::Commit(commit) => format!("commit {} requests", commit.requests.len()),
+        OperationKind::Commit(commit) => describe_commit(commit),
         OperationKind::Child(spec) => {
             let detached = if spec.detached { ", detached" } else { "" };
             format!("child {} of {}{detached}", spec.run, spec.workflow)
@@ -493,6 +498,17 @@ fn describe_operation(kind: &OperationKind) -> String {
     }
 }
 
+fn describe_commit(commit: &Commit) -> String {
+    let mut text = format!("commit the state {:?}", commit.state);
+    for request in &commit.requests {
+        let _ = write!(text, "; {} gets {:?}", request.id, request.reply);
+        for send in &request.sends {
+            let _ = write!(text, " and sends {}", describe_step(send));
+        }
+    }
+    text
+}
+
 fn describe_step(spec: &StepSpec) -> String {
     let place = match &spec.queue {
         Some(queue) => format!("step on queue {queue}"),
@@ -504,7 +520,25 @@ fn describe_step(spec: &StepSpec) -> String {
     } else {
         ""
     };
-    format!("{place}, {:?}, limits {limits:?}{undo}", spec.certainty)
+    let key = spec
+        .key_name
+        .as_ref()
+        .map_or(String::new(), |name| format!(", key name {name}"));
+    let Some(request) = &spec.request else {
+        return format!(
+            "{place}, {:?}, limits {limits:?}{undo}{key}",
+            spec.certainty
+        );
+    };
+    let time = match request.send_after {
+        Some(delay) => format!("sent after {} ms", delay.0),
+        None => format!("timeout {:?}", spec.timeout),
+    };
+    let input = String::from_utf8_lossy(&spec.input);
+    format!(
+        "request {} {input} to {}, {time}{undo}{key}",
+        request.name, request.run
+    )
 }
 
 fn describe_reply(reply: &Reply) -> String {

@@ -33,7 +33,7 @@ const ROUNDS_PER_WORKER: u32 = 25;
 const QUEUES: [&str; 2] = ["q", "elsewhere"];
 
 impl Generator {
-    /// Continues the history without faults until every run has ended.
+    /// Continues the history without faults until every run has ended, and every request has its outcome.
     pub fn finish_all_runs(&mut self) -> Result<(), Violation> {
         (
             self.swarm.panics_per_mille,
@@ -43,7 +43,8 @@ impl Generator {
         self.delete_schedules()?;
         let mut sessions = BTreeMap::new();
         for round in 0..ROUNDS_MAX + self.rounds_to_catch_up() {
-            if self.open_runs().is_empty() {
+            if self.open_runs().iter().all(|run| is_idle_entity(run)) && self.outgoing().is_empty()
+            {
                 self.reach(Milestone::AllRunsFinished);
                 return Ok(());
             }
@@ -53,6 +54,10 @@ impl Generator {
                 }
             }
             self.pass_time(Millis(30_000))?;
+            if self.has_entities() {
+                self.relay_without_faults()?;
+                self.free_stuck_senders(round)?;
+            }
             self.resume_held_runs(round)?;
             self.confirm_stops()?;
             if self.has_leaders() {
@@ -92,7 +97,7 @@ impl Generator {
         let late = [1, 2].map(|version| (name(LATE_WORKFLOW), Version(version)));
         worker.workflows.extend(late);
         worker.protocol = large_payload::PROTOCOL;
-        let worker = self.with_event_workflows(worker);
+        let worker = self.with_accounts(self.with_event_workflows(worker));
         match self.apply_client_command(ClientCommand::Attach(worker))? {
             Reply::Attached { session, .. } => Ok(session),
             other => {
@@ -185,7 +190,11 @@ impl Generator {
                 Some(done(operation, step.attempts.lease()?.fence))
             });
             let is_last = run.steps().next().is_none() && run.is_live();
-            let end = is_last.then(|| OperationKind::Complete(payload("done")));
+            let end = match run.entity {
+                _ if !is_last => None,
+                Some(_) => self.end_requests(run),
+                None => Some(OperationKind::Complete(payload("done"))),
+            };
             self.apply_client_command(ClientCommand::Advance(Advance {
                 run: run.id.clone(),
                 fence: drive.fence,
@@ -211,7 +220,7 @@ impl Generator {
         }
         // The workflow function may be waiting for a signal or a request.
         let open = self.open_runs().into_iter().find(|open| open.id == run.id);
-        if let Some(open) = open.filter(|open| open.is_live()) {
+        if let Some(open) = open.filter(|open| open.is_live() && !open.is_between_requests()) {
             for signal in ["go", "stop"] {
                 let id = self.unique_request();
                 let payload = payload(id.as_str());
@@ -244,6 +253,10 @@ impl Generator {
         }
         Ok(())
     }
+}
+
+fn is_idle_entity(run: &Run) -> bool {
+    run.is_between_requests() && run.open_requests.list.is_empty()
 }
 
 fn done(operation: OperationNo, fence: Fence) -> StepResult {

@@ -5,6 +5,7 @@
 
 mod capacities;
 mod client_commands;
+mod entities;
 mod invalid_commands;
 mod limits;
 mod maps;
@@ -85,6 +86,7 @@ pub struct Generator {
     is_in_second_part: bool,
     has_capacities: bool,
     events: overlaps::Events,
+    entities: entities::Entities,
     sent_requests: Vec<SendRequest>,
     sent_batches: Vec<Emit>,
     /// The number of all batches, which gives each its own piece.
@@ -112,6 +114,7 @@ impl Generator {
             is_in_second_part: false,
             has_capacities: false,
             events: overlaps::Events::default(),
+            entities: entities::Entities::default(),
             sent_requests: Vec::new(),
             sent_batches: Vec::new(),
             batches: 0,
@@ -178,6 +181,13 @@ impl Generator {
         })?;
         self.now = self.now.max(self.partition_row().clock); // it may have jumped
         for effect in &applied.effects {
+            if let Effect::LeaseBegan {
+                work: Work::Run(run),
+                ..
+            } = effect
+            {
+                self.note_offer(run);
+            }
             match effect {
                 Effect::LimitWaits { limit, at } => {
                     let next = self.next_admissions.entry(limit.clone()).or_insert(*at);
@@ -257,6 +267,8 @@ impl Generator {
             (0, self.commands_of_second_part())
         } else if self.sends_events() {
             (0, self.commands_with_events())
+        } else if self.has_entities() {
+            (0, vec![self.next_remembered_command()])
         } else {
             (self.next_command_count(), Vec::new())
         };
@@ -409,7 +421,7 @@ impl Generator {
         if self.has_capacities && self.dice.chance(5) {
             return Command::Client(self.set_share());
         }
-        if self.swarm.has_schedules() && self.dice.chance(15) {
+        if self.swarm.has_schedules() && !self.has_entities() && self.dice.chance(15) {
             let command = self.schedule_command();
             return self.sometimes_audited(command);
         }

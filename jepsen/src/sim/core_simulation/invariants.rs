@@ -6,11 +6,14 @@
 
 mod capacity;
 mod children;
+mod entities;
 mod journal;
+mod keys;
 mod leases;
 mod limits;
 mod maps;
 mod order;
+mod outgoing;
 mod overlaps;
 mod payloads;
 mod replies;
@@ -39,12 +42,13 @@ use holdfast_scheduler::{
         Digest, Epoch, Fence, Generation, LimitName, Name, OperationNo, PayloadId, RequestId,
         RunId, SerialKey, SessionId, StepKey, Token,
     },
-    reply::{Advanced, JournalRow, Reply, Status},
+    reply::{Advanced, End, JournalRow, Reply, Status},
     rows::{Key, MemRows, RetentionClass, Row},
     time::Timestamp,
     values::run::FinishedRun,
     values::{
         capacity::Capacity,
+        named_key::NamedKey,
         run::{Run, Session},
         step::SavedValue,
     },
@@ -187,6 +191,30 @@ impl Observation<'_> {
         writes.any(|write| write.after.as_ref().is_some_and(has_no_details))
     }
 
+    fn deletes_data_of(&self, id: &RunId) -> bool {
+        self.deletes_details_of(id) || self.deletes_by_hand(id)
+    }
+
+    /// Whether the run exists after the entry, with more than its final status.
+    fn has_data(&self, id: &RunId) -> bool {
+        self.run(id)
+            .is_some_and(|run| !matches!(run, AnyRun::Final(run) if run.forgotten))
+    }
+
+    fn is_terminated(&self, id: &RunId) -> bool {
+        self.run(id).is_some_and(|run| match run {
+            AnyRun::Live(run) => is_terminating(&run),
+            AnyRun::Final(run) => run.end.status() == Status::Terminated,
+        })
+    }
+
+    /// A repeated call changes nothing, and is not remembered again.
+    fn has_new_call(&self) -> bool {
+        self.writes
+            .iter()
+            .any(|write| matches!(write.key, Key::Call(..)))
+    }
+
     /// Whether the start creates a run with an id whose last trace the same entry deletes.
     fn reuses_deleted_id(&self, start: &Start, reply: &Reply) -> bool {
         let is_first_generation = matches!(
@@ -210,6 +238,11 @@ impl Observation<'_> {
             Command::Leader(_) | Command::Client(_) | Command::Audited(_) => false,
         })
     }
+}
+
+/// Whether the run was terminated, and is open only until its children have ended.
+fn is_terminating(run: &Run) -> bool {
+    matches!(run.planned_end(), Some(End::Terminated { .. }))
 }
 
 /// The history of a group, as far as the invariants need it.
@@ -261,6 +294,9 @@ pub struct InvariantChecker {
     streams: BTreeMap<RunId, streams::ObservedStreams>,
     overlaps: overlaps::ObservedOverlaps,
     trouble: trouble::ObservedTrouble,
+    entities: BTreeMap<RunId, entities::ObservedEntity>,
+    outgoing: outgoing::ObservedOutgoing,
+    keys: BTreeMap<RunId, keys::ObservedKeys>,
     /// The situations that only the models of the invariants recognize, until they are counted.
     pub reached: Vec<Milestone>,
 }
@@ -307,6 +343,8 @@ struct ObservedRun {
     first_row_after_fold: u32,
     /// A restart has kept the operations before this one.
     kept_below: OperationNo,
+    /// A restart from a failure leaves out operations, and later restarts keep these gaps.
+    may_have_gaps: bool,
     /// The operations of the earlier generation that the kept rows may contain.
     earlier_operations: BTreeMap<OperationNo, ObservedOperation>,
     /// The signals that the earlier generation was not seen to receive. Its last rows may be deleted in their own entry.
@@ -342,6 +380,8 @@ struct ObservedOperation {
     /// Whether its undo runs while the run continues.
     is_undo_requested: bool,
     undo_attempts: u32,
+    /// Its idempotency key, if this follows from a name or from the request of a handler.
+    key: Option<NamedKey>,
     /// The newest value that an attempt at the step has saved.
     saved: Option<SavedValue>,
     /// The newest progress that an attempt has recorded.
@@ -375,7 +415,10 @@ enum OperationRequest {
 impl InvariantChecker {
     pub fn check(&mut self, entry: &Observation<'_>) -> Result<(), Violation> {
         self.check_clock(entry)?;
+        self.check_entities(entry)?;
         self.check_requests(entry)?;
+        self.follow_undone_keys(entry);
+        let repeated = self.check_settled(entry)?;
         self.check_streams(entry)?;
         self.check_deleted_ids(entry)?;
         self.check_turns(entry)?;
@@ -420,6 +463,8 @@ impl InvariantChecker {
                 self.check_final_state(id, write, entry)?;
             }
         }
+        self.check_outgoing(entry, repeated)?;
+        self.check_undos_of_entities(entry)?;
         self.check_ready_runs()?;
         self.check_capacities(entry)?;
         self.check_ends_of_parents(entry)?;
@@ -521,6 +566,11 @@ impl InvariantChecker {
                 // If the run was created in the same entry, the cancel may belong to the generation
                 // before it.
                 run.is_cancelled |= !created.contains(&change.run);
+                // Of an entity it cancels only one request, which may be over already.
+                run.is_cancelled &= !self
+                    .open_runs
+                    .get(&change.run)
+                    .is_some_and(|run| run.is_between_requests());
             }
         }
     }

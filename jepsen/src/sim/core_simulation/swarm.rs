@@ -232,6 +232,12 @@ impl Swarm {
         self.entries.is_multiple_of(5)
     }
 
+    /// Whether the history continues with entities, the requests that workflows send, and named keys. As with schedules,
+    /// the dice do not decide this.
+    pub fn has_entities(&self) -> bool {
+        self.entries % 5 == 2
+    }
+
     pub fn next_action(&self, dice: &mut Dice) -> Action {
         self.actions[dice.weighted(&self.weights)]
     }

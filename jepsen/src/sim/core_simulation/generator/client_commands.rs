@@ -366,7 +366,7 @@ impl Generator {
         if self.dice.chance(30) {
             let sessions = sessions(self.group());
             if let Some((session, process)) = self.dice.choose(&sessions) {
-                let worker = attach(process.as_str(), Some(*session));
+                let worker = self.with_accounts(attach(process.as_str(), Some(*session)));
                 return ClientCommand::Attach(self.with_capacity(worker));
             }
         }
@@ -389,6 +389,7 @@ impl Generator {
             let name = self.set_limit_name(limit);
             worker.limits.push((name, self.limit_spec()));
         }
+        let worker = self.with_accounts(worker);
         ClientCommand::Attach(self.with_capacity(worker))
     }
 

@@ -228,7 +228,7 @@ impl Generator {
             .map(drop)
     }
 
-    fn change_run(&mut self, action: RunAction, run: RunId) -> Result<(), Violation> {
+    pub(super) fn change_run(&mut self, action: RunAction, run: RunId) -> Result<(), Violation> {
         let change = ChangeRun {
             run,
             ..self.change()

@@ -8,7 +8,7 @@ use holdfast_scheduler::{
         OperationKind, Report, RetryPolicy, StepResult, StepSpec, TimerSpec, Warning, Withdrawal,
         WorkflowFailure,
     },
-    ids::{AdvanceNo, Digest, Fence, OperationNo, Protocol, Token},
+    ids::{AdvanceNo, Digest, Fence, OperationNo, Protocol, StepKey, Token},
     time::Millis,
     values::{
         run::{OpenKind, Run},
@@ -17,6 +17,7 @@ use holdfast_scheduler::{
 };
 
 use super::{Generator, LATE_WORKFLOW, LIMITS, name, payload, step_key};
+use crate::dice::Dice;
 
 impl Generator {
     pub(super) fn advance(&mut self) -> Option<Advance> {
@@ -62,16 +63,24 @@ impl Generator {
             operations = self.operations_on_requests(run);
             unreadable = self.unreadable_requests(run);
         }
-        operations.extend(withdrawals_and_undos(run, runs));
-        // Other folds mostly have to wait for a step, but an entity folds directly after it has handled requests.
-        if self.is_in_second_part && !run.has_unfinished_steps() && self.dice.chance(25) {
-            operations.push(OperationKind::Fold(payload("9")));
+        if self.has_entities() {
+            operations = self.operations_with_entities(run);
         } else {
-            operations.extend(self.operations(count));
+            operations.extend(withdrawals_and_undos(run, runs));
+            // Other folds mostly have to wait for a step, but an entity folds directly after it has handled requests.
+            if self.is_in_second_part && !run.has_unfinished_steps() && self.dice.chance(25) {
+                operations.push(OperationKind::Fold(payload("9")));
+            } else {
+                operations.extend(self.operations(count));
+            }
         }
         let trouble = self.dice.chance(2).then(|| self.trouble());
         // Sometimes the journal gets something that old workers cannot replay.
-        let protocol = Protocol(1 + u32::from(number.0 % 8 == 7));
+        let protocol = if self.has_entities() {
+            Protocol::ENTITIES
+        } else {
+            Protocol(1 + u32::from(number.0 % 8 == 7))
+        };
         Some(Advance {
             run: run.id.clone(),
             fence: drive.fence,
@@ -102,7 +111,7 @@ impl Generator {
     }
 
     /// This many operations, and sometimes an end or a fold after them.
-    fn operations(&mut self, count: u64) -> Vec<OperationKind> {
+    pub(super) fn operations(&mut self, count: u64) -> Vec<OperationKind> {
         let mut operations: Vec<_> = (0..count).map(|_| self.operation()).collect();
         if self.dice.chance(self.swarm.ending_percent) {
             operations.push(self.end());
@@ -112,7 +121,7 @@ impl Generator {
         operations
     }
 
-    fn operation(&mut self) -> OperationKind {
+    pub(super) fn operation(&mut self) -> OperationKind {
         if self.is_in_second_part && self.dice.chance(20) {
             return self.emit_of_function();
         }
@@ -344,6 +353,21 @@ pub(in crate::sim::core_simulation) fn next_advance(run: &Run) -> Option<Advance
     Some(AdvanceNo(last.map_or(1, |last| last.number.0 + 1)))
 }
 
+/// After a restart, only the same request may get the ID of an earlier one.
+fn digest_of(kind: &OperationKind) -> Digest {
+    let OperationKind::Step(StepSpec {
+        request: Some(spec),
+        input,
+        key_name,
+        ..
+    }) = kind
+    else {
+        return Digest(0);
+    };
+    let text = format!("{} {} {input:?} {key_name:?}", spec.run, spec.name);
+    Digest(Dice::new(0).stream(&text).next_u64())
+}
+
 /// Numbers operations as the next ones of the run.
 pub(in crate::sim::core_simulation) fn next_operations(
     run: &Run,
@@ -351,10 +375,18 @@ pub(in crate::sim::core_simulation) fn next_operations(
 ) -> Vec<Operation> {
     let mut next = run.next_operation;
     let operations = kinds.into_iter().map(|kind| {
+        // The keys of a handler follow from the occurrence, so each of its calls has another one.
+        let occurrence = run
+            .entity
+            .as_ref()
+            .map_or(0, |entity| next.0 - entity.first_operation.0);
         let operation = Operation {
             number: next,
-            key: step_key(next.0),
-            digest: Digest(0),
+            key: StepKey {
+                occurrence,
+                ..step_key(next.0)
+            },
+            digest: digest_of(&kind),
             kind,
         };
         next = operation.next_number();

@@ -18,6 +18,7 @@ use holdfast_scheduler::{
 
 use super::{
     super::{
+        coverage::Milestone,
         recording_rows::Write,
         violation::{Violation, require},
     },
@@ -34,6 +35,10 @@ impl InvariantChecker {
         entry: &Observation<'_>,
     ) -> Result<(), Violation> {
         let Some(Row::Journal(row)) = &write.after else {
+            if self.is_history_of_entity(&write.key) {
+                self.reached.push(Milestone::HistoryCut);
+                return Ok(());
+            }
             // The journal may be deleted with everything else about an old generation. The next
             // generation may begin in the same entry.
             let is_over = |run: &ObservedRun| run.ended.is_some() || run.generation > generation;
@@ -104,6 +109,19 @@ impl InvariantChecker {
         Ok(())
     }
 
+    /// Whether this journal row belongs to a request that an open entity has finished.
+    fn is_history_of_entity(&self, key: &Key) -> bool {
+        let Key::Journal(id, generation, seq) = key else {
+            return false;
+        };
+        let run = self
+            .open_runs
+            .get(id)
+            .filter(|run| run.generation == *generation);
+        run.and_then(|run| run.entity.as_ref())
+            .is_some_and(|entity| *seq < entity.first_row)
+    }
+
     /// Whether a run has dropped a part of its journal. Rows that undos need stay until the run ends.
     fn has_folded(&self, id: &RunId, entry: &Observation<'_>) -> bool {
         let is_fold = |operation: &Operation| matches!(operation.kind, OperationKind::Fold(_));
@@ -130,7 +148,10 @@ impl InvariantChecker {
         };
         if let Some(Row::Finished(before)) = &write.before {
             let is_being_deleted = entry.has_delete() && has_fewer_starts(before, finished);
-            if is_being_deleted || is_same_end(before, finished) {
+            if is_being_deleted
+                || is_same_end(before, finished)
+                || has_dropped_undo(before, finished, entry)
+            {
                 return Ok(());
             }
             let is_expired = entry.has_collect(|collect| has_expired(before, collect));
@@ -283,7 +304,7 @@ fn check_deliveries(run: &mut ObservedRun, id: &RunId, row: &JournalRow) -> Resu
     let is_end = |operation: &Operation| {
         matches!(
             operation.kind,
-            OperationKind::Complete(_) | OperationKind::Fail { .. }
+            OperationKind::Complete(_) | OperationKind::Commit(_) | OperationKind::Fail { .. }
         )
     };
     if let Some(seen) = row.seen
@@ -398,6 +419,9 @@ fn check_undone(run: &ObservedRun, id: &RunId, number: OperationNo) -> Result<()
 fn keep_row(run: &mut ObservedRun, id: &RunId, row: &JournalRow) -> Result<(), Violation> {
     for operation in &row.operations {
         let number = operation.number;
+        if run.may_have_gaps {
+            run.next_operation = run.next_operation.max(number.0);
+        }
         let earlier = run.earlier_operations.remove(&number);
         let has_begun_undo = |earlier: &ObservedOperation| {
             let is_unused = earlier.withdrawn_by.is_some_and(|by| by < run.kept_below);
@@ -413,11 +437,18 @@ fn keep_row(run: &mut ObservedRun, id: &RunId, row: &JournalRow) -> Result<(), V
             (kept.attempts, kept.needs_undo) = (earlier.attempts, earlier.needs_undo);
             kept.newest_fence = earlier.newest_fence;
             kept.received = earlier.received;
+            kept.key = earlier.key;
             let given_back_by = earlier.given_back_by;
             kept.given_back_by = given_back_by.filter(|by| *by < run.kept_below);
         }
     }
-    for (number, outcome) in &row.outcomes {
+    // A map may go on with the outputs that it has.
+    let items = row.items.iter().flat_map(|items| &items.outcomes);
+    for (item, _) in items.clone() {
+        run.operations
+            .insert(*item, ObservedOperation::new(OperationRequest::Other));
+    }
+    for (number, outcome) in row.outcomes.iter().chain(items) {
         if let Some(operation) = run.operations.get_mut(number) {
             operation.outcome = Some(row.position);
             operation.is_done |= matches!(outcome, Outcome::Done(_));
@@ -498,6 +529,9 @@ fn check_operation(
         "run {id} uses key {} twice",
         operation.key
     );
+    if let OperationKind::Commit(_) = &operation.kind {
+        run.step_keys.clear();
+    }
     if let OperationKind::Withdraw(withdrawal) = &operation.kind {
         withdraw(run, operation.number, withdrawal, row);
     }
@@ -554,7 +588,8 @@ fn request_of(operation: &Operation, row: &JournalRow) -> OperationRequest {
 
 fn has_expired(run: &FinishedRun, collect: &CollectExpiredRuns) -> bool {
     let class = match run.end {
-        End::Completed(_) => RetentionClass::Completed,
+        // An entity is kept like a failed run, for the IDs of its requests.
+        End::Completed(_) if run.entity_state.is_none() => RetentionClass::Completed,
         _ => RetentionClass::Failed,
     };
     run.ended_steadily() < collect.cutoff(class, &run.workflow)
@@ -567,6 +602,18 @@ fn has_fewer_starts(before: &FinishedRun, after: &FinishedRun) -> bool {
         ..before.clone()
     };
     after.merged_starts < before.merged_starts && rest == *after
+}
+
+/// Whether a terminated run has only learned that a request needs no undo after a restart.
+fn has_dropped_undo(before: &FinishedRun, after: &FinishedRun, entry: &Observation<'_>) -> bool {
+    let mut rest = before.clone();
+    if let (Some(data), Some(left)) = (&mut rest.restart, &after.restart) {
+        data.undos
+            .retain(|undo| !undo.is_request || left.undos.contains(undo));
+    }
+    let mut commands = entry.client_commands();
+    commands.any(|(command, _)| matches!(command, ClientCommand::SettleOutgoing(_)))
+        && rest == *after
 }
 
 /// Whether an ended run differs only as it may: the data of its parent was deleted, or its function has requested

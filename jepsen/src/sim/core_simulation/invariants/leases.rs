@@ -87,7 +87,8 @@ impl InvariantChecker {
             return Ok(());
         };
         let (old_leases, new_leases) = (leases_of(before), leases_of(after));
-        if self.run_mut(id, generation).is_some() {
+        if let Some(observed) = self.run_mut(id, generation) {
+            observed.is_cancelled &= !after.is_some_and(|run| run.is_between_requests());
             let ended = old_leases
                 .iter()
                 .filter(|lease| !new_leases.contains(lease));
@@ -297,12 +298,12 @@ fn check_attempt(
     Ok(())
 }
 
-/// Undos run newest step first, and only after the step itself has ended.
-fn begin_undo(
-    observed: &mut ObservedRun,
+/// Undos run newest step first.
+pub(super) fn check_order_of_undos(
+    observed: &ObservedRun,
     run: &Run,
     number: OperationNo,
-) -> Result<LeaseKind, Violation> {
+) -> Result<(), Violation> {
     let id = &run.id;
     let ending = observed.ending;
     let is_due = |operation: &ObservedOperation| match run.resume_state() {
@@ -319,6 +320,17 @@ fn begin_undo(
             "operation {number} of run {id} is undone before the newer operation {newer}"
         );
     }
+    Ok(())
+}
+
+/// An undo runs only after the step itself has ended.
+fn begin_undo(
+    observed: &mut ObservedRun,
+    run: &Run,
+    number: OperationNo,
+) -> Result<LeaseKind, Violation> {
+    let id = &run.id;
+    check_order_of_undos(observed, run, number)?;
     let Some(operation) = observed.operations.get_mut(&number) else {
         return Ok(LeaseKind::Undo(number));
     };
@@ -354,6 +366,7 @@ impl ObservedOperation {
             withdrawn_by: None,
             is_undo_requested: false,
             undo_attempts: 0,
+            key: None,
             saved: None,
             progress: None,
             outputs: Vec::new(),
@@ -373,7 +386,7 @@ impl ObservedOperation {
         self.needs_undo |= self.has_undo() && self.attempts > 0;
     }
 
-    fn has_undo(&self) -> bool {
+    pub(super) fn has_undo(&self) -> bool {
         self.step().is_some_and(|spec| spec.undo.is_some())
     }
 

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use holdfast_scheduler::{
     entry::{
         Advance, AnswerKind, AnswerWait, AttemptOutcome, Audited, Body, ChangeRun, ClientCommand,
-        Command, CompleteStep, IfEnded, Operation, RetryNow, RunAction, SaveValue, Start,
-        StatedOutcome, StepResult, StepSelector,
+        Command, CompleteStep, IfEnded, Operation, RestartPoint, RestartRun, RetryNow, RunAction,
+        SaveValue, Start, StatedOutcome, StepResult, StepSelector,
     },
     ids::{Digest, Fence, Generation, Name, OperationNo, RequestId, RunId, SessionId},
     reply::{Advanced, Rejected, Reply, Reported, Status},
@@ -90,7 +90,7 @@ impl InvariantChecker {
                 }
             }
             (ClientCommand::RestartRun(restart), _) => {
-                self.check_restart(&restart.run, reply, entry)?;
+                self.check_restart(restart, reply, entry)?;
             }
             (ClientCommand::ChangeRun(RunAction::Cancel, change), Reply::Changed(_)) => {
                 self.request_end(&change.run, Status::Cancelled);
@@ -293,10 +293,11 @@ impl InvariantChecker {
     /// A restart begins the next generation with rows of the earlier one.
     fn check_restart(
         &mut self,
-        id: &RunId,
+        restart: &RestartRun,
         reply: &Reply,
         entry: &Observation<'_>,
     ) -> Result<(), Violation> {
+        let id = &restart.run;
         let Reply::Started {
             generation,
             created: true,
@@ -325,6 +326,7 @@ impl InvariantChecker {
         let mut restarted = ObservedRun {
             kept_rows,
             kept_below,
+            may_have_gaps: restart.from == RestartPoint::Failure || earlier.may_have_gaps,
             signals_taken: earlier.signals_taken,
             earlier_operations: earlier.operations,
             earlier_signals: earlier.buffered_signals,
@@ -358,7 +360,8 @@ impl InvariantChecker {
             "generation {generation} of run {id} comes after generation {last}"
         );
         let did_nothing = run.is_some_and(|run| run.next_seq <= 1);
-        let is_requested = [IfEnded::NewGeneration, IfEnded::RetryFailed].contains(&if_ended);
+        let is_requested = [IfEnded::NewGeneration, IfEnded::RetryFailed].contains(&if_ended)
+            || run.is_some_and(|run| run.is_entity() && run.ended == Some(Status::Completed));
         require!(
             last.0 == 0 || did_nothing || is_requested,
             "S3",
@@ -576,6 +579,7 @@ impl ObservedRun {
             first_row_after_fold: 0,
             earlier_signals: BTreeMap::new(),
             kept_below: OperationNo(0),
+            may_have_gaps: false,
             earlier_operations: BTreeMap::new(),
             parent: None,
             output: None,

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_scheduler::{
     bounds,
     effect::Effect,
-    entry::{ClientCommand, IfEnded, OperationKind, RunAction, SendRequest},
+    entry::{ClientCommand, EntityRepair, IfEnded, OperationKind, RunAction, SendRequest},
     ids::{FeatureLevel, RequestId, RunId},
     reply::{JournalRow, Outcome, Reply, Status},
     rows::{Key, Row},
@@ -55,6 +55,11 @@ impl InvariantChecker {
                 _ => {}
             }
         }
+        if let Some(repair) = entry.repair()
+            && let EntityRepair::RefuseRequest(id) = &repair.repair
+        {
+            self.inbox(&repair.run).refuse_if_queued(id, &repair.reason);
+        }
         for (id, _, row) in entry.new_journal_rows() {
             if let Some(inbox) = self.requests.inboxes.get_mut(id) {
                 follow_row(inbox, row, entry);
@@ -79,7 +84,7 @@ impl InvariantChecker {
         inboxes.try_for_each(|(id, inbox)| check_states(id, inbox, entry))
     }
 
-    fn inbox(&mut self, id: &RunId) -> &mut Inbox {
+    pub(super) fn inbox(&mut self, id: &RunId) -> &mut Inbox {
         let inbox = self.requests.inboxes.entry(id.clone());
         inbox.or_insert_with(|| {
             let mut inbox = Inbox::default();
@@ -90,7 +95,9 @@ impl InvariantChecker {
 
     fn follow_request(&mut self, send: &SendRequest, reply: &Reply) -> Result<(), Violation> {
         let (run, id) = (&send.run, &send.id);
-        let is_open = self.open_runs.contains_key(run);
+        // An earlier request of the same entry may have started the run.
+        let is_open =
+            self.open_runs.contains_key(run) || self.inbox(run).open_requests().next().is_some();
         let ended = self.runs.get(run).and_then(|run| run.ended);
         let level = self.requests.level;
         let inbox = self.inbox(run);
@@ -213,6 +220,14 @@ fn follow_row(inbox: &mut Inbox, row: &JournalRow, entry: &Observation<'_>) {
             OperationKind::Reply { id, reply } => inbox.reply(id, reply),
             OperationKind::Withdraw(withdrawal) => inbox.withdraw_receives(&withdrawal.waits),
             OperationKind::Fold(_) => inbox.fold(),
+            OperationKind::Handle(request) => inbox.handle(&request.id, operation.number),
+            OperationKind::Commit(commit) => {
+                for request in &commit.requests {
+                    if let Some(reply) = &request.reply {
+                        inbox.reply(&request.id, reply);
+                    }
+                }
+            }
             _ => {}
         }
     }

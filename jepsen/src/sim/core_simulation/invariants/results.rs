@@ -120,6 +120,14 @@ impl InvariantChecker {
                 });
                 (change, waits)
             }
+            ClientCommand::ChangeRun(RunAction::Cancel, change)
+                if self
+                    .entities
+                    .get(&change.run)
+                    .is_some_and(|entity| entity.in_progress.is_none()) =>
+            {
+                (change, true)
+            }
             ClientCommand::ChangeRun(RunAction::Cancel | RunAction::Terminate, change) => {
                 (change, *status == Status::Undoing || status.is_final())
             }
@@ -129,13 +137,8 @@ impl InvariantChecker {
         let id = &change.run;
         let open = self.open_runs.get(id).map(|run| run.status());
         let current = open.or_else(|| self.runs.get(id)?.ended);
-        // A repeated call changes nothing, and is not remembered again.
-        let is_new = entry
-            .writes
-            .iter()
-            .any(|write| matches!(write.key, Key::Call(..)));
         require!(
-            current == Some(*status) && (has_happened || !is_new),
+            current == Some(*status) && (has_happened || !entry.has_new_call()),
             "S1",
             "run {id} is {current:?} after {command:?} with the reply {status:?}"
         );
@@ -230,6 +233,15 @@ pub(super) fn check_source(
         return Ok(());
     };
     let is_known = match &operation.request {
+        // Nothing waits for the reply to a send.
+        OperationRequest::Step(step)
+            if step
+                .request
+                .as_ref()
+                .is_some_and(|spec| spec.send_after.is_some()) =>
+        {
+            output == "null"
+        }
         OperationRequest::Step(_) => run.has_returned(number, output),
         // A detached child has no output for its parent.
         OperationRequest::Child(child) => {
@@ -254,6 +266,7 @@ pub(super) fn check_source(
 pub(super) fn check_cause(run: &ObservedRun, finished: &FinishedRun) -> Result<(), Violation> {
     let (id, end) = (&finished.id, &finished.end);
     let has_cause = match end {
+        End::Completed(_) if run.is_entity() => true, // `entities` checks this
         End::Completed(output) => run.output.as_ref() == Some(output),
         End::Failed { .. } => true,
         End::Cancelled(_) | End::Terminated { .. } => {

@@ -59,7 +59,7 @@ pub struct KnownRequest {
 
 impl KnownRequest {
     /// Whether no function has kept it, and a start may bring it to another generation.
-    fn may_be_sent_again(&self) -> bool {
+    pub fn may_be_sent_again(&self) -> bool {
         matches!(self.outcome, Some(RequestOutcome::NotReceived(_))) && !self.has_started_run
     }
 }
@@ -121,12 +121,24 @@ impl Inbox {
 
     /// A withdrawal counts only if the request could still reach a function.
     pub fn withdraw(&mut self, id: &RequestId) {
-        let mut open = self.open.iter();
-        let is_queued = open.any(|open| open.id == *id && open.receive.is_none());
         let known = self.known.get(id);
-        if is_queued || known.is_none_or(KnownRequest::may_be_sent_again) {
+        if self.is_queued(id) || known.is_none_or(KnownRequest::may_be_sent_again) {
             self.settle(id, RequestOutcome::Withdrawn);
         }
+    }
+
+    /// An operator refuses a request to an entity. One that is in progress gets its refusal after its undos.
+    pub fn refuse_if_queued(&mut self, id: &RequestId, reason: &str) {
+        if self.is_queued(id) {
+            let (code, message) = ("CANCELLED".to_owned(), reason.to_owned());
+            self.settle(id, RequestOutcome::Refused { code, message });
+            self.reached.push(Milestone::RefusedByOperator);
+        }
+    }
+
+    fn is_queued(&self, id: &RequestId) -> bool {
+        let mut open = self.open.iter();
+        open.any(|open| open.id == *id && open.receive.is_none())
     }
 }
 
@@ -135,6 +147,13 @@ impl Inbox {
     pub fn receive(&mut self, receive: OperationNo, names: Vec<Name>) {
         self.waiting.insert(receive, names);
         self.hand_out();
+    }
+
+    /// An entity begins a request.
+    pub fn handle(&mut self, id: &RequestId, operation: OperationNo) {
+        if let Some(open) = self.open.iter_mut().find(|open| open.id == *id) {
+            open.receive = Some(operation);
+        }
     }
 
     /// Only the first reply counts.
@@ -224,6 +243,10 @@ impl Inbox {
     /// The requests that the current entry has to write to the journal, each with its receive.
     pub fn received_requests(&self) -> impl Iterator<Item = (&OperationNo, &Outcome)> {
         self.delivered.iter().chain(&self.handed)
+    }
+
+    pub fn open_ids(&self) -> Vec<RequestId> {
+        self.open.iter().map(|open| open.id.clone()).collect()
     }
 
     /// The name of each open request, and the receive that has got it.

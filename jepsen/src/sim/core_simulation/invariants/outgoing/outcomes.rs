@@ -1,0 +1,230 @@
+//! Follows the outcome of a request from its receiver through the relay to the journal of its sender.
+
+use holdfast_codec::wire::relay;
+use holdfast_scheduler::{
+    entry::{ClientCommand, RequestReply},
+    ids::{OperationNo, RequestId, RunId},
+    reply::{Outcome, Rejected, Reply},
+    rows::{Key, TypedRows},
+    values::{outgoing::OutgoingRequest, request::RequestOutcome},
+};
+
+use super::{
+    InvariantChecker, Milestone, Observation, Sent, Violation, is_awaited, leaves, require,
+};
+use crate::sim::core_simulation::accounts::NAMESPACE;
+
+impl InvariantChecker {
+    /// This needs the runs as they were before the entry. Returns a request that has to be sent again.
+    pub(in super::super) fn check_settled(
+        &mut self,
+        entry: &Observation<'_>,
+    ) -> Result<Option<Sent>, Violation> {
+        self.note_exceptions(entry);
+        let Some((ClientCommand::SettleOutgoing(settle), Reply::Done)) =
+            entry.client_commands().next()
+        else {
+            return self.check_no_outcomes(entry).map(|()| None);
+        };
+        let Some(sent) = self.outgoing.in_flight.remove(&settle.key) else {
+            self.reached.push(Milestone::SettledAgain);
+            return self.check_no_outcomes(entry).map(|()| None);
+        };
+        let (request, reply) = (&sent.request, &settle.reply);
+        require!(
+            matches!(entry.rows.outgoing(settle.key), Ok(None)),
+            "outgoing",
+            "{request:?} is settled, but still has its row"
+        );
+        self.check_receiver(request, reply)?;
+        if request.undo_attempt.is_some() {
+            self.follow_undo(&sent, reply, entry);
+            return self.check_no_outcomes(entry).map(|()| None);
+        }
+        if matches!(code_of(reply), Some("TIMED_OUT" | "RUN_ENDED")) {
+            self.spend_key(&request.sender, request.source.named, entry);
+        }
+        self.check_sender(sent, reply, entry)
+    }
+
+    fn note_exceptions(&mut self, entry: &Observation<'_>) {
+        let outgoing = &mut self.outgoing;
+        match entry.client_commands().next() {
+            Some((ClientCommand::WithdrawRequest(call), Reply::Rejected(_)))
+                if !entry.has_data(&call.run) =>
+            {
+                outgoing
+                    .forgotten
+                    .insert((call.run.clone(), call.id.clone()));
+            }
+            Some((
+                ClientCommand::SendRequest(call),
+                Reply::Rejected(Rejected::KeyReused { .. }),
+            )) => {
+                outgoing
+                    .conflicting
+                    .insert((call.run.clone(), call.id.clone()));
+            }
+            _ => {}
+        }
+        for write in entry.writes {
+            if let (Key::Request(run, id), None) = (&write.key, &write.after) {
+                outgoing.forgotten.insert((run.clone(), id.clone()));
+            }
+        }
+    }
+
+    /// The relay reports what the model of the receiver has, and only once this is final.
+    fn check_receiver(
+        &mut self,
+        request: &OutgoingRequest,
+        reply: &RequestReply,
+    ) -> Result<(), Violation> {
+        let call = (request.spec.run.clone(), id_of(request));
+        let code = code_of(reply);
+        if self.outgoing.forgotten.contains(&call)
+            || (code == Some("REFUSED") && self.outgoing.conflicting.contains(&call))
+        {
+            return Ok(());
+        }
+        let (run, id) = &call;
+        let known = self
+            .inbox(run)
+            .known
+            .get(id)
+            .filter(|known| !known.may_be_sent_again());
+        let outcome = known.and_then(|known| known.outcome.clone());
+        let (is_same, milestone) = match outcome.clone() {
+            Some(RequestOutcome::Replied(value)) => {
+                (*reply == RequestReply::Value(value), Milestone::SentReplied)
+            }
+            Some(RequestOutcome::Refused { code, message }) => (
+                *reply == RequestReply::Refusal { code, message },
+                Milestone::SentRefused,
+            ),
+            Some(RequestOutcome::Withdrawn | RequestOutcome::NotReceived(_)) => (
+                matches!(code, Some("TIMED_OUT" | "RUN_ENDED" | "NOT_FOUND")),
+                Milestone::SentWithdrawn,
+            ),
+            Some(RequestOutcome::Unanswered(_) | RequestOutcome::UnansweredAtFold) => {
+                (code == Some("UNANSWERED"), Milestone::SentUnanswered)
+            }
+            None => {
+                let description = format!(
+                    "request {id} was settled with {reply:?}, but {run} may still handle it"
+                );
+                return Err(Violation::new("outgoing", description));
+            }
+        };
+        require!(
+            is_same,
+            "outgoing",
+            "request {id} was settled with {reply:?}, but has the outcome {outcome:?} at {run}"
+        );
+        self.reached.push(milestone);
+        Ok(())
+    }
+
+    fn follow_undo(&mut self, sent: &Sent, reply: &RequestReply, entry: &Observation<'_>) {
+        let id = &sent.request.sender;
+        if let Some((generation, number)) = sent.operation
+            && !entry.is_terminated(id)
+            && let Some(run) = self.run_mut(id, generation)
+            && let Some(operation) = run.operations.get_mut(&number)
+        {
+            if code_of(reply).is_some() {
+                operation.undo_attempts = 0;
+                self.reached.push(Milestone::UndoRefused);
+            } else {
+                operation.needs_undo = false;
+                let key = operation.key;
+                self.spend_key(id, key, entry);
+                self.reached.push(Milestone::RequestUndone);
+            }
+        }
+    }
+
+    /// The sender gets exactly this outcome. It may miss only the refusal of a request that it has given up.
+    fn check_sender(
+        &mut self,
+        sent: Sent,
+        reply: &RequestReply,
+        entry: &Observation<'_>,
+    ) -> Result<Option<Sent>, Violation> {
+        let Some((generation, number)) = sent.operation else {
+            return self.check_no_outcomes(entry).map(|()| None);
+        };
+        let id = &sent.request.sender;
+        let is_ending = self.open_runs.get(id).is_none_or(|run| run.is_ending());
+        let run = self.run_mut(id, generation);
+        let operation = run.and_then(|run| run.operations.get_mut(&number));
+        let operation = operation.expect("the sender has this operation");
+        let is_given_up = is_ending || operation.withdrawn_by.is_some();
+        if let RequestReply::Value(value) = reply {
+            operation.outputs.push(value.clone());
+            operation.needs_undo = operation.has_undo();
+            self.reached
+                .extend(is_given_up.then_some(Milestone::RepliedAfterGivingUp));
+        }
+        let got = self.outcomes_of_requests(entry);
+        let is_right = match (&got[..], reply) {
+            ([], _) if entry.is_terminated(id) => true,
+            ([], RequestReply::Refusal { .. }) if is_given_up => true,
+            ([], _) if generation.0 > 1 && code_of(reply) == Some("TIMED_OUT") => {
+                return Ok(Some(sent));
+            }
+            ([(run, operation, outcome)], _) if (*run, *operation) == (id, number) => match outcome
+            {
+                Outcome::Done(value) => *reply == RequestReply::Value(value.clone()),
+                Outcome::Failed { code, .. } => code_of(reply) == Some(code),
+                _ => is_given_up && code_of(reply).is_some(),
+            },
+            _ => false,
+        };
+        require!(
+            is_right,
+            "outgoing",
+            "request {number} of run {id} was settled with {reply:?}, but the journals got {got:?}"
+        );
+        Ok(None)
+    }
+
+    fn check_no_outcomes(&self, entry: &Observation<'_>) -> Result<(), Violation> {
+        let got = self.outcomes_of_requests(entry);
+        require!(
+            got.is_empty(),
+            "outgoing",
+            "the outcomes {got:?} do not come from the receivers"
+        );
+        Ok(())
+    }
+
+    /// The outcomes that the entry has given to awaited requests.
+    fn outcomes_of_requests<'a>(
+        &self,
+        entry: &'a Observation<'_>,
+    ) -> Vec<(&'a RunId, OperationNo, &'a Outcome)> {
+        let mut outcomes = Vec::new();
+        for (id, generation, row) in entry.new_journal_rows() {
+            let run = self.runs.get(id).filter(|run| run.generation == generation);
+            for (number, outcome) in &row.outcomes {
+                let step = run.and_then(|run| run.operations.get(number)?.step());
+                if step.is_some_and(|step| is_awaited(step) && leaves(id, step)) {
+                    outcomes.push((id, *number, outcome));
+                }
+            }
+        }
+        outcomes
+    }
+}
+
+pub(super) fn id_of(request: &OutgoingRequest) -> RequestId {
+    RequestId::from_stored(&relay::message(NAMESPACE, request).request_id)
+}
+
+fn code_of(reply: &RequestReply) -> Option<&str> {
+    match reply {
+        RequestReply::Value(_) => None,
+        RequestReply::Refusal { code, .. } => Some(code),
+    }
+}
