@@ -19,26 +19,32 @@ class Marked(str):
     """The JSON of a value that release 0.2.0 writes in another way."""
 
 
-class Stripped(str):
-    """The JSON of a value that release 0.3.0 writes with the fields that its type does not keep."""
+class WithAlternative(str):
+    """The JSON of a value with fields that its type does not keep. Whether it has them depends on the sender."""
 
-    whole: str
+    alternative: str
+
+
+def _or_else(text: str, alternative: str) -> str:
+    first = WithAlternative(text)
+    first.alternative = alternative
+    return first
 
 
 def repeatable(encoded: Encoded) -> str:
     whole = Marked(encoded.whole_text) if encoded.is_new_form else encoded.whole_text
-    if encoded.text == whole:
+    if encoded.kept_text == whole:
         return whole
-    stripped = Stripped(encoded.text)
-    stripped.whole = whole
-    return stripped
+    # The whole text always comes last, because that of release 0.2.0 follows from it.
+    kept = _or_else(encoded.kept_text, whole)
+    return kept if encoded.text == kept else _or_else(whole, kept)
 
 
 def as_released(call: Any, refusal: ClientError) -> Any:
     """Returns the call as the release before has sent it, if that may avoid its refusal, and otherwise None."""
     if refusal.code not in _CONFLICTS:
         return None
-    released = _replaced(call, Stripped, lambda text: text.whole)
+    released = _replaced(call, WithAlternative, lambda text: text.alternative)
     if released == call and "request" not in call:  # release 0.2.0 has no requests to runs
         released = _replaced(call, Marked, lambda text: dumps(_unmarked(loads(text))))
     return None if released == call else released
@@ -47,7 +53,7 @@ def as_released(call: Any, refusal: ClientError) -> Any:
 def warn_of_repeat() -> None:
     warn_once(
         "a call counts as a repeat, although the first one had its value as an earlier release sends it: without time "
-        "zones and unset fields, or with fields that its type does not name; the run has the first value"
+        "zones and unset fields, or with or without fields that its type does not name; the run has the first value"
     )
 
 

@@ -73,6 +73,32 @@ def test_a_field_that_the_type_does_not_name_is_not_stored(hint: Any, row: Any) 
     assert json.loads(encode(row)) == ROW
 
 
+@pytest.mark.parametrize(
+    ("settings", "stored", "warning"),
+    [
+        (["", "1"], ADA, "are not stored; to store them, set HOLDFAST_STORE_ALL_FIELDS=1"),
+        (["1", ""], ROW, "the cluster still stores"),
+    ],
+)
+def test_a_variable_stores_such_fields_and_a_call_is_a_repeat_with_and_without_it(
+    holdfast: Cluster, caplog: Log, monkeypatch: pytest.MonkeyPatch, settings: list[str], stored: object, warning: str
+) -> None:
+    @hf.workflow
+    async def look_up(cx: hf.Cx, _: User) -> User:
+        return UserRow(**ROW)
+
+    holdfast.serve(look_up)
+    monkeypatch.setenv("HOLDFAST_STORE_ALL_FIELDS", settings[0])
+    assert holdfast.start(look_up, "run", UserRow(**ROW)).result() == User("Ada")
+    assert holdfast.run("run").result() == stored
+    assert warning in warnings_in(caplog)
+
+    monkeypatch.setenv("HOLDFAST_STORE_ALL_FIELDS", settings[1])
+    holdfast.start(look_up, "run", UserRow(**ROW))
+    with pytest.raises(hf.ClientError, match="HF2001"):
+        holdfast.start(look_up, "run", UserRow("Bo", "secret"))
+
+
 class Title(pydantic.BaseModel):
     text: str = ""
 

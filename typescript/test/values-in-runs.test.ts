@@ -370,7 +370,7 @@ test("the inputs that a workflow passes on are stored whole, so a run replays wi
   }
   assert.deepEqual(await run.result(), Array(9).fill(row));
   assert.match(warnings.join(), /input of step echo: passwordHash is stored, although/);
-  assert.doesNotMatch(warnings.join(), /passwordHash is left out/);
+  assert.doesNotMatch(warnings.join(), /passwordHash is not stored/);
 });
 
 test("a stripped field does not change the key of a step, in a restart or in a run that begins again", async (t) => {
@@ -392,6 +392,27 @@ test("a stripped field does not change the key of a step, in a restart or in a r
   await run.result();
   await (await holdfast.start(paying, "second")).result();
   assert.deepEqual(keys.slice(1), [keys[0], keys[0]?.replace("first", "second")]);
+});
+
+test("a variable stores the stripped fields, and a call is a repeat with and without it", async (t) => {
+  t.after(() => delete process.env.HOLDFAST_STORE_ALL_FIELDS);
+  const lookUp = workflow("look-up", { input: z.array(User), output: User }, async () => row);
+  const { holdfast, warnings } = await serve(t, [lookUp]);
+  for (const [id, settings, stored] of [
+    ["all", ["1", ""], row],
+    ["few", ["", "1"], ada],
+  ] as const) {
+    process.env.HOLDFAST_STORE_ALL_FIELDS = settings[0];
+    assert.deepEqual(await (await holdfast.start(lookUp, id, [row])).result(), ada);
+    assert.deepEqual(await holdfast.run(id).result(), stored);
+    for (const setting of settings) {
+      process.env.HOLDFAST_STORE_ALL_FIELDS = setting;
+      await holdfast.start(lookUp, id, [row]);
+      await holdfast.collect(lookUp, `${id}~1`, row, { serialKey: id, maxItems: 1, maxWait: "1s" });
+      await assert.rejects(holdfast.start(lookUp, id, [{ ...row, name: "Bo" }]), { kind: "id_conflict" });
+    }
+  }
+  assert.match(warnings.join(), /output of workflow look-up: passwordHash is stored, although/);
 });
 
 test("a call that was first sent with stripped fields still counts as a repeat", async (t) => {

@@ -345,7 +345,9 @@ describe("with a schema", () => {
         people,
         "the guests",
       );
-    assert.deepEqual(warnings, ["the guests: [0].age is left out, because the schema does not have it"]);
+    assert.deepEqual(warnings, [
+      "the guests: [0].age is not stored, because the schema does not have it; to store it, set HOLDFAST_STORE_ALL_FIELDS=1",
+    ]);
   });
 
   test("a default fills a missing field, and one that varies is named", (t) => {

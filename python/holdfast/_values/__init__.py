@@ -13,7 +13,7 @@ from typing import Any
 
 from .._context import warn_once
 from .build import OWN_CLASS, converter_for
-from .check import Encoded, decode, encode, read_exactly
+from .check import STORE_ALL_FIELDS, Encoded, decode, encode, read_exactly
 from .converter import Converter
 from .errors import BadValue
 from .hints import BadHint
@@ -60,8 +60,12 @@ def send(what: str, value: object, converter: Converter, *, has_codec: bool) -> 
 
 def warn_of_losses(what: str, encoded: Encoded, *, is_whole: bool = False) -> None:
     """`is_whole` says that the caller sends `whole_text`."""
-    stores_more = is_whole and encoded.text != encoded.whole_text
-    note = "; the cluster still stores the fields that the type does not name" if stores_more else ""
+    if encoded.kept_text == encoded.whole_text:
+        note = ""
+    elif is_whole or encoded.text == encoded.whole_text:
+        note = "; the cluster still stores the fields that the type does not name"
+    else:
+        note = f"; the fields that the type does not name are not stored; to store them, set {STORE_ALL_FIELDS}=1"
     warnings = [f"{what} loses something on its way: {loss}{note}" for loss in encoded.losses]
     warnings += [f"{what} loses something on its way: {loss}" for loss in encoded.lost_attributes]
     warnings += [f"{what} is sent, although {flaw}" for flaw in encoded.flaws]

@@ -1,6 +1,7 @@
 """`encode` and `decode`, and the check that a value arrives as it is sent."""
 
 import json
+import os
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, NamedTuple
@@ -12,6 +13,7 @@ from .halves import flaws_of_halves, has_halves, well_formed
 from .kept import kept_text
 from .plain import TOO_DEEP, Writing, dumps, loads
 
+STORE_ALL_FIELDS = "HOLDFAST_STORE_ALL_FIELDS"
 _LOSSES_MAX = 5
 
 
@@ -26,6 +28,8 @@ class Encoded(NamedTuple):
     """They may be caches, so they never are a reason for a refusal."""
     whole_text: str
     """It also has the fields that the type does not keep. Release 0.3.0 always sends this text."""
+    kept_text: str
+    """It lacks these fields. `text` is one of the two."""
 
 
 def encode(
@@ -45,16 +49,17 @@ def encode(
     writing = Writing(has_codec, needs_check=always_checks)
     losses: Sequence[BadValue] = ()
     try:
-        text = whole_text = _to_text(converter.write(value, writing), writing)
+        text = kept = whole_text = _to_text(converter.write(value, writing), writing)
         if writing.needs_check:
             read_back = partial(_read_back, read=read or partial(decode, converter=converter))
             losses = _check(value, text, read_back, writing, must_fit=must_fit)
             if losses and not converter.is_verbatim:
-                text = kept_text(text, converter, read_back)
+                kept = kept_text(text, converter, read_back)
+                text = whole_text if os.environ.get(STORE_ALL_FIELDS) == "1" else kept
     except RecursionError:
         raise BadValue(TOO_DEEP) from None
     flaws, lost_attributes = writing.flaws[:_LOSSES_MAX], writing.lost_attributes[:_LOSSES_MAX]
-    return Encoded(text, writing.is_new_form, losses, flaws, lost_attributes, whole_text)
+    return Encoded(text, writing.is_new_form, losses, flaws, lost_attributes, whole_text, kept)
 
 
 def _to_text(plain: object, writing: Writing) -> str:

@@ -237,7 +237,7 @@ export function collectFields(workflow: AnyWorkflow, id: Id, item: unknown, opti
     ...runFields("client.collect", settings),
     workflow: workflow.name,
     id: idOf("the ID of an item", id),
-    input: encodeItem(workflow, item),
+    input: repeatable((form) => encodeItem(workflow, item, form)),
     overlap: { collect: { max_items: count("maxItems", maxItems), max_wait_ms: ms(maxWait) } },
     if_ended: "return_result",
     traceparent,

@@ -29,9 +29,9 @@ export function encodeInput(
 }
 
 /** Returns the payload of one item of an input, or throws `BadValue`. A schema can only check a whole list. */
-export function encodeItem(workflow: AnyWorkflow, item: unknown): string {
+export function encodeItem(workflow: AnyWorkflow, item: unknown, form: Form): string {
   const what = `the item for workflow ${workflow.name}`;
-  const text = encode(what, [item], workflow.input);
+  const text = encode(what, [item], workflow.input, form);
   const list: unknown = JSON.parse(text);
   if (Array.isArray(list) && list.length === 1) return text.slice(1, -1);
   throw new BadValue(`${what} cannot be recorded: its schema adds or removes items; do that in the workflow function`);

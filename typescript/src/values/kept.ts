@@ -15,14 +15,17 @@ import { type Writing, write } from "./write.ts";
 
 const CHANGED = "is changed by its schema each time it is read; move that transform out of the schema";
 const STORED_FOR_REPLAYS = "is stored, although the schema does not have it, because a replay compares the whole input";
+const STORE_ALL_FIELDS = "HOLDFAST_STORE_ALL_FIELDS";
+const STORED_ON_REQUEST = "is stored, although it does not arrive, because the schema does not have it";
+const NOT_STORED = `is not stored, because the schema does not have it; to store it, set ${STORE_ALL_FIELDS}=1`;
 /** Each try reads the whole value, and a record may have any number of names. */
 const NAMES_TRIED_MAX = 100;
 
 export interface Keeping extends Writing {
   schema: Schema;
   isCompared: boolean;
-  /** Is asked before fields are left out of a payload that release 0.3.0 has sent with them. */
-  mayStrip: (() => boolean) | undefined;
+  /** See `Form`. */
+  wantsAlternative: (() => boolean) | undefined;
 }
 
 /** Replaces a part of a payload. A field without `arrived` is left out. */
@@ -47,15 +50,18 @@ export function keptPayload(value: unknown, whole: string, keeping: Keeping): st
     for (const path of stripped) warnOnce(what, [...prefix, ...path], STORED_FOR_REPLAYS);
     return payload.text;
   }
+  const storesAll = process.env[STORE_ALL_FIELDS] === "1";
+  const withAll = payload.text;
   const needed = new Set(payload.strip(stripped));
-  if (changed.length === 0 && payload.text !== whole && keeping.mayStrip?.() === false) return whole;
+  if (payload.text !== withAll && keeping.wantsAlternative?.()) return storesAll ? payload.text : withAll;
+  const ofUnneeded = storesAll ? STORED_ON_REQUEST : NOT_STORED;
   for (const path of stripped) {
     const problem = needed.has(path)
       ? "is stored, although it does not arrive, because the schema may compute another field from it"
-      : "is left out, because the schema does not have it";
+      : ofUnneeded;
     warnOnce(what, [...prefix, ...path], problem);
   }
-  return payload.text;
+  return storesAll ? withAll : payload.text;
 }
 
 function keepsKind({ sent, arrived }: Change): boolean {

@@ -11,8 +11,11 @@ import { write } from "./write.ts";
 
 export interface Form {
   sortKeys?: true;
-  /** If it returns false, the payload keeps the fields that the schema strips, as in release 0.3.0. */
-  mayStrip?: () => boolean;
+  /**
+   * Is asked if the schema strips fields, so that there is a payload with them and one without. If it returns true, the
+   * result is the one that this program does not usually send.
+   */
+  wantsAlternative?: () => boolean;
   isCompared?: true;
 }
 
@@ -57,9 +60,11 @@ function encodePart(what: string, value: unknown, schema: Schema | undefined, pa
     return `{${fields.join(",")}}`;
   }
   const hasSchema = isReal(schema) && !isEnvelope(schema);
-  const { sortKeys = false, isCompared = false, mayStrip } = form;
+  const { sortKeys = false, isCompared = false, wantsAlternative } = form;
   const whole = write(value, { what, path, hasSchema, sortKeys });
   if (!hasSchema) return whole;
   // What is read back here reaches no workflow function.
-  return unchecked(() => keptPayload(value, whole, { what, path, hasSchema, sortKeys, schema, isCompared, mayStrip }));
+  return unchecked(() =>
+    keptPayload(value, whole, { what, path, hasSchema, sortKeys, schema, isCompared, wantsAlternative }),
+  );
 }
