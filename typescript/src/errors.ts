@@ -12,7 +12,8 @@ export const SENDS_DETAILS: symbol = Symbol.for("holdfast.sendsDetails");
 
 /** @internal */
 export function setDetails<T extends Error>(fail: T, details: unknown): T {
-  return Object.defineProperty(Object.assign(fail, { details }), SENDS_DETAILS, { value: true });
+  Reflect.set(fail, "details", details); // unlike an assignment, it does not throw if a subclass has only a getter
+  return Object.defineProperty(fail, SENDS_DETAILS, { value: true });
 }
 
 /** This only warns, because a `TypeError` would replace the error that the program wants to throw. */
@@ -51,6 +52,9 @@ export function brand(errorClass: abstract new (...args: never[]) => Error, name
  * If a step throws it, the workflow gets {@link StepFailed}. If the workflow function throws it or does not catch it,
  * the run undoes its steps and ends as failed.
  *
+ * Its property `details` has up to 1 KiB of JSON for programs, such as the amount that is missing. A codec encodes neither
+ * this nor the message.
+ *
  * @example
  * ```ts
  * const withdraw = step("withdraw", (cents: number) => {
@@ -58,6 +62,7 @@ export function brand(errorClass: abstract new (...args: never[]) => Error, name
  * });
  * ```
  */
+// biome-ignore lint/suspicious/noUnsafeDeclarationMerging: the merged property is optional
 export class Fail extends Error {
   static {
     brand(Fail, "Fail");
@@ -65,8 +70,6 @@ export class Fail extends Error {
 
   /** A short name of the cause for programs, such as `CARD_DECLINED`. */
   readonly code: string;
-  /** Up to 1 KiB of JSON for programs, such as the amount that is missing. A codec encodes neither this nor the message. */
-  declare readonly details?: unknown;
 
   /**
    * @param code A short name of the cause for programs.
@@ -82,6 +85,10 @@ export class Fail extends Error {
     if (details !== undefined && !(options instanceof Error)) setDetails(this, details);
   }
 }
+
+// Subclasses that were written for release 0.3.0 may have `details` of their own. Only if the property comes from a mapped
+// type, they can declare it as a field or as a getter, and with or without `override`.
+export interface Fail extends Readonly<Partial<Record<"details", unknown>>> {}
 
 /** A step has failed, and is not retried any more. */
 export class StepFailed extends Fail {

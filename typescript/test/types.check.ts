@@ -7,6 +7,7 @@ import {
   type Client,
   type Cx,
   entity,
+  Fail,
   Found,
   type Handler,
   json,
@@ -397,4 +398,21 @@ export async function anItemHasTheTypeOfTheElementsOfItsList(client: Client): Pr
   await client.collect(count, "k~1", "ada", { maxItems: 10, maxWait: "5s" });
   // @ts-expect-error "maxWait"
   await client.start(count, "k~1", [], { serialKey: "k", overlap: { debounce: "2s" } });
+}
+
+export function aSubclassOfFailMayHaveItsOwnDetails(): Fail[] {
+  class WithField extends Fail {
+    details = ["card"];
+  }
+  class WithGetter extends Fail {
+    get details(): string {
+      return this.code;
+    }
+  }
+  class WithOverride extends Fail {
+    override readonly details = { cents: 1 };
+  }
+  typeOf(new Fail("NO").details).is<unknown>();
+  typeOf(new WithGetter("NO").details).is<string>();
+  return [new WithField("NO"), new WithGetter("NO"), new WithOverride("NO")];
 }
