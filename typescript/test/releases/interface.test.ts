@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { brokenFacts, factsOfPackage } from "./interface.ts";
+import { brokenFacts, type Interface, interfaceOf } from "./interface.ts";
 import { assertKeepsTypes, RELEASES } from "./released.ts";
 
 const PACKAGE = join(import.meta.dirname, "../..");
@@ -19,24 +19,28 @@ test("the names, options and types of every release stay", () => {
   for (const release of RELEASES) assertKeepsTypes(release, folder);
 });
 
-const INDEX = 'export { Run, start } from "./run.ts";';
+const INDEX = 'export { Run, start, call } from "./run.ts";';
 const RUN = `
   type Duration = number | string;
   interface StartOptions { timeout?: Duration; priority?: number }
   export declare class Run extends Error { id: string; result(wait?: boolean): string }
   export declare function start(id: string | number, options?: StartOptions): Run;
+  interface Step<In, Out = void> { code: (input: In) => Out }
+  export declare function call<In, Out>(step: Step<In, Out>, input: In, how?: { limit?: string; key?: string }): Out;
 `;
 
-function factsWith(part: string, replacement: string): Set<string> {
+function sampleWith(part: string, replacement: string): Interface {
   assert.ok((INDEX + RUN).includes(part));
   const types = mkdtempSync(join(folder, "sample-"));
   for (const [name, text] of Object.entries({ index: INDEX, run: RUN, testing: "" })) {
     writeFileSync(join(types, `${name}.d.ts`), text.replace(part, replacement));
   }
-  return factsOfPackage(types);
+  return { ...interfaceOf(types), globals: { lib: ["ES5"], types: [] } };
 }
 
-const brokenBy = (part: string, replacement: string) => brokenFacts(factsWith("", ""), factsWith(part, replacement));
+const brokenBy = (part: string, replacement: string) => [
+  ...brokenFacts(sampleWith("", ""), sampleWith(part, replacement)).keys(),
+];
 
 test("types may accept more, results may have more, and options may move into a base", () => {
   assert.deepEqual(brokenBy("number | string", "string | number | Date"), []);
@@ -45,6 +49,12 @@ test("types may accept more, results may have more, and options may move into a 
   assert.deepEqual(brokenBy("id: string;", "id: string; generation: number;"), []);
   const moved = "Base { timeout?: Duration } interface StartOptions extends Base {";
   assert.deepEqual(brokenBy("StartOptions { timeout?: Duration;", moved), []);
+});
+
+test("types may be written in another way, and get further type parameters with defaults", () => {
+  assert.deepEqual(brokenBy("Out = void> { code: (input: In)", "Out = void, Given = In> { code: (input: Given)"), []);
+  const wider = "<A, Out, Given = A>(step: Step<A, Out>, input: A | NoInfer<Given>";
+  assert.deepEqual(brokenBy("<In, Out>(step: Step<In, Out>, input: In", wider), []);
 });
 
 test("a name, an option or a type that is lost or narrowed is found", () => {
@@ -58,17 +68,28 @@ test("a name, an option or a type that is lost or narrowed is found", () => {
     ["wait?:", "wait:", "Run.result(): string"],
     ["): string", "): string | null", "Run.result(boolean): string"],
     ["id: string;", "id?: string;", "Run has id: string;"],
+    ["id: string;", "readonly id: string;", "Run has id: string;"],
+    ["): string", "): any", "Run.result(): string"],
+    ["result(", "result(): number; result(", "Run.result(): string"],
+    ["Out = void", "Out = string", "Step has the type parameters <In, Out = void>"],
+    ["call<In, Out>", "call<Out, In>", "call<In, Out>(Step<In, Out>, In): Out"],
+    ["call<In, Out>", "call<In extends object, Out>", "call<In, Out>(Step<In, Out>, In): Out"],
+    ["step: Step<In, Out>", "step: Step<In, NoInfer<Out>>", "call<In, Out>(Step<In, Out>, In): Out"],
+    ["; key?: string", "", "call names the field key"],
     [" extends Error", "", "Run extends Error"],
   ] as const;
   for (const [part, replacement, fact] of changes) {
-    assert.ok(brokenBy(part, replacement).includes(`no longer true: ${fact}`), fact);
+    assert.ok(brokenBy(part, replacement).includes(fact), fact);
   }
-  assert.deepEqual(brokenBy("priority?: number", "priority?: number; at: Date"), ["new: StartOptions needs at"]);
+  assert.deepEqual(brokenBy("priority?: number", "priority?: number; at: Date"), ["StartOptions needs at"]);
 });
 
 test("a type may omit a new option of its base, but no released one", () => {
   const omitting = (keys: string) =>
-    factsWith("StartOptions): Run;", `FewOptions): Run; interface FewOptions extends Omit<StartOptions, ${keys}> {}`);
-  assert.deepEqual(brokenFacts(omitting('"timeout"'), omitting('"timeout" | "at"')), []);
-  assert.match(brokenFacts(omitting('"timeout"'), omitting('"timeout" | "priority"')).join(), /FewOptions extends/);
+    sampleWith("StartOptions): Run;", `FewOptions): Run; interface FewOptions extends Omit<StartOptions, ${keys}> {}`);
+  assert.deepEqual(brokenFacts(omitting('"timeout"'), omitting('"timeout" | "at"')), new Map());
+  assert.match(
+    [...brokenFacts(omitting('"timeout"'), omitting('"timeout" | "priority"')).keys()].join(),
+    /FewOptions extends/,
+  );
 });

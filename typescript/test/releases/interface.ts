@@ -1,47 +1,82 @@
-// Describes the type declarations of the package as facts, one on each line. `scripts/add-release` runs this file.
+// Describes the type declarations of the package as facts, each of which says what a program may rely on.
 //
-// A fact says what a program may rely on. A new name, option, overload, optional parameter or member of a union keeps
-// all facts true. Otherwise types are compared as text, so one that is only written differently needs a line in
-// corrected.txt.
+// Facts about calls, options, properties and unions have a use, which has to compile with later declarations. The others,
+// such as exported names and generic aliases, have to keep their text.
 
+import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { type Node, traverseFast } from "@babel/types";
-import { isMain } from "../../examples/is-main.ts";
+import { type ClassDeclaration, type Node, type TSInterfaceDeclaration, traverseFast } from "@babel/types";
+import { refusedFacts } from "./compile.ts";
 import { type Declared, Module } from "./modules.ts";
+import {
+  type Call,
+  inBase,
+  inType,
+  type Use,
+  useOfAlternative,
+  useOfOption,
+  useOfProperty,
+  useOfTypeParameters,
+  usesOfCall,
+} from "./uses.ts";
 
-const ENTRIES = { holdfast: "index.d.ts", "holdfast/testing": "testing.d.ts" };
+const ENTRIES = { holdfast: "index.d.ts", "holdfast/testing": "testing.d.ts", "holdfast/ai": "ai.d.ts" };
 /** Programs create values of these types, which may therefore accept more. Results may get new fields instead. */
-const CREATED = /(Options|Settings)$|^(Codec|Limit|RetryPolicy|RunFilter|Schemas?|WorkerCode)$/;
+const CREATED = /(Options|Settings)$|^(Agent|Codec|EntityDefinition|Limit|RetryPolicy|RunFilter|Schemas?|WorkerCode)$/;
 const NEEDS = " needs ";
 
-/** Also describes the types that are not exported, but that exported ones use. */
-export function factsOfPackage(types: string): Set<string> {
-  const facts: string[] = [];
+interface Fact {
+  text: string;
+  use?: Use;
+  /** Not every sample can be inferred, so such a use counts only if it compiles with the release itself. */
+  isInferred?: boolean;
+}
+
+export interface Interface {
+  /** The folder of the declarations. */
+  types: string;
+  /** Also those that are not exported, but that exported ones use. */
+  declarations: Declared[];
+  facts: Fact[];
+  /** What the declarations need of `compilerOptions`, if that is less than the package needs. */
+  globals?: { lib: string[]; types: string[] };
+}
+
+export function interfaceOf(types: string): Interface {
+  const facts: Fact[] = [];
   const reached = new Map<Node | undefined, Declared>();
   for (const [entry, file] of Object.entries(ENTRIES)) {
+    if (!existsSync(join(types, file))) continue; // earlier releases have fewer entries
     const module = Module.of(join(types, file));
     for (const { name, isTypeOnly } of module.exports()) {
       const declared = module.find(name);
       if (!declared) throw new Error(`the declaration of ${name} was not found`);
       const isValue = !isTypeOnly && declared.nodes.some(({ type }) => !/Interface|TypeAlias/.test(type));
-      facts.push(`${entry} exports ${name}`, ...(isValue ? [`${entry} exports the value ${name}`] : []));
+      facts.push({ text: `${entry} exports ${name}` });
+      if (isValue) facts.push({ text: `${entry} exports the value ${name}` });
       reached.set(declared.nodes[0], declared);
     }
   }
   // The loop also visits what it adds.
   for (const declared of reached.values()) {
-    facts.push(...factsOf(declared.name, declared));
+    facts.push(...factsOf(declared));
     for (const used of usedBy(declared)) reached.set(used.nodes[0], used);
   }
-  return new Set(facts.sort());
+  return { types, declarations: [...reached.values()], facts };
 }
 
-/** What programs of a release may rely on and is gone, and options that they do not pass and are needed now. */
-export function brokenFacts(released: Set<string>, today: Set<string>): string[] {
-  const kept = new Set([...today].map((fact) => withoutNewOmissions(fact, released)));
-  const lost = [...released].filter((fact) => !kept.has(fact) && !fact.includes(NEEDS));
-  const needed = [...today].filter((fact) => !released.has(fact) && released.has(`${fact.split(NEEDS)[0]} exists`));
-  return [...lost.map((fact) => `no longer true: ${fact}`), ...needed.map((fact) => `new: ${fact}`)];
+/** Returns what programs of a release rely on and is gone, and options that they now have to pass, with the reasons. */
+export function brokenFacts(released: Interface, today: Interface): Map<string, string> {
+  const known = new Set(released.facts.map(({ text }) => text));
+  const kept = new Set(today.facts.map(({ text }) => withoutNewOmissions(text, known)));
+  const broken = refusedFacts(released, today);
+  for (const { text, use } of released.facts) {
+    if (!use && !kept.has(text) && !text.includes(NEEDS)) broken.set(text, "no longer true");
+  }
+  for (const text of kept) {
+    if (!known.has(text) && known.has(`${text.split(NEEDS)[0]} exists`)) broken.set(text, "new");
+  }
+  return broken;
 }
 
 /** A type loses nothing if it omits an option that the release did not have. */
@@ -69,60 +104,130 @@ function basesOf(node: Node): Node[] {
   return node.type === "TSInterfaceDeclaration" ? (node.extends ?? []) : [];
 }
 
-/** A type also has the facts of its bases under its own name, so an option may move into a base. */
-function* factsOf(name: string, { module, nodes }: Declared): Iterable<string> {
-  yield `${name} exists`;
+function hasMembers(node: Node): node is ClassDeclaration | TSInterfaceDeclaration {
+  return node.type === "ClassDeclaration" || node.type === "TSInterfaceDeclaration";
+}
+
+function* factsOf({ name, module, nodes }: Declared): Iterable<Fact> {
+  yield { text: `${name} exists` };
   for (const node of nodes) {
     if (node.type === "TSDeclareFunction") {
-      yield* factsOfCall(name, module, node);
+      yield* factsOfCall(name, name, module, node);
+      yield* optionalFields(name, module, node);
     } else if (node.type === "TSTypeAliasDeclaration") {
-      const head = name + module.source(node.typeParameters);
-      yield* alternatives(node.typeAnnotation).map((type) => `${head} may be ${module.source(type)}`);
-    } else if (node.type === "ClassDeclaration" || node.type === "TSInterfaceDeclaration") {
-      yield `${name} has the type parameters ${module.source(node.typeParameters) || "<>"}`;
-      for (const member of node.body.body) yield* factsOfMember(name, module, member);
-      for (const base of basesOf(node).map((one) => module.source(one))) {
-        yield `${name} extends ${base}${"superTypeParameters" in node ? module.source(node.superTypeParameters) : ""}`;
-        const declared = module.find(base.replace(/<.*/, ""));
-        if (declared) yield* factsOf(name, declared);
+      for (const type of alternatives(node.typeAnnotation).map((one) => module.source(one))) {
+        const use = node.typeParameters ? undefined : useOfAlternative(name, type);
+        yield { text: `${name}${module.source(node.typeParameters)} may be ${type}`, use };
+      }
+      yield* optionalFields(name, module, node);
+    } else if (hasMembers(node)) {
+      const parameters = {
+        text: `${name} has the type parameters ${module.source(node.typeParameters) || "<>"}`,
+        use: useOfTypeParameters(name, module, node),
+      };
+      for (const { use, ...fact } of [parameters, ...factsOfMembers(name, module, node)]) {
+        yield { ...fact, use: use && inType(name, module, node, use) };
       }
     } else {
-      yield module.source(node);
+      yield { text: module.source(node) };
     }
   }
 }
 
-function* factsOfMember(owner: string, module: Module, node: Node): Iterable<string> {
-  const source = module.source(node);
-  if (/^(#|private |protected )/.test(source)) return;
-  const key = "key" in node ? module.source(node.key) : "";
-  const isOptional = "optional" in node && node.optional;
-  if (CREATED.test(owner)) yield isOptional ? `${owner} works without ${key}` : `${owner}${NEEDS}${key}`;
-  if (node.type === "TSMethodSignature" || node.type === "TSDeclareMethod") {
-    const modifiers = /^(static |get |set )*/.exec(source)?.[0];
-    yield* factsOfCall(`${modifiers}${owner}.${key}${isOptional ? "?" : ""}`, module, node);
-  } else if (CREATED.test(owner) && node.type === "TSPropertySignature") {
-    yield* alternatives(node.typeAnnotation).map((type) => `${owner}.${key} may be ${module.source(type)}`);
-  } else {
-    yield `${owner} has ${source}`;
+/** A type also has the facts of its bases under its own name, so an option may move into a base. */
+function* factsOfMembers(
+  name: string,
+  module: Module,
+  node: ClassDeclaration | TSInterfaceDeclaration,
+  overridden: string[] = [],
+): Iterable<Fact> {
+  const members = node.body.body.filter((member) => !overridden.includes(keyOf(module, member)));
+  for (const member of members) yield* factsOfMember(name, module, member);
+  const keys = [...overridden, ...members.map((member) => keyOf(module, member))];
+  for (const base of basesOf(node)) {
+    const baseName = module.source(base).replace(/<.*/, "");
+    const given =
+      base.type === "TSExpressionWithTypeArguments"
+        ? base.typeParameters
+        : (node as ClassDeclaration).superTypeParameters;
+    yield { text: `${name} extends ${baseName}${module.source(given)}` };
+    const declared = module.find(baseName);
+    if (!declared) continue;
+    const types = given?.params.map((type) => module.source(type)) ?? [];
+    for (const part of declared.nodes.filter(hasMembers)) {
+      for (const { use, ...fact } of factsOfMembers(name, declared.module, part, keys)) {
+        yield { ...fact, use: use && inBase(types, declared.module, part, use) };
+      }
+    }
   }
 }
 
-type Call = Extract<Node, { type: "TSDeclareFunction" | "TSDeclareMethod" | "TSMethodSignature" }>;
+function keyOf(module: Module, member: Node): string {
+  return "key" in member ? module.source(member.key) : "";
+}
+
+function* factsOfMember(owner: string, module: Module, node: Node): Iterable<Fact> {
+  const source = module.source(node);
+  if (/^(#|private |protected )/.test(source)) return;
+  const key = keyOf(module, node);
+  const isOptional = "optional" in node && node.optional;
+  const modifiers = /^(static |get |set )*/.exec(source)?.[0];
+  const isPlain = !modifiers && /^\w+$/.test(key) && !("computed" in node && node.computed);
+  if (CREATED.test(owner)) yield { text: isOptional ? `${owner} works without ${key}` : `${owner}${NEEDS}${key}` };
+  if (node.type === "TSMethodSignature" || node.type === "TSDeclareMethod") {
+    // Programs implement the methods of what they create, so a call would prove nothing.
+    const isCalled = isPlain && !isOptional && !CREATED.test(owner);
+    const callee = key === "constructor" ? `new ${owner}` : `some<Self>().${key}`;
+    yield* factsOfCall(
+      `${modifiers}${owner}.${key}${isOptional ? "?" : ""}`,
+      isCalled ? callee : undefined,
+      module,
+      node,
+    );
+  } else if (CREATED.test(owner) && node.type === "TSPropertySignature") {
+    for (const type of alternatives(node.typeAnnotation).map((one) => module.source(one))) {
+      // A mapped type treats a sample in another way than a type parameter.
+      yield {
+        text: `${owner}.${key} may be ${type}`,
+        use: type.includes(" in keyof ") ? undefined : useOfOption(key, type),
+      };
+    }
+  } else {
+    const isProperty = node.type === "TSPropertySignature" || node.type === "ClassProperty";
+    yield { text: `${owner} has ${source}`, use: isPlain && isProperty ? useOfProperty(module, node) : undefined };
+  }
+  yield* optionalFields(`${owner}.${key}`, module, node);
+}
 
 /** One fact for each way to call it: with and without optional parameters, and with each member of a union. */
-function* factsOfCall(name: string, module: Module, node: Call): Iterable<string> {
+function* factsOfCall(name: string, callee: string | undefined, module: Module, node: Call): Iterable<Fact> {
   const isSignature = node.type === "TSMethodSignature";
   const result = module.source(isSignature ? node.typeAnnotation : node.returnType);
-  const describe = (call: string[]) => `${name}${module.source(node.typeParameters)}(${call.join(", ")})${result}`;
+  function describe(call: string[]): Fact[] {
+    const text = `${name}${module.source(node.typeParameters)}(${call.join(", ")})${result}`;
+    // The type `this` and type predicates mean nothing outside of their declaration.
+    if (!callee || /\bthis\b| is /.test(text)) return [{ text }];
+    const [use, inferred] = usesOfCall(callee, module, node, call, result.replace(/^: /, "") || "Self");
+    return [{ text, use }, ...(inferred ? [{ text, use: inferred, isInferred: true }] : [])];
+  }
   let calls: string[][] = [[]];
   for (const parameter of isSignature ? node.parameters : node.params) {
-    if ("optional" in parameter && parameter.optional) yield* calls.map(describe);
+    if ("optional" in parameter && parameter.optional) yield* calls.flatMap(describe);
     const prefix = /^(\.\.\.|this: )?/.exec(module.source(parameter))?.[0];
     const types = alternatives("typeAnnotation" in parameter ? parameter.typeAnnotation : parameter);
     calls = calls.flatMap((call) => types.map((type) => [...call, prefix + module.source(type)]));
   }
-  yield* calls.map(describe);
+  yield* calls.flatMap(describe);
+}
+
+/** For the type checker, `{ a?: A }` can stand in for `{ a?: A; b?: B }`, although it refuses a literal with `b`. */
+function optionalFields(name: string, module: Module, node: Node): Fact[] {
+  const facts: Fact[] = [];
+  traverseFast(node, (part) => {
+    if (part === node || part.type !== "TSPropertySignature" || !part.optional) return;
+    facts.push({ text: `${name} names the field ${module.source(part.key)}` });
+  });
+  return facts;
 }
 
 function alternatives(node: Node | null | undefined): Node[] {
@@ -130,5 +235,3 @@ function alternatives(node: Node | null | undefined): Node[] {
   if (node.type === "TSTypeAnnotation" || node.type === "TSParenthesizedType") return alternatives(node.typeAnnotation);
   return node.type === "TSUnionType" ? node.types.flatMap(alternatives) : [node];
 }
-
-if (isMain(import.meta)) console.log([...factsOfPackage(String(process.argv[2]))].join("\n"));

@@ -19,7 +19,7 @@ export interface Exported {
 
 export class Module {
   static readonly #byFile = new Map<string, Module>();
-  readonly #file: string;
+  readonly file: string;
   readonly #text: string;
   readonly #statements: Statement[];
 
@@ -30,7 +30,7 @@ export class Module {
   }
 
   private constructor(file: string) {
-    this.#file = file;
+    this.file = file;
     this.#text = readFileSync(file, "utf8");
     const { program } = parse(this.#text, { sourceType: "module", plugins: [["typescript", { dts: true }]] });
     this.#statements = program.body;
@@ -58,6 +58,15 @@ export class Module {
     });
   }
 
+  /** One statement for each name that the module imports from another package. */
+  importsOfLibraries(): string[] {
+    return this.#statements.flatMap((statement) => {
+      if (statement.type !== "ImportDeclaration" || statement.source.value.startsWith(".")) return [];
+      const names = statement.specifiers.map((one) => this.source(one).replace(/^type /, ""));
+      return names.map((name) => `import type { ${name} } from "${statement.source.value}";`);
+    });
+  }
+
   /** Returns nothing for a name that the package does not declare, such as `Promise`. */
   find(name: string): Declared | undefined {
     const declarations = this.#statements.map((one) => ("declaration" in one && one.declaration) || one);
@@ -79,7 +88,7 @@ export class Module {
   }
 
   #imported(path: string): Module | undefined {
-    return path.startsWith(".") ? Module.of(join(dirname(this.#file), path.replace(/\.ts$/, ".d.ts"))) : undefined;
+    return path.startsWith(".") ? Module.of(join(dirname(this.file), path.replace(/\.ts$/, ".d.ts"))) : undefined;
   }
 }
 

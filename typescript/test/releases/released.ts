@@ -1,10 +1,11 @@
 // The releases that have a TypeScript package, and the comparison of their types with today's.
 
 import assert from "node:assert/strict";
-import { existsSync, readFileSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { gunzipSync } from "node:zlib";
-import { brokenFacts, factsOfPackage } from "./interface.ts";
+import { brokenFacts, interfaceOf } from "./interface.ts";
 
 const FOLDER = join(import.meta.dirname, "../../../released");
 const linesOf = (bytes: Buffer) => bytes.toString().trimEnd().split("\n");
@@ -14,11 +15,22 @@ export const RELEASES = linesOf(readFileSync(join(FOLDER, "list")))
   .filter((release) => existsSync(join(FOLDER, release, "typescript")));
 assert.ok(RELEASES.includes("0.3.0"));
 
-/** Fails unless the declarations in the folder `types` have all that those of the release had. */
+/** Fails unless the declarations in the folder `types` can stand in for those of the release. */
 export function assertKeepsTypes(release: string, types: string): void {
-  const released = new Set(linesOf(gunzipSync(readFileSync(join(FOLDER, release, "interface/typescript.txt.gz")))));
-  assert.ok(released.has("StepOptions.retry may be Retry"));
+  const broken = brokenFactsOf(release, types);
   const corrected = join(FOLDER, release, "corrected.txt");
-  if (existsSync(corrected)) for (const fact of linesOf(readFileSync(corrected))) released.delete(fact);
-  assert.deepEqual(brokenFacts(released, factsOfPackage(types)), []);
+  if (existsSync(corrected)) for (const fact of linesOf(readFileSync(corrected))) broken.delete(fact);
+  assert.deepEqual(broken, new Map());
+}
+
+function brokenFactsOf(release: string, types: string): Map<string, string> {
+  const folder = mkdtempSync(join(tmpdir(), "holdfast-released-"));
+  try {
+    execFileSync("tar", ["-xzf", join(FOLDER, release, "interface/typescript.tar.gz"), "-C", folder]);
+    const released = interfaceOf(folder);
+    assert.ok(released.facts.some(({ text }) => text === "StepOptions.retry may be Retry"));
+    return brokenFacts(released, interfaceOf(types));
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
 }
