@@ -58,7 +58,7 @@ async fn assert_each_node_refuses(test: &TestCluster) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the released program: make test-releases"]
+#[ignore = "needs the released program: scripts/test/releases --night"]
 async fn rules_and_trouble_begin_after_the_upgrade_and_an_old_worker_gets_no_collected_run() {
     let released = build_released(&[RELEASE]);
     let office = build_released(&[RELEASE, "office"]);

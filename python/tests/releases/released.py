@@ -70,6 +70,7 @@ def run_tests(release: str, stage: Path, *arguments: str, **variables: str) -> N
     """Runs tests of a release with the package of a stage, and without the settings of this repository."""
     folder = stage / "python"
     options = ["--quiet", "-c", os.devnull, f"--rootdir={folder}", "-p", "holdfast._pytest", "-p", "no:cacheprovider"]
-    options += ["-o", "pythonpath=tests examples", "-m", "not browser"]
+    options += ["-o", f"pythonpath='{folder}/tests' '{folder}/examples'"]
+    options += ["-m", "not browser", "--ignore=examples/django_shop"]
     options += [f"--deselect={line}" for line in corrected(release) if ".py::test_" in line]
     execute([sys.executable, "-m", "pytest", *options, *arguments], folder, PYTHONPATH=str(folder), **variables)

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from released import execute, folder_of, releases_with, run_tests, stage_of, wait_until_served
+from released import ROOT, execute, folder_of, releases_with, run_tests, stage_of, wait_until_served
 
 from support import PACKAGE, PATIENCE_S, Node
 
@@ -57,6 +57,20 @@ def existing(stage: Path, files: Iterable[str]) -> list[str]:
 def test_the_tests_of_the_examples_and_of_the_template_of_a_release_pass(release: str) -> None:
     stage = stage_of(release, "today")
     run_tests(release, stage, "examples", *existing(stage, TESTED.values()))
+
+
+@pytest.mark.released
+def test_the_django_shop_of_a_release_passes_its_tests_with_sqlite(release: str, tmp_path: Path) -> None:
+    package = stage_of(release, "today") / "python"
+    shop = package / "examples/django_shop"
+    if not shop.exists():
+        pytest.skip("the release has no such example")
+    database = {"ENGINE": "django.db.backends.sqlite3", "NAME": "unused", "TEST": {"NAME": str(tmp_path / "shop")}}
+    (tmp_path / "with_sqlite.py").write_text(f"from settings import *\nDATABASES['default'] = {database}\n")
+    python = Path(execute([ROOT / "scripts/tools/venv", "django"]).strip(), "bin/python")
+    # That test has two writers at once, which SQLite does not allow.
+    options = ["-p", "holdfast._pytest", "--ds=with_sqlite", "-k", "not InOneTransaction"]
+    execute([python, "-m", "pytest", *options], shop, PYTHONPATH=f"{package}{os.pathsep}{tmp_path}")
 
 
 def test_the_journals_that_a_release_has_written_fit_its_code_for_a_value_of_every_type(release: str) -> None:

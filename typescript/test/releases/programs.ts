@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { writeFileSync } from "node:fs";
+import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import { Program } from "../support/program.ts";
@@ -63,7 +63,8 @@ for (const release of RELEASES) {
       assert.equal(await program.stop(), 0);
     });
 
-    for (const project of ["agent", "mcp", "nextjs"]) {
+    for (const project of ["agent", "mcp", "nextjs", "webhooks"]) {
+      if (!existsSync(join(stage, "examples", project))) continue; // earlier releases have fewer projects
       test(`its project ${project} type-checks and passes its tests`, async () => {
         await checkTypes(join(stage, "examples", project));
         await runTests(join(stage, "examples", project), ["*.test.ts"]);
