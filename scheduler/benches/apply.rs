@@ -7,8 +7,8 @@ mod fleet;
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use fleet::{ENTRIES, Fleet, STEPS};
 use holdfast_scheduler::{
-    apply::apply, entry::*, ids::*, memory_indexes::MemoryIndexes, reply::Reply, rows::MemRows,
-    time::Timestamp,
+    apply::apply, entry::*, ids::*, levels, memory_indexes::MemoryIndexes, reply::Reply,
+    rows::MemRows, time::Timestamp,
 };
 
 /// A replica whose state is in memory.
@@ -25,7 +25,7 @@ impl Replica {
             proposed_at: Timestamp(self.next_index),
             commands,
         };
-        let level = FeatureLevel(1);
+        let level = levels::NEWEST;
         let entry = Entry { level, body };
         let index = LogIndex(self.next_index);
         self.next_index += 1;

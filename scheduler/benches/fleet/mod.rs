@@ -54,7 +54,7 @@ impl Fleet {
             steps: vec![name("charge")],
             limits: Vec::new(),
             slots: 1_000,
-            protocol: Protocol::FIRST,
+            protocol: Protocol::ENTITIES,
             entities: Vec::new(),
             capacity: None,
         }))
