@@ -47,6 +47,7 @@ pub(super) enum Call {
         moment: Moment,
     },
     CrashedAt {},
+    TakeTraffic {},
     CheckKeys {
         #[serde(default)]
         ignore: Vec<String>,
@@ -73,6 +74,7 @@ impl Call {
             }
             Self::Journal { run } => return answer(cluster()?.journal(&run)),
             Self::CrashedAt {} => return answer(cluster()?.crashed_at()),
+            Self::TakeTraffic {} => return answer(cluster()?.take_traffic()),
             Self::CheckKeys { ignore } => {
                 let ignored: Vec<&str> = ignore.iter().map(String::as_str).collect();
                 let compared = cluster()?.compare_keys(&ignored).await;

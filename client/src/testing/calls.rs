@@ -42,6 +42,7 @@ impl Node {
         request: Bytes,
         attempt: Option<Fence>,
     ) -> Result<Bytes, Status> {
+        self.with(|state| state.meter.count_call(call));
         Ok(match call {
             "Runs/Start" | "Runs/StartWithOverlap" => {
                 encode(&self.start(decode(request)?, attempt).await?)

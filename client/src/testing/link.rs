@@ -6,6 +6,8 @@ use holdfast_codec::wire::{offers::HeldLeases, payloads::StepOutputs};
 use holdfast_proto::v1::{self, to_worker::Message as ToWorker};
 use tokio::sync::mpsc::UnboundedSender;
 
+use super::traffic::Meter;
+
 pub(super) struct Link {
     /// The id of the worker's process.
     pub(super) process: String,
@@ -16,6 +18,7 @@ pub(super) struct Link {
     /// The fences of workflow functions that have to stop, until the worker confirms that they have.
     pub(super) stopping_functions: BTreeSet<u64>,
     pub(super) queue: UnboundedSender<v1::ToWorker>,
+    pub(super) meter: Meter,
 }
 
 impl Link {
@@ -26,6 +29,7 @@ impl Link {
     }
 
     pub(super) fn send(&self, message: ToWorker) {
+        self.meter.count_to_worker(&message);
         let message = Some(message);
         drop(self.queue.send(v1::ToWorker { message })); // the worker may have closed the stream
     }

@@ -69,6 +69,7 @@ mod state;
 mod streams;
 mod time;
 mod tokens;
+mod traffic;
 mod trouble;
 mod work;
 
@@ -82,6 +83,8 @@ use tokio::runtime::{Builder, Runtime};
 
 pub use crashes::crash_everywhere;
 pub use replay::{ReplayError, replay};
+#[doc(hidden)]
+pub use traffic::Traffic;
 
 use crate::{
     call::InProcess,

@@ -25,7 +25,7 @@ use holdfast_scheduler::{
     time::Timestamp,
 };
 
-use super::{commits::Commits, keys::Recording, link::Link, node::Ready};
+use super::{commits::Commits, keys::Recording, link::Link, node::Ready, traffic::Meter};
 
 /// The number of the only partition.
 pub(super) const GROUP: u32 = 1;
@@ -72,6 +72,7 @@ pub(super) struct State {
     pub(super) killed: Vec<(String, String)>,
     pub(super) commits: Commits,
     pub(super) recording: Recording,
+    pub(super) meter: Meter,
 }
 
 /// A worker process that the test has started.
@@ -104,6 +105,7 @@ impl State {
             killed: Vec::new(),
             commits: Commits::default(),
             recording: Recording::default(),
+            meter: Meter::default(),
         };
         state.apply(Body::BecomeLeader(BecomeLeader {
             node: NodeId(1),
@@ -113,6 +115,7 @@ impl State {
             anchor: START,
         }));
         state.lead(Input::BecameLeader(EPOCH));
+        state.meter.pause();
         state
     }
 
@@ -126,6 +129,7 @@ impl State {
         self.index += 1;
         let level = levels::NEWEST;
         let (index, entry) = (LogIndex(self.index), Entry { level, body });
+        self.meter.count_entry(&entry);
         apply(&mut self.rows, &mut self.indexes, index, &entry).expect(READABLE)
     }
 

@@ -53,6 +53,7 @@ impl State {
             outputs: StepOutputs::of(hello),
             stopping_functions: BTreeSet::new(),
             queue,
+            meter: self.meter.clone(),
         };
         match self.register(hello, &mut link) {
             Ok((session, effects)) => {
@@ -176,6 +177,7 @@ impl State {
         if !self.has_stream(session, stream) {
             return false;
         }
+        self.meter.count_from_worker(&message);
         if let Err(error) = self.handle(session, message) {
             self.send(session, wire::refusal(&error));
             self.close(session, stream);
