@@ -21,7 +21,7 @@ mod snippets;
 use std::path::{Path, PathBuf};
 
 /// The folders of all crates.
-const CRATES: [&str; 11] = [
+const CRATES: [&str; 12] = [
     "scheduler",
     "proto",
     "codec",
@@ -32,6 +32,7 @@ const CRATES: [&str; 11] = [
     "cli",
     "jepsen",
     "fuzz",
+    "budgets",
     "checks",
 ];
 
