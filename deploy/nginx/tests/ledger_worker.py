@@ -23,11 +23,14 @@ async def act(effect: str, attempt: hf.Attempt) -> None:
 
 @hf.step
 async def hold(gate: str, attempt: hf.Attempt) -> None:
-    """Records that it is running, until the file `gate` exists."""
+    """Records that it is running, and each renewal of its lease, until the file `gate` exists."""
     record(attempt, "hold")
     while not Path(gate).exists():
         record(attempt, "tick")
+        remaining = attempt.lease_remaining()
         await asyncio.sleep(TICK_S)
+        if attempt.lease_remaining() > remaining:
+            record(attempt, "renewal")
 
 
 @hf.step

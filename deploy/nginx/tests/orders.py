@@ -4,6 +4,8 @@ from deployment import PATIENCE_S, Deployment, wait_until
 from ledger_worker import STAGES, TICK_S, order
 
 LONGER_THAN_A_LEASE_S = 6
+# A worker also renews its leases when it attaches to a new leader. The other renewals need answered heartbeats.
+RENEWALS = 3
 
 
 class Orders:
@@ -17,11 +19,11 @@ class Orders:
 
     def see_steps_continue(self) -> None:
         """Returns when each step has continued for so long that its lease must have been renewed."""
-        goals = [ticks + LONGER_THAN_A_LEASE_S / TICK_S for ticks in self._ticks()]
-        wait_until(
-            "all steps have outlasted a lease",
-            lambda: all(ticks >= goal for ticks, goal in zip(self._ticks(), goals, strict=True)),
-        )
+        self._wait_for_more("tick", round(LONGER_THAN_A_LEASE_S / TICK_S))
+
+    def see_leases_renewed(self) -> None:
+        """Returns when each step has seen its lease grow. This takes a few heartbeats, and not a whole term."""
+        self._wait_for_more("renewal", RENEWALS)
 
     def complete_with_each_effect_once(self) -> None:
         self._gate.touch()
@@ -32,6 +34,13 @@ class Orders:
             stages = [piece for batch in run.read(STAGES) for piece in batch.pieces]
             assert stages == ["reserved", "shipped"], f"{run.id}: {stages}"
 
-    def _ticks(self) -> list[int]:
+    def _wait_for_more(self, effect: str, times: int) -> None:
+        goals = [count + times for count in self._counts(effect)]
+        wait_until(
+            f"the first attempt of each step has recorded {times} more {effect}s",
+            lambda: all(count >= goal for count, goal in zip(self._counts(effect), goals, strict=True)),
+        )
+
+    def _counts(self, effect: str) -> list[int]:
         ledger = self._deployment.ledger.read_text()
-        return [ledger.count(f"{run.id} tick 1\n") for run in self.runs]
+        return [ledger.count(f"{run.id} {effect} 1\n") for run in self.runs]

@@ -29,6 +29,7 @@ def test_steps_outlast_a_killed_leader(deployment: Deployment, proxy: str, langu
     deployment.nodes[1].kill()
 
     Orders(deployment, "later").complete_with_each_effect_once()
+    orders.see_leases_renewed()
     orders.complete_with_each_effect_once()
 
 

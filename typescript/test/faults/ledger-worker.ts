@@ -16,7 +16,9 @@ const hold = step("hold", async (gate: string, attempt) => {
   record(attempt, "hold");
   while (!existsSync(gate)) {
     record(attempt, "tick");
+    const remaining = attempt.leaseRemaining();
     await attempt.sleep(TICK_MS);
+    if (attempt.leaseRemaining() > remaining) record(attempt, "renewal");
   }
 });
 
