@@ -125,7 +125,7 @@ async fn set_up_and_run(
         ..options.test.clone()
     };
     books.lock().partitions = test.partitions;
-    write_setup(&store, &setup_of(&test))?;
+    write_setup(&store, &setup_of(&test)?)?;
     let testbed = Testbed::set_up(test, store.clone()).await?;
     let ended = tokio::select! {
         ended = Box::pin(Bank::run(options, &testbed, &books, holds)) => ended,

@@ -9,6 +9,9 @@ use crate::checker::spans::Spans;
 use crate::checker::test_run::{MS, TestRun};
 use crate::records::{TapEvent, Work};
 
+/// The time in which a healthy worker returns to a group that has a leader again. A longer lease term adds nothing to it.
+const FIND_LEADER_MAX_NS: u64 = 5_000 * MS;
+
 #[derive(Debug, Default)]
 pub struct Session<'a> {
     pub group: u32,
@@ -106,30 +109,30 @@ pub fn of_processes<'a>(test: &TestRun<'a>) -> Vec<Vec<Session<'a>>> {
     processes.into_values().collect()
 }
 
-/// The times in which faults may have kept a worker from the leader of some group. It needs up to a lease term to return,
-/// and as long to take its places back from that group.
+/// The times in which faults may have kept a worker from the leader of some group. After a fault of its own, it needs up to a
+/// lease term to return, and to take its places back from that group.
 pub fn times_without_contact(test: &TestRun<'_>, worker: &str) -> Spans {
     // The workers of a user have other names than the harness gives to their processes.
     let is_own = |name: &str| {
         name.strip_prefix('w')
             .is_some_and(|rest| rest.parse::<u16>().is_ok())
     };
+    let term_ns = test.recorded.setup.term_ms * MS;
     let mut spans = Vec::new();
     for window in &test.fault_windows {
         let names_workers = window.targets.iter().any(|target| is_own(target));
         let hits_others = is_own(worker) && names_workers && !window.hits(worker);
         if window.impact.reach == Reach::Workers && !hits_others {
-            spans.push(window.span());
+            let (from, to) = window.span();
+            spans.push((from, to.saturating_add(term_ns)));
         }
     }
     for group in test.log.groups.keys() {
-        spans.extend(excuses::of_group(test, *group).iter());
+        for (from, to) in excuses::of_group(test, *group).iter() {
+            spans.push((from, to.saturating_add(FIND_LEADER_MAX_NS)));
+        }
     }
-    let term_ns = test.recorded.setup.term_ms * MS;
-    let spans = spans.into_iter();
-    spans
-        .map(|(from, to)| (from, to.saturating_add(term_ns)))
-        .collect()
+    spans.into_iter().collect()
 }
 
 /// The sessions of one group, while its log is read.

@@ -19,7 +19,7 @@ const CI: [&str; 7] = [
     "--workload mix --nemesis half-open,loss --net netns --nemesis-interval 5s --duration 25s --rate 25",
     "--workload mix --nemesis restored-copy,remove-while-down,changed-setting,interrupted-batch,mixed-workers,wrong-payload,deploy,schedule --nemesis-interval 4s --duration 45s --rate 25 --require restored-copy>=1,wrong-payload>=1",
     "--workload events --nemesis kill-leader --nemesis-interval 2s --duration 8s --rate 15 --workers 2 --partitions 3 --require kill-leader,collected>=20,debounced>=10",
-    "--workload mix --nemesis kill-leader,kill --sparse --nemesis-interval 3s --duration 30s --rate 15 --workers 2 --capacity 4 --require liveness,capacity,room --node-env HOLDFAST_RAFT__PROFILE=wan --node-env HOLDFAST_LEASE__TERM=5s",
+    "--workload mix --nemesis kill-leader,kill --sparse --nemesis-interval 3s --duration 30s --rate 15 --workers 2 --capacity 4 --require liveness,capacity,room --node-env HOLDFAST_RAFT__PROFILE=wan",
 ];
 
 /// More than a thousand killed leaders, over several workloads and partition counts. Frequent snapshots make restarts
@@ -82,9 +82,7 @@ fn sparse_line(kind: FaultKind, network: NetworkKind) -> String {
         | FaultKind::Wipe
         | FaultKind::Bitrot
         | FaultKind::RestoredCopy
-        | FaultKind::NeedlessRecovery => {
-            "--require L4 --node-env HOLDFAST_RAFT__PROFILE=wan --node-env HOLDFAST_LEASE__TERM=5s "
-        }
+        | FaultKind::NeedlessRecovery => "--require L4 --node-env HOLDFAST_RAFT__PROFILE=wan ",
         _ => "",
     };
     let line = line(&[kind], 5, 30, network);

@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::{LocalBoxFuture, OptionFuture};
+use holdfast_proto::forms;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 
@@ -26,8 +27,6 @@ use crate::store::RunStore;
 const LOAD_AFTER_HEAL: Duration = Duration::from_secs(3);
 /// Each fault ends by itself after the fault phase. The longest part of that is a slow restart.
 const FAULTS_END_TIMEOUT: Duration = Duration::from_secs(150);
-/// How long a node keeps a silent worker session by default.
-const SESSION_TERM_MS: u64 = 5000;
 /// The longest election with the default settings of nodes: lease, election timeout and a second attempt.
 const ELECTION_MS: u64 = 1600;
 
@@ -73,7 +72,7 @@ async fn go_through_phases(
     options: Options,
     mut interrupted: watch::Receiver<bool>,
 ) -> Result<FinishedTestRun, SetupError> {
-    let mut setup = setup_of(&options);
+    let mut setup = setup_of(&options)?;
     write_setup(&store, &setup)?;
     let history = store
         .json_lines(HISTORY)
@@ -218,12 +217,12 @@ async fn sleep_unless(interrupted: &mut watch::Receiver<bool>, time: Duration) {
     }
 }
 
-pub(crate) fn setup_of(options: &Options) -> Setup {
+pub(crate) fn setup_of(options: &Options) -> Result<Setup, SetupError> {
     let faults = options.faults.iter();
     let requirements = options.requirements.iter();
     let mut node_env = options.node_env.iter();
     let raft_profile = node_env.rfind(|(name, _)| name == "HOLDFAST_RAFT__PROFILE");
-    Setup {
+    Ok(Setup {
         command: options.command.clone(),
         seed: options.seed,
         nodes: options.nodes,
@@ -236,7 +235,7 @@ pub(crate) fn setup_of(options: &Options) -> Setup {
         nemeses: faults.map(|kind| kind.name().to_string()).collect(),
         net: options.network.name().to_string(),
         sink: options.sink.name().to_string(),
-        term_ms: SESSION_TERM_MS,
+        term_ms: lease_term_ms(options)?,
         election_ms: ELECTION_MS,
         raft_profile: raft_profile.map(|(_, profile)| profile.clone()),
         require: requirements
@@ -249,7 +248,29 @@ pub(crate) fn setup_of(options: &Options) -> Setup {
         starvation: Vec::new(),
         harness_errors: Vec::new(),
         observed_violations: Vec::new(),
-    }
+    })
+}
+
+/// Asks the program for the lease term of the nodes, because its default depends on the profile and on the release.
+fn lease_term_ms(options: &Options) -> Result<u64, SetupError> {
+    let program = options.holdfast.display();
+    let output = Command::new(&options.holdfast)
+        .args(["serve", "--node-id", "1", "--dump-config"])
+        .envs(options.node_env.iter().cloned())
+        .output()
+        .map_err(system_error(&format!("{program} cannot be started")))?;
+    let read_term = || {
+        let settings: toml::Table = String::from_utf8_lossy(&output.stdout).parse().ok()?;
+        let term = settings.get("lease")?.get("term")?.as_str()?;
+        u64::try_from(forms::lenient_duration(term).ok()?.as_millis()).ok()
+    };
+    read_term().ok_or_else(|| {
+        let error = String::from_utf8_lossy(&output.stderr);
+        SetupError::NotReady(format!(
+            "{program} does not print its lease.term: {}",
+            error.trim()
+        ))
+    })
 }
 
 fn version_of(options: &Options) -> String {

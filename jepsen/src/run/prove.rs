@@ -37,7 +37,6 @@ use crate::store::RunStore;
 const KILL_WORKER: &str = "kill-worker";
 const KILL_LEADER: &str = "kill-leader";
 /// Every run waits this long for the end of a lease after its worker was killed.
-const LEASE_TERM_MS: u64 = 3000;
 const LEASE_SETTINGS: [(&str, &str); 2] = [
     ("HOLDFAST_LEASE__BEAT", "500ms"),
     ("HOLDFAST_LEASE__TERM", "3s"),
@@ -99,9 +98,8 @@ async fn make_proof(
         .map_err(system_error("the folder of the proof cannot be created"))?;
     let mut setup = Setup {
         nemeses: vec![KILL_WORKER.to_string(), KILL_LEADER.to_string()],
-        term_ms: LEASE_TERM_MS,
         deadline_ms: CALL_TIME_MS,
-        ..setup_of(&test)
+        ..setup_of(&test)?
     };
     write_setup(&store, &setup)?;
     let history = store

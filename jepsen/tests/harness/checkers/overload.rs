@@ -185,6 +185,17 @@ fn the_room_of_a_worker_that_cannot_get_the_work_does_not_count() {
 }
 
 #[test]
+fn a_long_lease_term_gives_a_worker_no_more_time_to_find_the_leader() {
+    let waiting_until = |end| {
+        let mut cluster = with_worker().fault("pause", "n1", 5_000..6_000);
+        cluster.recorded.setup.term_ms = 12_000;
+        cluster.wait(5_000..end)
+    };
+    waiting_until(14_000).assert_excuses("room");
+    waiting_until(18_000).assert_violates("room", "w1 had room");
+}
+
+#[test]
 fn time_limits_are_three_times_as_long_under_throttle_and_flood() {
     for fault in ["throttle", "flood"] {
         let slow = || with_worker().fault(fault, "n2", 5_000..40_000);
