@@ -6,6 +6,7 @@
 mod audit;
 mod callers;
 mod conduct;
+mod credits;
 mod losses;
 mod operator;
 mod outside;

@@ -1,11 +1,13 @@
 //! The audit of the bank: compares what callers were told with what the accounts and the outside bank hold.
 
+mod excuses;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use self::excuses::Excuse;
 use super::outside::cents_by_payment;
 use super::records::{Books, Outcome, Payment, PaymentKind, PaymentRecord, Statement};
 use super::sites::SiteRecords;
@@ -15,8 +17,6 @@ use crate::records::Verdict;
 
 /// The outside bank, as a holder of money beside the accounts.
 const OUTSIDE: &str = "outside";
-/// The refusals that depend on the order of payments, on the version, or on an operator.
-const CHANGEABLE_REFUSALS: [&str; 4] = ["NO_FUNDS", "OVER_LIMIT", "TIMED_OUT", "CANCELLED"];
 /// The refusal that follows from the payment alone.
 const DECLINED: &str = "DECLINED";
 
@@ -35,8 +35,10 @@ pub struct Audit {
 pub fn audit(books: &Books) -> Audit {
     let (mut conserved, mut accepted, mut refused) = Default::default();
     if let Some(statements) = &books.statements {
-        let comparisons = compare(books, statements);
+        let changes = changes_by_payment(books, statements);
+        let comparisons = compare(books, &changes);
         conserved = money_is_conserved(&comparisons, statements);
+        find_unknown_payments(books, &changes, &mut conserved);
         accepted = changes_are_as_expected(comparisons.iter().filter(|c| c.is_accepted()));
         refused = changes_are_as_expected(comparisons.iter().filter(|c| !c.is_accepted()));
     }
@@ -73,16 +75,32 @@ struct Comparison<'a> {
     outcome: Option<&'a Outcome>,
     expected: Changes<'a>,
     actual: Changes<'a>,
-    is_excused: bool,
+    excuses: Vec<Excuse<'a>>,
 }
 
 impl Comparison<'_> {
     fn is_accepted(&self) -> bool {
         matches!(self.outcome, Some(Outcome::Accepted { .. }))
     }
+
+    /// Whether each holder has the expected change or an excused one. A payment without an outcome cannot be judged,
+    /// and makes the verdict unknown.
+    fn is_explained(&self) -> bool {
+        let mut holders = self.expected.keys().chain(self.actual.keys());
+        self.outcome.is_none()
+            || holders.all(|holder| {
+                let actual = self.actual.get(holder);
+                let cents = actual.copied().unwrap_or(0);
+                actual == self.expected.get(holder)
+                    || self.excuses.contains(&Excuse { holder, cents })
+            })
+    }
 }
 
-fn compare<'a>(books: &'a Books, statements: &'a Statements) -> Vec<Comparison<'a>> {
+fn changes_by_payment<'a>(
+    books: &'a Books,
+    statements: &'a Statements,
+) -> BTreeMap<&'a str, Changes<'a>> {
     let mut changes: BTreeMap<&str, Changes<'_>> = BTreeMap::new();
     for (account, statement) in statements {
         for booking in &statement.bookings {
@@ -93,16 +111,23 @@ fn compare<'a>(books: &'a Books, statements: &'a Statements) -> Vec<Comparison<'
     for (payment, cents) in cents_by_payment(&books.orders) {
         changes.entry(payment).or_default().insert(OUTSIDE, cents);
     }
+    changes
+}
+
+fn compare<'a>(books: &'a Books, changes: &BTreeMap<&str, Changes<'a>>) -> Vec<Comparison<'a>> {
     let comparisons = books.payments.iter().map(|record| {
         let (payment, outcome) = (&record.payment, record.outcome(&books.losses));
-        let mut actual = changes.remove(payment.id.as_str()).unwrap_or_default();
+        let mut actual = changes
+            .get(payment.id.as_str())
+            .cloned()
+            .unwrap_or_default();
         actual.retain(|_, cents| *cents != 0);
         Comparison {
             payment,
             outcome,
             expected: expected_changes(payment, outcome),
             actual,
-            is_excused: is_excused(books, record),
+            excuses: excuses::of_payment(books, record),
         }
     });
     comparisons.collect()
@@ -126,43 +151,40 @@ fn expected_changes<'a>(payment: &'a Payment, outcome: Option<&Outcome>) -> Chan
     }
 }
 
-/// Whether a loss has hit this payment in a way that no key can repair. A payment without an outcome cannot be judged
-/// either, and makes the verdict unknown.
+/// Whether more than one result of this payment would pass the audit.
 pub(super) fn is_excused(books: &Books, record: &PaymentRecord) -> bool {
-    let payment = &record.payment;
-    let Some(binding) = record.binding_calls(&books.losses).next() else {
-        return true;
-    };
-    let (has_several_runs, ended) = match payment.kind {
-        PaymentKind::Deposit | PaymentKind::Withdraw | PaymentKind::Pay | PaymentKind::Express => {
-            (false, binding.ended)
-        }
-        PaymentKind::Call | PaymentKind::Transfer | PaymentKind::Payout => (true, binding.ended),
-        // The caller does not learn when the payee gets the money.
-        PaymentKind::Send => (true, u64::MAX),
-    };
-    let mut losses = books.losses.iter();
-    let Some(loss) = losses.rfind(|loss| loss.overlaps(record.calls[0].began, ended)) else {
-        return false;
-    };
-    // Partitions come back at different times.
-    if has_several_runs && books.partitions > 1 {
-        return true;
-    }
-    let orders = books.orders.iter();
-    let mut earlier_orders =
-        orders.filter(|o| o.t <= loss.until && o.order.wire.payment == payment.id);
-    match &binding.answer {
-        // The repeat may have been decided differently, before it reached the step that had paid.
-        Ok(Outcome::Refused { code }) => {
-            CHANGEABLE_REFUSALS.contains(&code.as_str()) && earlier_orders.next().is_some()
-        }
-        // An undo was lost, so the repeat has used a key that the outside bank had taken back.
-        Ok(Outcome::Accepted { .. }) | Err(_) => earlier_orders.any(|o| o.order.recalls.is_some()),
+    record.outcome(&books.losses).is_none() || !excuses::of_payment(books, record).is_empty()
+}
+
+/// Whether the order of payments, the version or an operator can cause this refusal.
+fn is_changeable_refusal(kind: PaymentKind, code: &str) -> bool {
+    match code {
+        "NO_FUNDS" | "OVER_LIMIT" => kind != PaymentKind::Deposit,
+        "TIMED_OUT" => kind == PaymentKind::Call,
+        "CANCELLED" => true,
+        _ => false,
     }
 }
 
-/// Only cash and fees change the sum of all money. Excused payments count as they were booked.
+fn find_unknown_payments(
+    books: &Books,
+    changes: &BTreeMap<&str, Changes<'_>>,
+    findings: &mut Findings,
+) {
+    let known: BTreeSet<&str> = books
+        .payments
+        .iter()
+        .map(|r| r.payment.id.as_str())
+        .collect();
+    for (id, changed) in changes {
+        if !known.contains(id) {
+            findings
+                .violation(|| format!("no caller has made {id}, which has changed {changed:?}"));
+        }
+    }
+}
+
+/// Only cash, fees and excused changes alter the sum of all money.
 fn money_is_conserved(comparisons: &[Comparison<'_>], statements: &Statements) -> Findings {
     let mut findings = Findings::default();
     let (mut held, mut due) = (0, 0);
@@ -179,7 +201,7 @@ fn money_is_conserved(comparisons: &[Comparison<'_>], statements: &Statements) -
     }
     for comparison in comparisons {
         held += comparison.actual.get(OUTSIDE).unwrap_or(&0);
-        let changes = if comparison.is_excused {
+        let changes = if comparison.is_explained() {
             &comparison.actual
         } else {
             &comparison.expected
@@ -204,15 +226,15 @@ fn changes_are_as_expected<'a>(comparisons: impl Iterator<Item = &'a Comparison<
             actual,
             ..
         } = comparison;
-        if comparison.is_excused {
-            findings.excused();
-        } else if actual == expected {
-            findings.checked();
-        } else {
+        if !comparison.is_explained() {
             let (id, kind, outcome) = (&payment.id, payment.kind, name_of(comparison.outcome));
             findings.violation(|| {
                 format!("{id} ({kind:?}, {outcome}) has changed {actual:?} instead of {expected:?}")
             });
+        } else if comparison.outcome.is_some() && comparison.excuses.is_empty() {
+            findings.checked();
+        } else {
+            findings.excused();
         }
     }
     findings
@@ -266,7 +288,7 @@ fn outcomes_are_final(books: &Books) -> Findings {
         }
         if let Outcome::Refused { code } = outcome {
             let is_declined = code == DECLINED && record.payment.declined;
-            if !is_declined && !CHANGEABLE_REFUSALS.contains(&code.as_str()) {
+            if !is_declined && !is_changeable_refusal(record.payment.kind, code) {
                 findings.violation(|| format!("nothing explains the refusal of {id}: {code}"));
             }
         }

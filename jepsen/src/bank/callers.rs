@@ -89,8 +89,8 @@ impl Bank {
         if count > 0 && dice.chance(10) {
             return Some(dice.index(count));
         }
-        let (payment, calls) = (self.new_payment(count), Vec::new());
-        books.payments.push(PaymentRecord { payment, calls });
+        let payment = self.new_payment(count);
+        books.payments.push(PaymentRecord::new(payment));
         Some(count)
     }
 

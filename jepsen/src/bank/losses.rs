@@ -20,6 +20,7 @@ impl Bank {
     pub(super) async fn restore(&self) -> Result<String, String> {
         let members = self.testbed.members();
         let _reservation = self.reserve(&members).await?;
+        self.wait_for_credits().await?;
         let from = monotonic_ns();
         // Each cluster needs a place of its own.
         let place = self.testbed.store.path(&format!("backups-{from}"));
@@ -53,6 +54,7 @@ impl Bank {
     pub(super) async fn recover(&self, dice: &mut Dice) -> Result<String, String> {
         let mut members = self.testbed.members();
         let _reservation = self.reserve(&members).await?;
+        self.wait_for_credits().await?;
         let survivor = members.remove(dice.index(members.len()));
         let from = monotonic_ns();
         let caught_up = tokio::time::timeout(PATIENCE, catch_up(&survivor, &members)).await;

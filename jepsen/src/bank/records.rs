@@ -67,9 +67,19 @@ pub(super) struct PaymentRecord {
     pub payment: Payment,
     /// The calls of one payment do not overlap, and the oldest is the first.
     pub calls: Vec<Call>,
+    /// When the harness saw the money of a send in the account of the payee. No loss includes this time.
+    pub credit_seen_at: Option<u64>,
 }
 
 impl PaymentRecord {
+    pub fn new(payment: Payment) -> Self {
+        Self {
+            payment,
+            calls: Vec::new(),
+            credit_seen_at: None,
+        }
+    }
+
     /// The calls with an outcome that the cluster cannot have lost.
     pub fn binding_calls<'a>(&'a self, losses: &'a [Loss]) -> impl Iterator<Item = &'a Call> {
         let is_kept = |call: &Call| !losses.iter().any(|l| l.overlaps(call.began, call.ended));

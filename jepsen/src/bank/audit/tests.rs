@@ -37,10 +37,9 @@ impl Story {
             account: "ada".into(),
             payee: "bob".into(),
             cents: 10,
-            declined: true,
+            declined: false,
         };
-        let calls = Vec::new();
-        self.0.payments.push(PaymentRecord { payment, calls });
+        self.0.payments.push(PaymentRecord::new(payment));
         self
     }
 
@@ -54,6 +53,7 @@ impl Story {
     }
 
     fn answer(mut self, t: u64, outcome: Outcome) -> Self {
+        self.newest().payment.declined |= outcome == refused(DECLINED);
         self.newest().calls.push(Call {
             began: t,
             ended: t,
@@ -93,6 +93,17 @@ impl Story {
 
     fn paid(self, t: u64, key: &str) -> Self {
         self.book("ada", -10).wire(t, key).answer(t, ACCEPTED)
+    }
+
+    /// Changes the amount of the newest order.
+    fn of_cents(mut self, cents: i64) -> Self {
+        self.0.orders.last_mut().unwrap().order.wire.cents = cents;
+        self
+    }
+
+    fn credit_seen(mut self, t: u64) -> Self {
+        self.newest().credit_seen_at = Some(t);
+        self
     }
 
     fn partitions(mut self, partitions: u32) -> Self {
@@ -268,6 +279,147 @@ fn several_partitions_excuse_only_payments_of_several_runs_that_a_loss_has_hit()
         half(PaymentKind::Pay, LOST).partitions(3),
     ] {
         assert_eq!(story.verdict(), "violated B1 B2");
+    }
+}
+
+/// A payment whose first outcome was lost in a cluster with several partitions.
+fn hit_by_loss(kind: PaymentKind, outcome: Outcome) -> Story {
+    let story = Story::of(kind).partitions(3);
+    story
+        .answer(LOST, refused("CANCELLED"))
+        .answer(AFTER, outcome)
+}
+
+/// The amounts, up to ten times the payment in both directions, with which a story passes the audit.
+fn valid_amounts(story: impl Fn(i64) -> Story) -> Vec<i64> {
+    (-100..=100)
+        .filter(|cents| story(*cents).verdict() == "valid")
+        .collect()
+}
+
+#[test]
+fn no_loss_excuses_a_tenfold_credit() {
+    for kind in [PaymentKind::Send, PaymentKind::Call, PaymentKind::Transfer] {
+        let credited = |cents| {
+            hit_by_loss(kind, ACCEPTED)
+                .book("ada", -10)
+                .book("bob", cents)
+        };
+        assert_eq!(credited(100).verdict(), "violated B1 B2");
+        assert_eq!(valid_amounts(credited), [0, 10], "{kind:?}");
+    }
+}
+
+#[test]
+fn no_loss_excuses_a_holder_that_has_no_part_in_the_payment() {
+    let transfer = || hit_by_loss(PaymentKind::Transfer, refused("CANCELLED"));
+    assert_eq!(transfer().book("eve", 10).verdict(), "violated B1 B3");
+    assert_eq!(transfer().wire(LOST, "k").verdict(), "violated B1 B3");
+}
+
+#[test]
+fn only_the_debit_of_a_workflow_can_be_lost_without_its_outcome() {
+    let debits = |kind| valid_amounts(|cents| hit_by_loss(kind, ACCEPTED).book("ada", cents));
+    assert_eq!(debits(PaymentKind::Send), [-10]);
+    assert_eq!(debits(PaymentKind::Call), [-10]);
+    assert_eq!(debits(PaymentKind::Transfer), [-10, 0]);
+}
+
+#[test]
+fn a_refused_payment_may_leave_one_request_or_one_undo_in_another_partition() {
+    let credits =
+        |kind, code| valid_amounts(|cents| hit_by_loss(kind, refused(code)).book("bob", cents));
+    assert_eq!(credits(PaymentKind::Call, DECLINED), [-10, 0, 10]);
+    assert_eq!(credits(PaymentKind::Send, "NO_FUNDS"), [0, 10]);
+    assert_eq!(credits(PaymentKind::Send, DECLINED), [0]);
+}
+
+#[test]
+fn an_accepted_payment_may_leave_only_its_undo_after_two_losses() {
+    let mut story = hit_by_loss(PaymentKind::Transfer, ACCEPTED).book("bob", -10);
+    assert_eq!(story.verdict(), "violated B1 B2");
+    story.0.losses.push(Loss {
+        from: AFTER - 2,
+        until: AFTER - 1,
+    });
+    assert_eq!(story.verdict(), "valid");
+}
+
+#[test]
+fn a_send_ends_when_its_credit_is_seen() {
+    let sent = || {
+        let story = Story::of(PaymentKind::Send).partitions(3);
+        story.answer(BEFORE, ACCEPTED).book("ada", -10)
+    };
+    assert_eq!(sent().verdict(), "valid");
+    assert_eq!(sent().credit_seen(BEFORE).verdict(), "violated B1 B2");
+    assert_eq!(sent().credit_seen(AFTER).verdict(), "violated B1 B2");
+    assert_eq!(
+        sent().credit_seen(BEFORE).book("bob", 10).verdict(),
+        "valid"
+    );
+}
+
+#[test]
+fn a_send_cannot_be_refused_if_its_credit_was_seen_before_the_loss() {
+    let mut story = hit_by_loss(PaymentKind::Send, refused("NO_FUNDS")).book("bob", 10);
+    story.newest().calls[0].began = BEFORE;
+    assert_eq!(story.verdict(), "valid");
+    assert_eq!(story.credit_seen(BEFORE).verdict(), "violated B1 B3");
+}
+
+#[test]
+fn a_refused_send_ends_with_its_refusal() {
+    let story = Story::of(PaymentKind::Send).partitions(3);
+    let story = story.answer(BEFORE, refused("NO_FUNDS"));
+    assert_eq!(story.book("bob", 10).verdict(), "violated B1 B3");
+}
+
+#[test]
+fn several_partitions_do_not_excuse_the_outside_bank() {
+    let payout = || hit_by_loss(PaymentKind::Payout, ACCEPTED);
+    assert_eq!(
+        valid_amounts(|cents| payout().wire(LOST, "k").of_cents(cents)),
+        [10]
+    );
+}
+
+#[test]
+fn lost_orders_excuse_only_whole_parts_at_the_outside_bank() {
+    let wired = |kind| hit_by_loss(kind, refused("NO_FUNDS")).wire(LOST, "k");
+    let held = |kind| valid_amounts(|cents| wired(kind).of_cents(cents));
+    assert_eq!(held(PaymentKind::Pay), [0, 10]);
+    assert_eq!(held(PaymentKind::Payout), [0, 5, 10]);
+}
+
+#[test]
+fn lost_orders_excuse_no_account() {
+    let wired = |outcome| hit_by_loss(PaymentKind::Pay, outcome).wire(LOST, "k");
+    let refused_repeat = |cents| wired(refused("NO_FUNDS")).book("ada", cents);
+    assert_eq!(valid_amounts(refused_repeat), [0]);
+    let lost_undo = |cents| wired(ACCEPTED).recall(LOST, "k").book("ada", cents);
+    assert_eq!(valid_amounts(lost_undo), [-10]);
+}
+
+#[test]
+fn a_refusal_has_to_fit_the_kind_of_its_payment() {
+    for (kind, code) in [
+        (PaymentKind::Deposit, "NO_FUNDS"),
+        (PaymentKind::Transfer, "TIMED_OUT"),
+    ] {
+        let story = Story::of(kind).answer(AFTER, refused(code));
+        assert_eq!(story.verdict(), "violated B6");
+    }
+}
+
+#[test]
+fn money_that_moves_without_a_payment_is_found() {
+    for mut story in [
+        pay().wire(AFTER, "k"),
+        pay().book("ada", -10).book("bob", 10),
+    ] {
+        story.0.payments.clear();
+        assert_eq!(story.verdict(), "violated B1");
     }
 }
 
