@@ -68,8 +68,8 @@ fix: ## formats the code and applies lints
 	cargo clippy --workspace --all-targets --all-features --fix --allow-dirty --allow-staged
 
 ## Everything
-ci_parts = demo test lint test-second-tier test-newest-node test-namespaces test-nginx test-openapi test-manifests \
-  test-wheels test-console-short test-guest-faults test-bank faults test-releases sim-short
+ci_parts = demo test lint test-second-tier test-budgets test-newest-node test-namespaces test-nginx test-openapi \
+  test-manifests test-wheels test-console-short test-guest-faults test-bank faults test-releases sim-short
 ci: ## runs everything that CI runs
 	@scripts/ci $(ci_parts)
 # scripts/ci makes these builds in the background. A part waits for a build that is not done, and repeats one that has failed, so its
@@ -155,6 +155,14 @@ test-long: ## runs the Rust tests that `make test-all` leaves out, because they 
 	@scripts/setup /proc $(python)
 	$(ready)
 	scripts/test/rust --long
+test-budgets: ## compares commands, rows, bytes, frames and allocations with their budgets (Node.js 20.19; UPDATE=1 changes them)
+	@scripts/setup $(python)
+	$(ready)
+	scripts/test/budgets rust python typescript $(if $(UPDATE),--update)
+test-instructions: ## does the same for the instructions of a node and of Python (Linux on x86-64, micromamba)
+	@scripts/setup $(python) valgrind
+	$(ready)
+	scripts/test/budgets node-instructions python-instructions $(if $(UPDATE),--update)
 test-python: ## runs only the tests of the Python package (ONLY=… selects some by name)
 	@scripts/setup $(python_with_venv)
 	$(ready)
