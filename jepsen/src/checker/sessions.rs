@@ -129,7 +129,7 @@ pub fn times_without_contact(test: &TestRun<'_>, worker: &str) -> Spans {
     }
     for group in test.log.groups.keys() {
         for (from, to) in excuses::of_group(test, *group).iter() {
-            spans.push((from, to.saturating_add(FIND_LEADER_MAX_NS)));
+            spans.push((from, to.saturating_add(term_ns.min(FIND_LEADER_MAX_NS))));
         }
     }
     spans.into_iter().collect()

@@ -193,6 +193,7 @@ async fn without_faults_every_call_is_answered_and_every_file_is_complete() {
     let text = std::fs::read_to_string(run.store.path(SETUP)).unwrap();
     let setup: Setup = serde_json::from_str(&text).unwrap();
     assert!(setup.phases.is_sorted() && setup.phases[0] > 0);
+    assert_eq!(setup.term_ms, 12_000);
     let script = std::fs::read_to_string(run.store.path("repro.sh")).unwrap();
     assert!(script.contains("jepsen run --seed 20"));
     for id in 1..=3 {
