@@ -8,6 +8,9 @@ from pathlib import Path
 
 MARGINS = {"allocations": 0.03, "allocated_bytes": 0.05, "memory_bytes": 0.05, "instructions": 0.03}
 """How far a count may be above or below its budget. All other counts are exact."""
+SHORT_REPLAY_SIZE = 100
+SHORT_REPLAY_MARGIN = 0.1
+"""Two measurements of a replica can differ by two million instructions, which is much for a short load."""
 
 
 @dataclass(frozen=True, order=True)
@@ -22,6 +25,8 @@ class Count:
 
     @property
     def margin(self) -> float:
+        if self.part == "node" and self.name == "instructions" and self.size <= SHORT_REPLAY_SIZE:
+            return SHORT_REPLAY_MARGIN
         return MARGINS.get(self.name, 0)
 
     def per_unit(self, total: int) -> float:
