@@ -87,7 +87,7 @@ impl InvariantChecker {
                         self.follow_commit(id, sent, stored)?;
                     }
                     (OperationKind::Commit(stored), None) => {
-                        self.follow_refusal(id, stored, entry)?
+                        self.follow_refusal(id, stored, entry)?;
                     }
                     _ => {}
                 }

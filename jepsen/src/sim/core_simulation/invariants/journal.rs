@@ -35,23 +35,7 @@ impl InvariantChecker {
         entry: &Observation<'_>,
     ) -> Result<(), Violation> {
         let Some(Row::Journal(row)) = &write.after else {
-            if self.is_history_of_entity(&write.key) {
-                self.reached.push(Milestone::HistoryCut);
-                return Ok(());
-            }
-            // The journal may be deleted with everything else about an old generation. The next
-            // generation may begin in the same entry.
-            let is_over = |run: &ObservedRun| run.ended.is_some() || run.generation > generation;
-            let may_be_deleted = self.runs.get(id).is_none_or(is_over)
-                || entry.deletes_details_of(id)
-                || self.has_folded(id, entry);
-            require!(
-                may_be_deleted,
-                "S16",
-                "{:?} was deleted before the run ended",
-                write.key
-            );
-            return Ok(());
+            return self.check_deleted_row(id, generation, &write.key, entry);
         };
         require!(
             write.before.is_none(),
@@ -106,6 +90,31 @@ impl InvariantChecker {
         for operation in &row.operations {
             check_operation(run, id, operation, row)?;
         }
+        Ok(())
+    }
+
+    fn check_deleted_row(
+        &mut self,
+        id: &RunId,
+        generation: Generation,
+        key: &Key,
+        entry: &Observation<'_>,
+    ) -> Result<(), Violation> {
+        if self.is_history_of_entity(key) {
+            self.reached.push(Milestone::HistoryCut);
+            return Ok(());
+        }
+        // The journal may be deleted with everything else about an old generation. The next
+        // generation may begin in the same entry.
+        let is_over = |run: &ObservedRun| run.ended.is_some() || run.generation > generation;
+        let may_be_deleted = self.runs.get(id).is_none_or(is_over)
+            || entry.deletes_details_of(id)
+            || self.has_folded(id, entry);
+        require!(
+            may_be_deleted,
+            "S16",
+            "{key:?} was deleted before the run ended"
+        );
         Ok(())
     }
 

@@ -1,4 +1,4 @@
-//! The invariant of named keys: one effect has one key, until it is undone or withdrawn. Then it has a new one.
+//! The invariant of named keys: one effect has one key, until it is undone or withdrawn, and then a new one.
 //!
 //! The model does not compute keys. It only compares those that the core has given to steps and requests.
 
