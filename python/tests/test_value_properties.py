@@ -8,7 +8,7 @@ from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from functools import reduce
 from itertools import count
-from typing import Any, Generic, Literal, NamedTuple, TypeVar
+from typing import Any, Generic, Literal, NamedTuple, TypeVar, get_args
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
@@ -16,6 +16,7 @@ import pydantic
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
+from hypothesis.internal.conjecture import providers
 
 from holdfast import BadValue, _values
 from holdfast._values.plain import Writing
@@ -30,6 +31,12 @@ ZONES = st.sampled_from([None, UTC, ZoneInfo("Europe/Berlin"), ZoneInfo("America
 NAMES = st.lists(st.sampled_from(["a", "b", "c"]), unique=True)
 WORDS = st.sampled_from(["red", "1", "2027-01-08", "1.10", "$class", ""]) | st.text(max_size=3)
 _numbers = count()
+
+
+@pytest.fixture(autouse=True)
+def same_examples(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Hypothesis would also draw the constants of all modules that other tests have imported. No setting stops that."""
+    monkeypatch.setattr(providers, "_get_local_constants", lambda: providers._local_constants)
 
 
 class Type(NamedTuple):
@@ -112,8 +119,14 @@ def containers(parts: st.SearchStrategy[Type]) -> st.SearchStrategy[Type]:
     return parts.map(list_of) | st.builds(pair_of, parts, parts) | st.builds(dict_of, keys, parts) | keys.map(set_of)
 
 
+def promotes_literal(union: Type) -> bool:
+    """Whether `float` may read the number of a `Literal`. This case has a test of its own."""
+    members = get_args(union.hint)
+    return float in members and Literal["red", 1] in members and int not in members
+
+
 def unions(parts: st.SearchStrategy[Type]) -> st.SearchStrategy[Type]:
-    return st.lists(parts, min_size=2, max_size=3).map(union_of)
+    return st.lists(parts, min_size=2, max_size=3).map(union_of).filter(lambda union: not promotes_literal(union))
 
 
 def own_types(parts: st.SearchStrategy[Type]) -> st.SearchStrategy[Type]:
@@ -195,3 +208,8 @@ def test_a_value_of_a_type_that_is_known_to_be_safe_is_not_read_back(case: tuple
     writing = Writing(has_codec=False)
     _values.converter_for(hint).write(value, writing)
     assert not writing.needs_check
+
+
+def test_a_literal_number_after_float_in_a_union_arrives_as_the_float_that_open_runs_have_read() -> None:
+    converter = _values.converter_for(float | Literal["red", 1])
+    assert form(_values.decode(_values.encode(1, converter).text, converter)) == form(1.0)
