@@ -52,9 +52,6 @@ export function brand(errorClass: abstract new (...args: never[]) => Error, name
  * If a step throws it, the workflow gets {@link StepFailed}. If the workflow function throws it or does not catch it,
  * the run undoes its steps and ends as failed.
  *
- * Its property `details` has up to 1 KiB of JSON for programs, such as the amount that is missing. A codec encodes neither
- * this nor the message.
- *
  * @example
  * ```ts
  * const withdraw = step("withdraw", (cents: number) => {
@@ -88,6 +85,10 @@ export class Fail extends Error {
 
 // Subclasses that were written for release 0.3.0 may have `details` of their own. Only if the property comes from a mapped
 // type, they can declare it as a field or as a getter, and with or without `override`.
+/**
+ * The property `details` has up to 1 KiB of JSON for programs, such as the amount that is missing. A codec encodes neither
+ * this nor the message.
+ */
 export interface Fail extends Readonly<Partial<Record<"details", unknown>>> {}
 
 /** A step has failed, and is not retried any more. */
