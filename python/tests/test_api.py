@@ -19,10 +19,10 @@ TYPES += ["RequestCall"]
 
 
 def methods_in_rust(name: str) -> set[str]:
-    """The public methods of a type, without those that administer a cluster."""
+    """The public methods of a type, without hidden ones and those that administer a cluster."""
     sources = (file.read_text() for file in (ROOT / "client/src").rglob("*.rs") if file.name != "admin.rs")
     blocks = re.findall(rf"^impl(?:<[^\n]*?>)? {name}(?:<[^\n]*>)? {{$(.*?)^}}$", "".join(sources), re.M | re.S)
-    return set(re.findall(r"^    pub (?:async )?fn (\w+)", "".join(blocks), re.M))
+    return set(re.findall(r"(?<!#\[doc\(hidden\)\]\n)^    pub (?:async )?fn (\w+)", "".join(blocks), re.M))
 
 
 @pytest.mark.parametrize("name", [*TYPES, "Run", "Start", "Schedule", "TestCluster"])
