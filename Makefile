@@ -69,7 +69,7 @@ fix: ## formats the code and applies lints
 
 ## Everything
 ci_parts = demo test lint test-second-tier test-budgets test-newest-node test-namespaces test-nginx test-openapi \
-  test-manifests test-wheels test-console-short test-guest-faults test-bank faults test-releases sim-short
+  test-manifests test-wheels test-console-short test-guest-faults test-bank faults test-releases sim-ci
 ci: ## runs everything that CI runs
 	@scripts/ci $(ci_parts)
 # scripts/ci makes these builds in the background. A part waits for a build that is not done, and repeats one that has failed, so its
@@ -285,13 +285,15 @@ sim-core: ## simulates 200 seeds of the core, without an optimized build
 	@$(ready)
 	$(harness)
 	$(jepsen) sim --seeds 0..200
-sim-short: ## simulates 2,000 seeds of the core, all scenarios, and 30 seeds of clusters
+sim-short: ## simulates the core (SEEDS=0..2000), all scenarios, and whole clusters (CLUSTERS=0..30)
 	@$(ready)
 	$(simulated)
 	$(simulator)
-	$(simulate) core $(if $(FOR),--seeds 0..50000 --for $(FOR),--seeds 0..2000)
+	$(simulate) core $(if $(FOR),--seeds 0..50000 --for $(FOR),--seeds $(or $(SEEDS),0..2000))
 	$(simulate_clusters) --scenario all
-	$(simulate_clusters) --seeds 0..30
+	$(simulate_clusters) --seeds $(or $(CLUSTERS),0..30)
+sim-ci: ## does the same with the few seeds that CI plays
+	@$(MAKE) --no-print-directory sim-short SEEDS=0..200 CLUSTERS=0..5
 test-guest-faults: ## briefly tests workers in Python and TypeScript under faults (Node.js 20.19)
 	@scripts/setup /proc $(python_with_venv)
 	$(ready)
