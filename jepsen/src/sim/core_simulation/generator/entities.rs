@@ -194,7 +194,7 @@ impl Generator {
             signal: None,
             request: None,
             timeout: None,
-            // An entity would keep a serial key for ever.
+            // An entity would keep a serial key forever.
             order: RunOrder::default(),
             ..self.start()
         };

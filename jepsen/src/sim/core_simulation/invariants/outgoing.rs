@@ -115,7 +115,7 @@ impl InvariantChecker {
                 require!(
                     entry.applied.effects.contains(&Effect::Outgoing(*key)),
                     "outgoing",
-                    "the relay is not told about {request:?}"
+                    "the relay is not notified of {request:?}"
                 );
                 rows.extend(write.before.is_none().then_some((*key, request)));
             }
