@@ -7,6 +7,10 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .NOTPARALLEL:
 export PATH := $(HOME)/.cargo/bin:$(PATH)
+# The compiler is faster with huge pages. The allocator of the server reads another variable.
+ifneq ($(wildcard /sys/kernel/mm/transparent_hugepage/enabled),)
+export MALLOC_CONF ?= thp:always,metadata_thp:always
+endif
 # These are separate steps, because a failure inside of "eval $(…)" would not stop the target.
 ready = scripts/setup; exports=$$(scripts/rocksdb); eval "$$exports"
 python = python-3.11
@@ -68,17 +72,14 @@ fix: ## formats the code and applies lints
 	cargo clippy --workspace --all-targets --all-features --fix --allow-dirty --allow-staged
 
 ## Everything
-ci_parts = demo test lint test-second-tier test-budgets test-newest-node test-namespaces test-nginx test-openapi \
-  test-manifests test-wheels test-console-short test-guest-faults test-bank faults test-releases sim-ci
-ci: ## runs everything that CI runs
-	@scripts/ci $(ci_parts)
-# scripts/ci makes these builds in the background. A part waits for a build that is not done, and repeats one that has failed, so its
-# errors are shown there.
-ahead:
+ci_parts = check-format check-typescript check-dependencies check-workflows test test-second-tier test-budgets test-newest-node \
+  test-namespaces test-nginx test-openapi test-manifests test-wheels test-console-short test-guest-faults test-bank faults test-releases
+ci_background_parts = last-release check-rust check-python sim-ci
+ci: ## runs the demo, and everything else that CI runs
+	@scripts/ci '$(ci_parts)' '$(ci_background_parts)'
+last-release:
 	@$(ready)
 	scripts/released
-	$(simulated)
-	$(simulator)
 night: ## runs what is too long for CI, with new seeds (root; ONLY=… selects parts, SEED=… repeats a night)
 	@scripts/night $(ONLY)
 
@@ -114,9 +115,10 @@ compare: ## measures Holdfast in turns with Restate and DBOS (ONLY=rust, typescr
 	  $(if $(LOADS),--loads $(LOADS)) $(if $(SECS),--secs $(SECS)) $(if $(ROUNDS),--rounds $(ROUNDS))
 
 ## Check without running
-lint: check-format check-python check-typescript check-dependencies check-workflows ## checks formatting and lints; changes no files
+lint: check-format check-python check-typescript check-dependencies check-workflows check-rust ## checks formatting and lints; changes no files
+check-rust: ## checks the lints of all Rust code
 	@$(ready)
-	cargo clippy --workspace --all-targets --all-features -- -D warnings
+	cargo clippy --workspace --all-targets --all-features $(if $(LINT_TARGET_DIR),--target-dir '$(LINT_TARGET_DIR)') -- -D warnings
 check-format: ## checks the formatting of all Rust code
 	@scripts/setup
 	cargo fmt --all --check

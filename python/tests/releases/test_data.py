@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 from released import ALL_RELEASES, ROOT, built, execute, folder_of, releases_with, stage_of, to_build
 
-pytestmark = pytest.mark.released
+# The data of all releases has the same ports, so these tests stay in one process.
+pytestmark = [pytest.mark.released, pytest.mark.xdist_group("ports")]
 
 
 def marked_if_past(release: str) -> Any:

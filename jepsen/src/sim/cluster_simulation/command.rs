@@ -14,7 +14,7 @@ use super::{Bug, NOT_AVAILABLE, SeedOptions, SeedResult, run as run_seed, scenar
 
 /// A seed takes seconds. A process that takes this long will never end.
 const SEED_TIME_LIMIT: Duration = Duration::from_mins(5);
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub const VALID: u8 = 0;
 pub const VIOLATED: u8 = 1;
@@ -262,6 +262,21 @@ fn run_in_process(job: &Job) -> FinishedProcess {
     }
 }
 
+/// The time in which a process has waited for a processor does not count, so that a simulation can
+/// run at a low priority. Only Linux reports this time.
+fn has_time_left(child: &Child, began: Instant) -> bool {
+    let waited = || {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", child.id())).ok()?;
+        let nanos = threads.filter_map(|thread| {
+            let counters = std::fs::read_to_string(thread.ok()?.path().join("schedstat")).ok()?;
+            counters.split(' ').nth(1)?.parse().ok()
+        });
+        nanos.max().map(Duration::from_nanos)
+    };
+    let elapsed = began.elapsed();
+    elapsed < SEED_TIME_LIMIT || waited().is_some_and(|waited| elapsed < SEED_TIME_LIMIT + waited)
+}
+
 /// Waits for a process and reads its output afterwards. The output is short enough for the buffer
 /// of the pipe.
 fn wait_for(seed: u64, mut child: Child) -> FinishedProcess {
@@ -282,7 +297,7 @@ fn wait_for(seed: u64, mut child: Child) -> FinishedProcess {
                     _ => violated(format!("the process died: {status}")),
                 };
             }
-            Ok(None) if began.elapsed() < SEED_TIME_LIMIT => std::thread::sleep(POLL_INTERVAL),
+            Ok(None) if has_time_left(&child, began) => std::thread::sleep(POLL_INTERVAL),
             Ok(None) | Err(_) => {
                 drop(child.kill()); // the process may have ended just now
                 drop(child.wait());
