@@ -7,6 +7,7 @@ mod certificates;
 mod network_namespace;
 mod ports;
 mod process;
+mod strace;
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -17,6 +18,7 @@ pub use self::certificates::Certificates;
 pub use self::network_namespace::{NetworkNamespace, enter_new_network_namespace};
 pub use self::ports::{BusyPort, Claim, NodePorts, claim_ports, free_port};
 pub use self::process::{Process, ProcessError, ProcessSpec};
+pub use self::strace::{Hindrance, Strace};
 use crate::http;
 
 const POLL_EVERY: Duration = Duration::from_millis(10);
