@@ -134,5 +134,8 @@ pub const RELEASE_0_3_0: FeatureLevel = FeatureLevel(6);
 /// - starts with a serial key can have a rule for overlaps (`commands::start_overlap`);
 /// - a workflow starts when runs are in trouble (`trouble`).
 pub const RELEASE_0_4_0: FeatureLevel = FeatureLevel(7);
+/// The level of release 0.5.0. From this level on:
+/// - an attempt that has lost its lease can emit its last batches, as long as its late report would count.
+pub const RELEASE_0_5_0: FeatureLevel = FeatureLevel(8);
 /// The newest level that this release supports.
-pub const NEWEST: FeatureLevel = RELEASE_0_4_0;
+pub const NEWEST: FeatureLevel = RELEASE_0_5_0;

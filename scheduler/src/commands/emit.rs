@@ -9,7 +9,7 @@ use bytes::Bytes;
 use crate::{
     apply_context::ApplyContext,
     bounds,
-    commands::attempt_outcome::work_under_fence,
+    commands::{attempt_outcome::work_under_fence, late_report::work_that_may_report},
     effect::Effect,
     entry::{Emit, Work},
     ids::{BatchPlace, Generation, Name, RunId},
@@ -37,6 +37,11 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, emit: &Emit) -> Result<
     let run = context.run(&emit.run)?;
     let work = run.as_ref();
     let work = work.and_then(|run| work_under_fence(run, operation, fence));
+    // The result of an attempt must not count without its last pieces.
+    let late = run
+        .as_ref()
+        .filter(|_| context.level >= levels::RELEASE_0_5_0);
+    let work = work.or_else(|| work_that_may_report(context, late?, operation, fence));
     let (Some(run), Some(work)) = (run, work) else {
         return Ok(Rejected::StaleFence(fence).into());
     };

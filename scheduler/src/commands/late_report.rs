@@ -6,6 +6,7 @@ use crate::{
     apply_context::ApplyContext,
     commands::change_run::resume_run,
     entry::{AttemptOutcome, StepResult, Work},
+    ids::{Fence, OperationNo},
     rows::{Fault, Rows},
     values::run::Run,
 };
@@ -16,10 +17,19 @@ pub fn work_of_lost_lease<R: Rows>(
     run: &Run,
     result: &StepResult,
 ) -> Option<Work> {
-    let (operation, fence) = (result.operation, result.fence);
     let is_stop = result.outcome == AttemptOutcome::Stopped; // says no more than the loss
+    work_that_may_report(context, run, result.operation, result.fence).filter(|_| !is_stop)
+}
+
+/// The step or undo whose last attempt has lost the lease with this fence, and has not reported yet.
+pub fn work_that_may_report<R: Rows>(
+    context: &ApplyContext<'_, R>,
+    run: &Run,
+    operation: OperationNo,
+    fence: Fence,
+) -> Option<Work> {
     // Log entries that are lost may have granted another lease.
-    if is_stop || run.reports.contains(&fence) || !context.knows_leases_since(fence) {
+    if run.reports.contains(&fence) || !context.knows_leases_since(fence) {
         return None;
     }
     let step = run.step(operation);

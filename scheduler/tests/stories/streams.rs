@@ -108,6 +108,17 @@ fn a_reader_continues_after_its_position_and_a_repeated_batch_is_stored_once() {
 }
 
 #[test]
+fn an_attempt_that_has_lost_its_lease_emits_its_last_pieces_as_long_as_no_other_has_begun() {
+    let (mut cart, lost) = emitting();
+    cart.emit(batch(lost, 1, "a"));
+    cart.story.lose_worker(cart.worker);
+    for (number, piece) in [(1, "a"), (2, "b")] {
+        assert_eq!(cart.emit(batch(lost, number, piece)), Reply::Done);
+    }
+    assert_eq!(texts(&cart.read("tokens", None).unwrap()), ["a", "b"]);
+}
+
+#[test]
 fn another_attempt_is_marked_once_in_each_stream_and_nothing_of_the_old_one_follows() {
     let (mut cart, old) = emitting();
     let other = |emit| Emit {

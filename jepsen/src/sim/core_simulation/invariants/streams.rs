@@ -112,7 +112,7 @@ impl InvariantChecker {
         concerned.try_for_each(|id| self.check_readers(id, entry))
     }
 
-    /// Exactly the attempts with a lease can emit. Returns whether the batch is new.
+    /// Exactly the attempts whose result would count can emit. Returns whether the batch is new.
     fn follow_emit(&mut self, emit: &Emit, reply: &Reply) -> Result<bool, Violation> {
         let (id, fence, number) = (&emit.run, emit.fence, emit.number);
         let run = self.open_runs.get(id);
@@ -199,16 +199,37 @@ impl InvariantChecker {
     }
 }
 
-/// The step or undo that has the lease with the fence of this batch, and its name.
+/// The step or undo that has the lease with the fence of this batch, or may still report under it, and its name.
 fn attempt_of(run: &Run, emit: &Emit) -> Option<(Work, Name)> {
     let mut leases = run.leases().into_iter();
-    let (work, _) = leases.find(|(_, lease)| lease.fence == emit.fence)?;
+    let leased = leases.find(|(_, lease)| lease.fence == emit.fence);
+    let work = leased
+        .map(|(work, _)| work)
+        .or_else(|| lost_attempt_of(run, emit))?;
     let name = match &work {
         Work::Step(_, operation) => &run.step(*operation)?.step,
         Work::Undo(_, operation) => &run.undo(*operation)?.undo,
         Work::Run(_) => return None,
     };
     Some((work, name.clone()))
+}
+
+fn lost_attempt_of(run: &Run, emit: &Emit) -> Option<Work> {
+    let (operation, fence) = (emit.operation, emit.fence);
+    let step = run
+        .step(operation)
+        .map(|step| (Work::Step(run.id.clone(), operation), &step.attempts));
+    let undo = run.undo(operation).and_then(|undo| {
+        Some((
+            Work::Undo(run.id.clone(), operation),
+            undo.attempts.as_ref()?,
+        ))
+    });
+    let (work, _) = step
+        .into_iter()
+        .chain(undo)
+        .find(|(_, attempts)| attempts.has_lost(fence))?;
+    (!run.reports.contains(&fence)).then_some(work)
 }
 
 fn check_readers_are_woken(id: &RunId, entry: &Observation<'_>) -> Result<(), Violation> {
