@@ -261,7 +261,9 @@ fn main() -> ExitCode {
     for warning in parse::unit_warnings(&matches) {
         output::eprint(format_args!("holdfast: warning: {warning}"));
     }
-    match panic::catch_unwind(AssertUnwindSafe(|| call(cli, &matches))) {
+    let ended = panic::catch_unwind(AssertUnwindSafe(|| call(cli, &matches)));
+    holdfast_proto::stderr::flush();
+    match ended {
         Ok(Ok(())) => Exit::Done.into(),
         Ok(Err(failure)) => {
             if !failure.message.is_empty() {

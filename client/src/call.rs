@@ -13,6 +13,7 @@ mod nodes_to_try;
 mod own_run;
 mod reach;
 mod topology;
+mod waits;
 
 use std::{
     any::Any,
@@ -40,6 +41,7 @@ use failure::{CallError, classify, is_host_silent};
 use known_nodes::KnownNodes;
 use nodes_to_try::NodesToTry;
 use topology::Topology;
+use waits::Waits;
 
 pub(crate) use authorization::{Authorization, parse_key};
 pub(crate) use encryption::Encryption;
@@ -48,6 +50,7 @@ pub(crate) use failure::last_cause;
 pub(crate) use in_process::{InProcess, as_attempt, attempt_of};
 pub(crate) use known_nodes::is_same_address;
 pub(crate) use own_run::{in_step_of, is_own_run};
+pub(crate) use waits::WaitSlot;
 
 /// The time for a call, including all repetitions. An election takes a fraction of it.
 const CALL_WITHIN: Duration = Duration::from_secs(15);
@@ -71,7 +74,8 @@ pub(crate) type CallFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 /// The answer to a call, of a type that only this call knows.
 type Answer = Box<dyn Any + Send>;
 /// Sends the request of a call over a connection.
-type Attempt<'a> = dyn Fn(Channel) -> BoxFuture<'a, Result<Answer, Status>> + Sync + 'a;
+type Attempt<'a> =
+    dyn Fn(Channel, Option<WaitSlot>) -> BoxFuture<'a, Result<Answer, Status>> + Sync + 'a;
 
 /// Creates an id by which the cluster recognizes the repetitions of a call.
 pub(crate) fn new_request_id() -> String {
@@ -85,12 +89,18 @@ pub(crate) fn error_of(address: &str, status: &Status) -> ClientError {
 
 /// Clones share their connections.
 #[derive(Clone)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "a call can have any of these together"
+)]
 pub(crate) struct Caller {
     shared: Arc<Shared>,
     /// Whether calls fail at once if the cluster is not formed.
     fails_unformed: bool,
     /// Whether each attempt gets a connection of its own.
     is_for_uploads: bool,
+    /// Whether nodes hold the calls until they have news.
+    is_for_waits: bool,
     /// Whether every node can answer from its own data, so that calls need not go to the leader.
     is_for_any_node: bool,
 }
@@ -99,6 +109,7 @@ struct Shared {
     /// The addresses that the program has configured.
     endpoints: Vec<String>,
     connections: Connections,
+    waits: Waits,
     payloads: Payloads,
     topology: Mutex<Option<(Instant, Arc<v1::TopologyReply>)>>,
     nodes: Mutex<KnownNodes>,
@@ -165,12 +176,14 @@ impl Caller {
                 endpoints,
                 connections,
                 payloads,
+                waits: Waits::default(),
                 topology: Mutex::default(),
                 reader_failed_at: Mutex::default(),
                 topology_request: tokio::sync::Mutex::default(),
             }),
             fails_unformed: false,
             is_for_uploads: false,
+            is_for_waits: false,
             is_for_any_node: false,
         }
     }
@@ -285,10 +298,13 @@ impl Caller {
         } else {
             try_within
         };
-        let attempt = |channel| -> BoxFuture<'_, Result<Answer, Status>> {
+        let attempt = |channel, slot: Option<WaitSlot>| -> BoxFuture<'_, Result<Answer, Status>> {
             // The copy has the request id of the original, by which the cluster recognizes a repetition.
             let mut request = self.request(request.clone());
             request.set_timeout(try_within);
+            if let Some(slot) = slot {
+                request.extensions_mut().insert(slot);
+            }
             let answer = send(channel, request);
             let erase = |answer: Response<A>| Box::new(answer.into_inner()) as Answer;
             answer.map(move |answer| answer.map(erase)).boxed()
@@ -420,12 +436,14 @@ impl Caller {
         attempt: &Attempt<'_>,
     ) -> Result<Answer, CallError> {
         let connections = &self.shared.connections;
+        let waits_at_proxy = self.waits_at_proxy(address);
         let connection = match connections.known(address) {
-            Some(connection) if !self.is_for_uploads => connection,
+            Some(connection) if !self.is_for_uploads && !waits_at_proxy => connection,
             _ => Box::pin(self.connect(address, try_within)).await?, // few calls need this large future
         };
         let started_at = Instant::now();
-        let answer = attempt(connection.channel.clone());
+        let slot = waits_at_proxy.then(|| WaitSlot(Arc::clone(&connection)));
+        let answer = attempt(connection.channel.clone(), slot);
         let answer = connection.host_is_gone.run_until_cancelled(answer);
         // The channel itself ends an attempt whose answer has not begun to arrive within `try_within`.
         let within = try_within + connection.patience + TRANSFER_WITHIN;
@@ -436,7 +454,7 @@ impl Caller {
                 if is_host_silent(&status) {
                     connection.host_is_gone.cancel();
                 }
-                classify(address, &status)
+                self.classify(address, &status)
             }
             Ok(None) => CallError::Temporary(ClientError::no_answer(format_args!(
                 "{address} has timed out"
@@ -453,8 +471,19 @@ impl Caller {
         );
         if !has_answered {
             connections.discard(address, &connection, started_at.elapsed());
+            if waits_at_proxy {
+                self.shared
+                    .waits
+                    .note_cut(address, &connection, started_at.elapsed());
+            }
         }
         Err(connection.refused().map_or(error, CallError::Unusable))
+    }
+
+    fn classify(&self, address: &str, status: &Status) -> CallError {
+        let lapse = failure::lapse_of_proxy(address, status)
+            .filter(|_| self.shared.nodes.lock().has_answered(address));
+        lapse.unwrap_or_else(|| classify(address, status))
     }
 
     async fn connect(&self, address: &str, within: Duration) -> Result<Arc<Connection>, CallError> {
@@ -462,6 +491,8 @@ impl Caller {
         let connecting = async {
             if self.is_for_uploads {
                 connections.open_for_upload(address).await
+            } else if self.waits_at_proxy(address) {
+                self.connection_for_wait(address).await
             } else {
                 connections.get(address).await
             }
@@ -529,7 +560,7 @@ mod tests {
     async fn a_large_request_does_not_delay_others_on_their_connection() {
         let (cluster, _connections) = InProcess::new();
         let caller = Caller::in_process(cluster);
-        let answered = |_: Channel| -> BoxFuture<'static, Result<Answer, Status>> {
+        let answered = |_: Channel, _| -> BoxFuture<'static, Result<Answer, Status>> {
             Box::pin(async { Ok(Box::new(()) as Answer) })
         };
         for (bytes, is_shared) in [(VALUE_BYTES_MAX + 1, false), (VALUE_BYTES_MAX, true)] {
@@ -556,14 +587,14 @@ mod tests {
             Status::with_error_details(code, "the disk is full", details)
         };
         let refusals = AtomicU32::new(0);
-        let accepts_third = move |_: Channel| -> BoxFuture<'static, Result<Answer, Status>> {
+        let accepts_third = move |_: Channel, _| -> BoxFuture<'static, Result<Answer, Status>> {
             let is_accepted = refusals.fetch_add(1, Ordering::Relaxed) == 2;
             let answer = is_accepted.then(|| Box::new(()) as Answer);
             Box::pin(async move { answer.ok_or_else(refused) })
         };
         let answer = caller.try_nodes(None, TRY_WITHIN, &accepts_third).await;
         assert!(answer.is_ok());
-        let accepts_none = move |_: Channel| -> BoxFuture<'static, Result<Answer, Status>> {
+        let accepts_none = move |_: Channel, _| -> BoxFuture<'static, Result<Answer, Status>> {
             Box::pin(async move { Err(refused()) })
         };
         let answer = caller.try_nodes(None, TRY_WITHIN, &accepts_none).await;
@@ -578,7 +609,7 @@ mod tests {
 
         let (cluster, _connections) = InProcess::new();
         let caller = Caller::in_process(cluster);
-        let overloaded = |_: Channel| -> BoxFuture<'static, Result<Answer, Status>> {
+        let overloaded = |_: Channel, _| -> BoxFuture<'static, Result<Answer, Status>> {
             let details = ErrorDetails::with_error_info("HF1005", "holdfast", []);
             let code = tonic::Code::ResourceExhausted;
             Box::pin(async move { Err(Status::with_error_details(code, "too many", details)) })
@@ -593,7 +624,7 @@ mod tests {
     async fn a_large_answer_has_time_to_arrive() {
         let (cluster, _connections) = InProcess::new();
         let caller = Caller::in_process(cluster);
-        let slow = |_: Channel| -> BoxFuture<'static, Result<Answer, Status>> {
+        let slow = |_: Channel, _| -> BoxFuture<'static, Result<Answer, Status>> {
             Box::pin(async {
                 tokio::time::sleep(Duration::from_mins(1)).await;
                 Ok(Box::new(()) as Answer)

@@ -8,9 +8,7 @@
 mod failed_attempt;
 mod lasting_problem;
 
-use std::{
-    collections::BTreeSet, fmt, io::Write, path::Path, pin::pin, sync::OnceLock, time::Duration,
-};
+use std::{collections::BTreeSet, fmt, path::Path, pin::pin, sync::OnceLock, time::Duration};
 
 use holdfast_proto::{folder::Announcement, v1};
 use parking_lot::Mutex;
@@ -73,7 +71,7 @@ fn write_to_stderr(notice: &str) {
     if IS_TEST.load(std::sync::atomic::Ordering::Relaxed) {
         return print_in_test(&line);
     }
-    drop(std::io::stderr().write_all(line.as_bytes()));
+    holdfast_proto::stderr::write(line.as_bytes());
 }
 
 #[cfg(feature = "testing")]

@@ -17,6 +17,7 @@ mod assemble;
 mod copies;
 mod create;
 mod error;
+mod hangs;
 pub mod jobs;
 mod manifest;
 mod place;

@@ -37,9 +37,6 @@ const FREED_AFTER: Duration = Duration::from_secs(10);
 /// A node takes over leadership at the soft mark only if it has this much more space. So two nodes whose disks fill
 /// together do not pass the leadership back and forth. A soft mark of 0 is switched off, and needs no reserve.
 const RESERVE_PERCENT: u64 = 5;
-/// A node whose log lacks more entries does not take over at the soft mark, because the cluster has no leader until it
-/// has them.
-const LAG_MAX: u64 = 1_000;
 
 /// Returns the free and the total bytes of a disk, or `None` if the system does not report them.
 pub type Space = Box<dyn Fn() -> Option<(u64, u64)> + Send + Sync>;
@@ -279,50 +276,20 @@ impl Watcher {
     }
 
     fn find_successor(&self, partition: &Partition, needed: DiskSpace) -> Option<NodeId> {
-        let (status, this) = (partition.replica.status(), self.groups.this().id);
-        let tried = self.tried.lock();
-        let others = status.voters.iter().flatten().copied();
-        let untried =
-            others.filter(|id| *id != this && !tried.contains_key(&(partition.number, *id)));
-        let candidates = untried.map(|id| {
-            let matched = status.replication.get(&id).copied().flatten();
-            Candidate {
-                id,
-                space: self.groups.disk_space_of(id),
-                missing_entries: status
-                    .last_log
-                    .unwrap_or(0)
-                    .saturating_sub(matched.unwrap_or(0)),
-            }
+        let (mut successors, tried) = (partition.replica.successors(), self.tried.lock());
+        successors.retain(|successor| {
+            let is_in_time = needed != DiskSpace::Enough || !successor.is_far_behind();
+            let is_untried = !tried.contains_key(&(partition.number, successor.node));
+            is_in_time && is_untried && has_space(successor.space, needed)
         });
-        choose_successor(candidates, needed)
+        successors.first().map(|best| best.node)
     }
 }
 
-/// Another node that votes, as its leader knows it.
-#[derive(Debug, Clone, Copy)]
-struct Candidate {
-    id: NodeId,
-    space: DiskSpace,
-    missing_entries: u64,
-}
-
-/// Chooses the node whose log is the most complete, among those with the needed space.
-///
 /// Below the hard mark, a node of an older release may lead, too, which does not report its space. If its disk is full, it
 /// gives leadership away in turn, and two full nodes do not exchange it before every other node was tried.
-fn choose_successor(
-    candidates: impl Iterator<Item = Candidate>,
-    needed: DiskSpace,
-) -> Option<NodeId> {
-    let is_urgent = needed != DiskSpace::Enough;
-    let may_lead = |candidate: &Candidate| match candidate.space {
-        DiskSpace::Unknown => is_urgent,
-        space => space >= needed && (is_urgent || candidate.missing_entries <= LAG_MAX),
-    };
-    let chosen = candidates.filter(may_lead);
-    let chosen = chosen.min_by_key(|candidate| candidate.missing_entries);
-    chosen.map(|candidate| candidate.id)
+fn has_space(space: DiskSpace, needed: DiskSpace) -> bool {
+    space >= needed || (space == DiskSpace::Unknown && needed != DiskSpace::Enough)
 }
 
 #[cfg(test)]
@@ -339,42 +306,16 @@ mod tests {
         hard_percent: 5,
     };
 
-    fn candidate(id: u64, space: DiskSpace, missing_entries: u64) -> Candidate {
-        Candidate {
-            id: NodeId(id),
-            space,
-            missing_entries,
-        }
-    }
-
     #[test]
-    fn at_the_soft_mark_only_a_current_node_with_enough_space_takes_over() {
-        let lagging = candidate(2, DiskSpace::Enough, LAG_MAX + 1);
-        let others = [
-            candidate(3, DiskSpace::Unknown, 0),
-            candidate(4, DiskSpace::Low, 0),
-            lagging,
-        ];
-        let successor = choose_successor(others.into_iter(), DiskSpace::Enough);
-        assert_eq!(successor, None);
-        let current = [8, 5, 6].map(|id| candidate(id, DiskSpace::Enough, id));
-        let all = others.into_iter().chain(current);
-        let successor = choose_successor(all, DiskSpace::Enough);
-        assert_eq!(successor, Some(NodeId(5)));
-    }
-
-    #[test]
-    fn at_the_hard_mark_the_most_complete_node_takes_over_unless_its_disk_is_full_as_well() {
-        let mut others = vec![
-            candidate(2, DiskSpace::Full, 0),
-            candidate(3, DiskSpace::Unknown, 1),
-            candidate(4, DiskSpace::Low, 9_999),
-        ];
-        for expected in [Some(3), Some(4), None] {
-            let successor = choose_successor(others.iter().copied(), DiskSpace::Low);
-            assert_eq!(successor, expected.map(NodeId));
-            others.retain(|candidate| Some(candidate.id) != successor);
-        }
+    fn at_the_soft_mark_a_successor_needs_enough_space_and_at_the_hard_mark_only_no_full_disk() {
+        use DiskSpace::{Enough, Full, Low, Unknown};
+        let accepted = |needed| {
+            let mut spaces = vec![Unknown, Full, Low, Enough];
+            spaces.retain(|space| has_space(*space, needed));
+            spaces
+        };
+        assert_eq!(accepted(Enough), [Enough]);
+        assert_eq!(accepted(Low), [Unknown, Low, Enough]);
     }
 
     #[test]

@@ -145,15 +145,16 @@ async fn update_backup_age(api: &Api) {
 }
 
 /// The metrics have no names of keys, because everyone who reaches the admin port can read them.
-#[expect(clippy::cast_precision_loss, reason = "a gauge")]
 fn update_api_keys(api: &Api) {
-    let keyring = &api.access.keyring;
     let first = api.partitions.get(FIRST_PARTITION);
     let is_leader = first.is_some_and(|partition| partition.is_led_here());
-    let (keys, now) = (keyring.keys().filter(|_| is_leader), keyring.now());
+    gauge!("holdfast_api_keys_expiring").set(if is_leader { expiring_keys(api) } else { 0 });
+}
+
+pub(crate) fn expiring_keys(api: &Api) -> u32 {
+    let (keys, now) = (api.access.keyring.keys(), api.access.keyring.now());
     let keys = keys.iter().flat_map(|keys| keys.by_name.values());
-    let expiring = keys.filter(|key| expires_soon(key, now)).count();
-    gauge!("holdfast_api_keys_expiring").set(expiring as f64);
+    keys.map(|key| u32::from(expires_soon(key, now))).sum()
 }
 
 /// Whether a program that uses this key needs another one soon, or at once. Keys that live for a day are replaced every

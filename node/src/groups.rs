@@ -4,18 +4,20 @@ use std::{
     collections::HashMap,
     sync::{
         Arc,
-        atomic::{AtomicU64, AtomicUsize},
+        atomic::{AtomicU32, AtomicU64, AtomicUsize},
     },
+    time::Duration,
 };
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join_all};
 use parking_lot::{Mutex, RwLock};
 use tokio::{
-    sync::{Semaphore, mpsc, watch},
+    sync::{Semaphore, mpsc, oneshot, watch},
     task::JoinSet,
+    time::sleep,
 };
 
-use holdfast_raft::{Clock, GroupId, Groups, MakeMachine, Replica, StampSource};
+use holdfast_raft::{Clock, GroupId, Groups, MakeMachine, Meter, Replica, StampSource};
 use holdfast_scheduler::memory_indexes::MemoryIndexes;
 
 use crate::{
@@ -24,7 +26,7 @@ use crate::{
     events::Events,
     group_clock::GroupClock,
     input_shapes::InputShapes,
-    leader::{INBOX_MAX, Inbox, LeaderTask, NodeContext},
+    leader::{Heartbeat, INBOX_MAX, Inbox, LeaderTask, NodeContext},
     machine::Engine,
     partitions::{Partition, Partitions, UPLOADS_MAX},
     replays::PendingReplays,
@@ -35,6 +37,8 @@ use crate::{
     unclaimed_leases::UnclaimedLeases,
     watchers::Watchers,
 };
+
+const PROBE_PAUSE: Duration = Duration::from_millis(250);
 
 /// What the engine of a group shares with its leader task and with the API.
 #[derive(Clone)]
@@ -124,10 +128,26 @@ pub fn follow_groups(
             tokio::select! {
                 changed = replicas.changed() => if changed.is_err() { break },
                 () = stopped(&mut stop) => break,
+                () = probe_leader_tasks(&partitions, groups.scheduling_meter()) => {}
             }
         }
         while leaders.join_next().await.is_some() {}
     })
+}
+
+/// Measures how long the slowest leader task keeps a heartbeat waiting. Never ends.
+async fn probe_leader_tasks(partitions: &Partitions, meter: &Meter) {
+    loop {
+        sleep(PROBE_PAUSE).await;
+        let probes = partitions.all().into_iter().map(|partition| async move {
+            let (sender, dropped) = oneshot::channel();
+            drop(partition.heartbeats.send(Heartbeat::Probe(sender)).await); // The replica may have stopped.
+            drop(dropped.await);
+        });
+        meter.begin();
+        join_all(probes).await;
+        meter.end();
+    }
 }
 
 fn open_partition(
@@ -170,6 +190,7 @@ fn open_partition(
         outgoing_watchers: Watchers::default(),
         contact: Contact::default(),
         without_wake_source: AtomicUsize::new(0),
+        troubled_workers: AtomicU32::new(0),
         lease_term_ms: AtomicU64::new(term_ms),
         uploads: Semaphore::new(UPLOADS_MAX),
         leader,

@@ -131,8 +131,6 @@ pub struct LeaderTask {
     claimed_term: Option<u64>,
     claimed_at: Instant,
     claim_again_at: Option<Instant>,
-    /// When this leader last lost its quorum in the claimed term.
-    quorum_lost_at: Option<Instant>,
     next_tick: Instant,
     next_round: Instant,
     /// Whether the replicas differ and no majority agrees. The leader decides nothing in that time.
@@ -181,7 +179,6 @@ impl LeaderTask {
             claimed_term: None,
             claimed_at: Instant::now(),
             claim_again_at: None,
-            quorum_lost_at: None,
             next_tick: Instant::now(),
             next_round: Instant::now(),
             is_disputed: false,
@@ -256,6 +253,7 @@ impl LeaderTask {
     async fn serve_all(&mut self, effects: &mut Effects<Engine>, periodic: &mut Interval) {
         yield_now().await; // The streams of the workers may need this thread.
         self.next_round = Instant::now() + ROUND_INTERVAL;
+        self.answer_heartbeats();
         let is_periodic_due = periodic.tick().now_or_never().is_some();
         self.take_waiting_effects(effects).await;
         if self.core.epoch().is_some() {
@@ -534,7 +532,7 @@ impl LeaderTask {
     fn echo(&self, session: SessionId, number: u64) {
         let beat = Message::Beat(v1::Beat {
             number,
-            delayed: false,
+            ..v1::Beat::default()
         });
         self.partition
             .streams

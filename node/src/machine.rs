@@ -284,6 +284,7 @@ impl Machine for Engine {
             Effect::DriveAdvanced { run, .. }
             | Effect::JournalGrew { run, .. }
             | Effect::RunChanged { run, .. } => Dirty::Run(run.clone()),
+            Effect::AttemptFailed(failed) => Dirty::Run(failed.retry.run().clone()),
             Effect::MissedCancel(run) => Dirty::Run(run.id.clone()),
             Effect::SessionAttached { session, .. }
             | Effect::CapacityChanged(session, _)

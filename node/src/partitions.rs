@@ -5,7 +5,7 @@
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicU64, AtomicUsize},
+        atomic::{AtomicU32, AtomicU64, AtomicUsize},
     },
     time::Duration,
 };
@@ -90,6 +90,8 @@ pub struct Partition {
     pub contact: Contact,
     /// The number of open runs that nothing would move, as the last check of this node found them.
     pub without_wake_source: AtomicUsize,
+    /// On the leader: the number of workers that are failing or stalled.
+    pub troubled_workers: AtomicU32,
     /// The lease term that workers are given when they attach. It only grows, and a leader waits for a silent worker at
     /// least as long.
     pub lease_term_ms: AtomicU64,

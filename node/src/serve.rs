@@ -11,12 +11,12 @@ mod health;
 mod kept_settings;
 mod leadership_log;
 mod listeners;
-mod preferred_site;
 mod shutdown;
+mod slow_nodes;
 mod spread_leaders;
 mod system;
 mod systemd;
-mod tls;
+pub(crate) mod tls;
 
 use std::{
     io,
@@ -52,7 +52,6 @@ use self::{
     shutdown::THREADS_END_MAX,
 };
 use crate::{
-    api::relay,
     api::{
         Api,
         access::{Access, keyring::Keyring, last_uses},
@@ -68,12 +67,12 @@ use crate::{
         places::WaitingPlaces,
         sign_in,
     },
+    api::{probe, relay},
     backup::{jobs::Backups, schedule},
     clock::{SystemClock, SystemEntropy},
     clock_rate, counters,
     disk::{self, Disk},
     events::Events,
-    gauges::KnownLabels,
     groups::{GroupHandles, follow_groups},
     leader::NodeContext,
     machine::Engine,
@@ -242,6 +241,8 @@ pub struct Node {
     stop: watch::Sender<bool>,
     tasks: Mutex<JoinSet<()>>,
     consensus: Option<Runtime>,
+    /// Serves the admin port, which has to answer while the threads of the API wait for the disk.
+    admin: Option<Runtime>,
 }
 
 /// Installs the recorder first, so that no metric is missed.
@@ -309,7 +310,7 @@ impl Node {
             &clock,
             &stopped,
         );
-        let node = Self {
+        let mut node = Self {
             id: settings.node,
             addresses,
             advertised_peer: settings.peer_address(addresses.peer),
@@ -321,6 +322,7 @@ impl Node {
             stop,
             tasks: Mutex::new(JoinSet::new()),
             consensus: Some(consensus),
+            admin: None,
         };
         node.follow_certificate(tls.as_ref(), &clock, &stopped);
         node.spawn_partitions(&settings, handles, &clock, &stopped);
@@ -423,21 +425,20 @@ impl Node {
 
     /// Serves metrics and health checks.
     fn spawn_admin(
-        &self,
+        &mut self,
         listener: StdListener,
         limits: Limits,
         stopped: &watch::Receiver<bool>,
     ) -> Result<(), ServeError> {
-        let listener = listeners::into_tokio(listener)?;
-        let health = Health {
-            api: Arc::clone(&self.api),
-            labels: KnownLabels::default(),
+        let router = telemetry::router(Arc::new(Health::new(Arc::clone(&self.api))));
+        let admin = self.admin.insert(runtime("holdfast-admin", 1)?).handle();
+        let listener = {
+            let _entered = admin.enter();
+            listeners::into_tokio(listener)?
         };
-        let router = telemetry::router(Arc::new(health));
         let (open, stop) = (OpenConnections::ignored(), stopped.clone());
-        self.spawn(connections::serve(
-            listener, None, router, limits, open, stop,
-        ));
+        let serving = connections::serve(listener, None, router, limits, open, stop);
+        self.tasks.lock().spawn_on(serving, admin);
         self.spawn(membership_check::run(
             Arc::clone(&self.api),
             self.advertised_peer.clone(),
@@ -485,6 +486,8 @@ impl Node {
             Arc::clone(&self.api),
             stopped.clone(),
         ));
+        self.spawn(probe::follow(Arc::clone(&self.api), stopped.clone()));
+        self.spawn(slow_nodes::log(Arc::clone(&self.api), stopped.clone()));
         self.spawn(relay::follow(Arc::clone(&self.api), stopped.clone()));
         self.spawn(clock_rate::follow(Arc::clone(&self.api), stopped.clone()));
         self.spawn(telemetry::upkeep(stopped.clone()));
@@ -643,6 +646,7 @@ fn raft_settings(
         node: holdfast_raft::NodeId(settings.node),
         folder: settings.data.clone(),
         profile: settings.profile,
+        lease_term: settings.lease.term,
         takeover: settings.takeover,
         log_retention: settings.keep,
         sync: settings.sync,

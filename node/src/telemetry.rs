@@ -5,10 +5,13 @@
 pub mod catalogue;
 mod process;
 pub mod recent_log;
+pub(crate) mod recent_trouble;
 
 use std::{
+    backtrace::{Backtrace, BacktraceStatus},
     io::IsTerminal,
     net::SocketAddr,
+    panic::PanicHookInfo,
     sync::{Arc, OnceLock},
     time::Duration,
 };
@@ -26,6 +29,8 @@ use tracing_subscriber::{
     EnvFilter, Registry, fmt, fmt::writer::MakeWriterExt, layer::SubscriberExt, reload,
     util::SubscriberInitExt,
 };
+
+use holdfast_proto::stderr;
 
 use self::catalogue::Kind;
 use crate::{
@@ -49,7 +54,7 @@ pub fn init_logs(settings: &Settings) -> Result<(), LogError> {
     let is_terminal = std::io::stderr().is_terminal();
     let subscriber = tracing_subscriber::registry().with(filter);
     let lines = fmt::layer()
-        .with_writer(std::io::stderr.and(|| recent_log::Writer))
+        .with_writer((|| stderr::Writer).and(|| recent_log::Writer))
         .with_target(false);
     let is_text = match settings.log_format {
         LogFormat::Auto => is_terminal,
@@ -64,8 +69,22 @@ pub fn init_logs(settings: &Settings) -> Result<(), LogError> {
     // An error means that there is a subscriber already, from a test or from another node in this process.
     if installed.is_ok() {
         LOG_FILTER.get_or_init(|| handle);
+        std::panic::set_hook(Box::new(report_panic));
     }
     Ok(())
+}
+
+/// The usual hook would wait for standard error, and a node survives the panic of a command.
+fn report_panic(panic: &PanicHookInfo<'_>) {
+    let (thread, backtrace) = (std::thread::current(), Backtrace::capture());
+    let mut text = format!(
+        "thread '{}' {panic}\n",
+        thread.name().unwrap_or("<unnamed>")
+    );
+    if backtrace.status() == BacktraceStatus::Captured {
+        text += &backtrace.to_string();
+    }
+    stderr::write(text.as_bytes());
 }
 
 /// Replaces the filter of [`init_logs`]. A program that has installed another subscriber keeps its own.
@@ -160,12 +179,19 @@ fn describe() {
 /// The 99th percentile of the time that a sync of the log has taken since the process started: the upper bound of its
 /// bucket, rounded up to milliseconds. It is 0 if there was no sync.
 pub fn fsync_p99_ms() -> u32 {
+    p99_ms(&sync_buckets())
+}
+
+/// The upper bound of a bucket of a histogram, and its count.
+type Bucket = (f64, f64);
+
+fn sync_buckets() -> Vec<Bucket> {
     let text = metrics().map(|handle| handle.render()).unwrap_or_default();
-    p99_ms(&text, "holdfast_log_fsync_duration_seconds_bucket")
+    buckets(&text, "holdfast_log_fsync_duration_seconds_bucket")
 }
 
 /// Reads a histogram in the format of `/metrics`: `NAME{le="0.005"} 17`, where each bucket includes all shorter ones.
-fn p99_ms(text: &str, name: &str) -> u32 {
+fn buckets(text: &str, name: &str) -> Vec<Bucket> {
     let buckets = text.lines().filter_map(|line| {
         let (bound, count) = line
             .strip_prefix(name)?
@@ -177,7 +203,10 @@ fn p99_ms(text: &str, name: &str) -> u32 {
             count.trim().parse::<f64>().ok()?,
         ))
     });
-    let buckets: Vec<(f64, f64)> = buckets.collect();
+    buckets.collect()
+}
+
+fn p99_ms(buckets: &[Bucket]) -> u32 {
     let total = buckets.last().map_or(0.0, |(_, count)| *count);
     let percentile = buckets
         .iter()
@@ -228,7 +257,9 @@ const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
 /// Moves recorded values into the buckets of their histograms until `stop` is set. Without this the recorder grows
 /// while `/metrics` is not requested.
 pub(crate) async fn upkeep(mut stop: watch::Receiver<bool>) {
+    let mut sampler = recent_trouble::Sampler::new();
     while crate::stop::continues_after(UPKEEP_INTERVAL, &mut stop).await {
+        sampler.sample();
         if let Some(handle) = metrics() {
             handle.run_upkeep();
         }
@@ -253,6 +284,7 @@ async fn render(State(admin): State<Admin>) -> String {
 /// All metrics, in the text format of Prometheus.
 pub fn render_metrics() -> String {
     process::refresh();
+    metrics::counter!("holdfast_log_lines_dropped_total").absolute(stderr::dropped_lines());
     metrics().map(|handle| handle.render()).unwrap_or_default()
 }
 
@@ -340,9 +372,12 @@ mod tests {
     #[test]
     fn the_99th_percentile_is_the_upper_bound_of_its_bucket() {
         let text = "# TYPE s histogram\ns_bucket{le=\"0.001\"} 98\ns_bucket{le=\"0.0025\"} 99\ns_bucket{le=\"+Inf\"} 100\ns_sum 1\n";
-        assert_eq!(p99_ms(text, "s_bucket"), 3);
-        assert_eq!(p99_ms("s_bucket{le=\"+Inf\"} 1", "s_bucket"), 10_000);
-        assert_eq!(p99_ms("s_bucket{le=\"+Inf\"} 0", "s_bucket"), 0);
-        assert_eq!(p99_ms("", "s_bucket"), 0);
+        assert_eq!(p99_ms(&buckets(text, "s_bucket")), 3);
+        assert_eq!(
+            p99_ms(&buckets("s_bucket{le=\"+Inf\"} 1", "s_bucket")),
+            10_000
+        );
+        assert_eq!(p99_ms(&buckets("s_bucket{le=\"+Inf\"} 0", "s_bucket")), 0);
+        assert_eq!(p99_ms(&buckets("", "s_bucket")), 0);
     }
 }

@@ -60,8 +60,10 @@ pub mod shape;
 pub mod shell;
 #[cfg(feature = "spans")]
 pub mod spans;
+mod stage;
 #[cfg(feature = "values")]
 pub mod state;
+pub mod stderr;
 #[cfg(feature = "tls")]
 pub mod tls;
 pub mod trace;

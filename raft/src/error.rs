@@ -46,6 +46,8 @@ pub(crate) fn where_to_send(leader: Option<NodeId>) -> String {
 /// Why a read was not answered.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
+    #[error("the disk of this node is too slow; read from another node")]
+    Unfit,
     #[error("no leader of partition {} confirmed the read; retry in a moment, or allow a stale read", group.0)]
     NoLeader { group: GroupId },
     #[error(

@@ -289,6 +289,7 @@ mod enabled {
         tracing::warn!(point, ?action, "failpoint");
         match action {
             Action::Kill => {
+                holdfast_proto::stderr::flush();
                 let this = rustix::process::getpid();
                 // If the system refuses SIGKILL to ourselves, an abort ends the process as suddenly.
                 let _ = rustix::process::kill_process(this, rustix::process::Signal::KILL);

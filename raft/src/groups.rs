@@ -9,12 +9,14 @@ mod idle_flush;
 mod maintenance;
 mod membership;
 mod old_copy;
+mod progress;
 mod purge;
 #[cfg(not(holdfast_sim))]
 mod reclaim;
 mod restoring;
 mod split_cluster;
 mod transfer;
+mod unfit_leader;
 mod wrong_disk;
 
 use std::collections::BTreeMap;
@@ -38,6 +40,7 @@ pub use membership::{AddedMember, CATCH_UP_MAX, CHANGE_MAX, JoiningNode, MemberE
 #[cfg(feature = "testing")]
 pub(crate) use purge::maintain_log;
 pub use purge::{DiskUsage, HeldLog};
+pub use transfer::Successor;
 
 use crate::adapter::consensus::{Consensus, ConsensusParts};
 use crate::adapter::pulse::Pulses;
@@ -46,6 +49,7 @@ use crate::adapter::snapshot_transfer::Transfers;
 use crate::divergence::Verdict;
 use crate::environment::{Environment, StampSource};
 use crate::error::StorageFault;
+use crate::fitness::meter::Meter;
 use crate::log::rocks::{RocksLog, abort_on_failure};
 use crate::log::{Durability, LogBackend};
 use crate::machine::Machine;
@@ -67,6 +71,8 @@ pub struct Settings {
     pub node: NodeId,
     pub folder: PathBuf,
     pub profile: Profile,
+    /// The lease term of workers. A leader that hangs has to be replaced well within it.
+    pub lease_term: Duration,
     /// Whether followers take over at once when the process of the leader has died.
     pub takeover: bool,
     pub log_retention: LogRetention,
@@ -189,6 +195,7 @@ pub struct Groups<M: Machine> {
     archived: Mutex<BTreeMap<GroupId, u64>>,
     bounds: purge::LogBounds,
     pub(crate) working_times: Mutex<WorkingTimes>,
+    scheduling: Meter,
 }
 
 /// How long a shutdown waits for another leader.
@@ -279,6 +286,7 @@ impl<M: Machine> Groups<M> {
             archived: Mutex::default(),
             bounds,
             working_times: Mutex::new(working_times),
+            scheduling: Meter::default(),
         }))
     }
 
@@ -329,11 +337,6 @@ impl<M: Machine> Groups<M> {
     /// Tells the other nodes how full the disk of this one is, before they let it lead.
     pub fn report_disk_space(&self, space: DiskSpace) {
         self.peers.report_disk_space(space);
-    }
-
-    /// How full the disk of another node is. Unknown if the node is not connected, or has an older release.
-    pub fn disk_space_of(&self, node: NodeId) -> DiskSpace {
-        self.peers.disk_space_of(node)
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
@@ -472,6 +475,7 @@ impl<M: Machine> Groups<M> {
             proposer,
             leader,
             verdict: Arc::new(watch::Sender::new(Verdict::Consistent)),
+            is_left_behind: watch::Sender::default(),
         })
     }
 
@@ -499,6 +503,7 @@ impl<M: Machine> Groups<M> {
             self.stop.clone(),
         );
         self.spawn(watching);
+        self.follow_progress();
         self.spawn(maintenance::take_over(Arc::clone(self), reported));
         self.spawn(old_copy::remember_regularly(Arc::clone(self)));
         self.spawn(split_cluster::remember_work(Arc::clone(self)));
@@ -525,7 +530,7 @@ impl<M: Machine> Groups<M> {
         }
         let transfers = replicas
             .iter()
-            .map(|replica| maintenance::hand_over(replica, TRANSFER_TIMEOUT));
+            .map(|replica| transfer::hand_over(replica, TRANSFER_TIMEOUT));
         join_all(transfers).await;
         // Without this wait, clients would have to repeat the commands in flight.
         let drained = replicas.iter().map(|replica| {

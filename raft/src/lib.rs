@@ -28,6 +28,7 @@ pub mod types;
 
 mod adapter;
 mod checksum;
+mod fitness;
 mod folder;
 mod proposer;
 mod recovery;
@@ -36,12 +37,13 @@ pub use adapter::settings::{Profile, SettingsError, Timings};
 pub use divergence::Verdict;
 pub use environment::{Clock, Entropy, EntryStamp, Environment, StampSource};
 pub use error::{ProposeError, ReadError, StorageFault};
+pub use fitness::{meter::Meter, probes::ApiProbe, verdict::Slowness};
 #[cfg(not(holdfast_sim))]
 pub use groups::AppliedEntries;
 pub use groups::{
     AddedMember, CATCH_UP_MAX, CHANGE_MAX, DiskUsage, FormError, Formed, Groups, HeldLog,
     InitMember, JoiningNode, LogRetention, MakeMachine, MemberError, NewMember, OpenError,
-    Settings,
+    Settings, Successor,
 };
 pub use holdfast_proto::peer::DiskSpace;
 pub use machine::{Applied, Encoded, Fault, IndexChanges, Machine};

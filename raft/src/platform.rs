@@ -43,6 +43,9 @@ pub(crate) fn blocking_any(
 pub(crate) trait Worker: Send + 'static {
     type Job: Send;
 
+    /// Measures each call of `run` and `on_idle`.
+    fn meter(&self) -> &crate::Meter;
+
     /// How long to wait for a job before [`Worker::on_idle`] is called. `None`: without limit.
     fn idle_after(&self) -> Option<Duration>;
 

@@ -236,7 +236,7 @@ impl<M: Machine> Proposer<M> {
             let is_in_flight = !self.queue.lock().in_flight.is_empty();
             let give_up_at = lost_leadership_at
                 .filter(|_| is_in_flight)
-                .map(|lost| lost + OUTCOME_KNOWN_WITHIN);
+                .map(|lost| lost + self.outcome_known_within());
             tokio::select! {
                 biased;
                 () = woken => {}
@@ -264,6 +264,14 @@ impl<M: Machine> Proposer<M> {
         let in_flight = std::mem::take(&mut self.queue.lock().in_flight);
         for entry in in_flight.into_values() {
             self.answer(WriteOutcome::Unknown, entry);
+        }
+    }
+
+    /// If this node is unfit, its callers learn the outcome sooner by repeating their calls at the new leader.
+    fn outcome_known_within(&self) -> Duration {
+        match self.consensus.peers.fitness.unfit(self.consensus.this) {
+            Some(_) => Duration::ZERO,
+            None => OUTCOME_KNOWN_WITHIN,
         }
     }
 

@@ -45,6 +45,7 @@ pub struct Replica<M: Machine> {
     pub(crate) proposer: Arc<Proposer<M>>,
     pub(crate) leader: watch::Receiver<LeaderHint>,
     pub(crate) verdict: Arc<watch::Sender<Verdict>>,
+    pub(crate) is_left_behind: watch::Sender<bool>,
 }
 
 impl<M: Machine> Clone for Replica<M> {
@@ -55,6 +56,7 @@ impl<M: Machine> Clone for Replica<M> {
             proposer: Arc::clone(&self.proposer),
             leader: self.leader.clone(),
             verdict: Arc::clone(&self.verdict),
+            is_left_behind: self.is_left_behind.clone(),
         }
     }
 }
@@ -125,6 +127,7 @@ impl<M: Machine> Replica<M> {
         }
         match freshness {
             Freshness::Stale => {}
+            _ if self.is_left_behind() => return Err(ReadError::Unfit),
             Freshness::AtLeast(index) => {
                 if let Some(fault) = self.consensus.other_history() {
                     return Err(ReadError::Storage(fault));

@@ -107,6 +107,8 @@ pub enum Effect {
     Emitted(RunId),
     /// This run has published a view.
     Published(RunId),
+    /// An attempt has failed in a way that may be due to its worker. The end of its lease follows.
+    AttemptFailed(FailedLease),
     /// A run has another status.
     RunChanged {
         run: RunId,
@@ -114,6 +116,14 @@ pub enum Effect {
         /// What metrics need once the run has ended.
         ended: Option<EndedRun>,
     },
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FailedLease {
+    /// What needs a worker for the next attempt. For a local step, that is its run.
+    pub retry: Work,
+    pub session: SessionId,
+    pub fence: Fence,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

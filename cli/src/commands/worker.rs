@@ -90,6 +90,8 @@ async fn sessions(client: &Client) -> Result<Vec<WorkerInfo>, Failure> {
 fn status(session: &WorkerInfo) -> String {
     match (session.leaving, session.connected) {
         (true, _) => terminal::marked(Mark::Paused, "draining"),
+        (false, true) if session.stalled => terminal::marked(Mark::NeedsAttention, "stalled"),
+        (false, true) if session.failing => terminal::marked(Mark::NeedsAttention, "failing"),
         (false, true) => terminal::marked(Mark::Done, "connected"),
         (false, false) => terminal::marked(Mark::NeedsAttention, "unresponsive"),
     }
@@ -108,6 +110,7 @@ fn list(format: Format, mut workers: Vec<WorkerInfo>) {
         "ATTEMPTS",
         "CAPACITY",
         "LAST HEARTBEAT",
+        "FAILURES",
     ];
     let count = |count: Option<u32>| count.map_or("unknown".to_owned(), |count| count.to_string());
     output::print_rows_as(format, &header, &workers, to_json, |worker| {
@@ -119,6 +122,9 @@ fn list(format: Format, mut workers: Vec<WorkerInfo>) {
             count(worker.attempts),
             capacity(worker),
             time::display_or_dash(worker.last_beat_unix_ms),
+            worker
+                .failed_attempts
+                .map_or("unknown".to_owned(), |count| count.to_string()),
         ]
     });
 }
@@ -132,6 +138,10 @@ fn join_partitions(sessions: Vec<WorkerInfo>) -> Vec<WorkerInfo> {
             worker.runs = add(worker.runs, session.runs);
             worker.attempts = add(worker.attempts, session.attempts);
             worker.connected &= session.connected;
+            let failures = worker.failed_attempts.zip(session.failed_attempts);
+            worker.failed_attempts = failures.map(|(left, right)| left + right);
+            worker.failing |= session.failing;
+            worker.stalled |= session.stalled;
             worker.leaving |= session.leaving;
             worker.last_beat_unix_ms = worker.last_beat_unix_ms.min(session.last_beat_unix_ms);
         };

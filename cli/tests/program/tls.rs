@@ -234,6 +234,36 @@ async fn a_client_that_stays_connected_is_named_once_its_certificate_is_about_to
     let named: Vec<&str> = named.collect();
     assert!(!named.is_empty(), "{log}");
     assert!(named.iter().all(|line| line.contains("CN=shop")), "{log}");
+    test.call("cluster status")
+        .exits_with(0, &["warning: the certificate of a client expires soon"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_status_and_the_log_warn_a_day_before_the_certificate_of_a_node_expires() {
+    let test = TestCluster::start(ClusterOptions {
+        nodes: 1,
+        tls: Some("accept"),
+        ..ClusterOptions::default()
+    })
+    .await;
+    assert!(!test.call("cluster status").stdout.contains("certificate"));
+    let page = test.cluster.text(1, "/metrics").await.unwrap();
+    let left = page
+        .lines()
+        .find_map(|line| line.strip_prefix("holdfast_certificate_expiry_seconds "));
+    let ahead = format!("{}s", left.unwrap().parse::<u64>().unwrap() - 86_400);
+    restart_with(&test.cluster, 1, "HOLDFAST_TESTING__CLOCK_AHEAD", &ahead);
+    test.cluster.wait_ready(TIMEOUT).await.unwrap();
+    test.call("cluster status").exits_with(
+        0,
+        &["warning: the certificate of node 1, or its CA, is valid only until"],
+    );
+    assert!(
+        test.cluster
+            .node(1)
+            .log_tail(200)
+            .contains("is valid only until")
+    );
 }
 
 // ---- refusals

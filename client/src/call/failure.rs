@@ -64,8 +64,11 @@ pub(super) fn classify(address: &str, status: &Status) -> CallError {
         return error;
     }
     if is_not_grpc(status) {
+        let http = http_status(status)
+            .map(|http| format!(" (it has sent the HTTP status {http})"))
+            .unwrap_or_default();
         let message = format!(
-            "{address} answers HTTP, but not gRPC; if it is the metrics port of a node, use the API port, which is 7100 by default"
+            "{address} answers HTTP, but not gRPC; if it is the metrics port of a node, use the API port, which is 7100 by default{http}"
         );
         let code = "HF3002".to_owned();
         return CallError::Unusable(ClientError::Refused { code, message });
@@ -132,26 +135,36 @@ pub(super) fn is_host_silent(status: &Status) -> bool {
         .any(|cause| cause.kind() == io::ErrorKind::TimedOut)
 }
 
-/// The error if a proxy has answered in place of a node. tonic has the HTTP status only in its message.
-fn error_of_proxy(address: &str, status: &Status) -> Option<CallError> {
-    if code_of(status).is_some() {
-        return None;
-    }
+/// The HTTP status if something else than a node has answered. tonic has it only in its message.
+fn http_status(status: &Status) -> Option<&str> {
     let (_, rest) = BEFORE_HTTP_STATUS
         .iter()
         .find_map(|text| status.message().split_once(text))?;
-    match rest.get(..3)? {
+    rest.get(..3).filter(|_| code_of(status).is_none())
+}
+
+/// Where nodes have answered before, these answers come from a proxy that is starting, and not from a wrong address.
+pub(super) fn lapse_of_proxy(address: &str, status: &Status) -> Option<CallError> {
+    let http = http_status(status).filter(|http| !matches!(*http, "401" | "403" | "413"))?;
+    Some(in_place_of_node(address, http))
+}
+
+fn in_place_of_node(address: &str, http: &str) -> CallError {
+    CallError::Temporary(ClientError::no_answer(format_args!(
+        "a proxy at {address} answers with HTTP status {http} in place of a node"
+    )))
+}
+
+/// The error if a proxy has answered in place of a node.
+fn error_of_proxy(address: &str, status: &Status) -> Option<CallError> {
+    match http_status(status)? {
         "413" => Some(CallError::Unusable(ClientError::Refused {
             code: codes::TOO_LARGE.id.to_owned(),
             message: format!(
                 "a proxy at {address} refuses the request as too large (HTTP status 413); remove its limit for the size of requests (in nginx: `client_max_body_size 0`)"
             ),
         })),
-        http @ ("408" | "429" | "502" | "503" | "504") => {
-            Some(CallError::Temporary(ClientError::no_answer(format_args!(
-                "a proxy at {address} answers with HTTP status {http} in place of a node"
-            ))))
-        }
+        http @ ("408" | "429" | "502" | "503" | "504") => Some(in_place_of_node(address, http)),
         _ => None,
     }
 }

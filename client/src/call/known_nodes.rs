@@ -27,6 +27,8 @@ pub(super) struct KnownNodes {
     contacts: HashMap<String, Contact>,
     /// Where the last topology came from.
     last_source: Option<String>,
+    /// Where any topology came from.
+    sources: HashSet<String>,
 }
 
 #[derive(Clone, Default)]
@@ -91,6 +93,10 @@ impl KnownNodes {
         !self.leads_to_cluster(address) && self.failure(address).is_some()
     }
 
+    pub(super) fn has_answered(&self, address: &str) -> bool {
+        self.sources.contains(without_scheme(address))
+    }
+
     pub(super) fn failure(&self, address: &str) -> Option<&str> {
         self.contact(address)?.failure.as_deref()
     }
@@ -135,6 +141,7 @@ impl KnownNodes {
             // This is the first answer, or an endpoint leads to a new cluster, such as a restored one.
             *self = Self::new(std::mem::take(&mut self.endpoints));
         }
+        self.sources.insert(without_scheme(source).to_owned());
         self.members
             .extend(topology.nodes.iter().map(|node| node.incarnation.clone()));
         let terms = topology.leaders.iter().map(|leader| leader.term);

@@ -9,13 +9,14 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use holdfast_proto::v1;
 use tonic::Response;
 
-use super::{CALL_WITHIN, Caller, failure::classify};
+use super::{CALL_WITHIN, Caller, is_same_address};
 use crate::{backoff::Backoff, error::ClientError};
 
 /// The time to connect to a node that is asked for the topology. A slow name server must not delay the answer.
 const CONNECT_WITHIN: Duration = Duration::from_secs(1);
 /// How long a topology is used. A failed call discards it earlier.
 const TOPOLOGY_FOR: Duration = Duration::from_secs(2);
+const ASK_FOR_SUCCESSOR_EVERY: Duration = Duration::from_millis(250);
 
 pub(super) type Topology = Result<Arc<v1::TopologyReply>, ClientError>;
 
@@ -153,7 +154,7 @@ impl Caller {
         }
         let topology = reply
             .map(Response::into_inner)
-            .map_err(|status| classify(address, &status).into_error())?;
+            .map_err(|status| self.classify(address, &status).into_error())?;
         Ok(Arc::new(topology))
     }
 
@@ -204,6 +205,29 @@ impl Caller {
             .filter(|leader| leader.partition == partition && !leader.api.is_empty())
             .max_by_key(|leader| leader.term)
             .map(|leader| leader.api.clone())
+    }
+
+    /// Waits until the other nodes have replaced the leader at this address because it is unfit. Returns the new one.
+    pub(crate) async fn successor_of_unfit(&self, partition: u32, address: &str) -> String {
+        let is_unfit = |node: &v1::NodeInfo| {
+            is_same_address(&node.api, address)
+                && node.slowness.is_some_and(|slowness| slowness.unfit)
+        };
+        loop {
+            tokio::time::sleep(ASK_FOR_SUCCESSOR_EVERY).await;
+            let mut others = self.addresses_to_ask();
+            others.retain(|other| !is_same_address(other, address));
+            let answers =
+                futures::future::join_all(others.iter().map(|other| self.topology_of(other))).await;
+            let informed = answers
+                .iter()
+                .flatten()
+                .filter(|answer| answer.nodes.iter().any(is_unfit));
+            let mut leaders = informed.filter_map(|answer| leader_of(answer, partition));
+            if let Some(leader) = leaders.find(|leader| !is_same_address(leader, address)) {
+                return leader;
+            }
+        }
     }
 }
 

@@ -146,6 +146,7 @@ impl Exchange {
     ) -> Result<v1::RequestStatus, ClientError> {
         let send = |channel, mut request: tonic::Request<v1::SendRequest>| {
             request.get_mut().wait_ms = self.wait_ms(end); // a failover has taken a part of the time
+            self.caller.shorten_wait(&mut request.get_mut().wait_ms);
             async move {
                 let answer = RequestsClient::new(channel).send(request).await;
                 answer.inspect_err(|status| refusal.note(status))
@@ -153,7 +154,8 @@ impl Exchange {
         };
         let within = TRY_WITHIN + self.time_left(end);
         let run = Some(self.run.as_str());
-        self.caller.call_within(run, request, within, send).await
+        let caller = self.caller.waiting(self.wait_ms(end));
+        caller.call_within(run, request, within, send).await
     }
 
     async fn get_reply(
@@ -168,6 +170,7 @@ impl Exchange {
         };
         let send = |channel, mut request: tonic::Request<v1::GetReplyRequest>| {
             request.get_mut().wait_ms = self.wait_ms(end);
+            self.caller.shorten_wait(&mut request.get_mut().wait_ms);
             async move {
                 let answer = RequestsClient::new(channel).get_reply(request).await;
                 answer.inspect_err(|status| refusal.note(status))
@@ -175,7 +178,8 @@ impl Exchange {
         };
         let within = TRY_WITHIN + self.time_left(end);
         let run = Some(self.run.as_str());
-        self.caller.call_within(run, request, within, send).await
+        let caller = self.caller.waiting(self.wait_ms(end));
+        caller.call_within(run, request, within, send).await
     }
 
     pub(super) fn withdraw(&self) -> Outcome<'_> {

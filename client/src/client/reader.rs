@@ -17,7 +17,7 @@ use serde_json::value::RawValue;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
-use self::feed::Feed;
+use self::feed::{Feed, FeedSource};
 use super::{
     long_poll::{POLL_WAIT, pause_after},
     payload::refused,
@@ -285,7 +285,7 @@ enum Source {
     Calls,
     /// This node has sent its newest batch, and offers a feed.
     Offer {
-        node: Channel,
+        node: FeedSource,
         at: Instant,
     },
     Feed(Feed),
@@ -326,15 +326,21 @@ impl Cursor {
     fn page(&mut self, wait: Duration) -> BoxFuture<'_, Result<v1::ReadStreamReply, ClientError>> {
         Box::pin(async move {
             self.source = Source::Calls;
-            let send = |node: Channel, request| async move {
-                let reply = StreamsClient::new(node.clone()).read(request).await;
-                reply.map(|reply| reply.map(|page| (page, node)))
+            let request = self.request(wait);
+            let caller = self.caller.waiting(request.wait_ms);
+            let send = |channel: Channel, mut request: tonic::Request<v1::ReadStreamRequest>| {
+                caller.shorten_wait(&mut request.get_mut().wait_ms);
+                let node = FeedSource {
+                    channel: channel.clone(),
+                    _slot: request.extensions_mut().remove(),
+                };
+                async move {
+                    let reply = StreamsClient::new(channel).read(request).await;
+                    reply.map(|reply| reply.map(|page| (page, node)))
+                }
             };
-            let (run, within) = (Some(self.run.as_str()), TRY_WITHIN + wait);
-            let call = self
-                .caller
-                .call_within(run, self.request(wait), within, send);
-            let (mut page, node): (v1::ReadStreamReply, Channel) = call.await?;
+            let call = caller.call_within(Some(&self.run), request, TRY_WITHIN + wait, send);
+            let (mut page, node): (v1::ReadStreamReply, FeedSource) = call.await?;
             self.accept(&mut page);
             if page.can_follow && page.up_to_date {
                 let at = Instant::now();

@@ -90,7 +90,8 @@ pub(super) fn start(caller: &Caller, request: v1::StartRequest) -> Reply<'_, v1:
         let bytes = request.input.len() + signal.map_or(0, |signal| signal.payload.len());
         let try_within = time_to_send(bytes) + Duration::from_millis(request.wait_ms);
         let has_rule = request.overlap.is_some();
-        let send = |channel, request| async move {
+        let send = |channel, mut request: tonic::Request<v1::StartRequest>| async move {
+            caller.shorten_wait(&mut request.get_mut().wait_ms);
             if has_rule {
                 runs(channel)
                     .start_with_overlap(request)
@@ -102,6 +103,7 @@ pub(super) fn start(caller: &Caller, request: v1::StartRequest) -> Reply<'_, v1:
         };
         caller
             .sending(bytes)
+            .waiting(request.wait_ms)
             .call_within(Some(&run), request, try_within, send)
             .await
     })
@@ -122,8 +124,12 @@ pub(super) fn get_view(
     Box::pin(async move {
         let run = request.run_id.clone();
         let try_within = TRY_WITHIN + Duration::from_millis(request.wait_ms);
-        let send = |channel, request| async move { runs(channel).get_view(request).await };
+        let send = |channel, mut request: tonic::Request<v1::GetViewRequest>| async move {
+            caller.shorten_wait(&mut request.get_mut().wait_ms);
+            runs(channel).get_view(request).await
+        };
         caller
+            .waiting(request.wait_ms)
             .call_within(Some(&run), request, try_within, send)
             .await
     })
@@ -134,8 +140,12 @@ pub(super) fn result(caller: &Caller, request: v1::ResultRequest) -> Reply<'_, v
     Box::pin(async move {
         let run = request.run_id.clone();
         let try_within = TRY_WITHIN + Duration::from_millis(request.wait_ms);
-        let send = |channel, request| async move { runs(channel).result(request).await };
+        let send = |channel, mut request: tonic::Request<v1::ResultRequest>| async move {
+            caller.shorten_wait(&mut request.get_mut().wait_ms);
+            runs(channel).result(request).await
+        };
         caller
+            .waiting(request.wait_ms)
             .call_within(Some(&run), request, try_within, send)
             .await
     })

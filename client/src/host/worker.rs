@@ -1,6 +1,14 @@
 //! Builds the worker that a guest describes, and runs it for as long as the guest shows life.
 
-use std::{collections::BTreeMap, os::unix::process::parent_id, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    os::unix::process::parent_id,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use bytes::Bytes;
 use futures::FutureExt;
@@ -23,6 +31,7 @@ use crate::{
 };
 
 const PING_EVERY: Duration = Duration::from_millis(500);
+const STALLED_AFTER: Duration = Duration::from_secs(5);
 const FROZEN_AFTER: Duration = Duration::from_secs(60);
 
 #[derive(Deserialize)]
@@ -106,7 +115,7 @@ impl Host {
         let frozen_after = spec.frozen_after_ms.map_or(FROZEN_AFTER, Duration::from);
         let notice = json!({ "registered": { "worker": spec.worker } });
         let worker = self.worker(spec)?;
-        let registered = worker.registered();
+        let (registered, is_stalled) = (worker.registered(), worker.stalled_flag());
         let announce = async {
             registered.await;
             if !self.speaks_first_protocol() {
@@ -118,7 +127,7 @@ impl Host {
             never = announce => never,
             served = worker.run_until(self.leaving.cancelled()) => answer(served?),
             // The heartbeats of this process would keep leases on work that does not continue.
-            () = self.guest_frozen(frozen_after) => std::process::exit(1),
+            () = self.guest_frozen(frozen_after, &is_stalled) => std::process::exit(1),
         }
     }
 
@@ -169,17 +178,21 @@ impl Host {
 
     /// Returns when the guest has neither answered nor used a processor for this long. One that computes may be unable
     /// to answer. Pings are counted instead of time, because this process may have been frozen as well.
-    async fn guest_frozen(&self, after: Duration) {
+    ///
+    /// Meanwhile, this sets `is_stalled` while the guest does not answer, or says that its event loop stands still.
+    async fn guest_frozen(&self, after: Duration, is_stalled: &AtomicBool) {
         loop {
             let (pong, mut answered) = oneshot::channel();
             let (ping, on_answer) = (json!({ "ping": {} }), move |answer| drop(pong.send(answer)));
             self.pipe.call(self.pipe.new_id(), &ping, on_answer);
             let (mut used, mut silent) = (None, Duration::ZERO);
-            loop {
+            for waits in 1_u32.. {
                 tokio::time::sleep(PING_EVERY).await;
-                if answered.try_recv().is_ok() {
+                if let Ok(pong) = answered.try_recv() {
+                    is_stalled.store(blocked_for(pong) >= STALLED_AFTER, Ordering::Relaxed);
                     break;
                 }
+                is_stalled.fetch_or(PING_EVERY * waits >= STALLED_AFTER, Ordering::Relaxed);
                 let before = std::mem::replace(&mut used, processor_time_of_guest());
                 let is_idle = used.is_some() && used == before;
                 silent = if is_idle {
@@ -193,6 +206,18 @@ impl Host {
             }
         }
     }
+}
+
+/// How long the event loop of the steps has stood still. Guests before release 0.5.0 do not say this.
+fn blocked_for(pong: Answer) -> Duration {
+    #[derive(Deserialize)]
+    struct Pong {
+        blocked_ms: u64,
+    }
+    let pong = pong
+        .ok()
+        .and_then(|pong| serde_json::from_str::<Pong>(pong.get()).ok());
+    Duration::from_millis(pong.map_or(0, |pong| pong.blocked_ms))
 }
 
 /// Only a change of this value has a meaning. macOS has no `/proc`, but its `ps` prints hundredths of a second.

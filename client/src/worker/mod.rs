@@ -327,6 +327,12 @@ impl Worker {
         self.if_stuck(Stuck::GoOn)
     }
 
+    /// While this flag is set, the heartbeats of the worker say that its steps cannot run.
+    #[cfg(feature = "host")]
+    pub(crate) fn stalled_flag(&self) -> Arc<std::sync::atomic::AtomicBool> {
+        Arc::clone(&self.registry.is_stalled)
+    }
+
     /// Resolves once the leaders of all partitions have accepted this worker, and never if it ends before that.
     pub(crate) fn registered(&self) -> impl Future<Output = ()> + use<> {
         let mut unattached = self.registry.unattached.subscribe();
@@ -403,7 +409,9 @@ impl Worker {
         let ended = CancellationToken::new();
         let advice = folder_advice::announce(&self.client, worker.registry(), registered, &ended);
         let served = worker.run_until(stop).inspect(|_| ended.cancel());
-        tokio::join!(served, advice).0
+        let (served, ()) = tokio::join!(served, advice);
+        holdfast_proto::stderr::flush(); // most programs end now
+        served
     }
 
     /// Says which name is registered twice, if there is one. The worker then cannot run.

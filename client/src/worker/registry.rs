@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeSet, HashMap},
     rc::Rc,
-    sync::Arc,
+    sync::{Arc, atomic::AtomicBool},
     time::Duration,
 };
 
@@ -74,6 +74,8 @@ pub(super) struct Registry {
     pub(super) missing_steps: MissingSteps,
     /// Notified when a workflow function has failed, or does not fit its journal.
     pub(super) function_failed: Notify,
+    /// Set while the steps of a guest cannot run.
+    pub(super) is_stalled: Arc<AtomicBool>,
 }
 
 impl Registry {
@@ -94,6 +96,7 @@ impl Registry {
             client: None,
             missing_steps: MissingSteps::default(),
             function_failed: Notify::new(),
+            is_stalled: Arc::default(),
             unattached: watch::Sender::new(None),
             drain_end: watch::Sender::new(None),
         }
@@ -128,6 +131,7 @@ impl Registry {
             process,
             missing_steps: MissingSteps::default(),
             function_failed: Notify::new(),
+            is_stalled: Arc::default(),
             drain_end: watch::Sender::new(None),
         }
     }

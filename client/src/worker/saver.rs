@@ -150,7 +150,7 @@ impl Saver {
         let (answer, answered) = oneshot::channel();
         self.nodes
             .send(self.run.partition, ToNode::Emit(emit, answer));
-        answered.await.map_err(|_| StepError::Stopped) // the session has ended
+        answered.await.map_err(|_| StepError::Stopped) // the worker has shut down
     }
 
     /// Returns once the cluster has committed the value. `encoded` is what the codec has made of it, if there is one.

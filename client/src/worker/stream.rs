@@ -201,7 +201,7 @@ impl PartitionStream {
             let resend_at = stream.to_resend.front().map(|(at, _)| *at);
             if silent_at != stream.silent_at() {
                 silent_at = stream.silent_at();
-                better_way.set(wait_for_better_way(self.caller.clone(), stream).fuse());
+                better_way.set(self.wait_for_better_way(stream, address).fuse());
             }
             tokio::select! {
                 reply = stream.replies.next() => {
@@ -226,7 +226,7 @@ impl PartitionStream {
                         reached_leader.set(find_reached_leader(self.caller.clone(), self.partition).fuse());
                     }
                     self.forget_old_progress();
-                    stream.send_heartbeat().await?;
+                    stream.send_heartbeat(&self.registry.is_stalled).await?;
                 }
                 _ = intake_ticks.tick(), if stream.is_gradual => self.tick_intake(),
                 leader = &mut newest_leader => {
@@ -241,7 +241,7 @@ impl PartitionStream {
                         return Ok(End::Reconnect(leader));
                     }
                 }
-                () = &mut better_way => return Ok(End::Cut(Cut::Silent)),
+                end = &mut better_way => return Ok(end),
                 () = wait_until(resend_at) => {
                     if let Some((_, answer)) = stream.to_resend.pop_front() {
                         self.resend(answer);
@@ -253,6 +253,31 @@ impl PartitionStream {
                     return Ok(End::ShutDown);
                 }
             }
+        }
+    }
+
+    /// Waits until the stream is silent although a node answers quickly, or for a whole term. If a proxy or all nodes are only
+    /// busy, the echo arrives sooner than a new stream would be open.
+    ///
+    /// A direct stream ends only when its node has been replaced as unfit. Such a node may still answer keep-alives.
+    fn wait_for_better_way<'a>(
+        &self,
+        stream: &OpenStream,
+        address: &'a str,
+    ) -> impl Future<Output = End> + use<'a> {
+        let (silent_at, patience, term) = (stream.silent_at(), stream.patience(), stream.term);
+        let (caller, partition, is_direct) =
+            (self.caller.clone(), self.partition, stream.is_direct);
+        async move {
+            wait_until(silent_at).await;
+            if is_direct {
+                return End::Reconnect(Some(
+                    Box::pin(caller.successor_of_unfit(partition, address)).await,
+                ));
+            }
+            drop(timeout(term, Box::pin(caller.wait_for_quick_node(patience))).await);
+            tokio::time::sleep(LATE_MESSAGE_WITHIN).await; // the end of a stall releases both answers
+            End::Cut(Cut::Silent)
         }
     }
 
@@ -599,7 +624,8 @@ impl PartitionStream {
             .renew(self.partition, echoed_at, term, margin);
     }
 
-    /// Drops all fences of the session, before anything is sent under a new one.
+    /// Drops all fences of the session, before anything is sent under a new one. Only batches are sent again, because the
+    /// late result of their attempt may still count.
     fn end_session(&mut self, reason: &str) {
         notice::warning(&format!(
             "the session of this worker has ended, and its work was given to other workers: {reason}"
@@ -608,7 +634,6 @@ impl PartitionStream {
         self.held_runs = HeldRuns::default();
         self.reports.clear();
         self.saves.clear();
-        self.batches.clear();
         self.progress.clear();
         self.executor.end_session(self.partition);
         self.drivers.send(ToDriver::SessionEnded(self.partition));
@@ -679,17 +704,6 @@ async fn find_newest_leader(caller: Caller, partition: u32) -> Option<String> {
 
 async fn find_reached_leader(caller: Caller, partition: u32) -> Option<String> {
     caller.reached_leader(partition).await
-}
-
-/// Waits until the stream is silent although a node answers quickly, or for a whole term. If a proxy or all nodes are only
-/// busy, the echo arrives sooner than a new stream would be open.
-fn wait_for_better_way(caller: Caller, stream: &OpenStream) -> impl Future<Output = ()> + use<> {
-    let (silent_at, patience, term) = (stream.silent_at(), stream.patience(), stream.term);
-    async move {
-        wait_until(silent_at).await;
-        drop(timeout(term, Box::pin(caller.wait_for_quick_node(patience))).await);
-        tokio::time::sleep(LATE_MESSAGE_WITHIN).await; // the end of a stall releases both answers
-    }
 }
 
 /// Never returns if there is no time.

@@ -41,12 +41,9 @@ impl Stuck {
 }
 
 /// Ends the process. Its supervisor restarts it, and the cluster gives its work to other workers in the meantime.
-#[expect(
-    clippy::print_stderr,
-    reason = "the process ends here, and the program may have no logger"
-)]
 pub(super) fn end_process(reason: &str) {
-    eprintln!("holdfast: {reason}");
+    holdfast_proto::stderr::write(format!("holdfast: {reason}\n").as_bytes());
+    holdfast_proto::stderr::flush();
     std::process::exit(EXIT_CODE);
 }
 

@@ -140,7 +140,7 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
             Output::Echo { number, .. } => {
                 let beat = v1::Beat {
                     number: *number,
-                    delayed: false,
+                    ..v1::Beat::default()
                 };
                 Ok(vec![Offer::Message(ToWorker::Beat(beat))])
             }

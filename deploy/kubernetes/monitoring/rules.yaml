@@ -34,6 +34,17 @@ spec:
           labels: { severity: critical }
           annotations:
             summary: "Partition {{ $labels.group }} has no leader, and its runs do not continue"
+        - alert: HoldfastNodeSlow
+          expr: max by (instance) (holdfast_node_delay_seconds) > 0
+          for: 30s
+          labels: { severity: warning }
+          annotations:
+            summary: "{{ $labels.instance }} hangs or is slow; `holdfast cluster status` names the cause"
+        - alert: HoldfastLogLinesDropped
+          expr: increase(holdfast_log_lines_dropped_total[10m]) > 0
+          labels: { severity: warning }
+          annotations:
+            summary: "{{ $labels.instance }} drops log lines, because its standard error does not take them"
         - alert: HoldfastLeaderChangesOften
           # The term also grows if each leader dies. Counters begin again with each process, and would not show that.
           expr: |
@@ -159,6 +170,12 @@ spec:
           labels: { severity: critical }
           annotations:
             summary: "Work waits in queue {{ $labels.queue }}, and no worker serves it"
+        - alert: HoldfastWorkerTrouble
+          expr: max(holdfast_workers_troubled) > 0
+          for: 1m
+          labels: { severity: warning }
+          annotations:
+            summary: "A worker is failing or stalled; `holdfast worker list` shows which"
         - alert: HoldfastBacklogOld
           # The last minute counts, so that a failover does not end the alert.
           expr: |

@@ -227,6 +227,10 @@ impl Reader {
                     self.replace_unreached_positions().await;
                 }
                 () = sleep_until(self.comment_at) => {
+                    let partitions = self.http.api.partitions.all();
+                    if partitions.iter().any(|partition| partition.replica.is_left_behind()) {
+                        return None; // The reader connects again, and a load balancer chooses another node.
+                    }
                     self.comment_at = Instant::now() + COMMENT_INTERVAL;
                     let comment = sse::Event::default().comment("still here");
                     self.ready.push_back(comment.id(self.event_id()));

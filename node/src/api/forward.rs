@@ -141,7 +141,7 @@ pub struct Forwarder {
     /// The connections by address and by the timeout of their calls.
     channels: Mutex<HashMap<(String, Option<Duration>), Channel>>,
     /// The certificate of this node. Without it, connections are not encrypted.
-    tls: Option<Arc<NodeTls>>,
+    pub(super) tls: Option<Arc<NodeTls>>,
     /// With it, this node proves that it belongs to the cluster.
     keyring: Arc<Keyring>,
     /// The number of connections that forward work streams.
@@ -198,10 +198,15 @@ impl Forwarder {
         }
     }
 
+    /// Opens a connection that nothing shares.
+    pub(super) fn connect_to(&self, address: &str) -> Result<Channel, Status> {
+        Ok(self.connect(&endpoint(address)?))
+    }
+
     /// Opens a connection for one work stream. On a shared one, a few workers that do not read their streams would hold
     /// up the heartbeats of all others.
     pub fn connect_stream(&self, address: &str) -> Result<StreamConnection, Status> {
-        let channel = self.connect(&endpoint(address)?);
+        let channel = self.connect_to(address)?;
         let count = Arc::clone(&self.stream_connections);
         count.fetch_add(1, Ordering::Relaxed);
         forwarded_streams().increment(1);

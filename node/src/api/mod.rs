@@ -29,6 +29,7 @@ mod outbound;
 mod pages;
 pub mod people;
 pub mod places;
+pub(crate) mod probe;
 mod propose;
 pub mod relay;
 pub mod requests;

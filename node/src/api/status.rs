@@ -283,7 +283,7 @@ pub fn read(error: &ReadError) -> Status {
             with_retry(codes::NO_LEADER, message, ELECTION_RETRY)
         }
         ReadError::Stopped => with_retry(codes::NO_LEADER, error.to_string(), ELECTION_RETRY),
-        ReadError::Behind { .. } => with_retry(
+        ReadError::Behind { .. } | ReadError::Unfit => with_retry(
             codes::POSITION_NOT_REACHED,
             error.to_string(),
             ELECTION_RETRY,

@@ -39,7 +39,7 @@ impl Api {
             refusal = self.refusal_of_caller() => Err(refusal),
             () = change => Ok(true),
             () = sleep_until(deadline) => Ok(false),
-            () = partition.replica.stopped() => Err(status::read(&ReadError::Stopped)),
+            error = partition.replica.out_of_service() => Err(status::read(&error)),
             error = loss_of_contact(partition) => Err(status::read(&error)),
         }
     }

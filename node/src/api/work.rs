@@ -392,6 +392,7 @@ impl StreamReader {
         let heartbeat = Heartbeat::Stream {
             session,
             number: beat.number,
+            is_stalled: beat.stalled,
             is_delayed: beat.delayed || self.is_delayed.load(Ordering::Relaxed),
         };
         drop(self.partition.heartbeats.send(heartbeat).await); // fails only if the node shuts down

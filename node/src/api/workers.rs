@@ -215,10 +215,9 @@ impl Api {
         let leader_view = leader_view(partition).await?;
         let now = partition.clock.now().unwrap_or_default();
         let workers = sessions.iter().map(|session| {
-            let silent_ms = leader_view.silent_ms.get(&session.id).copied();
             let stream = partition.streams.of(session.id);
             let attached = stream.as_ref().map(Stream::worker);
-            worker_info(partition, session, silent_ms, attached, now)
+            worker_info(partition, session, &leader_view, attached, now)
         });
         Ok(v1::ListWorkersReply {
             positions: vec![position],
@@ -279,7 +278,7 @@ async fn leader_view(partition: &Partition) -> Result<Overview, Status> {
 fn worker_info(
     partition: &Partition,
     session: &Session,
-    silent_ms: Option<u64>,
+    overview: &Overview,
     attached: Option<&AttachedWorker>,
     now: Timestamp,
 ) -> v1::WorkerInfo {
@@ -290,6 +289,12 @@ fn worker_info(
         input_shape: String::new(), // part of the version in the list of workflows
         entity: None,
     });
+    let silent_ms = overview.silent_ms.get(&session.id).copied();
+    let trouble = overview
+        .trouble
+        .get(&session.id)
+        .copied()
+        .unwrap_or_default();
     let indexes = partition.indexes.read();
     let leases = indexes.leases.get(&session.id);
     let holding = u32::try_from(leases.map_or(0, BTreeMap::len)).unwrap_or(u32::MAX);
@@ -320,6 +325,9 @@ fn worker_info(
         capacity: session.capacity.map(|capacity| capacity.total),
         attempts: Some(attempts + stopping),
         runs: Some(holding - attempts),
+        failed_attempts: Some(trouble.failed_attempts),
+        failing: trouble.is_failing,
+        stalled: trouble.is_stalled,
     }
 }
 

@@ -296,6 +296,7 @@ mod tests {
             users: holdfast_raft::platform::Users::All,
             holds_level: false,
             reserves_log: false,
+            lease_term: std::time::Duration::from_secs(5),
         };
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::new(Duration::ZERO));
         let environment = Environment {

@@ -34,6 +34,8 @@ pub struct Backups {
 /// What has failed when the schedule last tried it.
 #[derive(Default)]
 pub(super) struct Problems {
+    /// An operation that neither succeeds nor fails.
+    pub(super) hang: Option<String>,
     pub(super) place: Option<String>,
     pub(super) backup: Option<String>,
     pub(super) archive: Option<String>,
@@ -80,8 +82,27 @@ impl Backups {
     /// Why this node cannot make the backups of the schedule.
     pub fn problem(&self) -> Option<String> {
         let problems = self.problems.lock();
-        let all = [&problems.place, &problems.backup, &problems.archive];
+        let all = [
+            &problems.hang,
+            &problems.place,
+            &problems.backup,
+            &problems.archive,
+        ];
         all.into_iter().flatten().next().cloned()
+    }
+
+    /// How far the backup has come that is being made.
+    pub(super) fn bytes_of_open_job(&self) -> Option<u64> {
+        let job = self
+            .newest
+            .lock()
+            .clone()
+            .filter(|job| job.outcome().is_none())?;
+        Some(
+            job.progress
+                .done_bytes
+                .load(std::sync::atomic::Ordering::Relaxed),
+        )
     }
 
     /// The backup that this request has started.

@@ -5,6 +5,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::{sync::watch, task::JoinSet, time::Instant};
 
@@ -17,8 +18,8 @@ use holdfast_scheduler::{
 use super::{
     BackupError, Manifest, Occasion, Place, S3Settings,
     archive::Archive,
-    blocking,
-    jobs::{Backups, Job, Outcome},
+    blocking, hangs,
+    jobs::{Backups, Job, Outcome, Problems},
     prune::{Times, prune},
     reserve, trial,
 };
@@ -95,17 +96,18 @@ fn count_failures(count: u64) {
     metrics::counter!("holdfast_backup_failures_total").increment(count);
 }
 
-fn show_place_failed(has_failed: bool) {
+pub(super) fn show_place_failed(problems: &Problems) {
+    let has_failed = problems.place.is_some() || problems.hang.is_some();
     metrics::gauge!("holdfast_backup_place_failed").set(u8::from(has_failed));
 }
 
 /// Follows the settings of the cluster until `stop` is set.
 pub(crate) async fn follow(api: Arc<Api>, mut stop: watch::Receiver<bool>) {
     count_failures(0); // the metrics exist before the first failure
-    show_place_failed(false);
-    let groups = Arc::clone(&api.groups);
+    show_place_failed(&Problems::default());
+    let round_began = Mutex::new(None);
     let mut scheduler = Scheduler {
-        api,
+        api: Arc::clone(&api),
         tried: None,
         try_again_at: None,
         archive: None,
@@ -116,8 +118,9 @@ pub(crate) async fn follow(api: Arc<Api>, mut stop: watch::Receiver<bool>) {
         not_before: None,
     };
     tokio::select! {
-        () = scheduler.run() => {}
-        () = reserve::follow(&groups) => {}
+        () = scheduler.run(&round_began) => {}
+        () = hangs::report(&api.backups, &round_began) => {}
+        () = reserve::follow(&api.groups) => {}
         () = stopped(&mut stop) => {}
     }
 }
@@ -140,10 +143,12 @@ struct Scheduler {
 }
 
 impl Scheduler {
-    async fn run(&mut self) {
+    async fn run(&mut self, round_began: &Mutex<Option<Instant>>) {
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
+            *round_began.lock() = Some(Instant::now());
             let checked = self.check().await;
+            *round_began.lock() = None;
             self.api.backups.problems.lock().archive =
                 checked.as_ref().err().map(ToString::to_string);
             if let Err(error) = checked {
@@ -228,8 +233,8 @@ impl Scheduler {
             }
             Some((place, last)) => trial::known_place(&self.api, place, last.as_deref()).await,
         };
-        show_place_failed(tried.is_err());
         self.api.backups.problems.lock().place = tried.as_ref().err().map(ToString::to_string);
+        show_place_failed(&self.api.backups.problems.lock());
         self.try_again_at = tried.is_err().then(|| Instant::now() + RETRY_AFTER);
         match tried {
             Ok(()) => self.tried = wanted,

@@ -50,7 +50,7 @@ impl LeaderTask {
             Heartbeat::Stream { session, .. } | Heartbeat::Call(session, _) => {
                 self.core.view().has_session(*session)
             }
-            Heartbeat::Attempt(_) => true,
+            Heartbeat::Attempt(_) | Heartbeat::Probe(_) => true,
         }
     }
 
@@ -60,7 +60,12 @@ impl LeaderTask {
                 session,
                 number,
                 is_delayed,
+                is_stalled,
             } => {
+                self.note_sign_of_life(Input::Stalled {
+                    session,
+                    is_stalled,
+                });
                 if is_delayed {
                     self.note_sign_of_life(Input::Delayed(session));
                 }
@@ -80,6 +85,7 @@ impl LeaderTask {
                 let _ = reply.send(self.renew(session, 0)); // The caller may have gone.
             }
             Heartbeat::Attempt(fence) => self.note_sign_of_life(Input::AttemptAlive(fence)),
+            Heartbeat::Probe(sender) => drop(sender),
         }
     }
 

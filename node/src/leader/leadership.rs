@@ -28,8 +28,6 @@ use crate::{
 const CLAIM_RETRY: Duration = Duration::from_millis(5);
 /// How long a new leader waits until it knows the clocks of a quorum. They arrive on connections that are already open.
 const CLOCKS_WAIT_MAX: Duration = Duration::from_secs(3);
-/// A leader resigns if it loses its quorum twice in this time. With the profile `wan`, it needs 4 s to notice each loss.
-const REPEATED_LOSS_WITHIN: Duration = Duration::from_secs(15);
 
 /// Whether this node has lost the leadership since an earlier hint, even if it leads again by now. Then it does not
 /// know which grants were lost, and how much work its workers accept, until they attach again.
@@ -52,7 +50,6 @@ impl LeaderTask {
         } else if self.claimed_term != Some(hint.term) {
             self.claimed_term = Some(hint.term);
             self.claimed_at = Instant::now();
-            self.quorum_lost_at = None;
             self.claim();
         }
     }
@@ -63,24 +60,8 @@ impl LeaderTask {
     pub(super) fn check_quorum(&mut self) {
         if self.partition.replica.is_cut_off() {
             self.step_down();
-            self.resign_after_repeated_loss();
             self.claim();
         }
-    }
-
-    /// A leader on a slow network regains its quorum only for moments, in which hardly any step completes. Its followers
-    /// still hear it, so they would not elect another one.
-    fn resign_after_repeated_loss(&mut self) {
-        let earlier = self.quorum_lost_at.replace(Instant::now());
-        if earlier.is_none_or(|lost_at| lost_at.elapsed() > REPEATED_LOSS_WITHIN) {
-            return;
-        }
-        tracing::warn!(
-            group = self.partition.number,
-            "this leader has lost its quorum again, and resigns if the other nodes are a majority; check its network and its load"
-        );
-        let replica = self.partition.replica.clone();
-        tokio::spawn(async move { replica.resign().await });
     }
 
     /// From now on this task proposes nothing and confirms no heartbeat.

@@ -25,11 +25,15 @@ pub enum Heartbeat {
         number: u64,
         /// Whether messages to or from the worker wait for a large one.
         is_delayed: bool,
+        /// Whether its steps cannot run.
+        is_stalled: bool,
     },
     /// A heartbeat of a worker without a stream. It may keep its leases only if the reply says so.
     Call(SessionId, oneshot::Sender<bool>),
     /// A heartbeat of an attempt, without progress to record.
     Attempt(Fence),
+    /// Measures how long heartbeats wait. The task drops the sender.
+    Probe(oneshot::Sender<()>),
 }
 
 #[derive(Debug)]

@@ -337,6 +337,7 @@ impl LeaderTask {
 
     #[expect(clippy::cast_precision_loss, reason = "gauges")]
     pub(super) fn publish_gauges(&self) {
+        self.publish_worker_trouble();
         let group = || self.partition.number.to_string();
         metrics::gauge!("holdfast_runs_without_wake_source", "group" => group())
             .set(self.open_run_check.without_wake_source() as f64);
@@ -359,5 +360,20 @@ impl LeaderTask {
         };
         metrics::gauge!("holdfast_timers_pending", "group" => group()).set(totals.timers as f64);
         metrics::gauge!("holdfast_signals_buffered", "group" => group()).set(totals.signals as f64);
+    }
+
+    fn publish_worker_trouble(&self) {
+        let workers = self.core.worker_trouble().into_values();
+        let troubled = workers.map(|worker| u32::from(worker.is_failing || worker.is_stalled));
+        let count = if self.core.epoch().is_some() {
+            troubled.sum()
+        } else {
+            0
+        };
+        self.partition
+            .troubled_workers
+            .store(count, Ordering::Relaxed);
+        metrics::gauge!("holdfast_workers_troubled", "group" => self.partition.number.to_string())
+            .set(count);
     }
 }

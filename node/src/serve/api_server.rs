@@ -43,6 +43,7 @@ use crate::{
         limits::LimitsApi,
         memory,
         people::PeopleApi,
+        probe,
         requests::RequestsApi,
         runs::RunsApi,
         schedules::SchedulesApi,
@@ -72,6 +73,7 @@ pub struct Encryption {
 
 /// What decides about a request before it reaches its route.
 struct Checks {
+    node: holdfast_raft::NodeId,
     /// `None` without TLS.
     tls: Option<Arc<TlsSettings>>,
     guard: Guard,
@@ -86,6 +88,9 @@ async fn check(State(checks): State<Arc<Checks>>, mut request: Request, next: Ne
     let tls = checks.tls.as_ref();
     if let Some(refusal) = tls.and_then(|tls| http::refuse_connection(tls, &request)) {
         return refusal;
+    }
+    if request.uri().path() == probe::PATH {
+        return probe::answer(checks.node);
     }
     let token = SentToken::of(&mut request);
     let has_token = || {
@@ -174,6 +179,7 @@ pub(crate) async fn serve(
         None => (None, None),
     };
     let checks = Checks {
+        node: api.groups.this().id,
         tls: tls_settings,
         guard: http.guard(&listener),
         access: Arc::clone(&api.access),

@@ -11,6 +11,8 @@ use holdfast_proto::{
     tls::{NodeTls, PeerCertificate, Validity},
 };
 
+use crate::telemetry::recent_trouble;
+
 /// How long before its expiry a certificate is reported, unless a quarter of its lifetime is less.
 const NOTICE_SECONDS: i64 = 14 * 86_400;
 /// How often a client has to show a certificate again that was reported. The alert relies on this.
@@ -26,6 +28,7 @@ pub(super) fn check(certificate: &PeerCertificate, tls: &NodeTls, now_ms: u64) -
     let left_seconds = validity.expires_at - i64::try_from(now_ms / 1_000).ok()?;
     if left_seconds <= notice_seconds(validity) {
         expiring().increment(1);
+        recent_trouble::EXPIRING_CLIENT.note();
         let hours = Duration::from_hours(left_seconds.max(0).unsigned_abs() / 3_600 + 1);
         tls.warn(&format!(
             "the certificate of the client {} expires within {}; replace its file",
@@ -36,7 +39,7 @@ pub(super) fn check(certificate: &PeerCertificate, tls: &NodeTls, now_ms: u64) -
     show_again_after(left_seconds, notice_seconds(validity))
 }
 
-fn notice_seconds(validity: Validity) -> i64 {
+pub(super) fn notice_seconds(validity: Validity) -> i64 {
     NOTICE_SECONDS.min(validity.lifetime_seconds / 4)
 }
 

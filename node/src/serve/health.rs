@@ -1,11 +1,16 @@
 //! The checks behind `/readyz`, and the refresh of gauges before `/metrics` is answered.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use futures::{FutureExt, future::BoxFuture};
+use tokio::{runtime::Handle, sync::Mutex, time::timeout};
 
+use holdfast_proto::v1::Stage;
+use holdfast_raft::Slowness;
+
+use super::slow_nodes;
 use crate::{
-    api::{Api, cluster::members::Members},
+    api::{Api, cluster::members::Members, probe},
     gauges,
     partitions::Partition,
     telemetry::{Check, Probes},
@@ -13,13 +18,34 @@ use crate::{
 
 /// A replica that lags behind the committed entries by more than this is not ready.
 const LAG_MAX: u64 = 10_000;
+/// After this time, `/metrics` answers with the last values of the gauges that need rows.
+const REFRESH_WITHIN: Duration = Duration::from_secs(5);
+const UNREACHABLE_COUNTS_FOR: Duration = Duration::from_mins(1);
 
 pub struct Health {
-    pub api: Arc<Api>,
-    pub labels: gauges::KnownLabels,
+    api: Arc<Api>,
+    /// The lock is held during a refresh, so that those which hang do not pile up.
+    labels: Arc<Mutex<gauges::KnownLabels>>,
+    /// The runtime of the API, on which rows are read.
+    readers: Handle,
 }
 
 impl Health {
+    pub fn new(api: Arc<Api>) -> Self {
+        Self {
+            api,
+            labels: Arc::default(),
+            readers: Handle::current(),
+        }
+    }
+
+    fn progress_problem(&self) -> Option<String> {
+        let this = self.api.groups.this().id;
+        let slowness = self.api.groups.slowness(this)?;
+        ends_readiness(slowness, probe::has_been_reached())
+            .then(|| slow_nodes::describe(this, slowness))
+    }
+
     fn partition_problem(partition: &Partition) -> Option<String> {
         let status = partition.replica.status();
         let (committed, applied) = (status.committed.unwrap_or(0), status.applied.unwrap_or(0));
@@ -53,6 +79,7 @@ impl Probes for Health {
         let mut checks = vec![
             check("cluster", no_cluster),
             check("disk", full_disk),
+            check("progress", self.progress_problem()),
             check("membership", self.api.membership.problem()),
             check("API keys", self.api.access.keyring.problem()),
         ];
@@ -72,6 +99,45 @@ impl Probes for Health {
     }
 
     fn refresh(&self) -> BoxFuture<'_, ()> {
-        gauges::refresh(&self.api, &self.labels).boxed()
+        slow_nodes::update_gauges(&self.api);
+        let refreshing = async {
+            let (api, labels) = (
+                Arc::clone(&self.api),
+                Arc::clone(&self.labels).lock_owned().await,
+            );
+            self.readers
+                .spawn(async move { gauges::refresh(&api, &labels).await })
+                .await
+        };
+        timeout(REFRESH_WITHIN, refreshing).map(drop).boxed()
+    }
+}
+
+/// The API address may lead through a proxy that passes calls only to ready nodes, as a Service of Kubernetes does. A node
+/// must not stay unready because it is unready.
+fn ends_readiness(slowness: Slowness, has_been_reached: bool) -> bool {
+    if slowness.stage == Stage::Api {
+        return slowness.is_unfit
+            && has_been_reached
+            && slowness.unfinished < UNREACHABLE_COUNTS_FOR;
+    }
+    slowness.is_unfit || slowness.is_stalled()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_that_can_be_reached_only_while_it_is_ready_becomes_ready() {
+        let unreachable_for = |seconds| Slowness {
+            stage: Stage::Api,
+            delay: Duration::from_secs(seconds),
+            unfinished: Duration::from_secs(seconds),
+            is_unfit: true,
+        };
+        assert!(ends_readiness(unreachable_for(2), true));
+        assert!(!ends_readiness(unreachable_for(2), false), "after a start");
+        assert!(!ends_readiness(unreachable_for(60), true));
     }
 }

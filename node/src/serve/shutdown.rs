@@ -92,8 +92,11 @@ impl Node {
 impl Drop for Node {
     /// An async task must not drop a runtime, because that blocks.
     fn drop(&mut self) {
-        if let Some(consensus) = self.consensus.take() {
-            consensus.shutdown_background();
+        for runtime in [self.consensus.take(), self.admin.take()]
+            .into_iter()
+            .flatten()
+        {
+            runtime.shutdown_background();
         }
     }
 }

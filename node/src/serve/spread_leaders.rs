@@ -1,7 +1,8 @@
 //! Spreads the leaders of the partitions evenly over the nodes, or over those of the preferred site.
 //!
 //! Only the node that leads most partitions acts, and it hands over one at a time. It waits until neither the leaders nor
-//! the nodes that are up have changed for a while, so a node that restarts again and again gets none.
+//! the nodes that are up have changed for a while, so a node that restarts again and again gets none. Neither does one that
+//! has recently been unfit.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,14 +16,10 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use super::preferred_site::Steadiness;
 use crate::{
     api::{
         Api,
-        cluster::{
-            members::Members,
-            sites::{self, spread_after},
-        },
+        cluster::sites::{self, spread_after},
     },
     partitions::Partition,
     stop::stopped,
@@ -45,7 +42,7 @@ impl Distribution {
         for partition in api.partitions.all() {
             leaders.insert(partition.number, partition.known_leader()?);
         }
-        let candidates = candidates(api)?;
+        let candidates = candidates(api, Duration::ZERO)?;
         Some(Self {
             leaders,
             candidates,
@@ -79,25 +76,28 @@ impl Distribution {
     }
 }
 
-/// The other nodes that could lead. `None` while the members change.
-fn candidates(api: &Api) -> Option<BTreeSet<NodeId>> {
+/// The other nodes that could lead each partition, and have been steady for this time. `None` while the members change.
+fn candidates(api: &Api, steady_for: Duration) -> Option<BTreeSet<NodeId>> {
     let mut candidates: Option<BTreeSet<NodeId>> = None;
     for partition in api.partitions.all() {
-        let [mut voters] = <[_; 1]>::try_from(partition.replica.status().voters).ok()?;
-        let members = Members::of(&partition.replica).all;
-        voters.retain(|node| members.get(node).is_some_and(|member| member.is_up));
+        if partition.replica.status().voters.len() != 1 {
+            return None;
+        }
+        let mut successors = partition.replica.successors();
+        successors.retain(|successor| {
+            successor.space == DiskSpace::Enough && successor.is_steady(steady_for)
+        });
+        let nodes: BTreeSet<NodeId> = successors.iter().map(|successor| successor.node).collect();
         candidates
-            .get_or_insert_with(|| voters.clone())
-            .retain(|node| voters.contains(node));
+            .get_or_insert_with(|| nodes.clone())
+            .retain(|node| nodes.contains(node));
     }
-    let mut candidates = candidates?;
-    candidates.retain(|node| api.groups.disk_space_of(*node) == DiskSpace::Enough);
-    Some(candidates)
+    candidates
 }
 
 /// The node of the preferred site that takes over when this one shuts down.
 pub(super) async fn successor_in_site(api: &Api, partition: &Partition) -> Option<NodeId> {
-    let mut nodes = Vec::from_iter(candidates(api)?);
+    let mut nodes = Vec::from_iter(candidates(api, Duration::ZERO)?);
     nodes.retain(|node| sites::is_preferred(api, *node));
     first_to_catch_up(api, partition, &nodes).await
 }
@@ -123,10 +123,10 @@ async fn spread_regularly(api: &Api) {
         if current != known {
             (known, known_since) = (current, Instant::now());
         }
-        let is_steady = || spread_after(api).is_some_and(|after| known_since.elapsed() >= after);
         if let Some(distribution) = &mut known
             && let Some(to) = distribution.receiver(api.groups.this().id)
-            && is_steady()
+            && let Some(wait) = spread_after(api).filter(|wait| known_since.elapsed() >= *wait)
+            && candidates(api, wait).is_some_and(|steady| steady.contains(&to))
         {
             match hand_over_one(api, to).await {
                 // This is no reason to wait again.
@@ -139,35 +139,52 @@ async fn spread_regularly(api: &Api) {
 
 /// Gives the partitions that this node leads outside the preferred site to the nodes there.
 async fn return_regularly(api: &Api) {
-    let mut steadiness = Steadiness::default();
+    // The last known leader of each partition, and since when it leads.
+    let mut leaders: BTreeMap<u32, (NodeId, Instant)> = BTreeMap::new();
     loop {
         sleep(CHECK_INTERVAL).await;
         if sites::preferred(api).is_none() || sites::is_preferred(api, api.groups.this().id) {
-            steadiness = Steadiness::default();
+            leaders.clear();
             continue;
         }
-        let mut ready = candidates(api).unwrap_or_default();
-        ready.retain(|node| sites::is_preferred(api, *node));
-        steadiness.note_ready(&ready, Instant::now());
         for partition in api.partitions.all() {
-            if let Some(leader) = partition.known_leader() {
-                steadiness.note_leader(partition.number, leader, Instant::now());
+            let Some(leader) = partition.known_leader() else {
+                continue;
+            };
+            let (known, since) = leaders
+                .entry(partition.number)
+                .or_insert((leader, Instant::now()));
+            if *known != leader {
+                note_loss_of_partition(api, &partition, *known, leader);
+                (*known, *since) = (leader, Instant::now());
             }
-        }
-        for partition in api.partitions.all() {
-            if partition.is_led_here() {
-                return_to_site(api, &partition, &mut steadiness).await;
+            // Workers that are still looking for a new leader have no time left for another change.
+            if let Some(wait) = spread_after(api).filter(|wait| since.elapsed() >= *wait)
+                && partition.is_led_here()
+            {
+                return_to_site(api, &partition, wait).await;
             }
         }
     }
 }
 
-async fn return_to_site(api: &Api, partition: &Partition, steadiness: &mut Steadiness) {
-    let Some(wait) = spread_after(api) else {
-        return;
-    };
-    let group = partition.number;
-    let receivers = steadiness.receivers(group, wait, Instant::now());
+/// A node of the preferred site may be up and seem fit, and yet keep losing elections.
+fn note_loss_of_partition(api: &Api, partition: &Partition, from: NodeId, to: NodeId) {
+    let is_up = partition
+        .replica
+        .successors()
+        .iter()
+        .any(|successor| successor.node == from);
+    if is_up && sites::is_preferred(api, from) && !sites::is_preferred(api, to) {
+        api.groups.note_setback(from);
+    }
+}
+
+async fn return_to_site(api: &Api, partition: &Partition, wait: Duration) {
+    let (group, distribution) = (partition.number, Distribution::of(api).unwrap_or_default());
+    let mut receivers = Vec::from_iter(candidates(api, wait).unwrap_or_default());
+    receivers.retain(|node| sites::is_preferred(api, *node));
+    receivers.sort_by_key(|node| distribution.led_by(*node));
     let Some(to) = first_to_catch_up(api, partition, &receivers).await else {
         return;
     };
@@ -176,12 +193,9 @@ async fn return_to_site(api: &Api, partition: &Partition, steadiness: &mut Stead
         to = to.0,
         "hands over the leadership to the preferred site"
     );
-    match api.groups.transfer(GroupId(group), Some(to)).await {
-        Ok(()) => steadiness.note_leader(group, to, Instant::now()),
-        Err(error) => {
-            tracing::warn!(group, to = to.0, %error, "cannot move the leader to the preferred site");
-            steadiness.note_failure(to, Instant::now());
-        }
+    if let Err(error) = api.groups.transfer(GroupId(group), Some(to)).await {
+        tracing::warn!(group, to = to.0, %error, "cannot move the leader to the preferred site");
+        api.groups.note_setback(to);
     }
 }
 

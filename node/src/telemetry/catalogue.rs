@@ -369,6 +369,10 @@ pub static SECTIONS: [(&str, &[Metric]); 6] = [
                 "by `group` and `queue`: workers with a live session",
             ),
             gauge(
+                "holdfast_workers_troubled",
+                "by `group`: workers that are [failing or stalled](../operate/monitor.md#failing-and-stalled-workers); alert above 0",
+            ),
+            gauge(
                 "holdfast_worker_slots",
                 "by `group` and `state` (busy, free): attempts in progress, and the slots that exceed them; slots do not bound the steps of a worker's own runs",
             ),
@@ -441,6 +445,18 @@ pub static SECTIONS: [(&str, &[Metric]); 6] = [
             gauge(
                 "holdfast_api_keys_expiring",
                 "on the leader of partition 1: API keys that programs use, and that have just expired, or expire within a week and a quarter of their lifetime; alert above 0",
+            ),
+            gauge(
+                "holdfast_node_delay_seconds",
+                "by `stage`: how long this work takes while it makes the node [slow](../operate/monitor.md#slow-nodes), and otherwise 0; alert above 0",
+            ),
+            gauge(
+                "holdfast_node_unfit",
+                "1 if this node is so much slower than a majority that it is not ready, and gives up its leadership",
+            ),
+            counter(
+                "holdfast_log_lines_dropped_total",
+                "log lines that standard error did not take in time",
             ),
             gauge(
                 "holdfast_build_info",

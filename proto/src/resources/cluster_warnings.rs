@@ -2,6 +2,8 @@
 //!
 //! `cluster status`, `doctor` and the console show this one list.
 
+pub mod expiries;
+pub mod progress;
 pub mod sites;
 
 use std::collections::BTreeMap;
@@ -48,66 +50,75 @@ pub enum WarningKind {
     NoWorker,
     LevelHeld,
     NoBackup,
+    NoLeader,
+    NodeSlow,
+    ReplicasDisagree,
+    FollowerLags,
+    LeaderChanges,
+    SlowSync,
+    LogLinesDropped,
+    CertificateExpires,
+    KeyExpires,
+    BackupOld,
+    LeaderOutsideSite,
+    WorkerTrouble,
 }
 
 /// The warnings about a cluster, the most urgent first.
 pub fn of(status: &v1::ClusterStatusReply) -> Vec<ClusterWarning> {
-    let mut warnings = Vec::new();
-    let mut add = |kind, messages: Vec<String>| {
-        warnings.extend(
-            messages
-                .into_iter()
-                .map(|message| ClusterWarning { kind, message }),
-        );
+    use WarningKind as Kind;
+    let one = |check: fn(&v1::ClusterStatusReply) -> Option<String>| Vec::from_iter(check(status));
+    let nodes = |check: fn(&v1::NodeInfo) -> Option<String>| {
+        status.nodes.iter().filter_map(check).collect()
     };
-    add(WarningKind::NoQuorum, Vec::from_iter(no_quorum(status)));
-    // A node that the cluster goes on without knows nothing about the others.
-    if status.problem.is_empty() || status.has_quorum != Some(false) {
-        add(WarningKind::NodeDown, nodes_down(status));
-    }
-    add(WarningKind::ReplicaStopped, stopped_replicas(status));
-    add(
-        WarningKind::JoiningNodeSilent,
-        Vec::from_iter(silent_new_node(status)),
-    );
-    add(
-        WarningKind::DiskFull,
-        status.nodes.iter().filter_map(low_space).collect(),
-    );
-    add(
-        WarningKind::BackupFailing,
-        status.nodes.iter().filter_map(failing_backups).collect(),
-    );
-    add(
-        WarningKind::LogHeld,
-        status.nodes.iter().flat_map(held_log).collect(),
-    );
-    add(
-        WarningKind::ClusterClock,
-        Vec::from_iter(cluster_clock(status)),
-    );
-    add(WarningKind::NodeClock, wrong_clocks(status));
-    add(
-        WarningKind::NodeClock,
-        status.nodes.iter().filter_map(wrong_clock_rate).collect(),
-    );
-    add(WarningKind::Timings, timing_problems(status));
-    add(
-        WarningKind::SiteMajority,
-        sites::needed_for_majority(&status.nodes),
-    );
-    add(
-        WarningKind::NoSite,
-        Vec::from_iter(sites::unnamed(&status.nodes)),
-    );
-    add(
-        WarningKind::PreferredSite,
-        Vec::from_iter(sites::without_voter(&status.preferred_site, &status.nodes)),
-    );
-    add(WarningKind::NoWorker, Vec::from_iter(no_worker(status)));
-    add(WarningKind::LevelHeld, Vec::from_iter(level_hold(status)));
-    add(WarningKind::NoBackup, Vec::from_iter(no_backup(status)));
-    warnings
+    let groups = |check: fn(&v1::GroupStatus) -> Option<String>| {
+        status.groups.iter().filter_map(check).collect()
+    };
+    let without_voter = sites::without_voter(&status.preferred_site, &status.nodes);
+    let found = [
+        (Kind::NoQuorum, one(no_quorum)),
+        (Kind::NodeDown, nodes_down(status)),
+        (Kind::ReplicaStopped, stopped_replicas(status)),
+        (Kind::ReplicasDisagree, groups(progress::dispute)),
+        (Kind::NodeSlow, nodes(progress::slowness)),
+        (Kind::NoLeader, groups(progress::no_leader)),
+        (Kind::JoiningNodeSilent, one(silent_new_node)),
+        (Kind::DiskFull, nodes(low_space)),
+        (Kind::CertificateExpires, nodes(expiries::of_node)),
+        (Kind::CertificateExpires, nodes(expiries::of_clients)),
+        (Kind::KeyExpires, one(expiries::of_keys)),
+        (Kind::BackupFailing, nodes(failing_backups)),
+        (
+            Kind::LogHeld,
+            status.nodes.iter().flat_map(held_log).collect(),
+        ),
+        (Kind::FollowerLags, progress::lagging_followers(status)),
+        (Kind::LeaderChanges, groups(progress::leader_changes)),
+        (Kind::SlowSync, nodes(progress::slow_syncs)),
+        (Kind::LogLinesDropped, nodes(progress::dropped_lines)),
+        (Kind::ClusterClock, one(cluster_clock)),
+        (Kind::NodeClock, wrong_clocks(status)),
+        (Kind::NodeClock, nodes(wrong_clock_rate)),
+        (Kind::Timings, timing_problems(status)),
+        (
+            Kind::SiteMajority,
+            sites::needed_for_majority(&status.nodes),
+        ),
+        (Kind::NoSite, Vec::from_iter(sites::unnamed(&status.nodes))),
+        (Kind::PreferredSite, Vec::from_iter(without_voter)),
+        (Kind::LeaderOutsideSite, one(progress::leader_outside_site)),
+        (Kind::NoWorker, one(no_worker)),
+        (Kind::WorkerTrouble, one(progress::troubled_workers)),
+        (Kind::LevelHeld, one(level_hold)),
+        (Kind::BackupOld, one(expiries::of_last_backup)),
+        (Kind::NoBackup, one(no_backup)),
+    ];
+    let warnings = found.into_iter().flat_map(|(kind, messages)| {
+        messages
+            .into_iter()
+            .map(move |message| ClusterWarning { kind, message })
+    });
+    warnings.collect()
 }
 
 /// Why a node that is shut out has no quorum. The others may work, so the missing nodes must not be started.
@@ -132,6 +143,10 @@ fn replicas(status: &v1::ClusterStatusReply) -> impl Iterator<Item = (u32, &v1::
 }
 
 fn nodes_down(status: &v1::ClusterStatusReply) -> Vec<String> {
+    // A node that the cluster goes on without knows nothing about the others.
+    if !status.problem.is_empty() && status.has_quorum == Some(false) {
+        return Vec::new();
+    }
     let is_down = |node: &&v1::NodeInfo| {
         replicas(status).any(|(_, replica)| {
             replica.node == node.node && replica.up == Some(false) && replica.failure.is_empty()
@@ -303,9 +318,13 @@ fn no_worker(status: &v1::ClusterStatusReply) -> Option<String> {
         1 => "the 1 open run cannot make progress".to_owned(),
         open => format!("the {open} open runs cannot make progress"),
     };
-    Some(format!(
-        "no worker is connected, so {waiting}; start a worker"
-    ))
+    let mut slow = status.nodes.iter().filter(|node| node.slowness.is_some());
+    let advice = if slow.any(|node| groups.iter().any(|group| group.leader == node.node)) {
+        "workers may be unable to connect to the slow leader"
+    } else {
+        "start a worker"
+    };
+    Some(format!("no worker is connected, so {waiting}; {advice}"))
 }
 
 /// Which nodes hold the feature level after an upgrade, and how to continue.
@@ -368,6 +387,62 @@ mod tests {
             has_quorum: Some(true),
             last_backup_unix_ms: Some(NOW_MS),
             ..Default::default()
+        }
+    }
+
+    type Cause = fn(&mut v1::ClusterStatusReply);
+
+    /// The alerts about the cluster and its disks, each with a change of the status that it stands for.
+    #[rustfmt::skip]
+    const ALERTS: [(&str, Cause, WarningKind); 22] = [
+        ("NodeDown", |s| s.groups[0].replicas[0].up = Some(false), WarningKind::NodeDown),
+        ("NoQuorum", |s| s.has_quorum = Some(false), WarningKind::NoQuorum),
+        ("NoLeader", |s| s.groups[0].has_quorum = Some(true), WarningKind::NoLeader),
+        ("NodeSlow", |s| s.nodes[0].slowness = Some(v1::Slowness::default()), WarningKind::NodeSlow),
+        ("LogLinesDropped", |s| s.nodes[0].drops_log_lines = true, WarningKind::LogLinesDropped),
+        ("LeaderChangesOften", |s| s.groups[0].recent_leader_changes = 4, WarningKind::LeaderChanges),
+        ("ClockWrong", |s| s.groups[0].ignored_clock_unix_ms = NOW_MS + DAY_MS, WarningKind::ClusterClock),
+        ("ClockRateWrong", |s| s.nodes[0].wrong_clock_rate_permille = Some(1_200), WarningKind::NodeClock),
+        ("LeaderOutsideSite", lead_outside_site, WarningKind::LeaderOutsideSite),
+        ("FollowerLags", |s| s.groups[0].replicas[0].lag = 10_001, WarningKind::FollowerLags),
+        ("ReplicasDisagree", |s| s.groups[0].disputed = true, WarningKind::ReplicasDisagree),
+        ("ReplicaFailed", |s| s.groups[0].replicas[0].failure = "x".into(), WarningKind::ReplicaStopped),
+        ("CertificateExpires", |s| s.nodes[0].certificate_expires_unix_ms = NOW_MS, WarningKind::CertificateExpires),
+        ("ClientCertificateExpires", |s| s.nodes[0].has_expiring_client = true, WarningKind::CertificateExpires),
+        ("KeyExpires", |s| s.expiring_keys = 1, WarningKind::KeyExpires),
+        ("SlowSync", |s| s.nodes[0].recent_fsync_p99_ms = 100, WarningKind::SlowSync),
+        ("DiskFillsUp", |s| s.nodes[0].set_disk_mark(v1::DiskMark::Soft), WarningKind::DiskFull),
+        ("DiskFull", |s| s.nodes[0].set_disk_mark(v1::DiskMark::Hard), WarningKind::DiskFull),
+        ("BackupOld", |s| s.last_backup_unix_ms = Some(NOW_MS - 2 * DAY_MS), WarningKind::BackupOld),
+        ("NoBackup", |s| s.last_backup_unix_ms = Some(0), WarningKind::NoBackup),
+        ("BackupPlace", |s| s.nodes[0].backup_problem = "x".into(), WarningKind::BackupFailing),
+        ("BackupFails", |s| s.nodes[0].backup_problem = "x".into(), WarningKind::BackupFailing),
+    ];
+
+    fn lead_outside_site(status: &mut v1::ClusterStatusReply) {
+        status.preferred_site = "east".to_owned();
+        status.groups[0].leader = 1;
+        status.groups[0].leader_age_ms = DAY_MS;
+    }
+
+    #[test]
+    fn each_alert_about_the_cluster_has_a_warning() {
+        let rules = include_str!("../../../deploy/monitoring/alerts.yml");
+        let (about_cluster, _) = rules.split_once("name: holdfast-runs").unwrap();
+        let alerts = about_cluster
+            .lines()
+            .filter_map(|line| line.trim().strip_prefix("- alert: Holdfast"));
+        // Without any node, there is no status.
+        let alerts: Vec<&str> = alerts.filter(|alert| *alert != "AllNodesDown").collect();
+        assert_eq!(alerts, ALERTS.map(|(alert, ..)| alert));
+        assert_eq!(of(&healthy()), []);
+        for (alert, cause, kind) in ALERTS {
+            let mut status = healthy();
+            cause(&mut status);
+            assert!(
+                of(&status).iter().any(|warning| warning.kind == kind),
+                "{alert}"
+            );
         }
     }
 

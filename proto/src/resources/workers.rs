@@ -8,6 +8,7 @@ use crate::v1;
 
 /// A worker process in one partition.
 #[derive(Debug, Serialize, ToSchema)]
+#[expect(clippy::struct_excessive_bools, reason = "the fields of a JSON object")]
 pub struct Worker {
     partition: u32,
     /// Session ID.
@@ -39,6 +40,13 @@ pub struct Worker {
     connected: bool,
     /// ID of the node that forwards the stream of the worker to the leader. `null` if there is none, or if the leader has a release before 0.4.0.
     forwarded_by: Option<String>,
+    /// Its attempts in this partition that have failed with a retryable error, a panic or a timeout. `null` if the leader has a
+    /// release before 0.5.0.
+    failed_attempts: Option<String>,
+    /// Whether its attempts keep failing, while those of another worker for the same work do not. It gets less work.
+    failing: bool,
+    /// Whether its steps cannot run, for example because its event loop is blocked. New work goes to other workers.
+    stalled: bool,
     /// Last heartbeat.
     #[schema(format = DateTime)]
     last_beat: Option<String>,
@@ -117,6 +125,9 @@ impl From<v1::WorkerInfo> for Worker {
             attempts: worker.attempts,
             runs: worker.runs,
             forwarded_by: worker.forwarded_by.map(|node| node.to_string()),
+            failed_attempts: worker.failed_attempts.map(|count| count.to_string()),
+            failing: worker.failing,
+            stalled: worker.stalled,
             since: format::time(worker.since_unix_ms),
             connected: worker.connected,
             last_beat: format::optional_time(worker.last_beat_unix_ms),

@@ -30,9 +30,9 @@ use crate::{
         acks::{Acks, SentAt},
         log_storage::LogStorage,
         network::Network,
-        pending_syncs::PendingSyncs,
         pulse::Pulses,
         settings::{Profile, Timings},
+        slow_votes::StoredVotes,
         snapshot_transfer::Transfers,
         stages::Stages,
         state_machine::{AnyState, StateMachine},
@@ -145,9 +145,9 @@ pub(crate) struct Consensus {
     acks: Arc<Acks>,
     /// Changes when a follower asks for a read index, so that it gets its entries without delay (`pacing`).
     pub(super) follower_reads: watch::Sender<()>,
-    syncs: PendingSyncs,
+    pub(super) votes: Arc<StoredVotes>,
     lease: Duration,
-    timings: Timings,
+    pub(super) timings: Timings,
     pub(crate) spans_sites: bool,
     #[cfg(holdfast_sim)]
     pub(super) log: Arc<dyn LogBackend>,
@@ -199,7 +199,7 @@ impl Consensus {
         let term_at_start = vote.map_or(0, |vote| vote.term);
         let stages = Stages::new(parts.group);
         let log = LogStorage::new(parts.group, Arc::clone(&parts.log), stages.clone());
-        let syncs = log.syncs.clone();
+        let votes = Arc::clone(&log.votes);
         let state_machine = StateMachine::new(
             parts.group,
             Arc::clone(&parts.state),
@@ -217,7 +217,7 @@ impl Consensus {
             pulses: parts.pulses,
             acks,
             follower_reads,
-            syncs,
+            votes,
             lease: parts.profile.lease(),
             timings: parts.profile.timings(),
             spans_sites: parts.profile.spans_sites(),
@@ -292,7 +292,13 @@ impl Consensus {
         let began = self.acks.now(0);
         // This sends a heartbeat at once. The read also waits for the exact count in `acks`.
         let read = self.raft.get_read_log_id(ReadPolicy::ReadIndex);
-        let (read, _) = read.await.map_err(|error| match error {
+        let mut is_blocked = self.votes.is_blocked.subscribe();
+        let read = tokio::select! {
+            biased;
+            _ = is_blocked.wait_for(|is_blocked| *is_blocked) => return Err(NoReadIndex::NotLeader(None)),
+            read = read => read,
+        };
+        let (read, _) = read.map_err(|error| match error {
             RaftError::APIError(Error::ForwardToLeader(to)) => {
                 NoReadIndex::NotLeader(to.leader_id.map(NodeId))
             }
@@ -313,7 +319,7 @@ impl Consensus {
         Ok(read.index())
     }
 
-    fn voters(&self) -> Vec<BTreeSet<NodeId>> {
+    pub(crate) fn voters(&self) -> Vec<BTreeSet<NodeId>> {
         voters(&self.raft.metrics().borrow_watched())
     }
 
@@ -322,9 +328,19 @@ impl Consensus {
         let mut metrics = self.raft.server_metrics();
         let this = self.this;
         let (tx, rx) = watch::channel(hint_of(&metrics.borrow_watched(), this));
+        let mut is_blocked = self.votes.is_blocked.subscribe();
         tokio::spawn(async move {
-            while !tx.is_closed() && metrics.changed().await.is_ok() {
-                let hint = hint_of(&metrics.borrow_watched(), this);
+            while !tx.is_closed() {
+                tokio::select! {
+                    biased;
+                    changed = metrics.changed() => if changed.is_err() { return },
+                    Ok(()) = is_blocked.changed() => {}
+                }
+                let mut hint = hint_of(&metrics.borrow_watched(), this);
+                if *is_blocked.borrow() {
+                    hint.leader = None;
+                    hint.is_self = false;
+                }
                 tx.send_if_modified(|old| std::mem::replace(old, hint) != hint);
             }
         });
@@ -363,11 +379,6 @@ impl Consensus {
         self.acks.time_without_quorum(term, &voters) >= self.cut_off_after
     }
 
-    /// Whether the log has waited for the disk for a whole lease.
-    pub(super) fn is_disk_hanging(&self) -> bool {
-        self.syncs.is_hanging(self.lease)
-    }
-
     /// Whether this node leads, or has led others since it started.
     pub(crate) fn has_led(&self) -> bool {
         self.acks.has_any() || self.raft.metrics().borrow_watched().state.is_leader()
@@ -392,8 +403,8 @@ impl Consensus {
                 .clone()
                 .map_err(|fatal| fatal.to_string()),
         };
-        // A replica that has stopped does not lead any more, and learns of no other leader.
-        let is_running = running.is_ok();
+        // A replica that has stopped, or cannot store its vote, does not lead any more, and learns of no other leader.
+        let is_running = running.is_ok() && !*self.votes.is_blocked.borrow();
         let leader = metrics.current_leader.filter(|_| is_running);
         Status {
             group: self.group,

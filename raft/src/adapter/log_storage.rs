@@ -14,7 +14,7 @@ use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader};
 use tokio::sync::oneshot;
 
-use crate::adapter::pending_syncs::PendingSyncs;
+use crate::adapter::slow_votes::StoredVotes;
 use crate::adapter::stages::Stages;
 use crate::adapter::types::{
     CoreEntry, CoreLogId, CoreVote, Types, core_entry, core_log_id, core_vote, our_log_id,
@@ -35,7 +35,7 @@ pub struct LogStorage {
     group: GroupId,
     backend: Arc<dyn LogBackend>,
     stages: Stages,
-    pub(super) syncs: PendingSyncs,
+    pub(super) votes: Arc<StoredVotes>,
 }
 
 impl LogStorage {
@@ -44,7 +44,7 @@ impl LogStorage {
             group,
             backend,
             stages,
-            syncs: PendingSyncs::new(group),
+            votes: Arc::default(),
         }
     }
 
@@ -219,14 +219,13 @@ impl RaftLogStorage<Types> for LogStorage {
     async fn save_vote(&mut self, vote: &CoreVote) -> io::Result<()> {
         let (tx, rx) = oneshot::channel();
         let done = Box::new(move |result| drop(tx.send(result)));
-        self.backend
-            .submit(
-                self.group,
-                LogOp::Vote(our_vote(vote)),
-                self.syncs.track(done),
-            )
-            .await;
-        let saved = rx.await;
+        let saving = async {
+            self.backend
+                .submit(self.group, LogOp::Vote(our_vote(vote)), done)
+                .await;
+            rx.await
+        };
+        let saved = self.votes.track(saving).await;
         saved.map_err(|_| io::Error::other("the log ended before a vote was durable"))??;
         failpoints::reach("vote::after-write");
         Ok(())
@@ -260,7 +259,7 @@ impl RaftLogStorage<Types> for LogStorage {
             callback.io_completed(result);
         });
         self.backend
-            .submit(self.group, LogOp::Append(entries), self.syncs.track(done))
+            .submit(self.group, LogOp::Append(entries), done)
             .await;
         Ok(())
     }

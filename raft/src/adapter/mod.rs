@@ -8,7 +8,6 @@ pub(crate) mod consensus;
 pub(crate) mod log_storage;
 pub(crate) mod network;
 mod pacing;
-mod pending_syncs;
 pub(crate) mod pulse;
 #[cfg(holdfast_sim)]
 pub(crate) mod runtime;
@@ -16,6 +15,7 @@ pub(crate) mod service;
 pub(crate) mod settings;
 #[cfg(holdfast_sim)]
 mod sim_appends;
+mod slow_votes;
 pub(crate) mod snapshot_transfer;
 pub(crate) mod stages;
 pub(crate) mod state_machine;

@@ -2,7 +2,7 @@
 //!
 //! No call opens a connection: all use the ones in `peer::connections`. The append stream has timeouts of its own.
 //! openraft's timeout is as short as a heartbeat interval, and would close the stream whenever a disk is slow.
-//! Heartbeats and votes have a whole lease, because openraft still counts answers that come after its timeouts.
+//! Heartbeats have a whole lease and votes even more, because openraft still counts answers that come after its timeouts.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -28,8 +28,10 @@ use crate::adapter::acks::Acks;
 use crate::adapter::codec;
 use crate::adapter::pacing::pace;
 use crate::adapter::pulse::Pulses;
+use crate::adapter::slow_votes::VOTE_WITHIN;
 use crate::adapter::snapshot_transfer;
 use crate::adapter::types::{CoreSnapshot, CoreVote, Types};
+use crate::fitness::verdict::log_delay;
 use crate::log::LogBackend;
 use crate::peer::append_stream::{StreamError, in_flight, pair_in_order};
 use crate::peer::connections::{Peer, Peers};
@@ -184,7 +186,9 @@ impl Client {
         let replies = call.await?; // an error drops `in_flight`, and with it the requests
         let (pulses, acks) = (Arc::clone(&self.pulses), Arc::clone(&self.acks));
         let (log, group) = (Arc::clone(&self.log), self.group);
-        let results = pair_in_order(in_flight, replies).map(move |reply| {
+        let (peers, target) = (Arc::clone(&self.peers), self.target);
+        let extra_time = move || time_for_slow_log(&peers, target).unwrap_or_default();
+        let results = pair_in_order(in_flight, replies, extra_time).map(move |reply| {
             let reply: wire::AppendReply = reply.map_err(|error| stream_error(&error))?;
             pulses.receive(&peer, reply.pulse.as_ref());
             let sent = next_sent.try_recv();
@@ -200,6 +204,12 @@ impl Client {
         });
         Ok(results.boxed())
     }
+}
+
+/// A reply waits for the sync that runs, and for its own. The leader does not wait for a follower that it can do without.
+fn time_for_slow_log(peers: &Peers, follower: NodeId) -> Option<Duration> {
+    let delay = log_delay(&peers.find(follower)?.delays()?, follower);
+    peers.fitness.unfit(follower).is_none().then_some(delay * 2)
 }
 
 /// Whether the node that sent this result follows this leader.
@@ -260,7 +270,7 @@ impl RaftNetworkV2<Types> for Client {
         let mut grpc = peer.consensus();
         let reply = grpc
             .vote(addressed(request, address))
-            .within(self.lease)
+            .within(VOTE_WITHIN)
             .await?;
         self.pulses.receive(&peer, reply.pulse.as_ref());
         codec::vote_reply_from_wire(reply).map_err(|cause| network_error(&cause))

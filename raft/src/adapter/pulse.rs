@@ -142,6 +142,11 @@ impl Pulses {
         pulse
     }
 
+    /// The newest entry that this node has applied. Unlike the state, this never waits for a read of the disk.
+    pub(crate) fn applied_here(&self) -> u64 {
+        self.own.lock().last().index
+    }
+
     /// The newest entry that another node is known to have applied.
     pub(crate) fn applied_by(&self, node: NodeId) -> Option<u64> {
         let peers = self.peers.lock();

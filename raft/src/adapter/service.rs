@@ -2,18 +2,21 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
 use openraft::raft::{AppendEntriesRequest, VoteRequest};
 use tonic::{Status, Streaming, async_trait};
 
-use holdfast_proto::peer as wire;
+use holdfast_proto::{peer as wire, v1::Stage};
 
 use crate::adapter::codec::{self, Malformed};
 use crate::adapter::consensus::{Consensus, NoReadIndex};
 use crate::adapter::types::Types;
 use crate::failpoints;
+use crate::fitness::verdict;
+use crate::peer::append_stream::REPLY_TIMEOUT;
 use crate::peer::server::{GroupService, Sender};
 use crate::types::NodeId;
 
@@ -42,7 +45,7 @@ impl GroupService for Arc<Consensus> {
         frames: BoxStream<'static, wire::AppendRequest>,
     ) -> Replies {
         // The leader opens another stream whenever replies are missing. Their entries would pile up in memory.
-        if self.is_disk_hanging() {
+        if self.unfinished_sync() >= REPLY_TIMEOUT {
             return Box::pin(futures::stream::iter([Err(disk_hangs())]));
         }
         let receiver = Arc::new((Arc::clone(self), from));
@@ -79,7 +82,7 @@ impl GroupService for Arc<Consensus> {
         let request = self.receive_append(&from, beat).await?;
         let result = self.raft.append_entries(request).await.map_err(ended)?;
         // openraft has seen the heartbeat, so this node starts no election.
-        if result.is_ok() && self.is_disk_hanging() {
+        if result.is_ok() && self.must_not_count() {
             return Err(disk_hangs());
         }
         let pulse = self.pulses.own_with_digests();
@@ -150,6 +153,18 @@ impl GroupService for Arc<Consensus> {
 }
 
 impl Consensus {
+    fn unfinished_sync(&self) -> Duration {
+        let measured = self.peers.fitness.measured.borrow();
+        let log = verdict::find(&measured, self.this, Stage::Log);
+        Duration::from_millis(log.map_or(0, |log| log.unfinished_ms))
+    }
+
+    /// openraft answers heartbeats without the disk. A leader that needs this node for its quorum would stay, although it
+    /// can commit nothing, and although a majority works without this node.
+    fn must_not_count(&self) -> bool {
+        self.peers.fitness.unfit(self.this).is_some() && self.unfinished_sync() >= REPLY_TIMEOUT
+    }
+
     /// Fails if this replica has stopped. It could receive a snapshot, but not install it. So the leader would send the
     /// same one again and again, and purge nothing of the log after it.
     fn verify_running(&self) -> Result<(), Status> {

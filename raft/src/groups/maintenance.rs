@@ -1,6 +1,5 @@
 //! Background tasks of a group: flushes, purges, comparisons with other replicas, and changes of leadership.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,11 +11,10 @@ use crate::log::LogBackend;
 use crate::machine::Machine;
 use crate::peer::watch::PeerDied;
 use crate::replica::Replica;
-use crate::types::NodeId;
 
-use super::Groups;
 use super::idle_flush::QuietWatch;
 use super::purge::{limit_size_until_next_check, maintain_log};
+use super::{Groups, unfit_leader};
 
 /// A runtime that shuts down drops its tasks within this time.
 const RUNTIME_ENDS_WITHIN: Duration = Duration::from_millis(100);
@@ -24,11 +22,6 @@ const RUNTIME_ENDS_WITHIN: Duration = Duration::from_millis(100);
 const COMPARE_EVERY: Duration = Duration::from_millis(200);
 /// A dispute counts only if it is found this often in a row: the digest of a third replica may arrive later.
 const DISPUTES_TO_REPORT: u32 = 10;
-
-/// How often a leader that hands over checks whether there are still enough nodes to elect another one.
-const CHECK_VOTERS_EVERY: Duration = Duration::from_millis(50);
-/// Checks in a row with too few nodes. A connection can also break for a moment.
-const CHECKS_WITHOUT_MAJORITY: u32 = 4;
 
 /// Starts an election at once when the process of a leader has died.
 pub(super) async fn take_over<M: Machine>(
@@ -73,7 +66,8 @@ pub(super) async fn maintain<M: Machine>(groups: Arc<Groups<M>>, replica: Replic
     let updating_members = replica
         .consensus
         .watch_members(|members| groups.update_members(replica.group(), &members));
-    let maintaining = async { tokio::join!(updating_members, maintaining_log) };
+    let replacing_leaders = unfit_leader::replace_each(&replica, groups.limits());
+    let maintaining = async { tokio::join!(updating_members, maintaining_log, replacing_leaders) };
     tokio::select! {
         _ = maintaining => {}
         index = wait_for_divergence(&replica) => {
@@ -169,76 +163,4 @@ async fn handle_dead_consensus<M: Machine>(replica: &Replica<M>, cause: &str) {
         "a group of this node has died, so the process ends; check the disk if it happens again"
     );
     crate::platform::abort();
-}
-
-/// Hands leadership to the best follower and waits until another node leads. Returns
-/// whether this node does not lead any more.
-pub(super) async fn hand_over<M: Machine>(replica: &Replica<M>, within: Duration) -> bool {
-    let status = replica.consensus.status();
-    if !status.is_leader {
-        return true;
-    }
-    let mut others: BTreeSet<NodeId> = status.voters.iter().flatten().copied().collect();
-    others.remove(&replica.consensus.this);
-    // A dead follower may have the whole log too, but then the group would have no leader until another election.
-    let responding = replica.consensus.responding(&others);
-    let best = others.into_iter().max_by_key(|id| {
-        let matched = status.replication.get(id).copied().flatten();
-        (responding.contains(id), matched)
-    });
-    match best {
-        Some(to) => hand_to(replica, to, within).await,
-        None => false,
-    }
-}
-
-/// Hands leadership to `to` and waits until another node leads, or this one again. Returns whether another node leads.
-pub(super) async fn hand_to<M: Machine>(
-    replica: &Replica<M>,
-    to: NodeId,
-    within: Duration,
-) -> bool {
-    let term = replica.consensus.status().term;
-    if replica.consensus.transfer(to).await.is_err() {
-        return false;
-    }
-    let this = replica.consensus.this;
-    let has_leader = replica.consensus.wait_until(within, |status| {
-        let is_reelected = status.is_leader && status.term > term;
-        is_reelected || status.leader.is_some_and(|leader| leader != this)
-    });
-    let has_leader = tokio::select! {
-        has_leader = has_leader => has_leader,
-        () = majority_gone(replica) => false,
-    };
-    let is_handed_over = has_leader && !replica.consensus.status().is_leader;
-    if !is_handed_over {
-        tracing::warn!(
-            group = replica.group().0,
-            to = to.0,
-            "leadership was not taken over"
-        );
-    }
-    is_handed_over
-}
-
-/// Returns when too few nodes are left to elect a leader. So nodes that shut down together do not wait for each other.
-async fn majority_gone<M: Machine>(replica: &Replica<M>) {
-    let mut checks = 0;
-    while checks < CHECKS_WITHOUT_MAJORITY {
-        tokio::time::sleep(CHECK_VOTERS_EVERY).await;
-        checks = if has_majority(replica) { 0 } else { checks + 1 };
-    }
-}
-
-/// Whether a majority of the voters is left. A node counts as lost if its connection has ended, but not if it has yet
-/// to connect.
-fn has_majority<M: Machine>(replica: &Replica<M>) -> bool {
-    let peers = &replica.consensus.peers;
-    let is_gone = |node: NodeId| peers.starts_of(node) > 0 && peers.level_of(node).is_none();
-    let status = replica.consensus.status();
-    status.voters.iter().all(|voters| {
-        let left = voters.iter().filter(|node| !is_gone(**node));
-        left.count() > voters.len() / 2
-    })
 }

@@ -25,6 +25,7 @@ use super::writer::{CACHE_BYTES_PER_GROUP_MIN, Job, LogWriter, QUEUE_KIB_MAX, op
 use super::{Completion, Durability, Ident, LogBackend, LogOp, LogState, Ticket};
 use crate::checksum::{FORMAT, verified, with_checksum};
 use crate::error::StorageFault;
+use crate::fitness::meter::Meter;
 use crate::platform::rocksdb::{self, DB, FlushOptions, IteratorMode, Options, ReadOptions};
 use crate::platform::{self, Sender, WorkerThread};
 use crate::state::DbStats;
@@ -58,6 +59,7 @@ pub(super) struct Shared {
     pub(super) groups: Mutex<BTreeMap<GroupId, Tail>>,
     /// The newest ticket that is durable.
     pub(super) durable: watch::Sender<u64>,
+    pub(super) meter: Meter,
 }
 
 /// A test reads back what RocksDB makes of these options.
@@ -172,6 +174,7 @@ impl RocksLog {
         let shared = Arc::new(Shared {
             groups: Mutex::default(),
             durable: watch::Sender::new(0),
+            meter: Meter::default(),
         });
         let (jobs, queue) = platform::unbounded();
         let writer = LogWriter {
@@ -207,6 +210,10 @@ impl RocksLog {
             }
         });
         look(tail)
+    }
+
+    pub(crate) fn meter(&self) -> &Meter {
+        &self.shared.meter
     }
 
     pub(crate) fn recovery(&self) -> Recovery {

@@ -17,6 +17,7 @@ use super::watermark::{Watermark, WatermarkFile};
 use super::{Completion, Durability, LogOp, Ticket};
 use crate::error::StorageFault;
 use crate::failpoints;
+use crate::fitness::meter::Meter;
 use crate::platform::rocksdb::{DB, WriteBatch, WriteOptions};
 use crate::platform::{JobQueue, Worker};
 use crate::types::GroupId;
@@ -52,6 +53,10 @@ pub(super) struct LogWriter {
 
 impl Worker for LogWriter {
     type Job = Job;
+
+    fn meter(&self) -> &Meter {
+        &self.shared.meter
+    }
 
     fn idle_after(&self) -> Option<Duration> {
         None
@@ -106,6 +111,9 @@ pub(super) fn op_kib(op: &LogOp) -> u32 {
 
 impl LogWriter {
     fn write_and_sync(&mut self, jobs: &[Job]) -> Result<(), StorageFault> {
+        if jobs.iter().all(|job| matches!(job.op, LogOp::Barrier)) {
+            return self.sync();
+        }
         let batch = self.batch_of(jobs);
         let only_purges = jobs.iter().all(|job| matches!(job.op, LogOp::Purge(_)));
         record_size(jobs, &batch);

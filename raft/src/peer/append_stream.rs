@@ -127,29 +127,31 @@ impl<S> Drop for InFlight<S> {
 }
 
 /// Yields the replies in the order of their requests. Ends with the replies, or after the first error.
+/// `extra_time` extends [`REPLY_TIMEOUT`].
 pub(crate) fn pair_in_order<S, R, T>(
     in_flight: InFlight<S>,
     replies: R,
+    extra_time: impl Fn() -> Duration + Send + 'static,
 ) -> impl Stream<Item = Result<T, StreamError>> + Send
 where
     S: Send + 'static,
     R: Stream<Item = Result<T, tonic::Status>> + Send + Unpin + 'static,
     T: Send + 'static,
 {
-    futures::stream::unfold(Some((in_flight, replies)), |state| async move {
-        let (in_flight, mut replies) = state?;
+    futures::stream::unfold(Some((in_flight, replies, extra_time)), |state| async move {
+        let (in_flight, mut replies, extra_time) = state?;
         loop {
             match tokio::time::timeout(CHECK_EVERY, replies.next()).await {
                 Ok(None) => return None,
                 Ok(Some(Err(status))) => return Some((Err(Box::new(status).into()), None)),
                 Ok(Some(Ok(reply))) => {
                     let item = in_flight.complete_oldest().map(|()| reply);
-                    let state = item.is_ok().then_some((in_flight, replies));
+                    let state = item.is_ok().then_some((in_flight, replies, extra_time));
                     return Some((item, state));
                 }
                 Err(_) => {
                     if let Some(age) = in_flight.oldest_age()
-                        && age >= REPLY_TIMEOUT
+                        && age >= REPLY_TIMEOUT + extra_time()
                     {
                         return Some((Err(StreamError::NoReply(age)), None));
                     }
@@ -183,7 +185,7 @@ mod tests {
         let waiting = tokio::spawn(async move { requests.next().await });
         tokio::task::yield_now().await;
         let (_keep, replies) = mpsc::unbounded::<Result<u8, tonic::Status>>();
-        let replies = pair_in_order(in_flight, replies);
+        let replies = pair_in_order(in_flight, replies, Duration::default);
         drop(replies);
         assert!(*is_dropped.lock());
         assert_eq!(waiting.await.unwrap(), None, "the sending half closes");
@@ -194,7 +196,9 @@ mod tests {
         let (requests, in_flight) = in_flight(futures::stream::iter([1_u8, 2]).boxed());
         assert_eq!(requests.collect::<Vec<_>>().await, vec![1, 2]);
         let replies = futures::stream::iter([Ok::<_, tonic::Status>(10_u8), Ok(20)]);
-        let results: Vec<_> = pair_in_order(in_flight, replies).collect().await;
+        let results: Vec<_> = pair_in_order(in_flight, replies, Duration::default)
+            .collect()
+            .await;
         assert_eq!(
             results.into_iter().map(Result::unwrap).collect::<Vec<_>>(),
             vec![10, 20]
@@ -207,7 +211,9 @@ mod tests {
         assert_eq!(requests.collect::<Vec<_>>().await.len(), 3);
         let error = Err(tonic::Status::unavailable("reset"));
         let replies = futures::stream::iter([Ok(10_u8), error, Ok(30)]);
-        let results: Vec<_> = pair_in_order(in_flight, replies).collect().await;
+        let results: Vec<_> = pair_in_order(in_flight, replies, Duration::default)
+            .collect()
+            .await;
         assert_eq!(results.len(), 2);
         assert!(results[0].is_ok() && results[1].is_err());
     }
@@ -227,7 +233,7 @@ mod tests {
     async fn a_missing_reply_is_an_error_and_an_idle_stream_is_not() {
         let (mut requests, in_flight) = in_flight(futures::stream::iter([1_u8]).boxed());
         let (_keep, replies) = mpsc::unbounded::<Result<u8, tonic::Status>>();
-        let mut replies = Box::pin(pair_in_order(in_flight, replies));
+        let mut replies = Box::pin(pair_in_order(in_flight, replies, Duration::default));
         let idle = tokio::time::timeout(CHECK_EVERY * 3, replies.next()).await;
         assert!(idle.is_err(), "an idle stream stays open");
         requests.next().await.unwrap();

@@ -31,7 +31,7 @@ pub(crate) async fn read_all(peers: &Peers, own: &dyn Clock) -> BTreeMap<NodeId,
 }
 
 /// Every release answers a new `Watch` call with a pulse at once. Later pulses have an unknown delay.
-async fn read(peer: &Peer, own: &dyn Clock) -> Option<ClockReading> {
+pub(crate) async fn read(peer: &Peer, own: &dyn Clock) -> Option<ClockReading> {
     let request = addressed(wire::WatchRequest {}, peer.address(GroupId(0)).ok()?);
     let asked_at_ms = own.mono_ms();
     let mut pulses = peer.consensus().watch(request).await.ok()?.into_inner();

@@ -8,17 +8,22 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use parking_lot::{Mutex, RwLock};
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::Instant;
 use tonic::Status;
 use tonic::metadata::{Binary, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
 
-use holdfast_proto::peer::{DiskSpace, NodePulse, peer_client::PeerClient};
+use holdfast_proto::peer::{Delay, DiskSpace, NodePulse, peer_client::PeerClient};
 use holdfast_proto::tls::NodeTls;
 
 use crate::environment::Clock;
 use crate::error::StorageFault;
+use crate::fitness::{Fitness, meter::Meter};
 use crate::peer::identity::{Identity, Member, NodeRef};
+use crate::peer::watch::PULSE_EVERY;
 use crate::platform;
 use crate::types::{GroupId, NodeId};
 
@@ -54,6 +59,9 @@ pub(crate) struct Peer {
     starts: AtomicU64,
     /// Whether the node was recovered as a cluster of its own although this one worked (`groups::split_cluster`).
     is_split_off: AtomicBool,
+    /// How long the node takes to answer the probes of this one (`fitness::probes`).
+    pub(crate) network: Meter,
+    pub(crate) api: Meter,
 }
 
 /// What a node last reported about itself. Empty while there is no connection.
@@ -68,6 +76,8 @@ struct Reported {
     /// The groups whose replica has stopped there, with the reason.
     stopped: BTreeMap<GroupId, String>,
     disk_space: DiskSpace,
+    delays: Vec<Delay>,
+    at: Option<Instant>,
 }
 
 impl Peer {
@@ -89,6 +99,8 @@ impl Peer {
             reported: Mutex::default(),
             starts: AtomicU64::default(),
             is_split_off: AtomicBool::default(),
+            network: Meter::default(),
+            api: Meter::default(),
         })
     }
 
@@ -112,12 +124,25 @@ impl Peer {
             reported.level = Some(pulse.level.max(FIRST_LEVEL));
             reported.holds_level = pulse.holds_level;
             reported.disk_space = pulse.disk_space();
+            reported.delays.clone_from(&pulse.delays);
+            reported.at = Some(Instant::now());
             let stopped = pulse.stopped_groups.iter();
             reported.stopped = stopped
                 .map(|stopped| (GroupId(stopped.group), stopped.reason.clone()))
                 .collect();
         }
         self.starts.fetch_max(pulse.starts, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_connected(&self) -> bool {
+        self.reported.lock().at.is_some()
+    }
+
+    /// What the node has measured. `None` if it has fallen silent, or cannot be part of every majority.
+    pub(crate) fn delays(&self) -> Option<Vec<Delay>> {
+        let reported = self.reported.lock();
+        let is_working = reported.at?.elapsed() < PULSE_EVERY * 3 && reported.stopped.is_empty();
+        is_working.then(|| reported.delays.clone())
     }
 
     /// The connection broke. The node may come back with another clock and another release.
@@ -189,6 +214,7 @@ pub(crate) struct Peers {
     disk_space: tokio::sync::watch::Sender<DiskSpace>,
     /// The members that may still know that this node has an old copy of its data (`groups::old_copy`).
     uncompared: RwLock<BTreeSet<NodeId>>,
+    pub(crate) fitness: Fitness,
 }
 
 impl Peers {
@@ -203,6 +229,7 @@ impl Peers {
             stopped: tokio::sync::watch::Sender::default(),
             disk_space: tokio::sync::watch::Sender::default(),
             uncompared: RwLock::default(),
+            fitness: Fitness::default(),
         })
     }
 
@@ -229,6 +256,7 @@ impl Peers {
             peer.starts.store(starts, Ordering::Relaxed);
         }
         let peer = Arc::new(peer);
+        self.fitness.note_absence(id);
         self.all.write().insert(id, Arc::clone(&peer));
         self.changes.send_modify(|count| *count += 1);
         Ok(peer)
@@ -278,9 +306,26 @@ impl Peers {
         ))
     }
 
-    /// Changes whenever a node is added or removed.
-    pub(crate) fn changes(&self) -> tokio::sync::watch::Receiver<u64> {
-        self.changes.subscribe()
+    /// Runs a task for each peer, also for those that are added later, until the peer is removed or the future dropped.
+    pub(crate) async fn for_each(&self, task: impl Fn(Arc<Peer>) -> BoxFuture<'static, ()>) {
+        let mut changes = self.changes.subscribe();
+        let mut running: BTreeMap<NodeId, (Arc<Peer>, AbortHandle)> = BTreeMap::new();
+        let mut tasks = JoinSet::new();
+        loop {
+            let all = self.all();
+            running.retain(|_, (peer, handle)| {
+                let is_current = all.iter().any(|current| Arc::ptr_eq(current, peer));
+                if !is_current {
+                    handle.abort();
+                }
+                is_current
+            });
+            for peer in all {
+                let start = || (Arc::clone(&peer), tasks.spawn(task(Arc::clone(&peer))));
+                running.entry(peer.node.id).or_insert_with(start);
+            }
+            let _ = changes.changed().await; // never fails, since this object has the sender
+        }
     }
 
     /// The wall clocks of the connected nodes, minus the monotonic clock of this node.

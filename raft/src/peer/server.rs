@@ -332,11 +332,16 @@ fn pulses(
     leaving: CancellationToken,
 ) -> impl Stream<Item = Result<wire::NodePulse, Status>> + Send + use<> {
     let interval = tokio::time::interval(PULSE_EVERY);
-    let reported = (peers.level_hold(), peers.stopped(), peers.disk_space());
+    let reported = (
+        peers.level_hold(),
+        peers.stopped(),
+        peers.disk_space(),
+        peers.fitness.measured.subscribe(),
+    );
     let start = Some((clock, starts, reported, leaving, interval));
     futures::stream::unfold(start, move |state| async move {
         let (clock, mut starts, reported, leaving, mut interval) = state?;
-        let (mut level_hold, mut stopped, mut disk_space) = reported;
+        let (mut level_hold, mut stopped, mut disk_space, mut delays) = reported;
         let is_leaving = tokio::select! {
             biased;
             () = leaving.cancelled() => true,
@@ -345,6 +350,7 @@ fn pulses(
             Ok(()) = level_hold.changed() => false,
             Ok(()) = stopped.changed() => false,
             Ok(()) = disk_space.changed() => false,
+            Ok(()) = delays.changed() => false,
         };
         let stopped_groups = stopped
             .borrow_and_update()
@@ -362,8 +368,9 @@ fn pulses(
             holds_level: *level_hold.borrow_and_update(),
             stopped_groups,
             disk_space: (*disk_space.borrow_and_update()).into(),
+            delays: delays.borrow_and_update().clone(),
         };
-        let reported = (level_hold, stopped, disk_space);
+        let reported = (level_hold, stopped, disk_space, delays);
         let next = (!is_leaving).then_some((clock, starts, reported, leaving, interval));
         Some((Ok(pulse), next))
     })

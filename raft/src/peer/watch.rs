@@ -4,7 +4,6 @@
 //! millisecond, long before any timeout. If the host then refuses a new connection, the process is dead. A timeout, an
 //! unreachable host or a planned shutdown never counts as a death.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,33 +56,9 @@ pub(crate) async fn watch_all(
     deaths: mpsc::Sender<PeerDied>,
     stop: CancellationToken,
 ) {
-    let mut changes = peers.changes();
-    let mut watched: BTreeMap<NodeId, (Arc<Peer>, CancellationToken)> = BTreeMap::new();
-    let mut tasks = JoinSet::new();
-    loop {
-        changes.borrow_and_update();
-        let all = peers.all();
-        watched.retain(|_, (peer, token)| {
-            let is_current = all.iter().any(|current| Arc::ptr_eq(current, peer));
-            if !is_current {
-                token.cancel();
-            }
-            is_current
-        });
-        for peer in all {
-            watched.entry(peer.node.id).or_insert_with(|| {
-                let token = stop.child_token();
-                let task = watch_one(Arc::clone(&peer), Arc::clone(&clock), deaths.clone());
-                tasks.spawn(token.clone().run_until_cancelled_owned(task));
-                (peer, token)
-            });
-        }
-        tokio::select! {
-            () = stop.cancelled() => break,
-            changed = changes.changed() => if changed.is_err() { break },
-        }
-    }
-    tasks.shutdown().await;
+    let watching =
+        peers.for_each(|peer| Box::pin(watch_one(peer, Arc::clone(&clock), deaths.clone())));
+    stop.run_until_cancelled(watching).await;
 }
 
 async fn watch_one(peer: Arc<Peer>, clock: Arc<dyn Clock>, deaths: mpsc::Sender<PeerDied>) {

@@ -49,6 +49,7 @@ pub(crate) fn uuid() -> Uuid {
 }
 
 pub(crate) fn abort() -> ! {
+    holdfast_proto::stderr::flush();
     std::process::abort()
 }
 
@@ -165,11 +166,13 @@ pub(crate) fn start_worker<W: Worker>(
                 Some(timeout) => queue.recv_timeout(timeout),
                 None => queue.recv().map_err(|_| RecvTimeoutError::Disconnected),
             };
+            worker.meter().begin();
             let continues = match next {
                 Ok(job) => worker.run(job, &mut queue),
                 Err(RecvTimeoutError::Timeout) => worker.on_idle(),
-                Err(RecvTimeoutError::Disconnected) => break,
+                Err(RecvTimeoutError::Disconnected) => false,
             };
+            worker.meter().end();
             if !continues {
                 break;
             }

@@ -22,6 +22,7 @@ use super::snapshot_staging::{SnapshotData, Staged, Staging};
 use crate::divergence::OwnDigests;
 use crate::error::StorageFault;
 use crate::failpoints;
+use crate::fitness::meter::Meter;
 use crate::machine::Machine;
 use crate::platform::rocksdb::{Range, ReadTier};
 use crate::platform::{self, AnyResult, SyncSender, WorkerThread};
@@ -76,6 +77,7 @@ struct Shared<M: Machine> {
     effects: Arc<EffectQueue<M>>,
     calls: SyncSender<Call<M>>,
     thread: Mutex<Option<WorkerThread>>,
+    meter: Meter,
     digests: Arc<Mutex<OwnDigests>>,
     /// Why this replica has stopped: it cannot apply an entry, or its rows have diverged.
     fault: OnceLock<StorageFault>,
@@ -137,6 +139,7 @@ impl<M: Machine> GroupState<M> {
             effects: EffectQueue::new(),
             calls,
             thread: Mutex::new(None),
+            meter: Meter::default(),
             digests: Arc::new(Mutex::new(digests)),
             fault: OnceLock::new(),
         });
@@ -203,6 +206,10 @@ impl<M: Machine> GroupState<M> {
     /// The effects of applied entries. A group has one reader.
     pub fn effects(&self) -> Effects<M> {
         Effects::new(&self.shared.effects)
+    }
+
+    pub(crate) fn meter(&self) -> &Meter {
+        &self.shared.meter
     }
 
     pub(crate) fn digests(&self) -> Arc<Mutex<OwnDigests>> {

@@ -139,7 +139,8 @@ async fn a_blocked_state_machine_stops_no_heartbeat_and_a_full_queue_refuses_com
     let leader = cluster.leader(1).await;
     let node = cluster.node(leader);
     let (replica, term) = (node.replica(1), node.status(1).term);
-    node.gate.close();
+    // A leader that alone is blocked would be replaced.
+    cluster.nodes.iter().for_each(|node| node.gate.close());
     let results = Arc::new(Mutex::new(Vec::new()));
     let propose = |command: Command| {
         let results = Arc::clone(&results);
@@ -173,7 +174,7 @@ async fn a_blocked_state_machine_stops_no_heartbeat_and_a_full_queue_refuses_com
     for node in &cluster.nodes {
         assert_eq!(node.status(1).term, term, "there was an election");
     }
-    node.gate.open();
+    cluster.nodes.iter().for_each(|node| node.gate.open());
     wait_until("every command is answered", || {
         results.lock().len() == proposed
     })

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use holdfast_raft::Profile;
+use holdfast_raft::{NodeId, Profile, Slowness};
 
 use crate::support::{
     TIMEOUT, add,
@@ -100,17 +100,23 @@ async fn a_leader_that_loses_the_other_nodes_right_after_its_election_knows_it()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_has_no_quorum_while_the_disks_of_its_followers_hang() {
+async fn a_leader_stays_while_the_disks_of_both_followers_hang_and_knows_that_they_stand_still() {
     let cluster = Cluster::form(1).await;
     cluster.propose(1, &add(new_id())).await;
     let (id, leader) = cluster.running.leader(1).unwrap();
-    let followers = cluster.nodes.iter().filter(|node| node.id != id);
-    let held: Vec<_> = followers.map(|node| hold_syncs(node.folder())).collect();
+    let followers = || cluster.nodes.iter().filter(|node| node.id != id);
+    let held: Vec<_> = followers().map(|node| hold_syncs(node.folder())).collect();
     leader.propose_with(add(new_id()), drop);
-    wait_until("the leader knows that it has no quorum", || {
-        leader.is_cut_off()
+    wait_until("the leader knows that its followers stand still", || {
+        followers().all(|node| {
+            leader
+                .slowness(NodeId(node.id))
+                .is_some_and(Slowness::is_stalled)
+        })
     })
     .await;
+    assert!(!leader.is_cut_off());
+    assert_eq!(cluster.leader(1).await, id);
     drop(held);
     cluster.propose(1, &add(new_id())).await;
     cluster.wait_agreed(1).await;

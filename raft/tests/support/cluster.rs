@@ -287,6 +287,7 @@ impl Node {
             users: holdfast_raft::platform::Users::All,
             holds_level: false,
             reserves_log: self.options.reserves_log,
+            lease_term: Duration::from_secs(5),
         }
     }
 

@@ -12,6 +12,7 @@ use crate::{
         FAILED_ATTEMPTS_PER_RUN_MAX, FIRST_FAILED_ATTEMPTS_MAX, LAST_FAILED_ATTEMPTS_MAX,
         NAME_BYTES_MAX, TRACEBACK_BYTES_MAX,
     },
+    effect::{Effect, FailedLease},
     entry::{AttemptOutcome, StepResult, Work},
     ids::{Generation, RunId},
     levels,
@@ -21,7 +22,7 @@ use crate::{
         failed_attempt::{AttemptKind, FailedAttempt},
         kept_journal::KeptJournal,
         run::{FinishedRun, Run},
-        step::{AttemptState, Phase, truncated, truncated_to},
+        step::{AttemptState, Phase, Step, truncated, truncated_to},
     },
     views::AnyRun,
 };
@@ -30,6 +31,8 @@ use crate::{
 pub const LOST: &str = "LOST";
 /// The code of an attempt that has exceeded its timeout, or has sent no heartbeat in time.
 pub const TIMED_OUT: &str = "TIMED_OUT";
+const RETRYABLE: &str = "RETRYABLE";
+const PANICKED: &str = "PANICKED";
 
 /// A failed attempt whose consequences are not decided yet. The step may be gone afterwards, so this has everything
 /// that `store` needs of it.
@@ -38,6 +41,8 @@ pub struct Failure {
     attempt: FailedAttempt,
     /// As in `Attempts`.
     rows: Vec<u32>,
+    /// `None` unless another worker might have done better.
+    lease: Option<FailedLease>,
 }
 
 /// The code and the message of a reported outcome, if it is a failure.
@@ -46,10 +51,10 @@ fn error_of(outcome: &AttemptOutcome) -> Option<(&str, &str)> {
         AttemptOutcome::Done(_)
         | AttemptOutcome::Absent
         | AttemptOutcome::Retryable { not_yet: true, .. } => None,
-        AttemptOutcome::Retryable { message, .. } => Some(("RETRYABLE", message)),
+        AttemptOutcome::Retryable { message, .. } => Some((RETRYABLE, message)),
         AttemptOutcome::Terminal { code, message } => Some((code, message)),
         AttemptOutcome::Throttled { message, .. } => Some(("THROTTLED", message)),
-        AttemptOutcome::Panicked(message) => Some(("PANICKED", message)),
+        AttemptOutcome::Panicked(message) => Some((PANICKED, message)),
         AttemptOutcome::Unsure(message) => Some(("UNSURE", message)),
         AttemptOutcome::Stopped => Some((LOST, "its attempt was stopped")),
     }
@@ -119,7 +124,18 @@ pub fn describe<R: Rows>(
         return Ok(None);
     };
     let session = context.session(lease.session)?;
+    let retry = match *work {
+        Work::Step(_, operation) if run.step(operation).is_some_and(Step::is_local) => {
+            Work::Run(run.id.clone())
+        }
+        Work::Step(..) | Work::Undo(..) | Work::Run(_) => work.clone(),
+    };
     Ok(Some(Failure {
+        lease: matches!(code, RETRYABLE | PANICKED | TIMED_OUT).then_some(FailedLease {
+            retry,
+            session: lease.session,
+            fence: lease.fence,
+        }),
         work: work.clone(),
         rows: attempts.failure_rows.clone(),
         attempt: FailedAttempt {
@@ -160,6 +176,7 @@ pub fn reported_late<R: Rows>(
     attempts.failure_rows.pop();
     context.delete(Key::FailedAttempt(id, generation, row));
     Ok(error_of(outcome).map(|(code, message)| Failure {
+        lease: None,
         work: work.clone(),
         rows: attempts.failure_rows.clone(),
         attempt: FailedAttempt {
@@ -179,10 +196,14 @@ pub fn store<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run, failure:
         work,
         mut attempt,
         mut rows,
+        lease,
     }) = failure
     else {
         return;
     };
+    if let Some(lease) = lease {
+        context.emit(Effect::AttemptFailed(lease));
+    }
     rows.retain(|row| *row >= first_row(run.failure_rows));
     let first_kept = if context.level >= levels::RELEASE_0_3_0 {
         FIRST_FAILED_ATTEMPTS_MAX

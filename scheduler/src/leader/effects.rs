@@ -69,6 +69,7 @@ impl LeaderCore {
             | Effect::NotReady(_)
             | Effect::LeaseBegan { .. }
             | Effect::Progressed { .. }
+            | Effect::AttemptFailed(_)
             | Effect::LeaseEnded { .. }
             | Effect::DriveAdvanced { .. }
             | Effect::MissedCancel(_)
@@ -80,6 +81,7 @@ impl LeaderCore {
 
     fn handle_ended_session(&mut self, session: SessionId, mono: u64) {
         let is_leader = self.epoch.is_some();
+        self.view.transient.health.forget(session);
         // If this node is not the leader, `begin_epoch` informs the worker later.
         let is_informed_now = is_leader || !self.sessions.is_open(session);
         if is_informed_now && self.sessions.remove(session) {

@@ -28,6 +28,7 @@ use super::{
     limit_watch::LimitWatch,
     schedule_watch::ScheduleWatch,
     waiting_work::WaitingWork,
+    worker_health::WorkerHealth,
     worker_load::WorkerLoad,
 };
 
@@ -65,6 +66,7 @@ pub(super) struct Transient {
     pub(super) has_granted_undo_last: bool,
     /// The sessions that have a capacity.
     pub(super) loads: BTreeMap<SessionId, WorkerLoad>,
+    pub(super) health: WorkerHealth,
     /// The latest deadline for which `FireDue` was proposed.
     fired_up_to: Timestamp,
 }
@@ -177,9 +179,15 @@ impl LeaderView {
                     timeout,
                     heartbeat,
                 };
+                self.transient.health.note_lease(&work);
                 self.add_lease(work, lease, mono);
             }
-            Effect::LeaseEnded { session, fence, .. } => self.remove_lease(session, fence),
+            Effect::LeaseEnded {
+                work,
+                session,
+                fence,
+            } => self.end_lease(&work, session, fence),
+            Effect::AttemptFailed(failed) => self.transient.health.note_failure(failed),
             Effect::Progressed { fence, .. } => self.record_heartbeat(fence, mono),
             Effect::DriveAdvanced {
                 fence, in_flight, ..
@@ -217,6 +225,15 @@ impl LeaderView {
             | Effect::Outgoing(_)
             | Effect::Published(_)
             | Effect::RunChanged { .. } => {}
+        }
+    }
+
+    fn end_lease(&mut self, work: &Work, session: SessionId, fence: Fence) {
+        self.remove_lease(session, fence);
+        if !matches!(work, Work::Run(_))
+            && self.transient.health.note_end_of_attempt(session, fence)
+        {
+            self.match_queues_of(session);
         }
     }
 

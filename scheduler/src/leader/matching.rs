@@ -10,6 +10,9 @@
 //! that kill their workers never share one: each would be suspected for the other's deaths. It also
 //! comes last at first, because a backlog would join it, and could exhaust the memory of the worker again.
 //!
+//! A retry goes to another session than the one at which it has failed, if one has room. A session that keeps failing or
+//! stands still is passed over as long as a sound one serves the same work, even if that one is full.
+//!
 //! A session gets only the steps that the API key of its worker permits.
 
 use std::{cmp::Reverse, mem, sync::Arc};
@@ -104,7 +107,7 @@ impl LeaderView {
         let ready = self.ready.get(&head.work)?;
         let class = &ready.class;
         let waited_ms = now.0.saturating_sub(ready.since.0);
-        let session = self.choose_session(class, sessions)?;
+        let session = self.choose_session(&head.work, class, sessions)?;
         let is_full = |other| other != session && self.transient.loads.contains_key(&other);
         Some(Match {
             session,
@@ -131,6 +134,7 @@ impl LeaderView {
 
     fn reserve(&mut self, work: Work, session: SessionId) -> GrantLease {
         let free_slots = self.slots_of(session);
+        self.transient.health.note_grant(session);
         if let Some(ready) = self.ready.get(&work) {
             self.transient.waiting.remove(&work, ready);
         }
@@ -187,12 +191,17 @@ impl LeaderView {
         if is_known || self.transient.waiting.has(&class.needs) {
             return None;
         }
-        let session = self.choose_session(class, sessions)?;
+        let session = self.choose_session(&work, class, sessions)?;
         let credit = sessions.use_credit(session, CreditKind::Drive);
         Some((self.reserve(work, session), credit))
     }
 
-    fn choose_session(&self, class: &WorkClass, sessions: &Sessions) -> Option<SessionId> {
+    fn choose_session(
+        &self,
+        work: &Work,
+        class: &WorkClass,
+        sessions: &Sessions,
+    ) -> Option<SessionId> {
         let room = |session: &SessionId| {
             let credit = sessions.free_credit(*session, credit_kind(&class.needs));
             let load = self.transient.loads.get(session);
@@ -201,7 +210,9 @@ impl LeaderView {
         let can_take =
             |session: &SessionId| room(session) > 0 && self.may_take(*session, class, sessions);
         let servers = self.servers.get(&class.needs)?;
+        let failed_at = self.transient.health.last_failed_at(work);
         if let Some(preferred) = class.preferred_session
+            && failed_at != Some(preferred)
             && servers.contains(&preferred)
             && can_take(&preferred)
         {
@@ -218,6 +229,7 @@ impl LeaderView {
         let able = servers.iter().copied().filter(can_take);
         able.max_by_key(|session| {
             (
+                failed_at != Some(*session),
                 !needs_its_room(*session),
                 least_work(session),
                 room(session),
@@ -233,6 +245,57 @@ impl LeaderView {
             && (!class.exclusive || self.is_idle(session))
             && !class.refused_by.contains(&session)
             && !(kind == CreditKind::Drive && self.must_finish_runs_first(session, class.priority))
+            && !self.is_passed_over(session, class, sessions)
+    }
+
+    fn is_passed_over(&self, session: SessionId, class: &WorkClass, sessions: &Sessions) -> bool {
+        let may_get_it = |other| {
+            sessions.permits(other, credit_kind(&class.needs), &class.workflow)
+                && !class.refused_by.contains(&other)
+        };
+        self.transient.health.is_avoided(session)
+            && self.sound_servers(&class.needs, sessions).any(may_get_it)
+    }
+
+    fn sound_servers(&self, needs: &Needs, sessions: &Sessions) -> impl Iterator<Item = SessionId> {
+        let servers = self.servers.get(needs).into_iter().flatten().copied();
+        servers.filter(|session| {
+            self.transient.health.is_sound(*session) && sessions.takes_work(*session)
+        })
+    }
+
+    /// Whether a sound worker serves some of the work of this one.
+    pub(super) fn has_sound_peer(&self, session: SessionId, sessions: &Sessions) -> bool {
+        let mut served = self
+            .sessions
+            .get(&session)
+            .into_iter()
+            .flat_map(|abilities| &abilities.serves);
+        served.any(|needs| {
+            self.sound_servers(needs, sessions)
+                .any(|other| other != session)
+        })
+    }
+
+    /// A trial may be due, and the sound workers may have left or begun to fail.
+    pub(super) fn reconsider_avoided_workers(&mut self, mono: u64) {
+        for session in self.transient.health.advance(mono) {
+            self.match_queues_of(session);
+        }
+    }
+
+    /// When a worker that keeps failing may get some of the waiting work.
+    pub(super) fn next_trial(&self) -> Option<u64> {
+        self.transient
+            .health
+            .next_trial()
+            .filter(|_| !self.ready.is_empty())
+    }
+
+    pub(super) fn set_stalled(&mut self, session: SessionId, is_stalled: bool) {
+        if self.transient.health.set_stalled(session, is_stalled) {
+            self.match_queues_of(session);
+        }
     }
 
     /// Whether a worker has to continue its runs before it takes another one of this priority. With many tenants, their

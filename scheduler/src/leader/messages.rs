@@ -67,6 +67,11 @@ pub enum Input {
     AttemptAlive(Fence),
     /// Messages to or from a worker wait for a large one. Its next heartbeat follows.
     Delayed(SessionId),
+    /// Whether the steps of a worker cannot run, for example because its event loop is blocked.
+    Stalled {
+        session: SessionId,
+        is_stalled: bool,
+    },
     /// A start is being proposed. Commands that are proposed from now on are applied after it.
     RunStarting {
         run: RunId,

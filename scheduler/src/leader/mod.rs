@@ -22,6 +22,7 @@ mod overview;
 mod schedule_watch;
 mod sessions;
 mod waiting_work;
+mod worker_health;
 mod worker_load;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,7 +30,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use demand::Demand;
 pub use leader_view::LeaderView;
 pub use messages::{CommandOutcome, Input, Output};
-pub use overview::{Overview, QueueOverview};
+pub use overview::{Overview, QueueOverview, WorkerTrouble};
 pub use sessions::Sessions;
 
 use leader_view::AT_ONCE;
@@ -152,6 +153,7 @@ impl LeaderCore {
             self.view.next_expiry(),
             has_failed.then_some(mono),
             self.demand_due(),
+            self.view.next_trial(),
         ];
         let expiries = expiries.into_iter().flatten();
         let expiry = expiries.min().map(|at| at.saturating_sub(mono));
@@ -231,6 +233,10 @@ impl LeaderCore {
                 steps,
             } => self.handle_poll(session, &held, steps, mono),
             Input::AttemptAlive(fence) => self.view.record_heartbeat(fence, mono),
+            Input::Stalled {
+                session,
+                is_stalled,
+            } => self.view.set_stalled(session, is_stalled),
             Input::Delayed(session) => self.handle_delay(session, mono),
             Input::RunStarting { run, workflow } => {
                 self.grant_early(|view, sessions| {
@@ -313,6 +319,7 @@ impl LeaderCore {
 
     /// Proposes everything that the clocks and the changes so far call for.
     fn propose_due_commands(&mut self, mono: u64, now: Timestamp) {
+        self.view.reconsider_avoided_workers(mono);
         for session in std::mem::take(&mut self.failed_expiries) {
             self.expire_session(session);
         }

@@ -13,7 +13,8 @@ use crate::{
 
 impl LeaderCore {
     pub(super) fn rebuild(&mut self, view: LeaderView, sessions: &[Arc<Session>], mono: u64) {
-        self.view = view;
+        let earlier = std::mem::replace(&mut self.view, view);
+        self.view.transient.health = earlier.transient.health;
         for session in sessions.iter().filter(|session| !session.leaving) {
             self.renew_session(session.id, mono);
         }

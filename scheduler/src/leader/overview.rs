@@ -12,6 +12,17 @@ pub struct Overview {
     pub queues: Vec<QueueOverview>,
     /// The time since the last heartbeat of each worker that has a stream to this node, or polls it.
     pub silent_ms: BTreeMap<SessionId, u64>,
+    /// Workers without any trouble are left out.
+    pub trouble: BTreeMap<SessionId, WorkerTrouble>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct WorkerTrouble {
+    /// The attempts that have failed with a retryable error, a panic or a timeout, as far as this node has seen them.
+    pub failed_attempts: u64,
+    /// Whether it keeps failing, while another worker for the same work does not.
+    pub is_failing: bool,
+    pub is_stalled: bool,
 }
 
 /// Work with the same needs that waits for a worker.
@@ -24,6 +35,21 @@ pub struct QueueOverview {
 }
 
 impl LeaderCore {
+    pub fn worker_trouble(&self) -> BTreeMap<SessionId, WorkerTrouble> {
+        let records = self.view.transient.health.records();
+        let current = records.filter(|(session, _)| self.view.has_session(*session));
+        let described = current.map(|(session, record)| {
+            let trouble = WorkerTrouble {
+                failed_attempts: record.failed_attempts,
+                is_failing: record.keeps_failing()
+                    && self.view.has_sound_peer(session, &self.sessions),
+                is_stalled: record.is_stalled,
+            };
+            (session, trouble)
+        });
+        described.collect()
+    }
+
     pub fn overview(&self, mono: u64) -> Overview {
         let queues = self.view.transient.waiting.totals();
         let queues = queues.map(|(needs, count, oldest)| QueueOverview {
@@ -34,6 +60,7 @@ impl LeaderCore {
         let sessions = self.view.session_ids().chain(self.view.departed_sessions());
         Overview {
             queues: queues.collect(),
+            trouble: self.worker_trouble(),
             silent_ms: sessions
                 .filter_map(|session| Some((session, self.sessions.silent_ms(session, mono)?)))
                 .collect(),

@@ -232,6 +232,12 @@ impl Sessions {
         }
     }
 
+    /// Whether a worker gets new work once it has credit.
+    pub(super) fn takes_work(&self, session: SessionId) -> bool {
+        let state = self.states.get(&session);
+        state.is_some_and(|state| state.is_open && !state.expiry_proposed && !state.is_draining)
+    }
+
     pub(super) fn use_credit(&mut self, session: SessionId, kind: CreditKind) -> UsedCredit {
         let mut stream = 0;
         if let Some(state) = self.states.get_mut(&session) {

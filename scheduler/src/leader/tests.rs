@@ -4,6 +4,7 @@ mod grants;
 mod outputs;
 mod polls;
 mod views;
+mod worker_health;
 
 use std::sync::Arc;
 

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
 use holdfast::{Client, wire};
+use holdfast_local::cluster::{Hindrance, Strace};
 use tokio::task::JoinHandle;
 
 use super::local::{Local, leader};
@@ -14,6 +15,8 @@ use crate::output::{self, Failure};
 /// How long there is load before the leader is lost, and after a step completes again.
 const LOAD_BEFORE: Duration = Duration::from_millis(500);
 const LOAD_AFTER: Duration = Duration::from_secs(2);
+/// A hang goes on for this time, so that the longest run shows whether any caller has waited for its end.
+const HANG_AFTER: Duration = Duration::from_secs(5);
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Probes are repeated for this long.
@@ -29,6 +32,19 @@ pub enum How {
     Stop,
     /// It hands leadership over and keeps running
     Transfer,
+    /// The sync of its log does not return (needs strace)
+    HangingDisk,
+    /// It stops applying entries, while its log works (needs strace)
+    HangingState,
+    /// It answers other nodes, but no clients (needs strace)
+    HangingApi,
+}
+
+pub(crate) struct Failover {
+    pub node: u16,
+    /// The time until a client of the other nodes has completed a step.
+    pub first_step_us: u64,
+    hang: Option<Strace>,
 }
 
 /// Makes the leader fail `times` times, while `conc` runs of ten steps are in progress.
@@ -44,9 +60,10 @@ pub(crate) async fn measure(
     for number in 1..=times {
         let load = Load::start(client, conc);
         tokio::time::sleep(LOAD_BEFORE).await;
-        let (node, recovery) = fail_leader(local, client, how).await?;
+        let failover = fail_leader(local, client, how).await?;
+        let (node, recovery) = (failover.node, failover.first_step_us);
         first_step.saturating_record(recovery);
-        restore(local, node, how).await?;
+        restore(local, failover, how).await?;
         let longest = load.stop().await?;
         longest_run.saturating_record(longest);
         output::eprint(format!(
@@ -55,7 +72,8 @@ pub(crate) async fn measure(
             to_ms(longest)
         ));
     }
-    let how = format!("{how:?}").to_lowercase();
+    let how = clap::ValueEnum::to_possible_value(&how).unwrap_or_default();
+    let how = how.get_name();
     if json {
         output::print(serde_json::json!({
             "bench": "failover", "how": how, "times": times, "conc": conc,
@@ -71,12 +89,12 @@ pub(crate) async fn measure(
     Ok(())
 }
 
-/// Makes the leader fail. Returns the node, and the microseconds until a client of the other nodes completes a step.
+/// Makes the leader fail.
 pub(crate) async fn fail_leader(
     local: &Local,
     client: &Client,
     how: How,
-) -> Result<(u16, u64), Failure> {
+) -> Result<Failover, Failure> {
     let node = u16::try_from(leader(client).await?).map_err(Failure::error)?;
     let mut endpoints = local.cluster.endpoints();
     if how != How::Transfer {
@@ -86,7 +104,12 @@ pub(crate) async fn fail_leader(
     prober.topology().await?;
     let process = local.cluster.node(node);
     let failed = Instant::now();
+    let hinder = async |part| Strace::attach(process, part).await.map_err(Failure::error);
+    let mut hang = None;
     match how {
+        How::HangingDisk => hang = Some(hinder(Hindrance::HangingDisk).await?),
+        How::HangingState => hang = Some(hinder(Hindrance::HangingState).await?),
+        How::HangingApi => hang = Some(hinder(Hindrance::HangingApi).await?),
         How::Kill => process.kill9().map_err(Failure::error)?,
         How::Pause => process.pause().map_err(Failure::error)?,
         How::Stop => process.terminate().map_err(Failure::error)?,
@@ -101,7 +124,11 @@ pub(crate) async fn fail_leader(
     loop {
         let probe = Workload::Steps(1).execute(&prober);
         if let Ok(Ok(_)) = tokio::time::timeout(PROBE_TIMEOUT, probe).await {
-            return Ok((node, micros_since(failed)));
+            return Ok(Failover {
+                node,
+                first_step_us: micros_since(failed),
+                hang,
+            });
         }
         if failed.elapsed() > RECOVERY_TIMEOUT {
             return Err(Failure::error("no step completed within 60 s"));
@@ -110,10 +137,14 @@ pub(crate) async fn fail_leader(
 }
 
 /// Brings the node back, so that the next failure does not cost the quorum.
-async fn restore(local: &Local, node: u16, how: How) -> Result<(), Failure> {
-    let process = local.cluster.node(node);
+async fn restore(local: &Local, failover: Failover, how: How) -> Result<(), Failure> {
+    if let Some(hang) = failover.hang {
+        tokio::time::sleep(HANG_AFTER).await;
+        hang.detach().await.map_err(Failure::error)?;
+    }
+    let process = local.cluster.node(failover.node);
     let restored = match how {
-        How::Transfer => Ok(()),
+        How::Transfer | How::HangingDisk | How::HangingState | How::HangingApi => Ok(()),
         How::Pause => process.resume(),
         How::Kill => process.restart(),
         How::Stop => {

@@ -166,7 +166,8 @@ pub fn print_sizes(
 
 /// Prints the time until a step completes without the leader, and the time until the restarted node is ready.
 async fn restart_leader(local: &Local, client: &Client, as_json: bool) -> Result<(), Failure> {
-    let (node, first_step) = fail_leader(local, client, How::Kill).await?;
+    let failover = fail_leader(local, client, How::Kill).await?;
+    let (node, first_step) = (failover.node, failover.first_step_us);
     let restarted = Instant::now();
     let process = local.cluster.node(node);
     process.restart().map_err(Failure::error)?;

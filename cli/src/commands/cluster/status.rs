@@ -118,6 +118,7 @@ fn node_line(status: &wire::ClusterStatusReply, node: &wire::NodeInfo) -> String
         let (state, event) = match replica.up {
             Some(false) if has_stopped(replica) => return "  replica stopped".to_owned(),
             Some(false) => ("down", "last seen"),
+            _ if node.slowness.is_some() => ("up but slow", "started"),
             _ => ("up", "started"),
         };
         match replica.since_unix_ms {

@@ -1,6 +1,8 @@
 //! `holdfast run list`: lists runs, once or as a table that refreshes.
 
-use holdfast::{Client, Status, wire};
+use std::collections::BTreeMap;
+
+use holdfast::{Client, ClientError, Status, wire};
 use holdfast_proto::resources::runs::RunSummary;
 
 use crate::{
@@ -18,7 +20,7 @@ const ERROR_CHARACTERS_MAX: usize = 80;
 pub struct List {
     #[command(flatten)]
     filter: Filter,
-    /// Only stuck runs: quarantined, paused, or with a full queue of requests
+    /// Only stuck runs: quarantined, paused, at a stalled worker, or with a full queue of requests
     #[arg(long, conflicts_with = "status")]
     stuck: bool,
     /// Only runs started within this time, e.g. 24h, or since this date
@@ -70,7 +72,44 @@ impl List {
             // An older node ignores this filter.
             let full = others.runs(client).queue_full();
             found.extend(self.read(full, |run| run.queue_full).await?);
+            found.extend(self.at_stalled_workers(client, others.runs(client)).await?);
             found.sort_by_key(|run| std::cmp::Reverse(run.started_unix_ms));
+        }
+        Ok(found)
+    }
+
+    /// Those of `runs` on which a stalled worker has a lease, with that as their error.
+    async fn at_stalled_workers(
+        &self,
+        client: &Client,
+        runs: holdfast::Runs,
+    ) -> Result<Vec<wire::RunSummary>, Failure> {
+        let workers = match client.list_workers(wire::ListWorkersRequest {}).await {
+            Err(ClientError::NotAllowed(_)) => return Ok(Vec::new()), // The key may see runs, but no workers.
+            listed => listed?.workers,
+        };
+        let mut holders = BTreeMap::new();
+        for worker in workers.iter().filter(|worker| worker.stalled) {
+            holders.extend(
+                worker
+                    .holds
+                    .iter()
+                    .map(|lease| (&lease.run_id, &worker.name)),
+            );
+        }
+        if holders.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut found = self
+            .read(runs, |run| {
+                !run.queue_full && holders.contains_key(&run.run_id)
+            })
+            .await?;
+        for run in &mut found {
+            run.error = Some(wire::RunError {
+                message: format!("its worker {} is stalled", holders[&run.run_id]),
+                ..wire::RunError::default()
+            });
         }
         Ok(found)
     }
@@ -78,7 +117,7 @@ impl List {
     async fn read(
         &self,
         runs: holdfast::Runs,
-        is_wanted: fn(&wire::RunSummary) -> bool,
+        is_wanted: impl Fn(&wire::RunSummary) -> bool,
     ) -> Result<Vec<wire::RunSummary>, Failure> {
         let mut runs = runs.page_size(self.limit.page_size());
         if let Some(since) = self.since {
@@ -88,7 +127,7 @@ impl List {
         while !self.limit.is_exceeded_by(found.len())
             && let Some(page) = runs.raw_page().await?
         {
-            found.extend(page.into_iter().filter(is_wanted));
+            found.extend(page.into_iter().filter(&is_wanted));
         }
         Ok(found)
     }

@@ -7,11 +7,21 @@ use holdfast_proto::v1::{self, streams_client::StreamsClient};
 use tokio::{sync::mpsc, task::JoinHandle, time::timeout};
 use tonic::{Request, transport::Channel};
 
-use crate::{call::TRY_WITHIN, client::long_poll::POLL_WAIT};
+use crate::{
+    call::{TRY_WITHIN, WaitSlot},
+    client::long_poll::POLL_WAIT,
+};
 
 /// A feed ends if its reader is further behind. If it stopped receiving instead, its pages would fill the connection
 /// that it shares with other calls.
 const UNREAD_PAGES_MAX: usize = 8;
+
+/// The connection of the call that has offered a feed. The feed takes the place of that call.
+#[derive(Clone)]
+pub(super) struct FeedSource {
+    pub(super) channel: Channel,
+    pub(super) _slot: Option<WaitSlot>,
+}
 
 pub(super) struct Feed {
     pages: mpsc::Receiver<v1::ReadStreamReply>,
@@ -19,7 +29,7 @@ pub(super) struct Feed {
 }
 
 impl Feed {
-    pub(super) fn open(node: Channel, request: Request<v1::ReadStreamRequest>) -> Self {
+    pub(super) fn open(node: FeedSource, request: Request<v1::ReadStreamRequest>) -> Self {
         let (sender, pages) = mpsc::channel(UNREAD_PAGES_MAX);
         let receiving = tokio::spawn(async move {
             if let Err(cause) = receive(node, request, &sender).await {
@@ -42,11 +52,11 @@ impl Drop for Feed {
 }
 
 async fn receive(
-    node: Channel,
+    node: FeedSource,
     request: Request<v1::ReadStreamRequest>,
     pages: &mpsc::Sender<v1::ReadStreamReply>,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-    let mut streams = StreamsClient::new(node);
+    let mut streams = StreamsClient::new(node.channel);
     let response = timeout(TRY_WITHIN, streams.follow(request)).await??;
     let mut replies = response.into_inner();
     while let Some(page) = timeout(POLL_WAIT + TRY_WITHIN, replies.message()).await?? {

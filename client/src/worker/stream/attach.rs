@@ -15,7 +15,11 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status, Streaming, client::Grpc, codegen::http::uri::PathAndQuery};
 use tonic_types::StatusExt;
 
-use super::{GOODBYE_WITHIN, PartitionStream, address_of, open_stream::OpenStream, route::Route};
+use super::{
+    GOODBYE_WITHIN, PartitionStream, address_of,
+    open_stream::{OpenStream, PATIENCE_MIN},
+    route::Route,
+};
 use crate::{
     call::{self, Caller},
     error::ClientError,
@@ -80,6 +84,9 @@ impl PartitionStream {
             biased;
             answer = open(&self.caller, route, outgoing) => answer,
             leader = other_leader(&self.caller, self.partition, address), if route.is_direct() => {
+                return Ok(Attached::Moved(Some(leader)));
+            }
+            leader = Box::pin(self.caller.successor_of_unfit(self.partition, address)), if route.is_direct() && self.session != 0 => {
                 return Ok(Attached::Moved(Some(leader)));
             }
             () = closed => return Ok(Attached::timed_out()),
@@ -188,7 +195,7 @@ async fn open(
     };
     let mut replies = within(patience, headers).await?.into_inner();
     let first = within(
-        WELCOME_WITHIN.min(patience * WELCOME_FACTOR),
+        WELCOME_WITHIN.min(patience.max(PATIENCE_MIN) * WELCOME_FACTOR),
         replies.message(),
     )
     .await?;

@@ -1,6 +1,11 @@
 //! `OpenStream`: the connection of a work stream, with its heartbeats and its credit.
 
-use std::{collections::VecDeque, mem, time::Duration};
+use std::{
+    collections::VecDeque,
+    mem,
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
 
 use holdfast_proto::{
     parts::{PartReceiver, PartSender},
@@ -185,7 +190,10 @@ impl OpenStream {
         self.send_waiting().await
     }
 
-    pub(super) async fn send_heartbeat(&mut self) -> Result<(), Disconnected> {
+    pub(super) async fn send_heartbeat(
+        &mut self,
+        is_stalled: &AtomicBool,
+    ) -> Result<(), Disconnected> {
         self.heartbeat += 1;
         let number = self.earlier_heartbeats + self.heartbeat;
         self.unanswered.push_back((number, Instant::now()));
@@ -195,6 +203,7 @@ impl OpenStream {
         let heartbeat = FromWorker::Beat(v1::Beat {
             number,
             delayed: self.parts.as_ref().is_some_and(PartSender::is_sending),
+            stalled: is_stalled.load(Ordering::Relaxed),
         });
         self.send_now(heartbeat.into()).await
     }
@@ -204,13 +213,17 @@ impl OpenStream {
     }
 
     pub(super) fn patience(&self) -> Duration {
-        (self.round_trip * PATIENCE_ROUND_TRIPS).max(PATIENCE_MIN)
+        self.round_trips().max(PATIENCE_MIN)
     }
 
-    /// When the worker looks for another way to the leader, unless a message arrives. `None` for a direct stream, and
-    /// while no echo is missing.
+    /// The time that a healthy node needs for a sign of life on a new connection, with a reserve.
+    pub(super) fn round_trips(&self) -> Duration {
+        self.round_trip * PATIENCE_ROUND_TRIPS
+    }
+
+    /// When the worker looks for another way to the leader, unless a message arrives. `None` while no echo is missing.
     pub(super) fn silent_at(&self) -> Option<Instant> {
-        let (_, sent_at) = self.unanswered.front().filter(|_| !self.is_direct)?;
+        let (_, sent_at) = self.unanswered.front()?;
         Some(self.heard_at.max(*sent_at) + self.tolerated_silence())
     }
 

@@ -19,6 +19,10 @@ use crate::{
 const RETRY_AFTER_REFUSAL: Duration = Duration::from_secs(1);
 /// The patience with a node grows to this fraction of the time without a stream, because all nodes may only be busy.
 const PATIENCE_FRACTION: u32 = 4;
+/// A load balancer may choose a frozen node several times in a row. So the first attempts that go unanswered are given up
+/// early, and more of them fit into a lease.
+const HASTY_ATTEMPTS: u32 = 4;
+const HASTY_PATIENCE_MIN: Duration = Duration::from_millis(150);
 
 pub(super) struct Search {
     pub(super) backoff: Backoff,
@@ -31,7 +35,9 @@ pub(super) struct Search {
     considered: Option<String>,
     /// The number of indirect routes so far.
     turn: usize,
-    patience: Duration,
+    /// As in `OpenStream`.
+    round_trips: Duration,
+    unanswered: u32,
     /// How long the leases last, if the last stream was indirect.
     indirect_term: Duration,
     refused: LastingProblem,
@@ -55,7 +61,8 @@ impl Search {
             has_hurried: false,
             considered: None,
             turn: 0,
-            patience: PATIENCE_MIN,
+            round_trips: Duration::ZERO,
+            unanswered: 0,
             indirect_term: Duration::ZERO,
             refused: LastingProblem::after(Duration::ZERO),
             failed: LastingProblem::after(notice::UNREACHABLE_AFTER),
@@ -76,7 +83,7 @@ impl Search {
     /// The search after this stream has ended.
     pub(super) fn after(stream: &OpenStream) -> Self {
         Self {
-            patience: stream.patience(),
+            round_trips: stream.round_trips(),
             indirect_term: if stream.is_direct {
                 Duration::ZERO
             } else {
@@ -92,7 +99,11 @@ impl Search {
     }
 
     pub(super) fn patience(&self) -> Duration {
-        self.patience
+        if self.is_saving_leases() && self.unanswered < HASTY_ATTEMPTS {
+            return self.round_trips.max(HASTY_PATIENCE_MIN);
+        }
+        self.round_trips
+            .max(PATIENCE_MIN)
             .max(self.backoff.elapsed() / PATIENCE_FRACTION)
     }
 
@@ -142,6 +153,7 @@ impl Search {
 
     /// The address of this route leads nowhere. The next attempt takes another one, if there is one.
     pub(super) fn unreachable(&mut self, caller: &Caller, route: &Route, reason: &str) {
+        self.unanswered += 1;
         caller.note_failure(route.address(), reason.to_owned());
         self.failed(caller, route, reason);
     }
@@ -181,6 +193,24 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn six_attempts_at_a_frozen_node_fit_into_the_rest_of_a_lease_of_the_profile_region() {
+        let mut search = Search {
+            indirect_term: Duration::from_millis(3_500),
+            ..Search::start()
+        };
+        for _ in 0..6 {
+            sleep(search.patience()).await;
+            search.unanswered += 1;
+        }
+        assert!(search.backoff.elapsed() < Duration::from_millis(1_700));
+        assert_eq!(
+            search.patience(),
+            PATIENCE_MIN,
+            "a busy node gets more time"
+        );
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_worker_goes_to_a_named_leader_at_once_but_never_back_and_forth_without_a_pause() {

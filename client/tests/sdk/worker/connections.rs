@@ -401,7 +401,7 @@ async fn the_echo_of_a_heartbeat_of_an_earlier_stream_does_not_count() {
     let running = RunningWorker::start(worker(&client, async |_, n| Ok(n)));
     let late_echo = To::Beat(wire::Beat {
         number: 1,
-        delayed: false,
+        ..wire::Beat::default()
     });
     let mut silent_streams = Vec::new();
     for last in [To::Moved(wire::Moved::default()), late_echo] {

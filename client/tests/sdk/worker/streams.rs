@@ -74,6 +74,26 @@ async fn one_batch_is_in_flight_and_is_sent_again_until_it_is_stored_before_the_
 }
 
 #[tokio::test]
+async fn the_last_batch_of_a_step_comes_before_its_late_result_if_the_session_ends() {
+    let mut node = Node::start().await;
+    let last_word = async |cx: StepCx, _| -> StepResult<u32> {
+        cx.emit(WORDS, "end".to_owned()).await?;
+        Ok(7)
+    };
+    let running = RunningWorker::start(worker(&node.client().await, last_word));
+    let mut ended = attach(&mut node, 6).await;
+    ended.send(execute("charge", 9, 1));
+    let batch = next_batch(&mut ended).await;
+    heartbeats(&ended, 2).await;
+    ended.send(To::SessionEnded(wire::SessionEnded::default()));
+
+    let mut stream = attach(&mut node, 6).await;
+    assert_eq!(next_batch(&mut stream).await, batch);
+    answer_batch(&stream, &batch, SaveOutcome::Saved);
+    assert_eq!(last_outcome(running, stream).await, done("7"));
+}
+
+#[tokio::test]
 async fn a_step_waits_while_a_megabyte_is_unsent_and_sends_nothing_after_its_lease() {
     let mut node = Node::start().await;
     let emitted = Arc::new(AtomicU32::new(0));

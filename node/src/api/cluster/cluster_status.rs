@@ -11,24 +11,28 @@ use prost::Message;
 use tonic::{Response, Status};
 
 use holdfast_proto::v1::{self, cluster_server};
-use holdfast_raft::{Freshness, NodeId, StateCopy, Status as ReplicaStatus};
+use holdfast_raft::{Freshness, NodeId, StateCopy, Status as ReplicaStatus, Verdict};
 use holdfast_scheduler::{
     levels,
-    rows::TypedRows,
+    rows::{Fault, TypedRows},
     views::{self, WorkflowView},
 };
 
 use super::{
     ClusterApi,
-    members::{Members, lag},
+    members::{Members, lag, slowness_to_wire},
     sites,
 };
 use crate::{
     api::{Call, forward::Method, status},
     backup::schedule::LastBackup,
     disk::Disk,
+    gauges,
+    machine::SnapshotRows,
     partitions::Partition,
-    release, telemetry,
+    release,
+    serve::tls,
+    telemetry::{self, recent_trouble},
 };
 
 /// A node that does not answer within this time counts as unreachable.
@@ -55,6 +59,7 @@ impl ClusterApi {
                         peer: member.peer_address.clone(),
                         voter: status.voters.iter().any(|set| set.contains(id)),
                         incarnation: member.incarnation.to_string(),
+                        slowness: self.0.groups.slowness(*id).map(slowness_to_wire),
                         ..v1::NodeInfo::default()
                     },
                 );
@@ -103,6 +108,7 @@ impl ClusterApi {
                 .map(|last| last.map_or(0, |backup| backup.made_unix_ms)),
             wall_clock_unix_ms: self.0.clock.wall_ms(),
             wrong_clock_rate_permille: self.0.clock_rate.lock().wrong_permille(),
+            expiring_keys: gauges::expiring_keys(&self.0),
             ..v1::ClusterStatusReply::default()
         };
         let own = reply.nodes.iter_mut().find(|node| node.node == this);
@@ -119,6 +125,10 @@ impl ClusterApi {
                 snapshot_bytes: held.snapshot_bytes,
                 follower_bytes: held.follower_bytes,
             });
+            let certificate = self.0.forwarder.tls.as_ref();
+            let expiry = certificate.and_then(|own| tls::near_expiry_unix_ms(own, &*self.0.clock));
+            own.certificate_expires_unix_ms = expiry.unwrap_or_default();
+            recent_trouble::add_to(own);
             own.wall_clock_unix_ms = reply.wall_clock_unix_ms;
             own.wrong_clock_rate_permille = reply.wrong_clock_rate_permille;
         }
@@ -154,17 +164,9 @@ impl ClusterApi {
 
     async fn group_status(&self, partition: &Partition) -> Result<v1::GroupStatus, Status> {
         let read = self.0.read(partition, Freshness::Stale, |rows| {
-            let workflows = views::workflows(rows)?;
-            let versions = workflows.iter().flat_map(|workflow| &workflow.versions);
-            let open_runs: u64 = versions.map(|(row, _)| WorkflowView::open_runs(row)).sum();
-            let missing = views::missing_workflows(rows)?;
-            let waiting: u64 = missing
-                .iter()
-                .flat_map(|workflow| workflow.open.values())
-                .sum();
             let workers = views::sessions(rows)?.len();
             Ok((
-                open_runs + waiting,
+                count_open_runs(rows)?,
                 u32::try_from(workers).ok(),
                 rows.partition()?.unwrap_or_default(),
             ))
@@ -217,6 +219,10 @@ impl ClusterApi {
             clock_unix_ms: now.0,
             joining_node: joining.map_or(0, |joining| joining.node.0),
             joining_silent_ms: u64::try_from(silent_for.as_millis()).unwrap_or(u64::MAX),
+            recent_leader_changes: self.0.diagnostics.recent_leader_changes(partition.number),
+            leader_age_ms: self.0.diagnostics.leader_age_ms(partition.number),
+            troubled_workers: partition.troubled_workers.load(Ordering::Relaxed),
+            disputed: matches!(partition.replica.verdict(), Verdict::Disputed(_)),
         })
     }
 
@@ -248,6 +254,10 @@ impl ClusterApi {
                 if let Some(own) = own {
                     node.site.clone_from(&own.site);
                     node.timing_problem.clone_from(&own.timing_problem);
+                    node.certificate_expires_unix_ms = own.certificate_expires_unix_ms;
+                    node.has_expiring_client = own.has_expiring_client;
+                    node.drops_log_lines = own.drops_log_lines;
+                    node.recent_fsync_p99_ms = own.recent_fsync_p99_ms;
                 }
                 node.wall_clock_unix_ms = status.wall_clock_unix_ms;
                 node.wrong_clock_rate_permille = status.wrong_clock_rate_permille;
@@ -293,6 +303,18 @@ impl ClusterApi {
         });
         join_all(calls).await.into_iter().collect()
     }
+}
+
+fn count_open_runs(rows: &SnapshotRows<'_, '_>) -> Result<u64, Fault> {
+    let workflows = views::workflows(rows)?;
+    let versions = workflows.iter().flat_map(|workflow| &workflow.versions);
+    let open_runs: u64 = versions.map(|(row, _)| WorkflowView::open_runs(row)).sum();
+    let missing = views::missing_workflows(rows)?;
+    let waiting: u64 = missing
+        .iter()
+        .flat_map(|workflow| workflow.open.values())
+        .sum();
+    Ok(open_runs + waiting)
 }
 
 /// The status of a partition as its leader has described it. This node may not know the newest leader, and another node

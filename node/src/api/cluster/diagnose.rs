@@ -24,6 +24,7 @@ use crate::{
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 /// More changes than that are in the log.
 const LEADER_CHANGES_MAX: usize = 200;
+const RECENT_MS: u64 = 600_000;
 
 /// What a node remembers about itself for troubleshooting.
 pub struct Diagnostics {
@@ -53,6 +54,26 @@ impl Diagnostics {
             term,
             leader,
         });
+    }
+
+    /// The first leader that this process has seen is no change.
+    pub(super) fn recent_leader_changes(&self, partition: u32) -> u32 {
+        let changes = self.leader_ages_ms(partition).into_iter().skip(1);
+        changes.map(|age_ms| u32::from(age_ms < RECENT_MS)).sum()
+    }
+
+    pub(super) fn leader_age_ms(&self, partition: u32) -> u64 {
+        self.leader_ages_ms(partition).pop().unwrap_or_default()
+    }
+
+    fn leader_ages_ms(&self, partition: u32) -> Vec<u64> {
+        let (changes, now_ms) = (self.leader_changes.lock(), self.clock.wall_ms());
+        let changes = changes
+            .iter()
+            .filter(|change| change.partition == partition);
+        changes
+            .map(|change| now_ms.saturating_sub(change.at_unix_ms))
+            .collect()
     }
 }
 

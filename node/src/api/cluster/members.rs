@@ -5,9 +5,10 @@ use std::{
     time::Duration,
 };
 
-use holdfast_raft::{NodeId, Replica};
+use holdfast_proto::v1;
+use holdfast_raft::{NodeId, Replica, Slowness};
 
-use crate::{machine::Engine, settings::cluster::Notice};
+use crate::{clock::millis, machine::Engine, settings::cluster::Notice};
 
 /// A leader sends many messages to each member in this time. If none arrives, it is down or has
 /// removed this node.
@@ -55,13 +56,22 @@ impl Members {
         }
         let up = all.iter().filter(|(_, member)| member.is_up);
         let up: BTreeSet<NodeId> = up.map(|(node, _)| *node).collect();
-        let may_fail = may_fail(&status.voters, &up);
+        let may_fail_without = |is_left_out: fn(Slowness) -> bool| {
+            let mut others = up.clone();
+            others.retain(|node| !replica.slowness(*node).is_some_and(is_left_out));
+            may_fail(&status.voters, &others)
+        };
+        // A slow node is no spare, and one whose log stands still is not even part of a quorum.
+        let spare = may_fail_without(|_| true).unwrap_or_default();
+        let is_majority_up = may_fail(&status.voters, &up).is_some();
+        let can_store =
+            may_fail_without(|slow| slow.stage == v1::Stage::Log && slow.is_stalled()).is_some();
         if status.is_leader {
             // The replies to its own messages tell a leader whether it has a quorum.
-            let has_quorum = !replica.is_cut_off();
+            let has_quorum = !replica.is_cut_off() && (can_store || !is_majority_up);
             return Self {
                 all,
-                may_fail: has_quorum.then_some(may_fail.unwrap_or_default()),
+                may_fail: has_quorum.then_some(spare),
                 has_leader: has_quorum,
             };
         }
@@ -71,7 +81,7 @@ impl Members {
         Self {
             all,
             // A node that was removed while it was down knows only the voters of that time.
-            may_fail: may_fail.filter(|_| !replica.may_be_removed()),
+            may_fail: (can_store && !replica.may_be_removed()).then_some(spare),
             has_leader: is_leader_heard && is_leader_up,
         }
     }
@@ -91,6 +101,14 @@ impl Members {
             "no quorum: {up} of {} nodes are up",
             self.all.len()
         ))
+    }
+}
+
+pub fn slowness_to_wire(slowness: Slowness) -> v1::Slowness {
+    v1::Slowness {
+        stage: slowness.stage.into(),
+        delay_ms: millis(slowness.delay),
+        unfit: slowness.is_unfit,
     }
 }
 

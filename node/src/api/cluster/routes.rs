@@ -103,6 +103,8 @@ pub struct Node {
     reachable: bool,
     /// Why a replica of the node has stopped, and what to do. `null` if none has.
     failure: Option<String>,
+    /// What is slow on the node: `log`, `state`, `network`, `scheduling` or `api`. `null` if nothing is.
+    slow_stage: Option<&'static str>,
     /// Holdfast version.
     version: Option<String>,
     /// Newest feature level that the node supports.
@@ -144,6 +146,7 @@ impl Node {
             applied: applied.collect(),
             reachable: status.is_some(),
             failure,
+            slow_stage: node.slowness.map(|slowness| slowness.stage().name()),
             version: status.map(|status| status.version.clone()),
             // The first release does not report its level.
             feature_level: status.map(|status| status.newest_level.max(1)),

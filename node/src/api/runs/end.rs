@@ -4,7 +4,7 @@ use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 
 use holdfast_proto::v1;
-use holdfast_raft::{Freshness, ProposeError};
+use holdfast_raft::{Freshness, ProposeError, ReadError};
 use holdfast_scheduler::{
     ids::{PayloadId, RunId},
     reply::Status as RunStatus,
@@ -29,14 +29,17 @@ impl RunsApi {
         mut last_read: Option<v1::GetReply>,
         deadline: Instant,
     ) -> Result<Option<v1::GetReply>, Status> {
-        let mut stopped = std::pin::pin!(partition.replica.stopped());
+        let mut out_of_service = std::pin::pin!(partition.replica.out_of_service());
         let key = Caller::current().key().cloned();
         let mut refusal = std::pin::pin!(self.0.access.keyring.refusal(key.as_deref()));
         while !last_read.as_ref().is_some_and(is_final) {
             let changed = tokio::select! {
                 changed = timeout_at(deadline, next_change) => changed,
                 // This replica will see no more changes. The client has to call another node.
-                () = &mut stopped => return Err(status::propose(&ProposeError::Stopped, None)),
+                error = &mut out_of_service => return Err(match error {
+                    ReadError::Stopped => status::propose(&ProposeError::Stopped, None),
+                    error => status::read(&error),
+                }),
                 // The client learns the reason from its next call. This one may have started the run.
                 _ = &mut refusal => break,
             };

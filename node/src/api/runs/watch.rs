@@ -53,8 +53,8 @@ impl RunWatch {
         loop {
             let next_change = watch.subscribe();
             let freshness = match self.last_sent {
-                None => Freshness::Linear,
-                Some(_) => Freshness::Stale,
+                Some(_) if !partition.replica.is_left_behind() => Freshness::Stale,
+                Some(_) | None => Freshness::Linear,
             };
             let reply = match self.runs.describe(&partition, &self.id, freshness).await {
                 Ok(reply) => reply,

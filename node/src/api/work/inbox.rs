@@ -83,7 +83,7 @@ mod tests {
     fn beat(number: u64) -> FromWorker {
         FromWorker::Beat(v1::Beat {
             number,
-            delayed: false,
+            ..v1::Beat::default()
         })
     }
 

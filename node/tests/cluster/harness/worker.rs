@@ -106,7 +106,7 @@ impl Worker {
         let number = self.beats;
         self.send(From::Beat(v1::Beat {
             number,
-            delayed: false,
+            ..v1::Beat::default()
         }))
         .await;
         number

@@ -1,6 +1,6 @@
-//! Starts an election at once after the process of the leader has died.
+//! Starts an election at once after the process of the leader has died, or if the leader is unfit and does not hand over.
 //!
-//! The follower that notices the death asks the other voters how long their logs are, and tells the one with the longest
+//! The follower that notices this asks the other voters how long their logs are, and tells the one with the longest
 //! to start an election. Both are calls that every release answers: a pre-vote, and a transfer of the leadership.
 
 mod choice;
@@ -23,25 +23,28 @@ use crate::{
 };
 
 impl Consensus {
-    /// Gets another leader elected after the process of `dead` has died, as if that one had transferred its leadership:
-    /// without waiting for its lease. `broken_at` is when the connection to it broke.
+    /// Replaces the leader `dead`, unless it is alive after all. `broken_at` is when the connection to it broke.
     pub(crate) async fn take_over(&self, dead: NodeId, broken_at: Instant) {
-        if self.pulses.is_leader_alive(dead, broken_at).await {
-            return;
+        if !self.pulses.is_leader_alive(dead, broken_at).await {
+            self.replace_leader(dead).await;
         }
+    }
+
+    /// Gets another leader elected, as if `old` had transferred its leadership: without waiting for its lease.
+    pub(crate) async fn replace_leader(&self, old: NodeId) {
         let own = self.own_state().await;
-        let follows_dead = |vote: &CoreVote| vote.committed && vote.leader_id.node_id == dead.0;
-        let Some(dead_vote) = own.map(|own| own.vote).filter(follows_dead) else {
+        let follows_old = |vote: &CoreVote| vote.committed && vote.leader_id.node_id == old.0;
+        let Some(old_vote) = own.map(|own| own.vote).filter(follows_old) else {
             return;
         };
         // Afterwards, the ordinary election timeouts have passed.
         let end = Instant::now() + self.cut_off_after;
         let mut last_choice = None;
         while Instant::now() < end {
-            let Some(voters) = self.ask_voters(dead).await else {
+            let Some(voters) = self.ask_voters(old).await else {
                 return;
             };
-            let choice = choose(dead_vote, &voters, &self.voters());
+            let choice = choose(old_vote, &voters, &self.voters());
             match choice {
                 Choice::Replaced => return,
                 // The same choice means that the call is still on its way.
@@ -51,7 +54,7 @@ impl Consensus {
                 Choice::Elect { .. } | Choice::Wait => {}
             }
             let is_replaced = self.wait_until(self.patience(), |status| {
-                status.leader.is_some() && status.term > dead_vote.leader_id.term
+                status.leader.is_some() && status.term > old_vote.leader_id.term
             });
             if is_replaced.await {
                 return;
@@ -65,7 +68,7 @@ impl Consensus {
     }
 
     /// The voters that answer in time, with this node. `None` if this node does not vote, or its replica has stopped.
-    async fn ask_voters(&self, dead: NodeId) -> Option<Vec<Voter>> {
+    async fn ask_voters(&self, old: NodeId) -> Option<Vec<Voter>> {
         let sets = self.voters();
         let mut others: Vec<NodeId> = sets.iter().flatten().copied().collect();
         if !others.contains(&self.this) {
@@ -73,7 +76,7 @@ impl Consensus {
         }
         others.sort_unstable();
         others.dedup();
-        others.retain(|node| *node != dead && *node != self.this);
+        others.retain(|node| *node != old && *node != self.this);
         let own = self.own_state().await?;
         let asking = others.into_iter().map(|node| self.ask(node, own));
         let mut asking: FuturesUnordered<_> = asking.collect();
@@ -89,7 +92,7 @@ impl Consensus {
                 Ok(None) | Err(_) => break,
             }
         }
-        // Meanwhile, this node may have voted, or have read the last messages of the dead leader.
+        // Meanwhile, this node may have voted, or have read the last messages of the old leader.
         voters[0] = self.own_state().await?;
         Some(voters)
     }
@@ -103,7 +106,8 @@ impl Consensus {
             node: self.this,
             vote,
             last,
-            applied: self.state.applied().0.map_or(0, |id| id.index),
+            applied: self.pulses.applied_here(),
+            is_slow: self.peers.fitness.slowness(self.this).is_some(),
         })
     }
 
@@ -124,6 +128,7 @@ impl Consensus {
             vote: reply.vote,
             last: reply.last_log_id,
             applied,
+            is_slow: self.peers.fitness.slowness(node).is_some(),
         })
     }
 
@@ -144,7 +149,7 @@ impl Consensus {
             term = vote.leader_id.term,
             node = candidate.0,
             accepted,
-            "the process of the leader has died; the follower with the longest log is asked to start an election"
+            "the leader has died or is unfit; the follower with the longest log is asked to start an election"
         );
         accepted
     }

@@ -150,17 +150,22 @@ pub(crate) fn start_worker<W: Worker>(
                 },
                 None => queue.recv().await.map(Some),
             };
+            worker.meter().begin();
             let continues = match next {
                 Some(Some(job)) => {
                     pause(disk_time_ms(&current(), is_log)).await;
-                    if is_log {
-                        wait_while_hanging(Work::WritingLog).await;
-                    }
+                    wait_while_hanging(if is_log {
+                        Work::WritingLog
+                    } else {
+                        Work::Applying
+                    })
+                    .await;
                     worker.run(job, &mut queue)
                 }
                 Some(None) => worker.on_idle(),
-                None => break,
+                None => false,
             };
+            worker.meter().end();
             if !continues {
                 break;
             }
@@ -178,7 +183,7 @@ fn disk_time_ms(platform: &Platform, is_log: bool) -> u64 {
     if platform.happens(disk.stall_permille * 1_000) {
         return platform.below(disk.stall_ms_max + 1);
     }
-    platform.below(disk.sync_ms_max + 1)
+    disk.sync_extra_ms + platform.below(disk.sync_ms_max + 1)
 }
 
 async fn pause(ms: u64) {

@@ -36,6 +36,8 @@ thread_local! {
 pub struct DiskBehaviour {
     /// The longest sync of the log, unless it stalls.
     pub sync_ms_max: u64,
+    /// Each of these syncs takes this much longer.
+    pub sync_extra_ms: u64,
     /// How many of 1,000 syncs stall.
     pub stall_permille: u64,
     pub stall_ms_max: u64,
@@ -50,6 +52,7 @@ pub struct DiskBehaviour {
 impl DiskBehaviour {
     pub const GOOD: Self = Self {
         sync_ms_max: 2,
+        sync_extra_ms: 0,
         stall_permille: 0,
         stall_ms_max: 0,
         apply_ms_max: 0,
@@ -62,6 +65,7 @@ impl DiskBehaviour {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Work {
     WritingLog,
+    Applying,
     /// What follows the switch to the rows of a snapshot, such as reading all of them.
     EndOfInstall,
 }
@@ -138,9 +142,10 @@ pub(crate) fn current() -> Arc<Platform> {
 }
 
 pub(crate) async fn wait_while_hanging(work: Work) {
-    let until_ms = current().hangs_until_ms.lock().get(&work).copied();
-    if let Some(until_ms) = until_ms.filter(|until_ms| *until_ms > now_ms()) {
-        tokio::time::sleep(Duration::from_millis(until_ms - now_ms())).await;
+    let until_ms = || current().hangs_until_ms.lock().get(&work).copied();
+    while let Some(until_ms) = until_ms().filter(|until_ms| *until_ms > now_ms()) {
+        // The hang may be ended early.
+        tokio::time::sleep(Duration::from_millis((until_ms - now_ms()).min(100))).await;
     }
 }
 

@@ -18,6 +18,7 @@ use twox_hash::XxHash3_128;
 use super::{Answer, Call, Shared, ToApply};
 use crate::error::StorageFault;
 use crate::failpoints;
+use crate::fitness::meter::Meter;
 use crate::machine::Machine;
 use crate::platform::rocksdb::{ReadTier, WriteBatch};
 use crate::platform::{JobQueue, Worker};
@@ -59,6 +60,10 @@ pub(super) struct Applier<M: Machine> {
 
 impl<M: Machine> Worker for Applier<M> {
     type Job = Call<M>;
+
+    fn meter(&self) -> &Meter {
+        &self.shared.meter
+    }
 
     fn idle_after(&self) -> Option<Duration> {
         let since = self.recent_since?;

@@ -19,15 +19,17 @@ pub(super) struct Voter {
     pub(super) vote: CoreVote,
     pub(super) last: Option<CoreLogId>,
     pub(super) applied: u64,
+    pub(super) is_slow: bool,
 }
 
 impl Voter {
-    /// The longest log is best. Among equal logs, a voter with much to apply comes last, since it could not lead before
-    /// that is done. Then the lowest id is best, which is also the first to try if it has release 0.2.0.
-    fn fitness(&self) -> impl Ord + use<> {
+    /// The longest log is best. Among equal logs, a slow voter comes last, and so does one with much to apply, since it
+    /// could not lead before that is done. Then the lowest id is best, which is also the first to try if it has
+    /// release 0.2.0.
+    fn rank(&self) -> impl Ord + use<> {
         let last = self.last.map_or(0, |id| id.index);
         let is_ready = last.saturating_sub(self.applied) <= BACKLOG_MAX;
-        (self.last, is_ready, Reverse(self.node))
+        (self.last, !self.is_slow, is_ready, Reverse(self.node))
     }
 }
 
@@ -45,7 +47,7 @@ pub(super) enum Choice {
 pub(super) fn choose(dead: CoreVote, voters: &[Voter], sets: &[BTreeSet<NodeId>]) -> Choice {
     let votes = voters.iter().map(|voter| voter.vote);
     let newest = votes.max_by_key(|vote| (vote.leader_id, vote.committed));
-    let best = voters.iter().max_by_key(|voter| voter.fitness());
+    let best = voters.iter().max_by_key(|voter| voter.rank());
     let (Some(newest), Some(best)) = (newest, best) else {
         return Choice::Wait;
     };
@@ -96,6 +98,7 @@ mod tests {
             vote,
             last: Some(CoreLogId::new(vote.leader_id, last)),
             applied: last,
+            is_slow: false,
         }
     }
 
@@ -136,6 +139,17 @@ mod tests {
         assert_eq!(choose_among(3, &[high, low]), elect(low));
         low.applied -= 1;
         assert_eq!(choose_among(3, &[high, low]), elect(high));
+    }
+
+    #[test]
+    fn a_slow_follower_goes_first_only_with_the_longer_log() {
+        let slow = |last| Voter {
+            is_slow: true,
+            ..follower(2, last)
+        };
+        let quick = follower(3, 900);
+        assert_eq!(choose_among(3, &[slow(900), quick]), elect(quick));
+        assert_eq!(choose_among(3, &[slow(901), quick]), elect(slow(901)));
     }
 
     #[test]
