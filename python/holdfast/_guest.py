@@ -46,6 +46,7 @@ class Guest:
             step=self._on_step,
             renew=self._on_renew,
             stop=self._on_stop,
+            ping=lambda call, _: pipe.answer(call, {"answer": {"blocked_ms": self.watchdog.blocked_ms()}}),
             shutting_down=self._on_shutting_down,
         )
         pipe.ended.add_done_callback(self._on_end)

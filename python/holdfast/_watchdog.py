@@ -8,9 +8,10 @@ import sys
 import threading
 import traceback
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from time import CLOCK_MONOTONIC, clock_gettime
 from types import FrameType
 from typing import NoReturn
@@ -37,6 +38,7 @@ STOP_AFTER_CHECKS = 2
 EXIT_AFTER_CHECKS = 4
 BLOCKED_THREADS_MAX = 32
 EXIT_CODE = 70
+LAST_WORDS_WITHIN_S = 0.5
 
 
 @dataclass(eq=False)
@@ -118,6 +120,11 @@ class Watchdog:
         self._probes: dict[asyncio.AbstractEventLoop, _LoopProbe] = {}
         threading.Thread(target=self._watch, name="holdfast-watchdog", daemon=True).start()
 
+    def blocked_ms(self) -> int:
+        """How long an event loop with steps has stood still."""
+        checks = max((probe.silent_checks for probe in self._probes.values()), default=0)
+        return round(checks * CHECK_EVERY_S * 1000)
+
     def _watch(self) -> None:
         delays_s = deque[float](maxlen=GIL_CHECKS)
         while self._pipe.is_open or self.executions or self.turns:
@@ -155,7 +162,7 @@ class Watchdog:
             if len(self.blocked) >= BLOCKED_THREADS_MAX:
                 _end_process(f"functions block {BLOCKED_THREADS_MAX} threads; that of run {run} {blocked}")
         elif turn.checks == SLOW_AFTER_CHECKS:
-            log.warning("the workflow function of run %s %s", run, blocked)
+            _write_log(partial(log.warning, "the workflow function of run %s %s", run, blocked))
 
     def _check_loops(self, executions: Iterable[Execution]) -> None:
         loops = {execution.loop for execution in executions if execution.loop}
@@ -163,7 +170,7 @@ class Watchdog:
         for loop, probe in self._probes.items():
             probe.check(loop)
             if probe.silent_checks == SLOW_AFTER_CHECKS and (blocker := self._blocker_of(loop)):
-                log.warning("%s", blocker)
+                _write_log(partial(log.warning, "%s", blocker))
 
     def _blocker_of(self, loop: asyncio.AbstractEventLoop) -> str | None:
         """Says what keeps an event loop from its other tasks."""
@@ -213,8 +220,18 @@ def _interrupt(thread: threading.Thread, before_s: float) -> float:
     return used_s
 
 
+def _write_log(write: Callable[[], None], within_s: float = CHECK_EVERY_S) -> None:
+    """The handlers of the program may wait for the same full pipe that blocks its steps."""
+    writer = threading.Thread(target=write, name="holdfast-log", daemon=True)
+    try:
+        writer.start()
+    except RuntimeError:  # the interpreter shuts down, or has no thread left
+        return write()
+    writer.join(within_s)
+
+
 def _end_process(why: str) -> NoReturn:
     """Nothing else ends a thread. The supervisor of the program starts it again."""
-    log.critical("this worker ends, because %s", why)
-    logging.shutdown()
+    _write_log(partial(log.critical, "this worker ends, because %s", why), LAST_WORDS_WITHIN_S)
+    _write_log(logging.shutdown, LAST_WORDS_WITHIN_S)
     os._exit(EXIT_CODE)

@@ -43,7 +43,7 @@ function onFrames(frames: Frame[]): void {
   const passed: Frame[] = [];
   for (const frame of frames) {
     if (frame.call?.ping) {
-      host.send(JSON.stringify({ id: frame.id }));
+      host.send(JSON.stringify({ id: frame.id, answer: { blocked_ms: watchdog.blockedMs } }));
     } else if (frame.call) {
       watchdog.observe(frame);
       passed.push(frame);

@@ -165,6 +165,11 @@ export class Watchdog {
     this.#outlets.send(JSON.stringify({ id, error: { kind: "crashed", message } }));
   }
 
+  /** How long the event loop has stood still. */
+  get blockedMs(): number {
+    return this.#read("isProbed") ? this.#silentChecks * CHECK_EVERY_MS : 0;
+  }
+
   #checkEventLoop(): void {
     if (this.#read("isProbed")) {
       if (++this.#silentChecks === SLOW_AFTER_CHECKS && this.#turn === 0) void this.#interrupt(["warnOfStep"]);
