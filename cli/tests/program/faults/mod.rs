@@ -2,10 +2,13 @@
 //!
 //! `docs/internals/catalogue.md` lists all such cases with their tests.
 
+mod broken_workers;
 mod erasure;
 mod full_disk;
+mod hangs;
 mod input;
 mod outside_jobs;
+mod proxies;
 mod quorum;
 mod recovery;
 mod storage;
@@ -89,6 +92,8 @@ fn worker(kind: &str, client: &Client) -> Worker {
                 Ok(())
             }),
         "chain" => chains::worker(client, Duration::from_millis(30)),
+        "payments" => hangs::worker(client),
+        "exports" => broken_workers::worker(client),
         "films" => outside_jobs::worker(client),
         other => panic!("no worker {other}"),
     }
