@@ -17,6 +17,7 @@ mod failover_limit;
 pub mod fault_windows;
 mod final_states;
 pub mod findings;
+mod health;
 pub mod impact;
 mod journal;
 mod leases;
@@ -277,6 +278,11 @@ const INVARIANTS: &[(&str, &str, Checker)] = &[
         "L8",
         "a step that hangs does not block its run",
         not_recorded,
+    ),
+    (
+        "L9",
+        "readiness and status say what clients experience",
+        health::l9,
     ),
 ];
 

@@ -12,6 +12,7 @@ mod disk;
 mod failpoints;
 mod fault_client;
 mod flood;
+mod hangs;
 mod herd;
 mod hosts;
 mod interrupted_batch;
@@ -53,6 +54,9 @@ pub(crate) use self::process::restore_settings;
 pub(crate) use self::restore::holdfast;
 use self::rolled_back_worker::connect_old_worker;
 pub(crate) use self::spreading::{keep_leaders, verify_that_leaders_spread};
+use holdfast_local::cluster::Hindrance;
+
+use self::hangs::hang;
 use crate::dice::Dice;
 use crate::load::Clients;
 use crate::network::{NetworkKind, missing_for_namespaces};
@@ -98,6 +102,10 @@ pub enum FaultKind {
     DiskFull,
     FsyncError,
     SlowDisk,
+    HangingDisk,
+    HangingState,
+    HangingApi,
+    HangingStderr,
     Cpu,
     Throttle,
     Flood,
@@ -157,6 +165,10 @@ pub const FAULTS: &[(FaultKind, &str, &str)] = &[
     (FaultKind::DiskFull, "disk-full", "the disk of a node is full for some time"),
     (FaultKind::FsyncError, "fsync-error", "a sync of a node fails: the node must end"),
     (FaultKind::SlowDisk, "slow-disk", "each sync of a node takes 150 ms longer"),
+    (FaultKind::HangingDisk, "hanging-disk", "the sync of the log of a node does not return for 30 s"),
+    (FaultKind::HangingState, "hanging-state", "a node stops applying entries for 30 s, while its log works"),
+    (FaultKind::HangingApi, "hanging-api", "a node answers no client and no worker for 30 s, but still the other nodes"),
+    (FaultKind::HangingStderr, "hanging-stderr", "the standard error of a node takes no lines for 30 s"),
     (FaultKind::Cpu, "cpu", "a node gets only 5 % of one processor"),
     (FaultKind::Throttle, "throttle", "nodes and workers get 10 to 50 ms of processor time in each 100 ms, as with a container's CPU limit"),
     (FaultKind::Flood, "flood", "one tenant starts 400 runs as fast as it can: all of them must complete"),
@@ -280,7 +292,16 @@ impl FaultKind {
             Self::DiskFull if !rustix::process::geteuid().is_root() => {
                 Some("needs root, to mount a small file system")
             }
-            Self::FsyncError | Self::SlowDisk if !disk::has_strace() => Some("needs strace"),
+            Self::FsyncError
+            | Self::SlowDisk
+            | Self::HangingDisk
+            | Self::HangingState
+            | Self::HangingApi
+            | Self::HangingStderr
+                if !disk::has_strace() =>
+            {
+                Some("needs strace")
+            }
             _ if (self.is_link_fault() || self == Self::Truncate)
                 && !Path::new("/proc/net/tcp").exists() =>
             {
@@ -513,6 +534,10 @@ async fn inject(kind: FaultKind, testbed: &Arc<Testbed>, clients: &Arc<Clients>,
         FaultKind::DiskFull => disk::fill(testbed, fault, dice).await,
         FaultKind::FsyncError => disk::fail_sync(testbed, fault, dice).await,
         FaultKind::SlowDisk => disk::slow_down(testbed, fault, dice).await,
+        FaultKind::HangingDisk => hang(testbed, fault, dice, Hindrance::HangingDisk).await,
+        FaultKind::HangingState => hang(testbed, fault, dice, Hindrance::HangingState).await,
+        FaultKind::HangingApi => hang(testbed, fault, dice, Hindrance::HangingApi).await,
+        FaultKind::HangingStderr => hang(testbed, fault, dice, Hindrance::HangingStderr).await,
         FaultKind::RestoredCopy => operator::restore_copy(testbed, fault, dice).await,
         FaultKind::NeedlessRecovery => operator::recover_needlessly(testbed, fault, dice).await,
         FaultKind::RemoveWhileDown => remove_while_down(testbed, fault, clients, dice).await,

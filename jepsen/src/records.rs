@@ -9,6 +9,7 @@
 mod applied;
 mod entities;
 mod events;
+mod health;
 
 use std::collections::BTreeMap;
 
@@ -19,6 +20,7 @@ pub use self::entities::{
     Piece, ReadBatch, ReadResult, RequestAction, RequestAnswer, RequestCall, StreamRead,
 };
 pub use self::events::{EventAnswer, EventCall, EventRule};
+pub use health::{HEALTH, HealthSample};
 
 /// Operations of clients: an [`Op`] per line, written when the operation has returned or timed out.
 pub const HISTORY: &str = "history.jsonl";

@@ -17,7 +17,7 @@ pub enum Reach {
     Handover,
     /// A node leaves or joins. If it was a leader, another one takes over.
     Node,
-    /// A node lives, but no other node hears from it. If it was a leader, another one takes over.
+    /// A node lives, but a part of it hangs, or no other node hears from it. If it was a leader, another one takes over.
     SilentNode,
     /// A node works badly. It may stay the leader, and then its group works badly as well.
     HamperedNode,
@@ -69,7 +69,7 @@ fn impact_of(kind: FaultKind) -> (Reach, Process) {
     use FaultKind as F;
     match kind {
         F::InterruptedBatch | F::UnsharedFolder | F::WrongPayload | F::Restore | F::Deploy | F::Schedule
-        | F::Clocks => (Reach::Nothing, Process::Lives),
+        | F::Clocks | F::HangingStderr => (Reach::Nothing, Process::Lives),
         F::KillWorker | F::KillHost | F::KillGuest | F::PauseWorker | F::CutWorkers | F::MixedWorkers
         | F::RolledBackWorker => (Reach::Workers, Process::Lives),
         F::Throttle | F::Flood => (Reach::Speed, Process::Lives),
@@ -79,7 +79,7 @@ fn impact_of(kind: FaultKind) -> (Reach, Process) {
         | F::RestoredCopy | F::NeedlessRecovery | F::RemoveWhileDown | F::ChangedSetting
         | F::MixedCluster => (Reach::Node, Process::Ends),
         F::Membership | F::Clock | F::FsyncError => (Reach::Node, Process::MayEnd),
-        F::Pause | F::Partition => (Reach::SilentNode, Process::Lives),
+        F::Pause | F::Partition | F::HangingDisk | F::HangingState | F::HangingApi => (Reach::SilentNode, Process::Lives),
         F::OneWay | F::Deaf | F::Ring | F::Flap | F::SlowNet | F::Reset | F::Truncate | F::Loss | F::Duplicate
         | F::HalfOpen | F::SlowDisk | F::Cpu => (Reach::HamperedNode, Process::Lives),
         F::DiskFull | F::Oom => (Reach::HamperedNode, Process::MayEnd),

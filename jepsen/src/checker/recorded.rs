@@ -11,9 +11,9 @@ use serde::de::DeserializeOwned;
 
 use crate::checker::status::GroupStatus;
 use crate::records::{
-    AppliedEntry, AttemptEvent, EFFECTS, EVENTS, Effect, EventCall, Fault, FinalRun, HISTORY,
-    JOURNAL_PREFIX, NEMESIS, Op, PROOF, ProofPlan, READS, REQUESTS, RESTORED, RequestCall,
-    RestoredBackup, SETUP, Setup, StreamRead, TAP_PREFIX, WORKERS_PREFIX,
+    AppliedEntry, AttemptEvent, EFFECTS, EVENTS, Effect, EventCall, Fault, FinalRun, HEALTH,
+    HISTORY, HealthSample, JOURNAL_PREFIX, NEMESIS, Op, PROOF, ProofPlan, READS, REQUESTS,
+    RESTORED, RequestCall, RestoredBackup, SETUP, Setup, StreamRead, TAP_PREFIX, WORKERS_PREFIX,
 };
 
 /// The status of all groups on all nodes, once a second: CSV with a header.
@@ -43,6 +43,8 @@ pub struct Records {
     pub restored: Vec<RestoredBackup>,
     /// The reports in time order; empty if the file does not exist.
     pub groups: Vec<GroupStatus>,
+    /// In time order; empty if the file does not exist.
+    pub health: Vec<HealthSample>,
     /// Only `jepsen prove` writes one.
     pub proof: Option<ProofPlan>,
     /// Files that are missing and lines that cannot be parsed.
@@ -103,6 +105,7 @@ impl Records {
             EFFECTS => self.effects = json_lines(&path, name, problems),
             NEMESIS => self.faults = json_lines(&path, name, problems),
             RESTORED => self.restored = json_lines(&path, name, problems),
+            HEALTH => self.health = json_lines(&path, name, problems),
             GROUPS => self.groups = group_statuses(&path, name, problems),
             _ => {
                 if let Some(node) = node(TAP_PREFIX) {

@@ -32,7 +32,7 @@ impl Doctor {
             "strace",
             yes_or(
                 succeeds("strace", "-V"),
-                "no; fsync-error and slow-disk are unavailable",
+                "no; fsync-error, slow-disk and the hangs are unavailable",
             ),
         );
         print_support("netns", network::missing_for_namespaces(), "--net netns");

@@ -8,17 +8,18 @@ use std::io::{self, Write as _};
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rustix::fs::statvfs;
 
+use super::hangs;
 use super::process::{ExitPermission, restart};
 use super::targets::{reserve, reserve_node};
 use crate::clock::monotonic_ns;
 use crate::dice::Dice;
 use crate::records::FaultStatus::{Healed, Indeterminate, Installed, Skipped, Unrepaired};
-use crate::run::{Injection, Member, Testbed};
-use holdfast_local::cluster::{Process, ProcessSpec};
+use crate::run::{Injection, Testbed};
+use holdfast_local::cluster::{Hindrance, Strace};
 
 /// How often a node whose disk fails is a leader.
 const LEADER_PERCENT: u64 = 50;
@@ -31,9 +32,6 @@ const CHUNK_BYTES: u64 = 1 << 20;
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A process that is ending needs this time at most.
 const EXIT_TIME: Duration = Duration::from_millis(500);
-const ATTACH_TIMEOUT: Duration = Duration::from_secs(5);
-const DETACH_TIMEOUT: Duration = Duration::from_secs(5);
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(super) fn has_strace() -> bool {
     let output = Command::new("strace").arg("-V").output();
@@ -96,42 +94,6 @@ fn fill_disk(disk: &Path, file: &Path) -> io::Result<u64> {
     Ok(after.f_bavail * 100 / after.f_blocks.max(1))
 }
 
-/// Attaches strace to a node, with an injection into its syncs.
-async fn inject(testbed: &Testbed, member: &Member, injection: &str) -> Result<Process, String> {
-    let pid = member.process.pid().ok_or("the process has ended")?;
-    let log = testbed.store.path(&format!("strace.{}.log", member.name));
-    let spec = ProcessSpec::new("strace", "strace", log)
-        .args(["-f", "-qq", "-o", "/dev/null", "-p", &pid.to_string()])
-        .args(["-e", "trace=fsync,fdatasync"])
-        .args(["-e", injection]);
-    let strace = Process::start(spec).map_err(|cause| cause.to_string())?;
-    let deadline = Instant::now() + ATTACH_TIMEOUT;
-    while !is_traced(pid) {
-        if Instant::now() > deadline || !strace.is_running() {
-            return Err(format!("strace did not attach: {}", strace.log_tail(2)));
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-    Ok(strace)
-}
-
-/// Whether every thread of a process is traced.
-fn is_traced(pid: u32) -> bool {
-    let Ok(threads) = fs::read_dir(format!("/proc/{pid}/task")) else {
-        return false;
-    };
-    threads.flatten().all(|thread| {
-        let status = fs::read_to_string(thread.path().join("status")).unwrap_or_default();
-        let tracer = status.lines().find(|line| line.starts_with("TracerPid:"));
-        tracer.is_some_and(|line| !line.ends_with("\t0"))
-    })
-}
-
-/// Stops strace, which releases the node. If strace has to be killed, the kernel does that.
-async fn detach(strace: &Process) {
-    let _ = strace.stop(DETACH_TIMEOUT).await;
-}
-
 pub(super) async fn fail_sync(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
     let node = reserve_node(testbed, dice, fault, LEADER_PERCENT).await;
     let Some((member, _, _reservation)) = node else {
@@ -139,21 +101,19 @@ pub(super) async fn fail_sync(testbed: &Arc<Testbed>, fault: &Injection, dice: &
     };
     let targets = [member.name.as_str()];
     let _permission = ExitPermission::grant(&member);
-    // strace counts calls per thread. All calls but the first fail, so that no thread can continue to sync.
-    let injection = "inject=fsync,fdatasync:error=EIO:when=2+";
     let t = monotonic_ns();
-    let strace = match inject(testbed, &member, injection).await {
+    let strace = match Strace::attach(&member.process, Hindrance::FailingSyncs).await {
         Ok(strace) => Some(strace),
         // The node may have ended before strace was seen attached.
         Err(_) if member.process.wait_exit(EXIT_TIME).await.is_ok() => None,
         Err(error) => {
-            fault.record(&targets, Skipped, &error);
+            fault.record(&targets, Skipped, &error.to_string());
             return;
         }
     };
     let ended = member.process.wait_exit(EXIT_TIMEOUT).await;
     if let Some(strace) = strace {
-        detach(&strace).await;
+        drop(strace.detach().await); // The node has ended, or is killed below.
     }
     match ended {
         Ok(status) => {
@@ -170,26 +130,7 @@ pub(super) async fn fail_sync(testbed: &Arc<Testbed>, fault: &Injection, dice: &
 }
 
 pub(super) async fn slow_down(testbed: &Arc<Testbed>, fault: &Injection, dice: &mut Dice) {
-    let node = reserve_node(testbed, dice, fault, LEADER_PERCENT).await;
-    let Some((member, _, _reservation)) = node else {
-        return;
-    };
-    let targets = [member.name.as_str()];
     let time = random_time(dice);
-    let injection = "inject=fsync,fdatasync:delay_enter=150000";
-    let t = monotonic_ns();
-    let strace = match inject(testbed, &member, injection).await {
-        Ok(strace) => strace,
-        Err(error) => {
-            fault.record(&targets, Skipped, &error);
-            return;
-        }
-    };
-    let note = "each sync takes 150 ms longer";
-    fault.record_at(t, &targets, Installed, note);
-    testbed.sleep_in_fault_phase(time).await;
-    detach(&strace).await;
-    let is_traced = member.process.pid().is_some_and(is_traced);
-    let status = if is_traced { Unrepaired } else { Healed };
-    fault.record(&targets, status, "");
+    let slow = Hindrance::SlowSyncs(Duration::from_millis(150));
+    hangs::hinder(testbed, fault, dice, slow, time).await;
 }

@@ -176,7 +176,7 @@ mod tests {
             let Requirement { name, count } = text.parse().unwrap();
             assert_eq!((name.as_str(), count), expected);
         }
-        for invalid in ["kill=2", "kil>=2", "L9", "L1>=many", ""] {
+        for invalid in ["kill=2", "kil>=2", "L99", "L1>=many", ""] {
             assert!(invalid.parse::<Requirement>().is_err(), "{invalid}");
         }
     }

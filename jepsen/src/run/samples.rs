@@ -8,10 +8,12 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use holdfast_local::procfs::Stat;
+use holdfast_proto::v1::ClusterStatusReply;
 use tokio::io::AsyncWriteExt as _;
 
-use super::Testbed;
+use super::{Member, Testbed};
 use crate::clock::monotonic_ns;
+use crate::records::{HEALTH, HealthSample};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const STATUS_TIMEOUT: Duration = Duration::from_millis(800);
@@ -26,6 +28,7 @@ pub(super) async fn sample(testbed: Arc<Testbed>) -> io::Result<()> {
     let mut cpu_file = create("cpu.csv").await?;
     let mut memory_file = create("rss.csv").await?;
     let mut groups_file = create("groups.csv").await?;
+    let mut health_file = create(HEALTH).await?;
     cpu_file.write_all(b"t,process,cpu_ms\n").await?;
     memory_file.write_all(b"t,process,rss_kib\n").await?;
     groups_file
@@ -37,8 +40,14 @@ pub(super) async fn sample(testbed: Arc<Testbed>) -> io::Result<()> {
         let (cpu, memory) = process_rows(&testbed);
         cpu_file.write_all(cpu.as_bytes()).await?;
         memory_file.write_all(memory.as_bytes()).await?;
-        let groups = group_rows(&testbed).await;
-        groups_file.write_all(groups.as_bytes()).await?;
+        let answers = join_all(testbed.members().iter().map(|member| ask(member))).await;
+        groups_file
+            .write_all(group_rows(&testbed, &answers).as_bytes())
+            .await?;
+        for answer in &answers {
+            let line = serde_json::to_string(&answer.health())? + "\n";
+            health_file.write_all(line.as_bytes()).await?;
+        }
     }
 }
 
@@ -82,17 +91,47 @@ fn usage_of(pid: u32) -> Option<(u128, u64)> {
     Some((Stat::of(pid)?.cpu_time.as_millis(), pages * PAGE_KIB))
 }
 
-async fn group_rows(testbed: &Testbed) -> String {
-    let members = testbed.members();
-    let replies = members
-        .iter()
-        .map(|member| member.client.status(STATUS_TIMEOUT));
-    let replies = join_all(replies).await;
+struct Answer {
+    node: String,
+    is_ready: bool,
+    status: Option<ClusterStatusReply>,
+}
+
+async fn ask(member: &Member) -> Answer {
+    let readiness = tokio::time::timeout(STATUS_TIMEOUT, member.answers_ok("/readyz"));
+    let (readiness, status) = tokio::join!(readiness, member.client.status(STATUS_TIMEOUT));
+    Answer {
+        node: member.name.clone(),
+        is_ready: readiness == Ok(true),
+        status: status.into_iter().next(),
+    }
+}
+
+impl Answer {
+    fn health(&self) -> HealthSample {
+        let nodes = self.status.iter().flat_map(|status| &status.nodes);
+        let slow = nodes
+            .filter(|node| node.slowness.is_some())
+            .map(|node| node.node);
+        let groups = self.status.iter().flat_map(|status| &status.groups);
+        let down = groups
+            .flat_map(|group| &group.replicas)
+            .filter(|replica| replica.up == Some(false));
+        HealthSample {
+            t: monotonic_ns(),
+            node: self.node.clone(),
+            is_ready: self.is_ready,
+            may_fail: self.status.as_ref().map(|status| status.may_fail),
+            troubled: slow.chain(down.map(|replica| replica.node)).collect(),
+        }
+    }
+}
+
+fn group_rows(testbed: &Testbed, answers: &[Answer]) -> String {
     let (t, mut rows) = (monotonic_ns(), String::new());
-    for (member, status) in members.iter().zip(replies) {
-        let node = &member.name;
+    for Answer { node, status, .. } in answers {
         // A node that is down or paused has no row.
-        for state in status.map(|status| status.groups).unwrap_or_default() {
+        for state in status.iter().flat_map(|status| &status.groups) {
             let without_wake_source = state.runs_without_wake_source;
             let _ = writeln!(
                 rows,

@@ -24,6 +24,8 @@ mod disk_faults;
 #[cfg(all(feature = "sim-cluster", holdfast_sim))]
 mod faults;
 #[cfg(all(feature = "sim-cluster", holdfast_sim))]
+mod lasting_faults;
+#[cfg(all(feature = "sim-cluster", holdfast_sim))]
 mod liveness;
 #[cfg(all(feature = "sim-cluster", holdfast_sim))]
 mod node;

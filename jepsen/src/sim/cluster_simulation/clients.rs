@@ -302,7 +302,20 @@ impl Clients {
     pub fn start_run(&mut self, nodes: &[Node]) -> Option<u64> {
         let run = self.runs.len() as u64;
         let group = group_of(run, self.partitions);
-        let leader = nodes.iter().find(|node| is_leader(node, group))?;
+        // A leader that is cut off does not know of its successor.
+        let term = |node: &&Node| {
+            let partition = node
+                .process
+                .as_ref()?
+                .parts
+                .partitions
+                .get(holdfast_scheduler::ids::PartitionId(group))?;
+            Some(partition.replica.watch_leader().borrow().term)
+        };
+        let leader = nodes
+            .iter()
+            .filter(|node| is_leader(node, group))
+            .max_by_key(term)?;
         self.runs.entry(run).or_default();
         self.send(leader, group, Request::Start(run));
         Some(run)

@@ -37,6 +37,9 @@ impl World {
         self.wait_until_all_runs_end();
         self.remove_damaged_node();
         self.start_last_runs();
+        if self.has_random_faults {
+            self.demand_progress_of_majority();
+        }
         self.wait_until_all_runs_end();
         self.judged.requests = self.clients.answered;
         let mut problems = self.clients.find_lost_runs(&self.nodes);
@@ -138,7 +141,11 @@ impl World {
                     .hang(Work::WritingLog, LAST_RUN_TIME_LIMIT_MS + 100);
             }
         }
-        for _ in 0..LAST_RUNS {
+        self.start_runs_in_turn(LAST_RUNS, "L3", "there are no faults");
+    }
+
+    pub(super) fn start_runs_in_turn(&mut self, count: u64, invariant: &str, situation: &str) {
+        for _ in 0..count {
             if !self.is_valid() {
                 return;
             }
@@ -151,7 +158,7 @@ impl World {
             while !self.clients.is_acknowledged(run) && self.is_valid() {
                 if sim::now_ms() >= end_ms {
                     self.checks.add_violation(format!(
-                        "L3: the start of run r{run} is not acknowledged within {LAST_RUN_TIME_LIMIT_MS} ms, although there are no faults"
+                        "{invariant}: the start of run r{run} is not acknowledged within {LAST_RUN_TIME_LIMIT_MS} ms, although {situation}"
                     ));
                     return;
                 }

@@ -255,6 +255,7 @@ fn settings(node: &Node, plan: &Plan) -> Settings {
         node: NodeId(node.id),
         folder: node.folder.clone(),
         profile: plan.profile,
+        lease_term: Duration::from_millis(LEASE_TERM_MS),
         takeover: plan.takeover,
         log_retention: plan.keep,
         sync: Durability::Synced,

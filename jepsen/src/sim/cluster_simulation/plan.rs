@@ -103,6 +103,7 @@ fn draw_profile(rng: &mut Dice) -> Profile {
 fn draw_disk_behaviour(rng: &mut Dice, faults: Faults) -> DiskBehaviour {
     DiskBehaviour {
         sync_ms_max: rng.between(0, 12),
+        sync_extra_ms: 0,
         stall_permille: if faults.slow_disk {
             rng.between(1, 20)
         } else {

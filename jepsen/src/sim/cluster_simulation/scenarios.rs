@@ -7,6 +7,7 @@ mod guards;
 mod hanging_disk;
 mod slow_leader;
 mod takeover;
+mod unfit_nodes;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -50,6 +51,9 @@ pub const NAMES: &[&str] = &[
     "second-snapshot-during-an-install",
     "disk-hangs-during-a-vote",
     "late-transfer",
+    "unfit-leader",
+    "all-disks-are-slow",
+    "each-leader-is-slow",
 ];
 
 #[derive(Debug, Clone, Copy)]
@@ -87,6 +91,10 @@ impl Scenario {
             | "late-transfer"
             | "one-disk-hangs" => {
                 plan.keep = LogRetention::default();
+            }
+            "unfit-leader" | "all-disks-are-slow" | "each-leader-is-slow" => {
+                plan.keep = LogRetention::default();
+                plan.request_interval_ms = 100;
             }
             "install-during-membership-change" => {
                 plan.keep = LogRetention {
@@ -141,6 +149,9 @@ impl Scenario {
             }
             "disk-hangs-during-a-vote" => play(world, guards::disk_hangs_during_a_vote),
             "late-transfer" => play(world, guards::late_transfer),
+            "unfit-leader" => play(world, unfit_nodes::leader_is_replaced),
+            "all-disks-are-slow" => play(world, unfit_nodes::all_disks_are_slow),
+            "each-leader-is-slow" => play(world, unfit_nodes::each_leader_is_slow),
             _ => world.run_for(5_000),
         }
     }

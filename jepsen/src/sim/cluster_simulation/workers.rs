@@ -102,7 +102,7 @@ async fn run_worker_process(
             biased;
             _ = timer.tick() => {
                 heartbeats += 1;
-                let heartbeat = Heartbeat::Stream { session, number: heartbeats, is_delayed: false };
+                let heartbeat = Heartbeat::Stream { session, number: heartbeats, is_delayed: false, is_stalled: false };
                 is_open = partition.heartbeats.send(heartbeat).await.is_ok();
             }
             message = queue.recv() => match message {

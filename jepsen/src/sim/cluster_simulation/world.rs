@@ -40,6 +40,8 @@ pub struct World {
     pub judged: Judged,
     /// Whether clients send requests by themselves.
     pub has_load: bool,
+    /// False in a scenario.
+    pub has_random_faults: bool,
 }
 
 pub fn run(options: &SeedOptions) -> Result<SeedResult, String> {
@@ -120,6 +122,7 @@ impl World {
             bug,
             judged: Judged::default(),
             has_load: false,
+            has_random_faults: false,
         }
     }
 
@@ -128,6 +131,7 @@ impl World {
             return;
         }
         self.has_load = true;
+        self.has_random_faults = scenario.is_none();
         match scenario {
             Some(scenario) => scenario.play(self),
             None => {

@@ -9,6 +9,7 @@ mod fault_windows;
 mod folders;
 mod generated_runs;
 mod generator;
+mod health;
 mod linearize;
 mod mutations;
 mod mutations_of_cluster;

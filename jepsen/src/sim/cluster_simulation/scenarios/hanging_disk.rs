@@ -1,7 +1,7 @@
 //! Scenarios in which the disk of a follower hangs, while its process and its network work.
 
-use holdfast_raft::NodeId;
 use holdfast_raft::platform::sim::Work;
+use holdfast_raft::{NodeId, Slowness};
 
 use super::{
     CUT, Outcome, acknowledges, ensure, hang, leader, others, pause_load, replica, set_both_ways,
@@ -42,17 +42,26 @@ pub(super) fn on_one_follower(world: &mut World) -> Outcome {
     Ok(())
 }
 
-/// The leader can commit nothing. It has to know this, so that it refuses requests and reports that it has no quorum.
+/// The leader can commit nothing. It keeps confirming the leases of its workers, and knows that both followers stand still.
 pub(super) fn on_both_followers(world: &mut World) -> Outcome {
     let leader = leader(world)?;
     for follower in others(world, leader) {
         hang(world, follower, Work::WritingLog, HANG_MS)?;
     }
-    world.run_for(2_000);
-    let has_quorum = world.run_until(HANG_MS - 3_000, |world| {
-        is_cut_off(world, leader) != Ok(true)
+    let has_given_up = world.run_until(HANG_MS - 500, |world| {
+        is_cut_off(world, leader) != Ok(false)
     });
-    ensure(!has_quorum, "followers whose disks hang count as a quorum")?;
+    ensure(
+        !has_given_up,
+        "the leader has given up, although no other node would do better",
+    )?;
+    for follower in others(world, leader) {
+        let slowness = replica(world, leader)?.slowness(NodeId(world.nodes[follower].id));
+        ensure(
+            slowness.is_some_and(Slowness::is_stalled),
+            "a follower whose disk hangs counts for the quorum of the status",
+        )?;
+    }
     ensure(
         acknowledges(world, 20, 6_000),
         "L3: no requests are served although the disks work again",
