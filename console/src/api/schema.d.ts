@@ -2597,6 +2597,8 @@ export interface components {
             reachable: boolean;
             /** @description Data centre or zone of the node, also while it is down. `null` if it names none. */
             site: string | null;
+            /** @description What is slow on the node: `log`, `state`, `network`, `scheduling` or `api`. `null` if nothing is. */
+            slow_stage: string | null;
             /** @description Holdfast version. */
             version: string | null;
             voter: boolean;
@@ -3955,7 +3957,7 @@ export interface components {
          * @description What a warning is about. Later releases may add kinds.
          * @enum {string}
          */
-        WarningKind: "no_quorum" | "node_down" | "replica_stopped" | "joining_node_silent" | "disk_full" | "backup_failing" | "log_held" | "cluster_clock" | "node_clock" | "timings" | "site_majority" | "no_site" | "preferred_site" | "no_worker" | "level_held" | "no_backup";
+        WarningKind: "no_quorum" | "node_down" | "replica_stopped" | "joining_node_silent" | "disk_full" | "backup_failing" | "log_held" | "cluster_clock" | "node_clock" | "timings" | "site_majority" | "no_site" | "preferred_site" | "no_worker" | "level_held" | "no_backup" | "no_leader" | "node_slow" | "replicas_disagree" | "follower_lags" | "leader_changes" | "slow_sync" | "log_lines_dropped" | "certificate_expires" | "key_expires" | "backup_old" | "leader_outside_site" | "worker_trouble";
         /** @description The result of withdrawing the queued requests with one name. */
         WithdrawnRequests: {
             /**
@@ -3978,6 +3980,13 @@ export interface components {
             capacity: number | null;
             /** @description Whether the worker is connected to the leader. */
             connected: boolean;
+            /**
+             * @description Its attempts in this partition that have failed with a retryable error, a panic or a timeout. `null` if the leader has a
+             *     release before 0.5.0.
+             */
+            failed_attempts: string | null;
+            /** @description Whether its attempts keep failing, while those of another worker for the same work do not. It gets less work. */
+            failing: boolean;
             /** @description ID of the node that forwards the stream of the worker to the leader. `null` if there is none, or if the leader has a release before 0.4.0. */
             forwarded_by: string | null;
             /**
@@ -4021,6 +4030,8 @@ export interface components {
              * @description Steps from the queue that the worker executes at the same time. The steps of its own runs do not count.
              */
             slots: number;
+            /** @description Whether its steps cannot run, for example because its event loop is blocked. New work goes to other workers. */
+            stalled: boolean;
             /** @description Steps that the worker can execute. */
             steps: string[];
             /** @description Workflows that the worker can execute. */

@@ -14,6 +14,8 @@ export function useCluster() {
 export function NodeStatus({ node }: { node: Node }) {
   const problem = node.failure ? 'Replica stopped' : !node.reachable && 'Unreachable';
   if (problem) return <Badge icon="cross" tone="error" label={problem} />;
+  if (node.slow_stage)
+    return <Badge icon="alert" tone="attention" label={node.leads.length ? 'Slow leader' : 'Slow'} />;
   if (node.leads.length) return <Badge icon="play" tone="active" label="Leader" />;
   return <Badge label={node.voter ? 'Follower' : 'Learner'} />;
 }

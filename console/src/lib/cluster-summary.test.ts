@@ -11,6 +11,15 @@ test('a node that answers, but whose replica has stopped, counts as down', () =>
   expect(clusterSummary(cluster, nodes)).toBe('Degraded: 1 of 2 nodes up, n2 down, n1 is leader');
 });
 
+test('a cluster with a slow node is not called healthy', () => {
+  const cluster = { groups: [{ leader: '1' }] } as Cluster;
+  const nodes = [
+    { node: '1', voter: true, reachable: true, slow_stage: null },
+    { node: '2', voter: true, reachable: true, slow_stage: 'log' },
+  ] as Node[];
+  expect(clusterSummary(cluster, nodes)).toBe('Degraded: 2 of 2 nodes up, n2 slow, n1 is leader');
+});
+
 test('a lost majority is not called an election, and learners do not count', () => {
   const cluster = { groups: [{ leader: null }] } as Cluster;
   const nodes = [

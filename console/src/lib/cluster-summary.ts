@@ -2,9 +2,12 @@
 import type { Cluster, ClusterWarning, Node, Partition } from '../api/types';
 import { listOf, plural, toNumber } from './text';
 
-/** The data of the demo is thrown away, so it needs no backup. Nodes of earlier releases have no warnings. */
+/** The data of the demo is thrown away, and its leaders are killed on purpose. */
+const EXPECTED_IN_DEMO = ['no_backup', 'leader_changes'];
+
+/** Nodes of earlier releases have no warnings. */
 export function warningsOf({ warnings = [], demo }: Cluster): ClusterWarning[] {
-  return warnings.filter(({ kind }) => !(demo && kind === 'no_backup'));
+  return warnings.filter(({ kind }) => !(demo && EXPECTED_IN_DEMO.includes(kind)));
 }
 
 export function clusterSummary(cluster: Cluster, nodes: Node[]): string {
@@ -18,6 +21,8 @@ export function clusterSummary(cluster: Cluster, nodes: Node[]): string {
   const up = `${nodes.length - down.length} of ${nodes.length} nodes up`;
   const leading = `${listOf(leaders)} ${leaders.length === 1 ? 'is leader' : 'are leaders'}`;
   if (down.length) return `Degraded: ${up}, ${listOf(down)} down, ${leading}`;
+  const slow = nodes.filter((node) => node.slow_stage).map((node) => `n${node.node}`);
+  if (slow.length) return `Degraded: ${up}, ${listOf(slow)} slow, ${leading}`;
   const warnings = warningsOf(cluster).length;
   return `${warnings ? plural(warnings, 'warning') : 'Healthy'}: ${up}, ${leading}`;
 }

@@ -88,6 +88,9 @@ const WORKER_COLUMNS: Column<Worker>[] = [
     cell: (worker) => (
       <>
         <CurrentWork worker={worker} />
+        {Number(worker.failed_attempts) > 0 && (
+          <p class="faint">{plural(Number(worker.failed_attempts), 'failed attempt')}</p>
+        )}
         {worker.connected && !worker.leaving && permits('admin') && <DrainButton worker={worker} />}
       </>
     ),
@@ -154,6 +157,8 @@ function summaryOf(workers: Worker[], queues: Queue[]): string {
 function WorkerStatus({ worker }: { worker: Worker }) {
   if (worker.leaving) return <Badge icon="pause" tone="neutral" label="Draining" />;
   if (!worker.connected) return <Badge icon="alert" tone="error" label="Disconnected" />;
+  if (worker.stalled) return <Badge icon="alert" tone="error" label="Stalled" />;
+  if (worker.failing) return <Badge icon="alert" tone="error" label="Failing" />;
   return <Badge label="Connected" />;
 }
 
