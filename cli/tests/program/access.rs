@@ -42,7 +42,7 @@ fn worker_process() {
     });
 }
 
-fn call_with(test: &TestCluster, key: &str, line: &str) -> CommandOutput {
+pub fn call_with(test: &TestCluster, key: &str, line: &str) -> CommandOutput {
     let args: Vec<&str> = line.split(' ').collect();
     let mut command = test.holdfast(&args);
     CommandOutput::of(&command.env("HOLDFAST_KEY", key).output().unwrap())

@@ -1,5 +1,8 @@
 //! A node of which one part hangs or crawls stops no work, pauses no payment, and is not called healthy.
 
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod outages;
+
 use std::{path::PathBuf, process::Stdio};
 
 use holdfast::{Client, Cx, Run, Step, StepCx, Worker, Workflow, wire};
@@ -36,6 +39,7 @@ pub(super) fn worker(client: &Client) -> Worker {
 struct Shop {
     test: TestCluster,
     leader: u16,
+    key: Option<String>,
     payment: Run<()>,
     _worker: Process,
 }
@@ -44,26 +48,39 @@ fn failpoints_of(test: &TestCluster, node: u16) -> PathBuf {
     test.folder().join(format!("failpoints.n{node}"))
 }
 
+async fn start_cluster(options: ClusterOptions<'_>) -> TestCluster {
+    let env = &[options.env, &[LEASE_TERM]].concat();
+    TestCluster::start(ClusterOptions { env, ..options }).await
+}
+
+#[derive(PartialEq)]
+enum Access {
+    Open,
+    WithKeys,
+}
+
 impl Shop {
     async fn open() -> Self {
-        Self::with(ClusterOptions::default(), |_| None).await
+        Self::with(ClusterOptions::default(), Access::Open).await
     }
 
-    async fn with(
-        options: ClusterOptions<'_>,
-        create_key: fn(&TestCluster) -> Option<String>,
+    async fn with(options: ClusterOptions<'_>, access: Access) -> Self {
+        Self::in_cluster(start_cluster(options).await, access, &[]).await
+    }
+
+    /// Restarts all nodes.
+    async fn in_cluster(
+        mut test: TestCluster,
+        access: Access,
+        worker_env: &[(&str, &str)],
     ) -> Self {
-        let mut test = TestCluster::start(ClusterOptions {
-            env: &[LEASE_TERM],
-            ..options
-        })
-        .await;
         for id in test.cluster.ids() {
             let file = failpoints_of(&test, id).display().to_string();
             restart_with(&test.cluster, id, "HOLDFAST_FAILPOINTS_FILE", &file);
         }
         test.cluster.wait_ready(TIMEOUT).await.unwrap();
-        let key = create_key(&test);
+        let key = (access == Access::WithKeys)
+            .then(|| crate::access::create(&test, "", "root --role admin"));
         if let Some(key) = &key {
             test.client = Client::builder()
                 .endpoints(&test.endpoints())
@@ -72,7 +89,8 @@ impl Shop {
                 .await
                 .unwrap();
         }
-        let env = Vec::from_iter(key.as_deref().map(|key| ("HOLDFAST_KEY", key)));
+        let mut env = worker_env.to_vec();
+        env.extend(key.as_deref().map(|key| ("HOLDFAST_KEY", key)));
         let worker = test.worker_with_env("payments", "payments", &env);
         test.wait_served("payment", 1).await;
         test.set_mark("at-once");
@@ -86,6 +104,7 @@ impl Shop {
         Self {
             test,
             leader,
+            key,
             payment,
             _worker: worker,
         }
@@ -168,10 +187,7 @@ async fn a_leader_whose_disk_hangs_is_replaced_also_with_keys_and_three_partitio
         partitions: 3,
         ..ClusterOptions::default()
     };
-    let shop = Shop::with(options, |test| {
-        Some(crate::access::create(test, "", "root --role admin"))
-    })
-    .await;
+    let shop = Shop::with(options, Access::WithKeys).await;
     shop.arm(shop.leader, HANGING_SYNC);
     shop.assert_works_without(shop.leader, wire::Stage::Log)
         .await;
@@ -235,7 +251,7 @@ async fn a_leader_whose_api_port_cannot_be_reached_is_replaced() {
         behind_proxies: true,
         ..ClusterOptions::default()
     };
-    let shop = Shop::with(options, |_| None).await;
+    let shop = Shop::with(options, Access::Open).await;
     // Only a node that has been reached since its start becomes unready.
     tokio::time::sleep(std::time::Duration::from_secs(2)).await;
     shop.test.proxies[usize::from(shop.leader) - 1].set(Link::Cut);
@@ -257,7 +273,7 @@ async fn a_leader_with_slow_syncs_is_replaced_and_is_ready_again_once_they_are_q
 
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_syncs_on_all_nodes_cause_a_warning_but_no_election_and_no_pause() {
-    let shop = Shop::open().await;
+    let shop = Shop::with(ClusterOptions::default(), Access::WithKeys).await;
     let term = shop.wait_for_status("an answer", |_| true).await.groups[0].term;
     shop.test
         .cluster
@@ -286,7 +302,7 @@ async fn a_single_node_with_slow_syncs_warns_and_stays_ready() {
             nodes: 1,
             ..ClusterOptions::default()
         },
-        |_| None,
+        Access::Open,
     )
     .await;
     shop.arm(1, SLOW_SYNCS);
