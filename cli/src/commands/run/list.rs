@@ -39,7 +39,8 @@ impl List {
             self.filter.status = STUCK.to_vec();
         }
         self.filter.resolve_types(client).await?;
-        let columns = HEADER.len() - usize::from(!self.filter.is_about_errors());
+        let shows_errors = self.stuck || self.filter.is_about_errors();
+        let columns = HEADER.len() - usize::from(!shows_errors);
         let header = &HEADER[..columns];
         let cells = |run: &wire::RunSummary| cells(run).into_iter().take(columns).collect();
         if self.watch {
