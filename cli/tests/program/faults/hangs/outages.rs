@@ -113,8 +113,11 @@ async fn runs_go_on_while_names_backups_and_the_collector_fail() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_status_warns_while_the_folder_of_the_backups_hangs() {
     let shop = open_shop(&[]).await;
-    let outage = outage_of(&shop.test, shop.leader);
-    std::os::unix::fs::symlink("hang", &outage).unwrap();
+    // Any node may be the one that makes the backups.
+    let outages = [1, 2, 3].map(|node| outage_of(&shop.test, node));
+    for outage in &outages {
+        std::os::unix::fs::symlink("hang", outage).unwrap();
+    }
     // The warning comes after 30 seconds.
     for round in 0..4 {
         work_during_outage(&shop, &format!("round-{round}")).await;
@@ -126,7 +129,9 @@ async fn the_status_warns_while_the_folder_of_the_backups_hangs() {
             .any(|node| node.backup_problem.contains("hangs"))
     };
     shop.wait_for_status("a warning", warns).await;
-    fs::remove_file(outage).unwrap();
+    for outage in outages {
+        fs::remove_file(outage).unwrap();
+    }
     shop.wait_for_status("no warning", |status| !warns(status))
         .await;
 }
