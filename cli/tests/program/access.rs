@@ -225,7 +225,7 @@ async fn create_with_recovery_key(test: &TestCluster) {
     node.set_env("HOLDFAST_ACCESS__RECOVERY_KEY", Some(&hash));
     node.restart().unwrap();
     test.cluster.wait_ready(TIMEOUT).await.unwrap();
-    assert!(node.log_tail(200).contains("access.recovery_key is set"));
+    test.wait_logged(1, "access.recovery_key is set").await;
     let next = create(test, &recovery, "mia --role admin");
     call_with(test, &next, "key revoke ada").exits_with(0, &["Revoked key ada"]);
 }

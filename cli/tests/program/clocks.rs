@@ -117,6 +117,7 @@ async fn a_clock_that_runs_too_fast_is_in_the_status_the_log_and_the_metrics_unt
         test.endpoints().iter().all(is_reported_by).then_some(())
     })
     .await;
+    test.wait_logged(2, "runs at another rate").await;
     for id in test.cluster.ids() {
         let log = test.cluster.node(id).log_tail(1_000);
         assert_eq!(log.contains("runs at another rate"), id == 2, "{log}");

@@ -180,7 +180,7 @@ async fn leases_that_do_not_fit_are_reported_at_the_start_in_the_status_and_on_a
     ])
     .await;
     let problem = "lease.term = 5s does not fit";
-    assert!(test.cluster.node(1).log_tail(200).contains(problem));
+    test.wait_logged(1, problem).await;
     test.call("serve --check-config --node-id 1 --set raft.profile=wan --set lease.term=5s")
         .exits_with(0, &[problem]);
     wait_for_status(&test, |text| {

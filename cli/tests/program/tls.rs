@@ -229,6 +229,7 @@ async fn a_client_that_stays_connected_is_named_once_its_certificate_is_about_to
         (count.unwrap() != "0").then_some(())
     })
     .await;
+    test.wait_logged(1, "expires within").await;
     let log = test.cluster.node(1).log_tail(200);
     let named = log.lines().filter(|line| line.contains("expires within"));
     let named: Vec<&str> = named.collect();
@@ -258,12 +259,7 @@ async fn the_status_and_the_log_warn_a_day_before_the_certificate_of_a_node_expi
         0,
         &["warning: the certificate of node 1, or its CA, is valid only until"],
     );
-    assert!(
-        test.cluster
-            .node(1)
-            .log_tail(200)
-            .contains("is valid only until")
-    );
+    test.wait_logged(1, "is valid only until").await;
 }
 
 // ---- refusals

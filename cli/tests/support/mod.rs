@@ -288,6 +288,18 @@ impl TestCluster {
         .await;
     }
 
+    /// A node writes its log on a thread of its own, so a line can appear after what it describes.
+    pub async fn wait_logged(&self, node: u16, text: &str) {
+        let has_line = async |test: &Self| {
+            test.cluster
+                .node(node)
+                .log_tail(1_000)
+                .contains(text)
+                .then_some(())
+        };
+        self.wait_until(text, has_line).await;
+    }
+
     /// Waits until a worker has registered this version of a workflow in every partition.
     pub async fn wait_served(&self, workflow: &str, version: u32) {
         let is_served = |known: &wire::WorkflowInfo| {
