@@ -107,7 +107,14 @@ class Process:
         assert self.log().count(text) >= times, self.log()
 
     def exit_code(self) -> int:
-        return self.process.wait(PATIENCE_S)
+        with suppress(subprocess.TimeoutExpired):
+            return self.process.wait(PATIENCE_S)
+        tasks = [task for pid in [self.process.pid, *self.hosts()] for task in Path(f"/proc/{pid}/task").iterdir()]
+        waits = [f"{(task / 'comm').read_text().strip()}: {(task / 'wchan').read_text()}" for task in tasks]
+        self.process.send_signal(signal.SIGINT)  # so that Python prints where it waits
+        with suppress(subprocess.TimeoutExpired):
+            self.process.wait(5)
+        pytest.fail(f"{self.process.args!r} has not ended; its threads wait in {waits}\n{self.log()}")
 
     def hosts(self) -> list[int]:
         found = []
