@@ -95,6 +95,12 @@ enum Command {
         after_help = "Examples:\n  holdfast wait list\n  holdfast wait resolve 3f0c… --by ada"
     )]
     Wait(commands::wait::Wait),
+    /// List, retry and discard the requests that entities have refused
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  holdfast dead-letter list\n  holdfast dead-letter retry account-ada salary-3"
+    )]
+    DeadLetter(commands::dead_letter::DeadLetter),
     /// Manage workflow versions
     #[command(
         subcommand,
@@ -293,6 +299,7 @@ fn call(cli: Cli, matches: &ArgMatches) -> Result<(), Failure> {
         Command::Batch(batch) => block_on(batch.call(&globals()?)),
         Command::Step(step) => block_on(step.call(&globals()?)),
         Command::Wait(wait) => block_on(wait.call(&globals()?)),
+        Command::DeadLetter(letter) => block_on(letter.call(&globals()?)),
         Command::Deploy(deploy) => block_on(deploy.call(&globals()?)),
         Command::Limit(limit) => block_on(limit.call(&globals()?)),
         Command::Schedule(schedule) => block_on(schedule.call(&globals()?)),

@@ -13,9 +13,10 @@ use holdfast_proto::{
     api_key::ApiKey,
     v1::{
         self, audit_client::AuditClient, backups_client::BackupsClient,
-        cluster_client::ClusterClient, keys_client::KeysClient, limits_client::LimitsClient,
-        people_client::PeopleClient, queues_client::QueuesClient, requests_client::RequestsClient,
-        runs_client::RunsClient, schedules_client::SchedulesClient, workers_client::WorkersClient,
+        cluster_client::ClusterClient, entities_client::EntitiesClient, keys_client::KeysClient,
+        limits_client::LimitsClient, people_client::PeopleClient, queues_client::QueuesClient,
+        requests_client::RequestsClient, runs_client::RunsClient,
+        schedules_client::SchedulesClient, workers_client::WorkersClient,
         workflows_client::WorkflowsClient,
     },
 };
@@ -61,6 +62,12 @@ calls! {
     list_requests(RequestsClient.list: v1::ListRequestsRequest, CALL) -> v1::ListRequestsReply;
     /// Takes back all requests with one name that are queued at a run.
     withdraw_queued(RequestsClient.withdraw_queued: v1::WithdrawQueuedRequest, CALL) -> v1::WithdrawQueuedReply;
+    /// Lists the refused requests that entities keep.
+    list_dead_letters(EntitiesClient.list_dead_letters: v1::ListDeadLettersRequest, CALL) -> v1::ListDeadLettersReply;
+    /// Queues dead letters again.
+    retry_dead_letters(EntitiesClient.retry_dead_letters: v1::ChangeDeadLettersRequest, CALL) -> v1::ChangeDeadLettersReply;
+    /// Makes the refusals of dead letters final.
+    discard_dead_letters(EntitiesClient.discard_dead_letters: v1::ChangeDeadLettersRequest, CALL) -> v1::ChangeDeadLettersReply;
     /// Lists the workflows, with their versions and the number of open runs.
     list_workflows(WorkflowsClient.list: v1::ListWorkflowsRequest, CALL) -> v1::ListWorkflowsReply;
     /// Returns the JSON Schemas of the input of new runs of a workflow. A key that may only start runs may call it too.

@@ -3,6 +3,7 @@
 //! Each type that it returns has a file of its own in `client/`.
 
 mod builder;
+mod dead_letters;
 mod entity;
 mod exchange;
 mod history;
@@ -22,6 +23,7 @@ mod start_overlap;
 mod watch;
 
 pub use builder::ClientBuilder;
+pub use dead_letters::DeadLetter;
 pub use entity::{EntityHandle, StoredState};
 pub use history::RunHistory;
 pub use reader::{Reader, StreamBatch};

@@ -104,6 +104,7 @@ fn perform(driver: &mut Driver, mut actions: Actions) -> bool {
                 outcome: Some(v1::AttemptOutcome {
                     kind: Some(kind),
                     traceback: String::new(),
+                    read_key: false,
                 }),
             });
         }

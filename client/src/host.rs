@@ -170,7 +170,8 @@ pub fn main() -> ExitCode {
         exit(0);
     });
     let host = Host::start();
-    let served = host.pipe.read(|id, call| {
+    let on_read_key = |attempt| host.attempts.note_read_key(attempt);
+    let served = host.pipe.read(on_read_key, |id, call| {
         let abandoned = host.open_calls.lock().entry(id).or_default().clone();
         runtime.spawn(Arc::clone(&host).answer(id, call, abandoned));
     });

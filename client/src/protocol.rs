@@ -46,8 +46,11 @@ pub(crate) const ENTITIES: u32 = 7;
 /// From this version on, a worker can correct how much of its credit for runs is unused.
 pub(crate) const CORRECTS_CREDIT: u32 = 7;
 
+/// From this version on, handlers start workflows with their commits, and workers check stored values.
+pub(crate) const STARTS_WITH_COMMIT: u32 = 8;
+
 /// The versions that this SDK supports. The node chooses one of them for each work stream.
-pub(crate) const SUPPORTED: RangeInclusive<u32> = FIRST..=ENTITIES;
+pub(crate) const SUPPORTED: RangeInclusive<u32> = FIRST..=STARTS_WITH_COMMIT;
 
 /// The version that each partition uses.
 #[derive(Debug, Default)]

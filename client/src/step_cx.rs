@@ -73,6 +73,8 @@ pub(crate) struct Attempt {
     pub(crate) app: Option<App>,
     /// Whether a progress was left out. Only the first one is announced.
     pub(crate) has_left_out_progress: AtomicBool,
+    /// Only a step with an effect needs its key.
+    pub(crate) has_read_key: AtomicBool,
     pub(crate) saver: Arc<Saver>,
     /// Created for the first piece, since most steps emit nothing.
     pub(crate) emitter: OnceLock<Arc<Emitter>>,
@@ -109,6 +111,7 @@ impl StepCx {
     /// A key that is the same for all attempts of this step, and different for every other step. Pass it to the API
     /// that you call, so that the API can recognize a repeated request.
     pub fn idempotency_key(&self) -> &str {
+        self.0.has_read_key.store(true, Ordering::Relaxed);
         &self.0.key
     }
 

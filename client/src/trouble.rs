@@ -26,6 +26,8 @@ pub struct TroubleNotice {
     /// The version of its workflow.
     pub version: u32,
     /// `failed`, `timed_out`, `paused` or `quarantined`. The run may have gone on since.
+    ///
+    /// A workflow in the setting `trouble.losses` also gets `dead_letter` and `dropped`, with the name of the request as `step`.
     pub status: String,
     /// When the run got this status, in milliseconds since 1970.
     pub at_unix_ms: u64,

@@ -15,11 +15,11 @@ use holdfast_scheduler::{
 
 message! {
     EntitySpec { 1 => handlers, 2 => idle_timeout, 3 => remember_ids }
-    Commit { 1 => requests, _ => state }
+    Commit { 1 => requests, _ => state, 5 => layout }
     HandledRequest { 1 => id, _ => reply, 4 => name, 5 => input, 6 => arrived, 7 => sends, 8 => traceback }
     RepairEntity { 1 => run, _ => repair, 4 => reason, 5 => request }
-    RequestSpec { 1 => run, 2 => workflow, 3 => name, 4 => send_after, 5 => permitted }
-    SettleOutgoing { 1 => sender, _ => reply, 4 => key }
+    RequestSpec { 1 => run, 2 => workflow, 3 => name, 4 => send_after, 5 => permitted, 6 => only_starts }
+    SettleOutgoing { 1 => sender, _ => reply, 4 => key, 5 => is_dead_letter }
     OutgoingKey { 1 => due, (2, 3) => ticket }
     Entity {
         1 => state,
@@ -33,6 +33,9 @@ message! {
         9 => next_cut,
         10 => requests_since_cut,
         11 => jumped,
+        12 => retries,
+        13 => has_used_key,
+        14 => layout,
     }
     StoredState { 1 => revision, 2 => parts }
     Sweep { 1 => workflow, 2 => version, 3 => after }

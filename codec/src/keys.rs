@@ -103,6 +103,15 @@ keys! {
     163 => Notice(run, about, number),
     164 => NoticePace(workflow),
     165 => PartitionCount,
+    170 => DeadLetter(run, place),
+    171 => LetterSender(run, sender),
+    172 => RetrySweep,
+    173 => Losses(run),
+    174 => LossCounts(workflow),
+    175 => LetterExpiry(at, run, place),
+    176 => LossExpiry(at, run),
+    177 => Delayed(run, key),
+    178 => UnindexedFrom,
 }
 
 pub fn encode(key: &Key) -> Bytes {
@@ -215,6 +224,13 @@ mod tests {
         let in_order = bytes.clone();
         bytes.sort();
         assert_eq!(bytes, in_order);
+    }
+
+    #[test]
+    fn an_empty_text_sorts_first_whatever_follows_it() {
+        use holdfast_scheduler::ids::{BatchPlace, RunId};
+        let key = |run, place| encode(&Key::DeadLetter(RunId::from_stored(run), BatchPlace(place)));
+        assert!(key("", u64::MAX) < key("a", 0));
     }
 
     #[test]

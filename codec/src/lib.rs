@@ -7,6 +7,7 @@
 mod fields;
 
 pub mod access;
+mod dead_letters;
 mod entities;
 pub mod keys;
 pub mod log;

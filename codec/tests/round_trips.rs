@@ -109,6 +109,7 @@ fn sendable(mut operation: Operation) -> Operation {
         OperationKind::Handle(request) => make_request_sendable(request),
         OperationKind::Commit(commit) => {
             commit.state = None; // the journal has none
+            commit.layout.clear();
             commit.requests.iter_mut().for_each(make_request_sendable);
         }
         OperationKind::Child(spec) => {
@@ -158,7 +159,9 @@ fn make_step_sendable(spec: &mut StepSpec) {
     spec.output_shape = None; // the driver knows it from the workflow's code
     spec.key_name.take_if(|name| name.is_empty());
     if let Some(request) = &mut spec.request {
-        Arc::make_mut(request).permitted.clear(); // the node sets them
+        let request = Arc::make_mut(request);
+        request.only_starts &= request.workflow.is_some() && request.send_after.is_some();
+        request.permitted.clear(); // the node sets them
         (spec.queue, spec.certainty) = (None, Certainty::AtLeastOnce);
         spec.limits.clear();
     }
@@ -218,7 +221,9 @@ proptest! {
             Key::FailedAttempt(..) => FailedAttemptRow, Key::EarlierGeneration(_) => EarlierGenerationRow,
             Key::Deleted(_) => DeletedRow, Key::Sweeps => SweepsRow, Key::Outgoing(_) => OutgoingRow,
             Key::MergedStart(_) => MergedStartRow, Key::NumberedStart(..) => NumberedStartRow,
-            Key::NoticePace(_) => NoticePaceRow
+            Key::NoticePace(_) => NoticePaceRow, Key::DeadLetter(..) => DeadLetterRow, Key::LetterSender(..) => LetterSenderRow,
+            Key::RetrySweep => RetrySweepRow, Key::Losses(_) => LossesRow, Key::LossCounts(_) => LossCountsRow,
+            Key::UnindexedFrom => OutgoingKey
         }
     }
 

@@ -390,6 +390,7 @@ fn client_messages() -> Vec<Vec<u8>> {
         outcome: Some(v1::AttemptOutcome {
             kind: Some(done),
             traceback: String::new(),
+            read_key: false,
         }),
     };
     let advance = v1::Advance {

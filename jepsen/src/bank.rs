@@ -4,10 +4,12 @@
 //! faults, but has an audit of its own, which knows only what the callers and the outside bank have seen.
 
 mod audit;
+mod broken_deploys;
 mod callers;
 mod conduct;
 mod credits;
 mod losses;
+mod on_call;
 mod operator;
 mod outside;
 mod records;
@@ -15,6 +17,7 @@ mod sites;
 mod worker;
 
 pub use self::audit::{Audit, audit};
+pub use self::broken_deploys::Defect;
 pub use self::conduct::{BankOptions, conduct};
 pub use self::operator::OperatorAction;
 pub use self::records::{BOOKS, Books, PaymentKind};

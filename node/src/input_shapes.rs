@@ -147,6 +147,7 @@ mod tests {
             current: Version(current),
             ramp: None,
             failures: None,
+            rolled_back_from: None,
         })
     }
 

@@ -132,6 +132,13 @@ impl ErrorTexts for v1::StepInfo {
     }
 }
 
+impl ErrorTexts for v1::DeadLetter {
+    fn cut_at_quotes(&mut self) {
+        self.refusal.cut_at_quotes();
+        self.traceback.clear();
+    }
+}
+
 impl ErrorTexts for v1::ErrorInfo {
     fn cut_at_quotes(&mut self) {
         self.message.cut_at_quotes();

@@ -6,6 +6,7 @@ pub mod access;
 pub mod attributes;
 pub mod cluster;
 pub mod cluster_warnings;
+pub mod dead_letters;
 pub mod entities;
 pub mod format;
 pub mod journal;

@@ -118,10 +118,11 @@ class AsyncRequestMethods:
         self, request: Request[Any, T] | Handler[Any, Any, T], input: object, id: Id | None
     ) -> AsyncSentRequest[T]:
         check_kind(request, self._start["workflow"] if self._start else None)
+        kind = {"entity": request._entity.name} if isinstance(request, Handler) and request._entity else {}
         fields = {
             "name": request.name,
             "input": self._connection.send(f"the input of request {request.name}", input, request._input_sender),
-            "to": {"start": self._start} if self._start else {"run": {"id": self.id}},
+            "to": {"start": self._start} if self._start else {"run": {"id": self.id, **kind}},
         }
         id = (self._request or str(uuid.uuid4())) if id is None else id_text(id)
         return AsyncSentRequest(self._connection, self.id, id, request, fields)

@@ -5,7 +5,7 @@ import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager, suppress
-from functools import partial
+from functools import cached_property, partial
 from time import CLOCK_MONOTONIC, clock_gettime
 from typing import Any
 
@@ -26,7 +26,6 @@ class Attempt:
     """One execution of a step. A step gets it in a parameter of this type.
 
     Attributes:
-        idempotency_key: The same for all attempts of this step. Pass it to the API that you call.
         fence: Grows with each attempt. A database can use it to refuse a late write.
         number: The first attempt has the number 1.
         run_id: The ID of the run.
@@ -38,7 +37,6 @@ class Attempt:
     """
 
     def __init__(self, pipe: Pipe, call: int, fields: dict[str, Any]) -> None:
-        self.idempotency_key: str = fields["key"]
         self.fence = int(fields["fence"])
         self.number: int = fields["number"]
         self.run_id: str = fields["run"]
@@ -46,6 +44,8 @@ class Attempt:
         self.item: int | None = fields["item"]
         self.inputs: dict[str, Any] = {}
         self.is_shutting_down: bool = False
+        self._key: str = fields["key"]
+        self._has_read_key = False
         self._pipe = pipe
         self._call = call
         self._lease_end_ms: int = fields["lease_end_ms"]
@@ -62,6 +62,12 @@ class Attempt:
 
     def __repr__(self) -> str:
         return f"<Attempt {self.number} of step {self.step} in run {self.run_id}>"
+
+    @cached_property
+    def idempotency_key(self) -> str:
+        """The same for all attempts of this step. Pass it to the API that you call."""
+        self._has_read_key = True
+        return self._key
 
     def check(self) -> None:
         """Ends the attempt if it has to stop. Call it often in a long `def` step. An async step is cancelled instead.

@@ -31,6 +31,7 @@ from ._overlap import Debounce, collect_for_host, overlap_for_host
 from ._requests import RequestMethods, SentRequest
 from ._results import (
     BackfillPreview,
+    DeadLetter,
     Explanation,
     FailedAttempt,
     JournalRow,
@@ -858,13 +859,41 @@ class Entity(Run[None], Generic[State]):
                 added are ignored, but a renamed field is not shown with its default.
         """
         try:
-            text = (self._ask({"state": {}}))["state"]
+            text = (self._ask({"state": {"entity": self._entity.name}}))["state"]
         except ClientError as error:
             if error.kind is not ErrorKind.NOT_FOUND:
                 raise
             text = None
         state: State = self._entity.state.load_for_client(text)
         return state
+
+    def dead_letters(self) -> list[DeadLetter]:
+        """Lists the refused requests that the entity keeps, in the order of their arrival."""
+        return list(map(DeadLetter, self._ask({"dead_letters": {}})))
+
+    def retry_dead_letters(self, *ids: Id) -> int:
+        """Queues dead letters again, behind all open requests. Returns how many of them were still dead letters.
+
+        A client may have read its refusal, and repeated the request under another ID. Retry only one of those.
+
+        Args:
+            *ids: The IDs of the requests.
+
+        Raises:
+            ClientError: The entity does not know an ID, or was terminated.
+        """
+        return int(self._ask({"retry_dead_letters": {"ids": list(map(id_text, ids))}}))
+
+    def discard_dead_letters(self, *ids: Id) -> int:
+        """Makes the refusals of dead letters final. Returns how many of them were still dead letters.
+
+        Args:
+            *ids: The IDs of the requests.
+
+        Raises:
+            ClientError: The entity does not know an ID.
+        """
+        return int(self._ask({"discard_dead_letters": {"ids": list(map(id_text, ids))}}))
 
 
 # Nodes demand a reason for what cannot be taken back.

@@ -303,6 +303,8 @@ class Cx:
     def detach(self, workflow: Workflow[Any, Any], input: Any = None, **options: Unpack[DetachOptions]) -> Op[str]:
         """Starts a child run that continues without this one, and returns its ID.
 
+        In a handler, use `Cx.start`. A detached run goes on even if the request is refused afterwards.
+
         Args:
             workflow: The workflow of the child run.
             input: Its input.
@@ -544,7 +546,7 @@ class Cx:
         key_name: Id | None = None,
         start: Workflow[Any, Any] | None = None,
     ) -> None:
-        """Sends a request without waiting for its reply. If it is refused, the sender gets a warning.
+        """Sends a request without waiting for its reply. If an entity refuses it, it becomes a dead letter there.
 
         Requests of one sender to one target keep their order. Those of a handler leave together with its reply, so a
         handler that fails sends nothing.
@@ -588,6 +590,26 @@ class Cx:
         self._require_handler("cx.request_id", "a received request has its own `id`")
         id: str = self._function.start["entity"]["request"]["id"]
         return id
+
+    @overload
+    def start(self, workflow: Workflow[In | None, Any], id: Id) -> None: ...
+    @overload
+    def start(self, workflow: Workflow[In, Any], id: Id, input: In) -> None: ...
+    def start(self, workflow: Workflow[Any, Any], id: Id, input: Any = None) -> None:
+        """Starts a workflow together with the reply of this handler, so a handler that fails starts nothing.
+
+        Args:
+            workflow: The workflow of the run.
+            id: The ID of the run. Nothing happens if a run with this ID and input exists, or has ended. If it has
+                another input, the entity reports a loss.
+            input: Its input, of up to 256 KiB.
+
+        Raises:
+            RuntimeError: The caller is a workflow function.
+        """
+        self._require_handler("cx.start", "a workflow uses cx.detach")
+        text = self._function.send_request_input(f"the input of workflow {workflow.name}", input, workflow._input)
+        self._function.notify({"start": {"workflow": workflow.name, "id": id_text(id), "input": text}}, place_of())
 
     def end_entity(self) -> None:
         """Deletes the state of this entity once the handler has returned. A later request begins with a new state.
@@ -962,14 +984,16 @@ class Cx:
         self, action: dict[str, Any], what: str, output: Converter | None = None, closure: Step[Any, Any] | None = None
     ) -> Op[Any]:
         at = place_of()
+        unstarted = self._function.oversights.unstarted
 
         async def operation() -> Any:
+            unstarted.pop(id(action), None)
             started: Operation[Any] = Operation(self._function, action, at, what, output)
             if closure:
                 self._function.closures[started._op] = closure, copy_context()
             return await started
 
-        coroutine = operation()
+        coroutine = unstarted[id(action)] = operation()
         coroutine.__qualname__ = f"{what} at {at}"  # Python names it if nothing awaits it
         return coroutine
 
@@ -979,7 +1003,7 @@ async def execute(function: Function, workflow: Workflow[Any, Any], local_steps:
     code, signature = workflow.function, workflow._signature
     assert code and signature, "a worker registers only workflows with code"
     try:
-        input = function.receive(function.start["input"], signature.input)
+        input = function.receive_input(signature.input)
     except BadValue as cause:
         return function.end({"unreadable_input": {"why": str(cause)}})
     arguments, keywords = signature.bind(signature.by_name(input))

@@ -203,6 +203,8 @@ class Execution:
     def _answer(self, answer: Frame) -> None:
         self.attempt._has_ended = True
         self._on_end()
+        if self.attempt._has_read_key:
+            answer["read_key"] = True
         is_job = self.loop is None and self._thread == threading.get_ident()
         self.attempt._pipe.answer_directly(self.attempt._call, answer, may_wait=is_job)
 

@@ -16,6 +16,7 @@ from ._errors import Cancelled, ChildFailed, Dropped, Fail, StepFailed, WaitFail
 from ._failures import details_in, fields_of
 from ._inputs import T
 from ._loop import Future, Loop
+from ._oversights import Oversights
 from ._places import describe, place_of, place_of_coroutine, text_of, traceback_of
 from ._time import ms
 from ._values import (
@@ -29,6 +30,7 @@ from ._values import (
     read_exactly,
     warn_of_losses,
 )
+from ._values.unread import unread_fields
 
 Request = dict[str, Any]
 Findings = Literal["refuse", "warn"] | None
@@ -149,6 +151,7 @@ class Function(Loop):
         self.broken: str | None = None
         self.traceback: str | None = None
         """That of the exception which has broken a handler."""
+        self.oversights = Oversights()
         self._main = main
         self.has_codec = has_codec
         self._ops = count(1)
@@ -202,6 +205,7 @@ class Function(Loop):
         self._requests = []
         if not recorded:
             self.replayed.clear()
+        self.oversights.begin_turn()
         if kind == "start":
             self._task = self.create_task(self._execute(), context=contextvars.Context())
         elif kind == "cancel":
@@ -219,6 +223,8 @@ class Function(Loop):
     def _report_mistakes(self) -> None:
         """Reports what does not stop the run. The host reads nothing after the action that ends the function."""
         actions = list(self.losers.end_turn(is_over=self.is_over))
+        has_returned = self.is_over and bool(self._requests) and "fail" not in self._requests[-1]["do"]
+        actions += self.oversights.end_turn(has_returned=has_returned, has_closures=bool(self.closures))
         if not self.is_over and (bug := self._take_bug_of_task()):
             reason = f"nothing has awaited it so far: {describe(bug)}"
             actions.append({"warn": {"left_out": "rest of a failed task", "reason": reason}})
@@ -400,6 +406,14 @@ class Function(Loop):
                 return decode(text, converter, keeps_digits=False)
         return value
 
+    def receive_input(self, converter: Converter) -> Any:
+        text = self.start["input"]
+        value = self.receive(text, converter)
+        if self.start.get("checks_input"):
+            with _guard.unwatched():
+                self.notify({"unread_input_fields": {"fields": unread_fields(json.loads(text), value, converter)}}, "")
+        return value
+
     def end(self, action: object, at: str = "") -> None:
         if not self.is_over:
             self._requests.append({"at": at, "do": action})
@@ -450,6 +464,7 @@ class Function(Loop):
         self.is_over = True
         self.is_silent = True
         self.open.clear()
+        self.oversights.unstarted.clear()
         with _guard.running(self):
             for _ in range(CANCELS_MAX):
                 for task in list(self.tasks):

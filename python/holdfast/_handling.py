@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 
 from . import _guard
 from ._cx import Cx
@@ -18,7 +19,7 @@ async def handle(function: Function, entity: EntityType, local_steps: Registered
     stored, request = function.start["entity"]["state"], function.start["entity"]["request"]
     try:
         with watching_to_read(stored or ""):
-            state = entity.state.load(stored)
+            state = entity.state.load(stored, function.start["entity"].get("layout", ""))
     except Exception as cause:  # `migrate` and constructors may raise anything
         return function.end({"unreadable_state": {"why": _explain(function, cause)}})
 
@@ -27,10 +28,11 @@ async def handle(function: Function, entity: EntityType, local_steps: Registered
         handler = entity.handlers[request["name"]]
         signature, at = handler._signature, place_of_code(handler.function)
         try:
-            input = function.receive(function.start["input"], signature.input)
+            input = function.receive_input(signature.input)
         except BadValue as cause:
             return function.end({"unreadable_input": {"why": str(cause)}})
         arguments, keywords = signature.bind(signature.by_name(input))
+        function.oversights.watch_state(partial(entity.state.snapshot, state))
         reply = await handler.function(state, Cx(function, local_steps), *arguments, **keywords)
         with _refusing(function, "REPLY_TYPE", "the reply cannot be recorded"):
             reply_text = function.send_value(f"the reply of {handler._what}", reply, handler._reply_reader)
@@ -38,7 +40,8 @@ async def handle(function: Function, entity: EntityType, local_steps: Registered
     with _refusing(function, "STATE_TYPE", "the new state cannot be stored"), _guard.unwatched():
         entity.state.refuse_attributes(getattr(state, "__dict__", ()))
         state_text = entity.state.store(state, has_codec=function.has_codec)
-    function.end({"handled": {"reply": reply_text, "state": state_text}}, at)
+        layout = {"layout": entity.state.layout} if entity.state.layout else {}
+    function.end({"handled": {"reply": reply_text, "state": state_text, **layout}}, at)
 
 
 @contextmanager

@@ -280,6 +280,7 @@ class RunFilter(TypedDict, total=False):
         parent: The ID of the run that has started it.
         attributes: Attributes that it has.
         retrying: With True, one of its steps has failed and is retried.
+        losses: With True, it has dead letters, or has dropped something in the last seven days.
         step: The name of the step that is failing, or that has made the run fail.
         code: The code of its error.
         cause: The key of the cause of its error, as in `RunError.cause`.
@@ -296,6 +297,7 @@ class RunFilter(TypedDict, total=False):
     parent: str
     attributes: Attributes
     retrying: bool
+    losses: bool
     step: str
     code: str
     cause: str

@@ -315,6 +315,66 @@ class OpenRequests(Resource):
     received: int
 
 
+class DeadLetter(Resource):
+    """A request that an entity has refused, and keeps until it is retried or discarded.
+
+    Attributes:
+        id: The ID of the request.
+        input: Its input, as plain JSON.
+        sender: The run that has sent it. It is None for a client.
+        version: The version that has refused it.
+        cause: The key of all dead letters with this workflow, name and code.
+        mistake: Whether a program is wrong. Otherwise a handler or a person has refused it.
+        automatic_retry: Whether it is retried without a person once the code changes.
+        lasting_steps: What its handler has done, and no undo has taken back.
+    """
+
+    run_id: str
+    id: str
+    name: str
+    input: Any
+    sender: str | None
+    workflow: str
+    version: int
+    code: str
+    message: str
+    traceback: str | None
+    cause: str
+    arrived: datetime
+    refused: datetime
+    mistake: bool
+    automatic_retry: bool
+    lasting_steps: list[str]
+
+
+class Loss(Resource):
+    """What a run has dropped for one cause, or keeps as dead letters.
+
+    Attributes:
+        request: The name of the request, if one was refused.
+        message: The newest message.
+        cause: The key with which `Client.runs` lists all runs with this loss.
+        dropped: How often something was not kept.
+    """
+
+    request: str | None
+    code: str
+    message: str
+    cause: str
+    since: datetime
+    dead_letters: int
+    dropped: int
+
+
+class DelayedRequest(Resource):
+    """A request that the run `sender` has sent to the run `target` for later."""
+
+    name: str
+    sender: str
+    target: str
+    due: datetime
+
+
 class EntityDescription(Resource):
     """What the description of a run has besides if it is an entity.
 
@@ -322,11 +382,13 @@ class EntityDescription(Resource):
         handlers: The names of the requests that its version handles.
         revision: It changes whenever the state does.
         request_in_progress: The ID of the request whose handler has begun an operation.
+        lasting_steps: What that request has done that no undo takes back.
     """
 
     handlers: list[str]
     revision: str
     request_in_progress: str | None
+    lasting_steps: list[str]
 
 
 class RunDescription(_RunFields):
@@ -347,6 +409,8 @@ class RunDescription(_RunFields):
         signals_buffered: The number of signals that the run has not read yet.
         unread_signals: Up to eight names of these signals.
         open_requests: The requests that have no outcome yet, for at most 16 names.
+        losses: What it has dropped or keeps as dead letters, the newest first.
+        delayed_requests: The next 20 requests for later that it has sent, or will get.
         earlier_generation: The generation before the last restart, if it can still be read.
         crashes: The number of workers that have crashed while they executed the run, since its last progress.
         worker: The name of the worker that executes the workflow function.
@@ -370,6 +434,8 @@ class RunDescription(_RunFields):
     signals_buffered: int
     unread_signals: list[str]
     open_requests: list[OpenRequests]
+    losses: list[Loss]
+    delayed_requests: list[DelayedRequest]
     has_failed_attempts: bool
     earlier_generation: int | None
     journal_rows: int
@@ -502,8 +568,9 @@ class RequestStatus(Resource):
 
     Attributes:
         name: It is None if the request was withdrawn before it had arrived.
-        state: Only "queued" and "received" can still change.
+        state: Only "queued" and "received" can still change, and the refusal of a dead letter.
         reply: The reply, as plain JSON.
+        dead_letter: Whether the refused request is kept for a retry.
         run_status: How the run has ended, if that has left the request without a reply.
         explanation: What the run waits for, while the request has no outcome.
         generation: The generation of the run that has got the request.
@@ -516,6 +583,7 @@ class RequestStatus(Resource):
     state: Literal["queued", "received", "replied", "refused", "withdrawn", "not_received", "unanswered"]
     reply: Any
     refusal: Refusal | None
+    dead_letter: bool
     run_status: Status | None
     explanation: str | None
     generation: int

@@ -9,9 +9,10 @@ from functools import cached_property
 from typing import Any
 
 from ._places import place_of_code
-from ._values import BadHint, BadValue, Converter, converter_for, encode, warn_of_losses
+from ._values import BadHint, BadValue, Converter, converter_for, dumps, encode, layout, marks, warn_of_losses
 from ._values.check import parse
 from ._values.models import fields_of, is_model
+from ._values.plain import Writing
 from ._values.unread import has_defaults, unread_fields
 
 Migration = Callable[[dict[str, Any]], dict[str, Any]]
@@ -35,6 +36,11 @@ class StateFormat:
         except BadHint as cause:
             raise cause.within(self._what) from None
 
+    @cached_property
+    def layout(self) -> str:
+        cls: type = self.cls
+        return layout.text_of(cls)
+
     def check(self) -> None:
         """Raises `TypeError` if the class cannot be a state. Its types may be defined after it, so this comes late."""
         self.converter.shape()
@@ -50,13 +56,15 @@ class StateFormat:
         fields = dataclasses.fields(self.cls)
         return [one.name for one in fields if one.init and one.default is one.default_factory is dataclasses.MISSING]
 
-    def load(self, text: str | None) -> Any:
+    def load(self, text: str | None, stored_layout: str = "") -> Any:
         """Returns the state for a handler, which would lose a field that it does not read. Raises `BadValue`."""
         if text is None:
             return self.cls()
         plain, state = self._read(text)
         if unread := unread_fields(plain, state, self.converter):
             raise self._unread_error(unread)
+        if stored_layout not in ("", self.layout):
+            layout.check(plain, state, stored_layout)
         return state
 
     def load_for_client(self, text: str | None) -> Any:
@@ -65,11 +73,13 @@ class StateFormat:
             return self.cls()
         plain, state = self._read(text)
         unread = unread_fields(plain, state, self.converter)
-        if unread and has_defaults(plain, state, self.converter):
+        if _of_other_class(unread) or (unread and has_defaults(plain, state, self.converter)):
             raise self._unread_error(unread)
         return state
 
     def _unread_error(self, names: list[str]) -> BadValue:
+        if field := _of_other_class(names):
+            return BadValue("was stored with a class that its type lacks; add that class to it as a union", field)
         advice = "give the entity a function `migrate`, or list them in `dropped`"
         return BadValue(f"has fields that {self.cls.__name__} does not read: {', '.join(names)}; {advice}")
 
@@ -102,12 +112,24 @@ class StateFormat:
         warn_of_losses(self._what, encoded)
         return encoded.text
 
+    def snapshot(self, state: Any) -> object:
+        """Returns a copy to compare. In the middle of a handler, the state may have a value that cannot be written."""
+        try:
+            return dumps(self.converter.write(state, Writing(has_codec=True)))
+        except Exception:
+            return None
+
     def refuse_attributes(self, names: Iterable[str]) -> None:
         """Gets the attributes of a state. `cents = 0` without a type is no field, and is not stored."""
         for name in sorted(names):
             is_cache = isinstance(getattr(self.cls, name, None), cached_property)
             if not is_cache and all(field.name != name for field in fields_of(self.cls)):
                 raise BadValue(f"is no field of {self.cls.__name__}; declare it there with a type", name)
+
+
+def _of_other_class(unread: list[str]) -> str | None:
+    suffix = f".{marks.CLASS}"
+    return next((name.removesuffix(suffix) for name in unread if name.endswith(suffix)), None)
 
 
 def _drop(plain: Any, path: list[str]) -> None:

@@ -19,9 +19,9 @@ class TroubleNotice:
         workflow: The name of its workflow.
         version: The version of its workflow.
         status: "failed", "timed_out", "paused" or "quarantined", which equal the members of `Status`. The run may have
-            continued since.
+            continued since. A workflow in the setting `trouble.losses` also gets "dead_letter" and "dropped".
         at_unix_ms: When the run got this status, in milliseconds since 1970.
-        step: The step or undo that is the cause, if there is one.
+        step: The step, undo or refused request that is the cause, if there is one.
         code: The code of the error with which the run has failed.
         message: The first 300 bytes of the cause. It ends before the first quotation mark, after which it may quote a
             payload.

@@ -95,6 +95,17 @@ class Cluster(Client):
         """
         self._test({"on_trouble": {"handler": _name_of(handler), "watched": workflow and _name_of(workflow)}})
 
+    def report_losses(self, handler: Workflow[Any, Any] | str) -> None:
+        """Adds dead letters and other losses to the notices, as `holdfast cluster set trouble.losses=HANDLER` does.
+
+        Args:
+            handler: The workflow that `on_trouble` names, or its name.
+
+        Raises:
+            ClientError: No worker has registered it, or it has another input.
+        """
+        self._test({"report_losses": {"handler": _name_of(handler)}})
+
     def async_client(self) -> AsyncClient:
         """Returns an async client of this cluster, for example for the handlers of a web application under test.
 

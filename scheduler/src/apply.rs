@@ -12,7 +12,7 @@ use crate::{
         retire_version, retry_now, return_leases, room, run_schedule, save_value, set_limit,
         set_setting, signal, start, store_part,
     },
-    commands::{entities, outgoing},
+    commands::{dead_letters, entities, outgoing},
     effect::Effect,
     entry::{Body, ClientCommand, Command, Entry, LeaderCommand},
     ids::{LogIndex, RunId, Slot},
@@ -49,6 +49,9 @@ pub fn apply<R: Rows>(
     let stored = rows.partition()?.unwrap_or_default();
     let mut partition = stored.clone();
     partition.level = partition.level.max(entry.level);
+    if stored.level < levels::RELEASE_0_5_0 && partition.level >= levels::RELEASE_0_5_0 {
+        outgoing::delayed::begin_to_index(rows)?;
+    }
     match &entry.body {
         Body::BecomeLeader(command) => {
             Ok(become_leader::apply(rows, partition, log_index, command))
@@ -67,6 +70,7 @@ pub fn apply<R: Rows>(
             context.expect_commands(commands.len());
             if partition.level > stored.level {
                 diverged_runs::quarantine_refused_runs(&mut context)?; // release 0.2.0 has left them ready
+                entities::versions::remind_leader(&mut context)?;
             }
             let mut replies = Vec::with_capacity(commands.len());
             for (slot, command) in (0..).zip(commands) {
@@ -132,6 +136,9 @@ fn apply_client_command<R: Rows>(
         }
         ClientCommand::RepairEntity(fix) => {
             on_run_once(context, command, &fix.run, fix, entities::repair::apply)
+        }
+        ClientCommand::ChangeDeadLetters(change) => {
+            on_run(context, &change.run, change, dead_letters::by_hand::apply)
         }
         ClientCommand::SettleOutgoing(sent) => {
             on_run(context, &sent.sender, sent, outgoing::settle)

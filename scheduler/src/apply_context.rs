@@ -22,11 +22,12 @@ use crate::{
     reply::{End, Reply},
     rows::{Fault, Key, KeyRange, ReadRows, Row, Rows, TypedRows},
     serial_queue,
-    time::Timestamp,
+    time::{Millis, Timestamp},
     trouble,
     values::{
         ended_runs::{EndedRuns, minute_of_day},
         limit::Limit,
+        loss::Loss,
         run::{FinishedRun, LastFold, PartitionRow, RestartData, Run},
     },
 };
@@ -48,6 +49,8 @@ pub struct ApplyContext<'a, R: Rows> {
     /// Whether a savepoint has written rows since this was set to false. Those that remember a call do not
     /// count.
     pub has_written: bool,
+    /// The losses of the current command that are worth a notice of trouble.
+    pub new_losses: Vec<(RunId, Loss)>,
     incarnation: u8,
     fences_minted: u32,
     tickets_issued: u32,
@@ -75,6 +78,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
             level: partition.level,
             requester: None,
             has_written: false,
+            new_losses: Vec::new(),
             incarnation: partition.incarnation,
             fences_minted: 0,
             tickets_issued: 0,
@@ -143,6 +147,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
             Ok(Err(fault)) => Err(fault),
             Err(_) => {
                 self.pending.clear();
+                self.new_losses.clear();
                 self.effects.truncate(earlier_effects);
                 (self.fences_minted, self.tickets_issued) = (fences_minted, tickets_issued);
                 Ok(Reply::Quarantined)
@@ -368,6 +373,7 @@ impl<'a, R: Rows> ApplyContext<'a, R> {
             timeout: timeout.filter(|_| self.level >= levels::RELEASE_0_1_1),
             ended: self.now,
             jumped: self.now.since(self.steady_now),
+            kept_longer: Millis(0),
             end,
             failed_step,
             journal_rows: run.next_seq,

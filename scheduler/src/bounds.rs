@@ -179,3 +179,19 @@ pub const COLLECTED_ITEMS_MAX: u32 = 10_000;
 pub const COLLECTED_BYTES_MAX: u64 = 2 * 1024 * 1024;
 /// The newest merged starts whose IDs a run remembers. A run that never ends can take any number of skipped ones.
 pub const MERGED_STARTS_REMEMBERED_MAX: u64 = 1_000_000;
+/// The dead letters from clients that one workflow has in one partition. Further requests are only refused and counted.
+pub const CLIENT_LETTERS_MAX: u64 = 10_000;
+pub const CLIENT_LETTER_BYTES_MAX: u64 = 64 * 1024 * 1024;
+/// The same for each of the two classes of sends. Their senders cannot repeat them, so these have room for a long outage.
+pub const SENT_LETTERS_MAX: u64 = 1_000_000;
+pub const SENT_LETTER_BYTES_MAX: u64 = 1024 * 1024 * 1024;
+/// How long a dead letter is kept, unless it is a send with a mistake.
+pub const LETTER_KEPT_FOR: Millis = Millis::from_secs(30 * 86_400);
+/// The dead letters that one command reads or changes.
+pub const LETTERS_PER_COMMAND_MAX: usize = 256;
+/// The causes of losses that one run keeps. Callers choose the names of requests, and handlers the codes.
+pub const LOSSES_PER_RUN_MAX: usize = 32;
+/// How long a run is listed after it has last dropped something.
+pub const LOSS_REPORTED_FOR: Millis = Millis::from_secs(7 * 86_400);
+/// The layout of a state is in the row of its entity.
+pub const LAYOUT_BYTES_MAX: usize = 4 * 1024;

@@ -11,7 +11,9 @@ use crate::{
         AnswerKind, ChangeRun, ChangeSchedule, ClientCommand, CompleteStep, KeyChange, LimitSpec,
         MoveRun, RampVersion, RestartRun, RetryNow, ScheduleChange, SetLimit, StatedOutcome,
     },
-    entry::{ChangePeople, EntityRepair, PeopleChange, RepairEntity},
+    entry::{
+        ChangeDeadLetters, ChangePeople, EntityRepair, LetterAction, PeopleChange, RepairEntity,
+    },
     ids::{Digest, FeatureLevel, Name, RequestId, RunId, Version},
     large_payload, levels,
     values::cluster_call::ClusterPart,
@@ -34,6 +36,7 @@ impl ClientCommand {
             Self::AnswerWait(answer) => of_run("answer", &answer.run).recorded(answer.by.as_str()),
             Self::ChangeRun(action, change) => of_change(*action, change),
             Self::RepairEntity(repair) => of_repair(repair),
+            Self::ChangeDeadLetters(change) => of_dead_letters(change),
             Self::SettleOutgoing(settled) => of_run("settle-outgoing", &settled.sender),
             Self::RetryNow(retry) => of_retry(retry),
             Self::CompleteStep(completion) => of_completed_step(completion),
@@ -93,6 +96,8 @@ pub fn changes_run(name: &str) -> bool {
         "move",
         "replace-state",
         "refuse-request",
+        "retry-dead-letters",
+        "discard-dead-letters",
     ];
     others.contains(&name) || RunAction::ALL.iter().any(|action| action.name() == name)
 }
@@ -235,6 +240,20 @@ fn of_repair(command: &RepairEntity) -> CommandInfo<'_> {
         EntityRepair::RefuseRequest(id) => of_run("refuse-request", run)
             .recorded(format!("{id}: {reason}"))
             .once(CallKind::RefuseRequest, request, &[id.as_str().as_bytes()])
+            .frees_space(),
+    }
+}
+
+fn of_dead_letters(change: &ChangeDeadLetters) -> CommandInfo<'_> {
+    let ids: Vec<&str> = change.ids.iter().map(RequestId::as_str).collect();
+    let detail = match change.reason.as_str() {
+        "" => ids.join(", "),
+        reason => format!("{reason}: {}", ids.join(", ")),
+    };
+    match change.action {
+        LetterAction::Retry => of_run("retry-dead-letters", &change.run).recorded(detail),
+        LetterAction::Discard => of_run("discard-dead-letters", &change.run)
+            .recorded(detail)
             .frees_space(),
     }
 }

@@ -16,8 +16,8 @@ use bytes::Bytes;
 pub use self::{
     deploys::{Deploy, MoveOption, MoveRun, RampVersion, RestartPoint, RestartRun, RetireVersion},
     entities::{
-        Commit, EntityRepair, EntitySpec, HandledRequest, RepairEntity, RequestSpec,
-        SettleOutgoing, StateChange,
+        ChangeDeadLetters, Commit, EntityRepair, EntitySpec, HandledRequest, LetterAction,
+        RepairEntity, RequestSpec, SettleOutgoing, StateChange,
     },
     leader_commands::{
         AdmitWaiters, CollectExpiredRuns, ExpireLeases, GrantLease, Work, WorkflowCutoff,
@@ -57,6 +57,7 @@ use crate::{
     },
     time::{Millis, Timestamp},
     values::attribute::Attribute,
+    values::request::Sender,
 };
 
 /// What one log index holds.
@@ -171,6 +172,7 @@ pub enum ClientCommand {
     WithdrawRequest(WithdrawRequest),
     Emit(Emit),
     RepairEntity(RepairEntity),
+    ChangeDeadLetters(ChangeDeadLetters),
     SettleOutgoing(SettleOutgoing),
 }
 
@@ -359,6 +361,10 @@ pub struct SendRequest {
     pub digest: Digest,
     /// Starts the run if it is not open. It has the same run, no signal and no idempotency key.
     pub start: Option<Box<Start>>,
+    /// `None` for a client. Earlier releases ignore this field and the next one.
+    pub sender: Option<Sender>,
+    /// The kind of entity whose handler the caller means, if there is no start that says so.
+    pub entity: Option<Name>,
 }
 
 /// Takes a request back, unless the function has received it.

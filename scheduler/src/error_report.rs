@@ -1,4 +1,4 @@
-//! Groups the errors of runs by their causes.
+//! Groups the errors and the losses of runs by their causes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,6 +24,9 @@ const CLASSES: [(StatusClass, usize); 7] = [
     (StatusClass::Live, 1_000),
     (StatusClass::Completed, 1_000),
 ];
+
+/// The runs that are checked of each of the two classes with losses.
+const WITH_LOSSES_MAX: usize = 5_000;
 
 /// What the errors of one group have in common.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,6 +59,9 @@ pub struct ErrorGroup {
     pub paused: u64,
     pub quarantined: u64,
     pub failed: u64,
+    /// As in `Loss`, like the next field.
+    pub dead_letters: u64,
+    pub dropped: u64,
     pub first: Timestamp,
     pub last: Timestamp,
     /// The earliest retry that waits for its time.
@@ -97,7 +103,33 @@ impl ErrorReport {
                 report.add_run(&id, &run, filter.reader.hides_quotes);
             }
         }
+        report.add_losses(rows, filter)?;
         Ok(report)
+    }
+
+    fn add_losses<R: ReadRows + ?Sized>(&mut self, rows: &R, filter: &Filter) -> Result<(), Fault> {
+        for class in [StatusClass::DeadLetters, StatusClass::Losses] {
+            let ids = views::newest_of_class(rows, class, WITH_LOSSES_MAX + 1)?;
+            self.has_more |= ids.len() > WITH_LOSSES_MAX;
+            for id in ids.iter().take(WITH_LOSSES_MAX) {
+                let Some(run) =
+                    views::run(rows, id)?.filter(|run| filter.has_workflow(run.workflow()))
+                else {
+                    continue;
+                };
+                let open = u64::from(matches!(run, AnyRun::Live(_)));
+                for loss in views::losses(rows, id, &filter.reader)? {
+                    self.add(
+                        ErrorKind::of(&run, &loss),
+                        ErrorGroup {
+                            open,
+                            ..ErrorGroup::of(id, loss)
+                        },
+                    );
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Adds the report of another partition.
@@ -112,12 +144,7 @@ impl ErrorReport {
     fn add_run(&mut self, id: &RunId, run: &AnyRun, hides_quotes: bool) {
         let mut of_run = Self::default();
         for error in views::errors(run, hides_quotes) {
-            let kind = ErrorKind {
-                workflow: run.workflow().clone(),
-                step: error.step.clone(),
-                subject: Subject::Cause(error.cause),
-            };
-            of_run.add(kind, ErrorGroup::of(id, error));
+            of_run.add(ErrorKind::of(run, &error), ErrorGroup::of(id, error));
         }
         let is = |status| u64::from(run.status() == status);
         for (kind, group) in of_run.groups {
@@ -156,10 +183,22 @@ impl ErrorReport {
         known.paused += group.paused;
         known.quarantined += group.quarantined;
         known.failed += group.failed;
+        known.dead_letters += group.dead_letters;
+        known.dropped += group.dropped;
         known.first = known.first.min(group.first);
         known.next_try = known.next_try.into_iter().chain(group.next_try).min();
         if group.last > known.last {
             (known.last, known.message, known.example) = (group.last, group.message, group.example);
+        }
+    }
+}
+
+impl ErrorKind {
+    fn of(run: &AnyRun, error: &RunError) -> Self {
+        Self {
+            workflow: run.workflow().clone(),
+            step: error.step.clone(),
+            subject: Subject::Cause(error.cause),
         }
     }
 }
@@ -176,6 +215,8 @@ impl ErrorGroup {
             paused: 0,
             quarantined: 0,
             failed: 0,
+            dead_letters: 0,
+            dropped: 0,
             first: at,
             last: at,
             next_try: None,
@@ -186,6 +227,8 @@ impl ErrorGroup {
     fn of(run: &RunId, error: RunError) -> Self {
         Self {
             retrying: u64::from(error.is_retried),
+            dead_letters: error.dead_letters,
+            dropped: error.dropped,
             first: error.first,
             next_try: error.next_try,
             ..Self::new(run, error.code, error.message, error.last)

@@ -2,6 +2,7 @@
 
 mod for_log;
 mod for_reader;
+mod losses;
 mod pause;
 mod requests;
 mod room;
@@ -101,11 +102,8 @@ pub fn run_for<R: ReadRows + ?Sized>(
     now: Timestamp,
 ) -> Result<Explanation, Fault> {
     let sentence = sentence_for(reader, rows, queues, run, now)?;
-    match run {
-        AnyRun::Final(_) => Ok(Explanation {
-            sentence,
-            evidence: Vec::new(),
-        }),
+    let (id, mut evidence) = match run {
+        AnyRun::Final(run) => (&run.id, Vec::new()),
         AnyRun::Live(run) => {
             let mut evidence = evidence(run, now);
             evidence.extend(signals::ignored(run));
@@ -116,9 +114,12 @@ pub fn run_for<R: ReadRows + ?Sized>(
             evidence.extend(next_version.map(|next| format!("moves to v{next} at its next fold")));
             evidence.extend(unserved_steps(reader, rows, run)?);
             evidence.extend(room::evidence(reader, rows, queues, run, now)?);
-            Ok(Explanation { sentence, evidence })
+            (&run.id, evidence)
         }
-    }
+    };
+    evidence.extend(losses::lost(rows, id, reader, now)?);
+    evidence.extend(losses::delayed(rows, queues, id, now)?);
+    Ok(Explanation { sentence, evidence })
 }
 
 /// Only the sentence of `run_for`, which reads much less than the evidence.

@@ -71,6 +71,8 @@ impl Protocol {
     pub const ENTITIES: Self = Self(7);
     /// Since this protocol, workers decode the items of a collected list one by one.
     pub const COLLECTED_ITEMS: Self = Self(7);
+    /// Since this protocol, handlers start workflows with their commits, and workers check stored values.
+    pub const STARTS_WITH_COMMIT: Self = Self(8);
 }
 
 impl Version {

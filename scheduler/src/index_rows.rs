@@ -11,8 +11,8 @@ use std::{
 use crate::{
     apply_context::{ApplyContext, RunChange},
     effect::{Effect, EndedRun},
-    ids::{LimitName, Name, RunId, Ticket, Version},
-    levels, limit_families,
+    ids::{Generation, LimitName, Name, RunId, Ticket, Version},
+    levels, limit_families, losses,
     memory_indexes::LimitQueue,
     reply::Status,
     rows::{Fault, Key, NewestFirst, Row, Rows, StatusClass, TypedRows},
@@ -63,6 +63,7 @@ fn index_run<R: Rows>(
     }
     index_questions(context, change);
     index_retrying(context, before, after);
+    record_losses(context, run, change, finished)?;
     let attributes = after.map(|run| &run.attributes);
     let attributes = attributes.or(finished.map(|finished| &finished.attributes));
     if let (Some(before), Some(attributes)) = (before, attributes) {
@@ -84,6 +85,24 @@ fn index_run<R: Rows>(
         });
     }
     Ok(())
+}
+
+/// Makes losses of the new warnings of a run.
+fn record_losses<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &Run,
+    change: &RunChange,
+    finished: Option<&FinishedRun>,
+) -> Result<(), Fault> {
+    if change.before.is_none() && run.generation > Generation(1) {
+        losses::follow_generation(context, run)?;
+    }
+    let known = change
+        .before
+        .as_ref()
+        .map_or(&[][..], |before| &before.warnings);
+    let warnings = finished.map_or(&run.warnings, |finished| &finished.warnings);
+    losses::add_warnings(context, run.into(), known, warnings)
 }
 
 /// Counts the runs of a workflow that fail in a row. Its row is not written as long as they complete.

@@ -1,5 +1,6 @@
 //! Checks whether all rows and memory indexes fit together, in tests, in simulations and when a backup is verified.
 
+mod dead_letters;
 mod entities;
 mod history;
 mod overlaps;
@@ -62,6 +63,7 @@ pub fn check<R: ReadRows + ?Sized>(
     history::check(rows, &mut violations)?;
     requests::check(rows, &runs, &mut violations)?;
     entities::check(rows, &runs, &mut violations)?;
+    dead_letters::check(rows, &mut violations)?;
     overlaps::check(rows, &runs, &mut violations)?;
     streams::check(rows, &mut violations)?;
     check_calls(rows, &mut violations)?;
@@ -351,7 +353,7 @@ fn check_run_indexes<R: ReadRows + ?Sized>(
     runs: &[Arc<Run>],
     violations: &mut Vec<String>,
 ) -> Result<(), Fault> {
-    let mut expected = BTreeSet::new();
+    let mut expected = dead_letters::index_keys(rows)?;
     for run in runs {
         expected.extend(index_keys(AnyRun::Live(run.clone()).summary()));
         expected.extend(index_rows::retrying_key(run));
@@ -365,6 +367,7 @@ fn check_run_indexes<R: ReadRows + ?Sized>(
         Key::ByClass(StatusClass::Live, newest, id.clone()),
         Key::ByWorkflow(name.clone(), version, newest, id.clone()),
         Key::ByTime(newest, id.clone()),
+        Key::LossExpiry(Timestamp(0), id.clone()),
         Key::ByParent(id.clone(), newest, id.clone()),
         Key::ByEnd(RetentionClass::Completed, Timestamp(0), id.clone()),
         Key::ByWorkflowEnd(RetentionClass::Completed, name, Timestamp(0), id),

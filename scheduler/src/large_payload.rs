@@ -306,6 +306,7 @@ mod tests {
                 fence: Fence::from_wire(1),
                 outcome: AttemptOutcome::Done(output),
                 traceback: String::new(),
+                has_read_key: false,
             },
         })
     }

@@ -17,6 +17,7 @@
 //! - why a child has failed or was not started (`values::child`), which includes `Rejected::UnknownWorkflow`;
 //! - why an attribute, a view or a signal was left out (`Warning`);
 //! - why a request was refused, if its function has not said so (`RequestOutcome`);
+//! - the codes and messages of losses and dead letters (`Loss`, `DeadLetter`);
 //! - notices of trouble (`trouble::notice`), which include step, code and message of `views::errors`;
 //! - the actions and details of audit records (`AuditRecord`).
 //!
@@ -135,7 +136,15 @@ pub const RELEASE_0_3_0: FeatureLevel = FeatureLevel(6);
 /// - a workflow starts when runs are in trouble (`trouble`).
 pub const RELEASE_0_4_0: FeatureLevel = FeatureLevel(7);
 /// The level of release 0.5.0. From this level on:
-/// - an attempt that has lost its lease can emit its last batches, as long as its late report would count.
+/// - an attempt that has lost its lease can emit its last batches, as long as its late report would count;
+/// - entities keep refused requests as dead letters, and retry sends with other code (`commands::dead_letters`);
+/// - an entity is quarantined if its handler makes a mistake after an effect that no undo takes back;
+/// - what runs drop is recorded and reported (`losses`);
+/// - handlers start workflows with their commits, and requests for later have an index;
+/// - a new idle timeout and a resume let the idle time of an entity begin again;
+/// - an entity that has ended is kept as long as it remembers IDs or has dead letters;
+/// - an entity refuses requests that are meant for another kind of entity;
+/// - a workflow remembers the version from which it was rolled back.
 pub const RELEASE_0_5_0: FeatureLevel = FeatureLevel(8);
 /// The newest level that this release supports.
 pub const NEWEST: FeatureLevel = RELEASE_0_5_0;

@@ -32,6 +32,7 @@ pub mod large_payload;
 pub mod leader;
 pub mod levels;
 pub mod limit_families;
+mod losses;
 pub mod memory_indexes;
 #[path = "../../proto/src/partition.rs"]
 mod partition;

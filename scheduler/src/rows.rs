@@ -36,7 +36,9 @@ use crate::{
         streams::{Batch, Streams},
     },
     values::{
+        dead_letter::{DeadLetter, LetterSender, RetrySweep},
         entity::Sweep,
+        loss::{LossCounts, Losses},
         named_key::KeyName,
         outgoing::{OutgoingKey, OutgoingRequest},
     },
@@ -157,6 +159,22 @@ pub enum Key {
     NoticePace(Name),
     /// The number of partitions, once a workflow for trouble was named.
     PartitionCount,
+    /// The dead letters of an entity, in the order of their first arrival.
+    DeadLetter(RunId, BatchPlace),
+    /// The first run has dead letters that the second one has sent.
+    LetterSender(RunId, RunId),
+    /// There is no row unless a sweep is in progress.
+    RetrySweep,
+    Losses(RunId),
+    LossCounts(Name),
+    /// Index of the dead letters that expire, the earliest first.
+    LetterExpiry(Timestamp, RunId, BatchPlace),
+    /// The same for `Losses`.
+    LossExpiry(Timestamp, RunId),
+    /// Index of the requests for later, by their senders and by their targets.
+    Delayed(RunId, OutgoingKey),
+    /// From here on, the requests of release 0.4.0 are missing in that index.
+    UnindexedFrom,
 }
 
 /// For errors, which get into logs: without the value of an attribute.
@@ -221,6 +239,10 @@ pub enum StatusClass {
     TimedOut = 9,
     /// No status, but runs that are also in `Live` or `Undoing` (`Run::is_indexed_as_retrying`).
     Retrying = 10,
+    /// No status, but runs that have dead letters.
+    DeadLetters = 11,
+    /// No status, but runs that have only other losses.
+    Losses = 12,
 }
 
 impl From<Status> for StatusClass {
@@ -289,6 +311,12 @@ pub enum Row {
     MergedStart(MergedStart),
     NumberedStart(RunId),
     NoticePace(NoticePace),
+    DeadLetter(Arc<DeadLetter>),
+    LetterSender(LetterSender),
+    RetrySweep(RetrySweep),
+    Losses(Arc<Losses>),
+    LossCounts(Arc<LossCounts>),
+    UnindexedFrom(OutgoingKey),
 }
 
 /// This replica cannot continue: it cannot decode a row, or does not know a command or a level.
@@ -345,6 +373,7 @@ impl KeyRange {
         (&self.start, self.depth)
     }
     /// Whether the range has not ended at this key, which must not lie before its start.
+    #[expect(clippy::too_many_lines, reason = "one arm for each kind of key")]
     pub fn reaches(&self, key: &Key) -> bool {
         let (same_first, same_second) = match (&self.start, key) {
             (Key::Partition, Key::Partition) => (true, true),
@@ -406,6 +435,15 @@ impl KeyRange {
             (Key::Notice(a, x, _), Key::Notice(b, y, _)) => (a == b, x == y),
             (Key::NoticePace(a), Key::NoticePace(b)) => (a == b, true),
             (Key::PartitionCount, Key::PartitionCount) => (true, true),
+            (Key::DeadLetter(a, x), Key::DeadLetter(b, y)) => (a == b, x == y),
+            (Key::LetterSender(a, x), Key::LetterSender(b, y)) => (a == b, x == y),
+            (Key::RetrySweep, Key::RetrySweep) => (true, true),
+            (Key::Losses(a), Key::Losses(b)) => (a == b, true),
+            (Key::LossCounts(a), Key::LossCounts(b)) => (a == b, true),
+            (Key::LetterExpiry(a, x, _), Key::LetterExpiry(b, y, _)) => (a == b, x == y),
+            (Key::LossExpiry(a, x), Key::LossExpiry(b, y)) => (a == b, x == y),
+            (Key::Delayed(a, x), Key::Delayed(b, y)) => (a == b, x == y),
+            (Key::UnindexedFrom, Key::UnindexedFrom) => (true, true),
             _ => return false, // of another kind
         };
         match self.depth {
@@ -532,6 +570,12 @@ typed! {
     numbered_start(run: &RunId, number: u64) -> NumberedStart(RunId) = Key::NumberedStart(run.clone(), number);
     notice_pace(workflow: &Name) -> NoticePace(NoticePace) = Key::NoticePace(workflow.clone());
     partition_count() -> Count(u32) = Key::PartitionCount;
+    dead_letter(run: &RunId, place: BatchPlace) -> DeadLetter(Arc<DeadLetter>) = Key::DeadLetter(run.clone(), place);
+    letter_sender(run: &RunId, sender: &RunId) -> LetterSender(LetterSender) = Key::LetterSender(run.clone(), sender.clone());
+    retry_sweep() -> RetrySweep(RetrySweep) = Key::RetrySweep;
+    losses(run: &RunId) -> Losses(Arc<Losses>) = Key::Losses(run.clone());
+    loss_counts(workflow: &Name) -> LossCounts(Arc<LossCounts>) = Key::LossCounts(workflow.clone());
+    unindexed_from() -> UnindexedFrom(OutgoingKey) = Key::UnindexedFrom;
     sweeps() -> Sweeps(Vec<Sweep>) = Key::Sweeps;
     outgoing(key: OutgoingKey) -> Outgoing(Arc<OutgoingRequest>) = Key::Outgoing(key);
     key_round(run: &RunId, name: KeyName) -> Count(u32) = Key::KeyRound(run.clone(), name);

@@ -1,4 +1,4 @@
-//! Starts a workflow when runs fail, time out, or are paused or quarantined by the system.
+//! Starts a workflow when runs fail, time out, are paused or quarantined by the system, or have losses.
 //!
 //! Notices follow from the runs that a command has changed, so no command can forget them. They are the items of a
 //! collected list (`commands::open_input`), and a list is about one workflow. The runs that get these lists have no
@@ -25,6 +25,7 @@ use crate::{
     time::{Millis, Timestamp},
     values::{
         attribute::Attribute,
+        loss::Loss,
         run::{FinishedRun, Run, VersionRow},
         start_overlap::OpenInput,
     },
@@ -33,6 +34,8 @@ use crate::{
 
 /// The cluster setting that names the workflow for all notices. `trouble.workflow.order` replaces it for `order`.
 pub const SETTING: &str = "trouble.workflow";
+/// The cluster setting that lists the workflows which also get notices about losses. Others may not expect these.
+pub const LOSSES_SETTING: &str = "trouble.losses";
 /// The value of a setting for runs that are not reported.
 pub const NONE: &str = "none";
 
@@ -42,13 +45,13 @@ pub fn watched_by(setting: &str) -> Option<&str> {
 }
 
 pub fn is_setting(name: &str) -> bool {
-    name == SETTING || watched_by(name).is_some()
+    name == SETTING || name == LOSSES_SETTING || watched_by(name).is_some()
 }
 
 /// The names and values of all settings for trouble.
 pub fn settings<R: ReadRows + ?Sized>(rows: &R) -> Result<Vec<(Name, String)>, Fault> {
     let mut found = Vec::new();
-    let first = Key::Setting(Name::from_stored(SETTING));
+    let first = Key::Setting(Name::from_stored("trouble."));
     rows.scan(
         &KeyRange::starting_at(first, PrefixDepth::Kind),
         &mut |key, row| {
@@ -105,6 +108,9 @@ pub fn report<R: Rows>(
     if context.level < levels::RELEASE_0_4_0 {
         return Ok(());
     }
+    for (run, loss) in std::mem::take(&mut context.new_losses) {
+        report_loss(context, &run, &loss)?;
+    }
     for change in changes {
         let Some(before) = change
             .before
@@ -118,9 +124,51 @@ pub fn report<R: Rows>(
         {
             context.with_savepoint(|context| {
                 let notice = notice::json(&troubled, context.now).into();
-                add_notice(context, before, &handler, notice)
+                let subject = Subject {
+                    id: &before.id,
+                    workflow: &before.workflow,
+                    queue: &before.queue,
+                };
+                add_notice(context, subject, &handler, notice)
             })?;
         }
+    }
+    Ok(())
+}
+
+/// The run that a notice is about.
+#[derive(Clone, Copy)]
+struct Subject<'a> {
+    id: &'a RunId,
+    workflow: &'a Name,
+    /// Where the notice waits until a worker has registered its workflow.
+    queue: &'a Name,
+}
+
+/// The workflows in the value of a setting.
+pub fn receivers(value: &str) -> impl Iterator<Item = &str> {
+    value.split(',').map(str::trim).filter(|name| *name != NONE)
+}
+
+fn report_loss<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    id: &RunId,
+    loss: &Loss,
+) -> Result<(), Fault> {
+    if let Some(asking) = context.setting(&Name::from_stored(LOSSES_SETTING))?
+        && let Some(run) = views::run(context, id)?.map(|run| run.summary())
+        && !run.order.handles_trouble
+        && let Some(handler) = handler_of(context, &run.workflow)?
+        && receivers(&String::from_utf8_lossy(&asking)).any(|name| name == handler.as_str())
+        && let Some(version) = version_for(context, &run.workflow, id)?
+    {
+        let subject = Subject {
+            id,
+            workflow: &run.workflow,
+            queue: &version.queue,
+        };
+        let notice = notice::of_loss(&run, loss).into();
+        context.with_savepoint(|context| add_notice(context, subject, &handler, notice))?;
     }
     Ok(())
 }
@@ -152,7 +200,8 @@ fn handler_of<R: ReadRows>(rows: &R, workflow: &Name) -> Result<Option<Name>, Fa
     if rows.partition_count()?.is_none() {
         return Ok(None); // there has never been such a setting
     }
-    let settings = settings(rows)?;
+    let mut settings = settings(rows)?;
+    settings.retain(|(name, _)| name.as_str() != LOSSES_SETTING);
     if settings
         .iter()
         .any(|(_, handler)| handler == workflow.as_str())
@@ -173,11 +222,11 @@ fn handler_of<R: ReadRows>(rows: &R, workflow: &Name) -> Result<Option<Name>, Fa
 
 fn add_notice<R: Rows>(
     context: &mut ApplyContext<'_, R>,
-    troubled: &Run,
+    troubled: Subject<'_>,
     handler: &Name,
     notice: Bytes,
 ) -> Result<Reply, Fault> {
-    let lists = context.indexes().notice_runs.get(&troubled.workflow);
+    let lists = context.indexes().notice_runs.get(troubled.workflow);
     let newest = match lists.and_then(|lists| lists.last()) {
         Some((_, id)) => context.run(id)?,
         None => None,
@@ -217,11 +266,11 @@ pub fn take_current_version<R: ReadRows>(rows: &R, run: &mut Run) -> Result<(), 
 
 fn new_run<R: Rows>(
     context: &mut ApplyContext<'_, R>,
-    troubled: &Run,
+    troubled: Subject<'_>,
     handler: &Name,
 ) -> Result<Run, Fault> {
-    let (workflow, now) = (&troubled.workflow, context.now);
-    let version = VersionRow::pending(handler, &troubled.queue);
+    let (workflow, now) = (troubled.workflow, context.now);
+    let version = VersionRow::pending(handler, troubled.queue);
     let mut run = Run::new(unused_id(context, troubled)?, Generation(1), &version, now);
     run.order.handles_trouble = true;
     run.protocol = large_payload::PROTOCOL;
@@ -245,7 +294,10 @@ fn new_run<R: Rows>(
 }
 
 /// An ID that belongs to this partition. It has nothing of the troubled run's ID, which a person may delete.
-fn unused_id<R: Rows>(context: &ApplyContext<'_, R>, troubled: &Run) -> Result<RunId, Fault> {
+fn unused_id<R: Rows>(
+    context: &ApplyContext<'_, R>,
+    troubled: Subject<'_>,
+) -> Result<RunId, Fault> {
     let partitions = context.partition_count()?.unwrap_or(1);
     let mut number = 0_u64;
     loop {

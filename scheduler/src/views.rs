@@ -4,6 +4,7 @@
 //! in progress across all runs.
 
 mod children;
+mod dead_letters;
 mod ended_runs;
 mod limits;
 mod open_operations;
@@ -38,6 +39,9 @@ use crate::{
 
 pub use self::{
     children::newest_open_child,
+    dead_letters::{
+        LetterFilter, LetterStart, LetterView, dead_letters, dead_letters_of, delayed_requests,
+    },
     ended_runs::ended_runs,
     limits::{LimitView, leave_out_keys, limit, limits, limits_after, limits_of_open_steps},
     open_operations::{ItemCounts, OpenView, attempt_state, open_operations, undo_state},
@@ -45,7 +49,7 @@ pub use self::{
     questions::{QuestionStart, QuestionView, question, questions, questions_of},
     requests::{RequestCounts, RequestView, awaited_runs, request, request_counts, scan_outgoing},
     run_counts::{Counter, Counts, EndedCounts, VersionCounts},
-    run_errors::{RunError, errors},
+    run_errors::{RunError, errors, losses},
     run_filter::{ErrorFilter, Filter, Reader, TimeRange},
     run_lists::{PageStart, count_paused, list, list_any},
     streams::{Gone, StreamPage, read_stream},

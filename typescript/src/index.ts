@@ -69,7 +69,7 @@ export type {
 } from "./options.ts";
 export { type Attempt, currentAttempt } from "./step/attempt.ts";
 export type { AttemptHook } from "./step/execute.ts";
-export { type TroubleNotice, troubleNotices } from "./trouble.ts";
+export { type LossNotice, type TroubleNotice, troubleAndLossNotices, troubleNotices } from "./trouble.ts";
 export {
   BadValue,
   json,

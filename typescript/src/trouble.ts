@@ -46,3 +46,12 @@ export interface TroubleNotice {
  * ```
  */
 export const troubleNotices: Schema<TroubleNotice[]> = acceptingAll();
+
+/** Says that a run has a new dead letter, or has dropped something. `step` is the name of the request, if one was refused. */
+export interface LossNotice extends Omit<TroubleNotice, "status"> {
+  /** Whether the request is kept. */
+  status: "dead_letter" | "dropped";
+}
+
+/** Like {@link troubleNotices}, for a workflow that the cluster setting `trouble.losses` names. */
+export const troubleAndLossNotices: Schema<(TroubleNotice | LossNotice)[]> = acceptingAll();

@@ -171,3 +171,24 @@ test("a loop that upgrades at its fold hands its state over to an entity", async
   assert.deepEqual([await purse.request(add, 1), await purse.request(add, 1)], [301, 302]);
   assert.deepEqual([await purse.state(), (await purse.describe()).version], [{ cents: 302 }, 2]);
 });
+
+test("the check names a request for later whose handler or field a version lacks", async (t) => {
+  const planOf = (version: number, name: string, input: z.ZodType) =>
+    entity("plan", {
+      version,
+      state: () => ({}),
+      inputs: { [name]: input },
+      handlers: {
+        [name]: (cx: Cx, _: object, fee: unknown) =>
+          cx.send(cx.runId, request<unknown, unknown>(name), fee, { delay: "1h" }),
+      },
+    });
+  const fee = z.object({ cents: z.int() });
+  const first = planOf(1, "renew", fee);
+  await serve(t, { workflows: [first, planOf(2, "charge", fee), planOf(3, "renew", z.object({}))] });
+  await node.command(["deploy", "set", "plan@v1"]);
+  await client.entity(first, "plan-1").request(request<unknown, unknown>("renew"), { cents: 5 });
+  await node.command(["deploy", "check", "plan@v1"]);
+  await assert.rejects(node.command(["deploy", "check", "plan@v2"]), { code: 8, stderr: /renew.*NO_HANDLER/ });
+  await assert.rejects(node.command(["deploy", "check", "plan@v3"]), { code: 8, stderr: /cents/ });
+});

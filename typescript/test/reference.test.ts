@@ -79,6 +79,7 @@ test("each method of Python exists in TypeScript, or the parity page says what t
   );
   const classes: Record<string, string[]> = {
     Cluster: ["TestCluster"],
+    Cx: ["Cx", "HandlerCx"],
     Run: ["Run", "Changes"],
     Entity: ["EntityRun", "Run"],
     Batch: ["Batch", "Changes"],

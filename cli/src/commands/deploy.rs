@@ -235,6 +235,21 @@ fn shared_versions(workers: &[wire::WorkerInfo]) -> BTreeMap<String, BTreeSet<&s
     queues
 }
 
+fn losses(version: &wire::VersionInfo) -> String {
+    let counts = [
+        ("dead letters", version.dead_letters),
+        ("dropped", version.dropped),
+    ];
+    let parts = counts.map(|(what, count)| {
+        if count > 0 {
+            format!(", {what}: {count}")
+        } else {
+            String::new()
+        }
+    });
+    parts.concat()
+}
+
 /// One row for each version. It has several only while partitions differ in which new runs get it.
 fn rows(workflows: &[wire::WorkflowInfo]) -> Vec<Vec<String>> {
     let mut versions: BTreeMap<_, (wire::VersionInfo, Vec<String>)> = BTreeMap::new();
@@ -247,6 +262,8 @@ fn rows(workflows: &[wire::WorkflowInfo]) -> Vec<Vec<String>> {
             );
             let (sum, partitions) = versions.entry(key).or_default();
             sum.open_runs += version.open_runs;
+            sum.dead_letters += version.dead_letters;
+            sum.dropped += version.dropped;
             sum.served |= version.served;
             sum.stranded |= version.stranded;
             partitions.push(workflow.partition.to_string());
@@ -259,7 +276,7 @@ fn rows(workflows: &[wire::WorkflowInfo]) -> Vec<Vec<String>> {
                 format!("{name}@v{number}"),
                 new_runs,
                 sum.open_runs.to_string(),
-                status(&sum),
+                status(&sum) + &losses(&sum),
                 partitions.join(","),
             ]
         });

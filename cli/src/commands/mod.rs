@@ -13,6 +13,7 @@ pub mod completions;
 pub mod config;
 #[cfg(feature = "server")]
 pub mod conformance;
+pub mod dead_letter;
 pub mod debug;
 pub mod deploy;
 #[cfg(feature = "server")]

@@ -21,6 +21,7 @@ mod watch;
 
 use std::time::Duration;
 
+use holdfast::Client;
 use holdfast_proto::forms;
 
 use super::run_id::{AnyRun, FullRunId, RunIdOrPrefix};
@@ -32,6 +33,7 @@ use crate::{
 
 /// How long an error message waits for an explanation.
 const EXPLAIN_TIMEOUT: Duration = Duration::from_secs(2);
+const QUESTIONS_SHOWN_MAX: u32 = 3;
 
 /// Commands that the help only names, so that it fits on a screen.
 pub const RARE: [&str; 10] = [
@@ -166,7 +168,7 @@ impl Run {
                 let run = run.find(&client).await?;
                 show::show(&client, &run, format, &include).await
             }
-            Self::Explain(run) => explain(&run.find(&client).await?, format).await,
+            Self::Explain(run) => explain(&client, &run.find(&client).await?, format).await,
             Self::Watch(run) => watch::watch(&run.find(&client).await?, format).await,
             Self::Result { run, within } => {
                 print_result(&run.find(&client).await?, within, format).await
@@ -232,7 +234,39 @@ fn print_payload(payload: &str, format: Format) {
     });
 }
 
-async fn explain(run: &AnyRun, format: Format) -> Result<(), Failure> {
+/// The commands that answer the open questions of a run. A key that may not answer sees no tokens.
+async fn ways_to_answer(client: &Client, run: &str) -> Vec<String> {
+    let waits = client
+        .waits()
+        .run(run)
+        .page_size(QUESTIONS_SHOWN_MAX)
+        .raw_page()
+        .await;
+    let mut ways = Vec::new();
+    for wait in waits
+        .into_iter()
+        .flatten()
+        .flatten()
+        .filter(|wait| !wait.token.is_empty())
+    {
+        let (signal, token) = (&wait.signal, &wait.token);
+        if wait.yes_or_no {
+            ways.push(format!(
+                "to approve {signal}: holdfast wait resolve {token}"
+            ));
+            ways.push(format!(
+                "to reject it instead: holdfast wait reject {token}"
+            ));
+        } else {
+            ways.push(format!(
+                "to answer {signal}: holdfast wait resolve {token} JSON"
+            ));
+        }
+    }
+    ways
+}
+
+async fn explain(client: &Client, run: &AnyRun, format: Format) -> Result<(), Failure> {
     let (sentence, evidence) = run.explain_with_evidence().await?;
     if format == Format::Table {
         output::print(one_line(sentence));
@@ -240,7 +274,11 @@ async fn explain(run: &AnyRun, format: Format) -> Result<(), Failure> {
             output::print(format!("  {}", one_line(fact)));
         }
         let description = run.describe_without_large().await.unwrap_or_default();
-        for way in show::ways_to_continue(&description) {
+        let answers = ways_to_answer(client, run.id()).await;
+        for way in show::ways_to_continue(&description)
+            .into_iter()
+            .chain(answers)
+        {
             output::print(format!("  {}", one_line(way)));
         }
     } else {

@@ -219,3 +219,11 @@ fn events_compares_plain_starts_with_events_that_a_waiting_run_takes() {
         assert!(line["nodes_cpu_us"].is_number(), "{line}");
     }
 }
+
+#[test]
+fn a_bad_deploy_is_measured_before_during_and_after_its_bug() {
+    let phases = bench(&["bad-deploy", "--entities", "20", "--sends", "5"], "1");
+    let names: Vec<&Value> = phases.iter().map(|phase| &phase["bench"]).collect();
+    assert_eq!(names, ["right code", "bug", "rollback"]);
+    assert!(number(&phases[2], "/requests_per_s") > 0.0);
+}

@@ -4,6 +4,7 @@
 
 mod access;
 mod commands;
+mod dead_letters;
 mod http;
 mod relay;
 
@@ -52,6 +53,7 @@ const SENDS: u64 = 30;
 impl Account {
     #[expect(clippy::unused_async, reason = "handlers are async")]
     async fn deposit(&mut self, _: Cx, cents: u64) -> Result<u64, Fail> {
+        assert!(worker_kind() != "bug", "no rate for \"secret\"");
         if cents == 0 {
             return Err(Fail::new("EMPTY", "nothing for \"secret\""));
         }

@@ -249,7 +249,7 @@ fn audit_orders(test: &TestCluster) {
         .exits_with(0, &["0 lost", "0 duplicates"]);
 }
 
-async fn check_replicas_agree(test: &TestCluster) {
+pub async fn check_replicas_agree(test: &TestCluster) {
     for id in test.cluster.ids() {
         let disputed = metric(test, id, "holdfast_replica_digest_disputed").await;
         assert_eq!(disputed, Some(0.0), "node {id}");

@@ -53,6 +53,8 @@ async fn pay(account: &mut Account, cx: Cx, bill: Bill) -> Result<i64, Fail> {
 const SUBSCRIBE: Handler<Account, (), ()> = ACCOUNT.handler("subscribe");
 const CHARGE_FEE: Handler<Account, String, ()> = ACCOUNT.handler("charge-fee");
 const CLOSE: Handler<Account, (), ()> = ACCOUNT.handler("close");
+const COLLECT_FEE: Workflow<i64, ()> = Workflow::new("collect-fee");
+const CHARGE_CARD: Step<i64, ()> = Step::new("charge-card");
 const FEE_CENTS: i64 = 5;
 const MONTH: Duration = Duration::from_secs(30 * 86_400);
 
@@ -65,7 +67,7 @@ async fn subscribe(account: &mut Account, cx: Cx, (): ()) -> Result<(), Fail> {
 async fn charge_fee(account: &mut Account, cx: Cx, plan: String) -> Result<(), Fail> {
     // Otherwise the account was closed, or has a newer plan.
     if account.plan.as_ref() == Some(&plan) {
-        account.cents -= FEE_CENTS;
+        cx.start(COLLECT_FEE, &format!("fee-{}", cx.request_id()), FEE_CENTS);
         cx.request(cx.run_id(), CHARGE_FEE, plan).send_after(MONTH);
     }
     Ok(())
@@ -133,6 +135,9 @@ fn worker(client: &Client) -> Worker {
     Worker::new(client, "accounts")
         .entity(account)
         .workflow(TRANSFER, transfer)
+        .workflow(COLLECT_FEE, async |cx, cents| {
+            Ok(cx.step(CHARGE_CARD, cents).await?)
+        })
 }
 
 #[cfg(test)]
@@ -146,6 +151,9 @@ mod tests {
         worker(client)
             .step(WIRE, async |_, _| Ok(()))
             .step(RECALL, async |_, _| Ok(()))
+            .step(CHARGE_CARD, async |_, _| {
+                Err(StepError::terminal("DECLINED", "the card is blocked"))
+            })
             .step(NOTIFY_PAYEE, async |_, bill: Bill| {
                 match bill.payee.as_str() {
                     "" => Err(StepError::terminal("NO_PAYEE", "the bill names no payee")),
@@ -191,12 +199,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_account_pays_its_fees_and_is_closed_after_a_transfer_of_the_rest() {
+    async fn fees_go_on_after_a_declined_card_until_the_account_is_closed() {
         let (cluster, client) = bank().await;
         let ada = client.entity(ACCOUNT, "account-ada");
         ada.request(SUBSCRIBE, ()).await.unwrap();
         cluster.advance(2 * MONTH).await;
-        let order = ("account-ada".to_owned(), "account-bob".to_owned(), 90);
+        let order = ("account-ada".to_owned(), "account-bob".to_owned(), 100);
         client
             .start(TRANSFER, "transfer-1", order)
             .result()
@@ -205,7 +213,15 @@ mod tests {
         ada.request(CLOSE, ()).await.unwrap();
         cluster.advance(2 * MONTH).await;
         assert_eq!(balance_of(&client, "ada").await.unwrap(), 0);
-        assert_eq!(balance_of(&client, "bob").await.unwrap(), 90);
+        assert_eq!(balance_of(&client, "bob").await.unwrap(), 100);
+        let fees = client
+            .runs()
+            .workflow("collect-fee")
+            .page()
+            .await
+            .unwrap()
+            .unwrap();
+        assert_eq!(fees.len(), 2);
     }
 
     #[tokio::test]
@@ -248,14 +264,16 @@ mod tests {
     #[tokio::test]
     async fn a_fee_and_a_transfer_are_booked_once() {
         under_faults(async |play| {
-            play.serve(worker(&play.client), &[]).await;
+            play.serve(worker_with_steps(&play.client), &[]).await;
+            let fees = play.stand_in("charge-card", ());
             let ada = play.client.entity(ACCOUNT, "account-ada");
             ada.request(DEPOSIT, 100).timeout(RECOVERY).await.unwrap();
             ada.request(SUBSCRIBE, ()).timeout(RECOVERY).await.unwrap();
             play.cluster.advance(MONTH + RECOVERY).await;
             play.result_of("transfer", ("account-ada", "account-bob", 10))
                 .await;
-            assert_eq!(balance_of(&play.client, "ada").await.unwrap(), 85);
+            assert_eq!(balance_of(&play.client, "ada").await.unwrap(), 90);
+            assert_eq!(fees.only_effect(), FEE_CENTS);
             assert_eq!(balance_of(&play.client, "bob").await.unwrap(), 10);
         })
         .await;

@@ -93,7 +93,7 @@ impl<S: Data + Default> EntityHandle<S> {
     /// Fails if the stored state does not fit `S`. Fields that a newer version has added are ignored, unless a field of `S`
     /// is missing, too: it may have been renamed, and its default would be wrong.
     pub async fn state(&self) -> Result<S, ClientError> {
-        let stored = match self.run().state_text().await {
+        let stored = match self.run().state_of_kind(Some(self.entity.name())).await {
             Ok(stored) => stored.json,
             Err(ClientError::NotFound(_)) => None,
             Err(other) => return Err(other),
@@ -177,7 +177,22 @@ impl<O> Run<O> {
     /// # Errors
     /// Returns `NotFound` if there is no such run, and `Refused` if it is no entity or this client lacks its codec.
     pub async fn state_text(&self) -> Result<StoredState, ClientError> {
+        self.state_of_kind(None).await
+    }
+
+    /// Refuses the state of another kind of entity than this one, which may well have the same fields.
+    pub(crate) async fn state_of_kind(
+        &self,
+        entity: Option<&str>,
+    ) -> Result<StoredState, ClientError> {
         let mut stored = self.raw_state().await?;
+        if let Some(meant) = entity.filter(|meant| *meant != stored.workflow) {
+            let (id, actual) = (&self.id, &stored.workflow);
+            let why = format!(
+                "it belongs to {actual}, not to {meant}; put the kind of an entity into its ID, as in {meant}-{id}"
+            );
+            return Err(unreadable(id, why));
+        }
         for part in &mut stored.parts {
             let decoded = self.caller.payloads().decode_input(part);
             decoded.map_err(|why| {

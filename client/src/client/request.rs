@@ -140,11 +140,19 @@ impl<O> OutgoingRequest<O> {
         self
     }
 
+    /// Lets another kind of entity refuse the request.
+    #[cfg(feature = "host")]
+    pub(crate) fn for_entity(mut self, entity: String) -> Self {
+        if let Ok(request) = &mut self.request {
+            request.entity = entity;
+        }
+        self
+    }
+
     /// Sets the ID of the request. By default each request has an ID of its own.
     ///
     /// The run handles requests with the same ID only once, and each of them gets the same outcome. The cluster
-    /// remembers it for 24 hours, or 30 days for an entity, also after a fold, the end of the run or a new generation. An entity with handlers
-    /// remembers it for 30 days by default.
+    /// remembers it for 24 hours, or 30 days for an entity, also after a fold, the end of the run or a new generation.
     pub fn id<Kind>(mut self, id: impl IntoId<Kind>) -> Self {
         if let Ok(request) = &mut self.request {
             request.request_id = id.into_id();

@@ -134,6 +134,11 @@ impl Runs {
         self.with_filter(|filter| filter.queue_full = true)
     }
 
+    /// Lists only runs that have dead letters, or have dropped something in the last seven days.
+    pub fn with_losses(self) -> Self {
+        self.with_filter(|filter| filter.losses = true)
+    }
+
     /// Lists only runs in which this step or undo fails now, or that have failed because of it.
     pub fn step(self, name: &str) -> Self {
         self.with_filter(|filter| filter.step = Some(name.to_owned()))

@@ -219,6 +219,7 @@ mod tests {
         v1::AttemptOutcome {
             kind: Some(attempt_outcome::Kind::Done(SECRET.into())),
             traceback: String::new(),
+            read_key: false,
         }
     }
 

@@ -111,6 +111,10 @@ impl Function {
                 self.wait_for_other_code(format!("it has no handler {}", request.name))
                     .await;
             }
+            state.note_input_problem(Fail::new(
+                "NO_HANDLER",
+                format!("there is no handler {}", request.name),
+            ));
             return Some(Ended::without_handler(&request));
         }
         if codec::is_encoded(&request.input) {
@@ -146,7 +150,7 @@ impl Function {
                 }
                 return None;
             }
-            Err(panic) if self.is_in_progress => resume_unwind(panic),
+            Err(panic) if self.is_in_progress || state.checks_value() => resume_unwind(panic),
             Err(panic) => self.refuse_for_bug(&request, error::panic_text(&*panic)),
         };
         state.announce_hidden_cause();

@@ -123,6 +123,7 @@ pub(crate) fn workflow(host: &Arc<Host>, worker: u64, name: &str, version: u32) 
                     .read_folded(|json| serde_json::from_slice(json))
                     .map(Payload),
                 is_check: state.wake_driver.is_none(),
+                checks_input: state.checks_value(),
                 schedule_zone: Some(zone.clone()).filter(|zone| !zone.is_empty()),
                 entity: None,
             };
@@ -317,7 +318,14 @@ impl Function {
                 let message = details::join(&message, details.as_deref());
                 return Some(End::Returned(Err(Fail { code, message })));
             }
-            Action::Handled { reply, state } => return Some(entity::handled(reply, state)),
+            Action::Handled {
+                reply,
+                state: new,
+                layout,
+            } => {
+                state.layout.replace(layout);
+                return Some(entity::handled(reply, new));
+            }
             Action::UnreadableState { why } => {
                 return Some(End::Handler(HandlerEnd::UnreadableState(why)));
             }
@@ -363,6 +371,12 @@ impl Function {
                 self.begin(op, wait.continue_without_payload(why));
             }
             Action::EndEntity {} => crate::Cx(state).end_entity(),
+            Action::Start {
+                workflow,
+                id,
+                input,
+            } => crate::Cx(state).start_by_name(&workflow, &id, &input.0),
+            Action::UnreadInputFields { fields } => state.note_unread_input(fields),
             Action::Send(request) => request.send(&state),
             Action::Request(request) => self.begin(op, request.open(&state)),
             Action::Wait(wait) => self.begin(op, wait.open(&state)),

@@ -15,7 +15,7 @@ use twox_hash::XxHash3_64;
 use super::{Call, Cx, WorkflowState, operation::Operation, refused_names};
 use crate::{
     Data, Handler, Request, StepFailed, Workflow, debug::show_fields, digest, journal::Digests,
-    notice, time::millis,
+    notice, protocol, time::millis,
 };
 
 /// Ends the wait of two entities that have sent each other a request.
@@ -102,8 +102,45 @@ impl Cx {
             workflow: kind.entity_name().unwrap_or_default().to_owned(),
             name: kind.request_name().to_owned(),
             send_after_ms: None,
+            only_starts: false,
         };
         RequestCall::new(Rc::clone(&self.0), target, &input)
+    }
+
+    /// Starts a workflow together with the reply of this handler, and not after a refusal.
+    ///
+    /// Nothing happens if a run with this ID and input exists, or has ended. If it has another input, the entity reports a loss.
+    ///
+    /// ```
+    /// # use holdfast::{Cx, Fail, Workflow};
+    /// # const PAYOUT: Workflow<u64, ()> = Workflow::new("payout");
+    /// async fn pay_out(cents: &mut u64, cx: Cx, (): ()) -> Result<(), Fail> {
+    ///     let id = format!("payout-{}-{}", cx.run_id(), cx.request_id());
+    ///     cx.start(PAYOUT, &id, std::mem::take(cents));
+    ///     Ok(())
+    /// }
+    /// ```
+    ///
+    /// # Panics
+    /// The function is no handler, the ID is invalid, the input is larger than 256 KiB, or a node has a release before 0.5.0.
+    pub fn start<I: Data, O>(&self, workflow: Workflow<I, O>, id: &str, input: I) {
+        self.start_by_name(workflow.name(), id, &input);
+    }
+
+    pub(super) fn start_by_name<I: Data>(&self, workflow: &str, id: &str, input: &I) {
+        self.0.with_handler("start", |_| ());
+        assert!(
+            self.0.protocol() >= protocol::STARTS_WITH_COMMIT,
+            "cx.start needs release 0.5.0 on all nodes; upgrade them first"
+        );
+        let target = v1::RequestTarget {
+            run_id: id.to_owned(),
+            workflow: workflow.to_owned(),
+            name: "start".to_owned(),
+            send_after_ms: None,
+            only_starts: true,
+        };
+        RequestCall::<(), I, ()>::new(Rc::clone(&self.0), target, input).send();
     }
 
     /// The ID of the request that this handler has got.
@@ -199,7 +236,7 @@ impl<S, I: Data, O: Data> RequestCall<S, I, O> {
         self
     }
 
-    /// Sends the request, and does not wait. If it is refused, this run gets a warning.
+    /// Sends the request, and does not wait. If an entity refuses it, it becomes a dead letter there.
     ///
     /// Requests to one run arrive in their order. Those of a handler leave with its reply, and not after a refusal.
     ///

@@ -13,6 +13,7 @@ mod prompts;
 mod recorded_values;
 mod replies;
 mod steps;
+mod value_check;
 
 use std::{
     cell::{Cell, RefCell},
@@ -79,6 +80,10 @@ pub(crate) struct WorkflowState {
     pub(crate) wake_driver: Option<Arc<dyn Fn() + Send + Sync>>,
     /// Tells the node that a guest is still executing the function.
     pub(crate) keep_lease: Option<Arc<dyn Fn() + Send + Sync>>,
+    /// Set while a node lets the worker check its code.
+    pub(crate) value_check: RefCell<Option<Box<value_check::ValueCheck>>>,
+    /// That of the newest state of an entity, as in `v1::CommitIntent`. Only guests have one.
+    pub(crate) layout: RefCell<String>,
     pub(crate) inner: RefCell<Inner>,
 }
 
@@ -241,6 +246,8 @@ impl WorkflowState {
             payloads: Payloads::default(),
             wake_driver: None,
             keep_lease: None,
+            layout: RefCell::default(),
+            value_check: RefCell::default(),
             inner: RefCell::default(),
         }
     }

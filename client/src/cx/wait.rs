@@ -53,6 +53,7 @@ show_fields!(Wait<T>, |wait| signal: wait.operation.key.name);
 impl<T: Data> Wait<T> {
     pub(super) fn new(state: Rc<WorkflowState>, signal: &str) -> Self {
         let key = state.next_key(signal);
+        state.note_signal_shape(signal, || shape_of_payload::<T>().text());
         let is_recorded = state.inner.borrow().journal.intents.contains_key(&key);
         let shape = if is_recorded {
             String::new()

@@ -69,6 +69,7 @@ impl<S: Data + Default> Handlers<S> {
             let f = Arc::clone(&f);
             Box::pin(async move {
                 let state = Rc::clone(&cx.0);
+                state.find_unread_input::<I>(&input);
                 let input = state.convert(|| serde_json::from_slice(&input));
                 let input = input.map_err(|cause| state.refuse_input(cause.to_string()))?;
                 let reply = f(&mut stored, cx, input).await?;

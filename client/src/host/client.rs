@@ -6,8 +6,8 @@ use std::{collections::BTreeMap, time::Duration};
 
 use futures::StreamExt;
 use holdfast_proto::resources::{
-    journal::JournalRow, requests::RequestStatus, restarts::RestartPreview, runs as resource,
-    streams::StreamInfo,
+    dead_letters::DeadLetter, journal::JournalRow, requests::RequestStatus,
+    restarts::RestartPreview, runs as resource, streams::StreamInfo,
 };
 use serde::Deserialize;
 use serde_json::{Value, json, value::RawValue};
@@ -174,7 +174,16 @@ pub(super) enum RunCall {
         after: Option<String>,
         wait: Option<bool>,
     },
-    State {},
+    State {
+        entity: Option<String>,
+    },
+    DeadLetters {},
+    RetryDeadLetters {
+        ids: Vec<String>,
+    },
+    DiscardDeadLetters {
+        ids: Vec<String>,
+    },
     Streams {},
     StreamToken {
         stream: String,
@@ -237,6 +246,8 @@ pub(super) struct Filter {
     attributes: BTreeMap<String, Attribute>,
     #[serde(default)]
     retrying: bool,
+    #[serde(default)]
+    losses: bool,
     step: Option<String>,
     code: Option<String>,
     cause: Option<String>,
@@ -381,7 +392,10 @@ impl RunCall {
                 after,
                 wait,
             } => requests::read(run, &stream, after, wait).await,
-            Self::State {} => requests::state(run).await,
+            Self::State { entity } => requests::state(run, entity.as_deref()).await,
+            Self::DeadLetters {} => answer_list::<_, DeadLetter>(run.raw_dead_letters().await?),
+            Self::RetryDeadLetters { ids } => answer(run.retry_dead_letters(&ids).await?),
+            Self::DiscardDeadLetters { ids } => answer(run.discard_dead_letters(&ids).await?),
             Self::Streams {} => answer_list::<_, StreamInfo>(run.streams().await?),
             Self::StreamToken {
                 stream,
@@ -498,6 +512,7 @@ impl Filter {
             .with(self.version, Runs::version)
             .with(self.parent.as_deref(), Runs::parent)
             .with_if(self.retrying, Runs::retrying)
+            .with_if(self.losses, Runs::with_losses)
             .with(self.step.as_deref(), Runs::step)
             .with(self.code.as_deref(), Runs::code)
             .with(self.cause.as_deref(), Runs::cause)

@@ -44,6 +44,9 @@ struct Frame<C> {
     answer: Option<Box<RawValue>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<CallError>,
+    /// In the answer to a step: whether the attempt has read its idempotency key.
+    #[serde(default, skip_serializing)]
+    read_key: bool,
 }
 
 impl Pipe {
@@ -93,6 +96,7 @@ impl Pipe {
             call,
             answer,
             error,
+            read_key: false,
         };
         let json = serde_json::to_vec(&frame).expect("frames are always JSON");
         assert!(
@@ -103,7 +107,11 @@ impl Pipe {
     }
 
     /// Reads stdin to its end, and passes each call of the guest on.
-    pub(super) fn read(&self, on_call: impl Fn(u64, Box<RawValue>)) -> io::Result<()> {
+    pub(super) fn read(
+        &self,
+        on_read_key: impl Fn(u64),
+        on_call: impl Fn(u64, Box<RawValue>),
+    ) -> io::Result<()> {
         let mut input = BufReader::with_capacity(BUFFER_BYTES, io::stdin().lock());
         while let Some(json) = read_frame(&mut input) {
             let frame: Frame<Box<RawValue>> = serde_json::from_slice(&json)?;
@@ -111,6 +119,9 @@ impl Pipe {
             if let Some(call) = frame.call {
                 on_call(id, call);
                 continue;
+            }
+            if frame.read_key {
+                on_read_key(id);
             }
             let on_answer = self.open_calls.lock().remove(&id);
             let answer = frame.answer.unwrap_or_else(|| RawValue::NULL.to_owned());

@@ -28,7 +28,7 @@ pub(super) struct NewRequest {
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 enum Receiver {
-    Run { id: String },
+    Run { id: String, entity: Option<String> },
     Start(Box<NewRun>),
 }
 
@@ -36,7 +36,10 @@ impl NewRequest {
     pub(super) async fn send(self, client: &Client) -> Answer {
         let (name, input) = (&self.name, self.input.text());
         let request = match self.to {
-            Receiver::Run { id } => client.run_json(&id).request_text(name, input),
+            Receiver::Run { id, entity } => client
+                .run_json(&id)
+                .request_text(name, input)
+                .with(entity, OutgoingRequest::for_entity),
             Receiver::Start(run) => run.start(client).request_text(name, input),
         };
         let request = request
@@ -131,7 +134,7 @@ pub(super) async fn watch(run: &Run<Value>, view: &str, after: Option<String>) -
     answer(json!({ "value": value, "tag": change.tag, "ended": change.ended }))
 }
 
-pub(super) async fn state<O>(run: &Run<O>) -> Answer {
-    let stored = run.state_text().await?;
+pub(super) async fn state<O>(run: &Run<O>, entity: Option<&str>) -> Answer {
+    let stored = run.state_of_kind(entity).await?;
     answer(json!({ "state": stored.json.map(Payload), "revision": stored.revision.to_string() }))
 }

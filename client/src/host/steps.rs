@@ -129,7 +129,7 @@ impl Host {
             run: cx.run_id(),
             item: cx.0.item,
             number: cx.attempt(),
-            key: cx.idempotency_key(),
+            key: &cx.0.key,
             fence: if self.speaks_first_protocol() {
                 cx.fence().into()
             } else {
@@ -227,6 +227,12 @@ async fn emit(cx: &StepCx, stream: &str, pieces: &[Payload]) -> StepResult<()> {
 }
 
 impl Attempts {
+    pub(super) fn note_read_key(&self, attempt: u64) {
+        if let Some(cx) = self.0.lock().get(&attempt) {
+            cx.0.has_read_key.store(true, Ordering::Relaxed);
+        }
+    }
+
     pub(super) async fn perform(&self, attempt: u64, call: Call) -> Answer {
         let cx = self.0.lock().get(&attempt).cloned();
         let cx = cx.ok_or(StepError::Stopped)?;

@@ -32,6 +32,9 @@ pub(super) enum Call {
         handler: String,
         watched: Option<String>,
     },
+    ReportLosses {
+        handler: String,
+    },
     Now {},
     Journal {
         run: String,
@@ -87,6 +90,9 @@ impl Call {
                 .map_err(|why| CallError::new(Kind::NotFound, why))?,
             Self::OnTrouble { handler, watched } => cluster()?
                 .try_on_trouble(&handler, watched.as_deref())
+                .map_err(|why| CallError::new(Kind::NotFound, why))?,
+            Self::ReportLosses { handler } => cluster()?
+                .try_report_losses(&handler)
                 .map_err(|why| CallError::new(Kind::NotFound, why))?,
             Self::FailAfter { step } => cluster()?.fail_after_name(&step),
             Self::CrashAfter { step } => cluster()?.crash_worker_after_name(&step),

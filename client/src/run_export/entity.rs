@@ -41,6 +41,7 @@ impl From<Target> for v1::RequestTarget {
             workflow: target.workflow.unwrap_or_default(),
             name: target.request,
             send_after_ms: target.send_after.map(|_| 0), // a replay compares no durations
+            only_starts: false,
         }
     }
 }

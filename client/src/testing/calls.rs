@@ -17,7 +17,7 @@ use holdfast_proto::{
 };
 use holdfast_scheduler::{
     commands::restart_run::plan::preview_restart,
-    entry::{ClientCommand, Command, RunAction, Start},
+    entry::{ClientCommand, Command, LetterAction, RunAction, Start},
     explain,
     ids::{Fence, RunId},
     leader::Input,
@@ -162,6 +162,13 @@ impl State {
             }
             "Requests/Withdraw" => encode(&self.withdraw_request(&decode(request)?)?),
             "Entities/GetState" => encode(&self.get_state(&decode(request)?)?),
+            "Entities/ListDeadLetters" => encode(&self.list_dead_letters(&decode(request)?)?),
+            "Entities/RetryDeadLetters" => {
+                encode(&self.change_dead_letters(&decode(request)?, LetterAction::Retry)?)
+            }
+            "Entities/DiscardDeadLetters" => {
+                encode(&self.change_dead_letters(&decode(request)?, LetterAction::Discard)?)
+            }
             "Entities/ReplaceState" => {
                 let repair =
                     wire::entities::replace_state(&decode(request)?).map_err(bad_request)?;
@@ -336,6 +343,14 @@ impl State {
         let run = self.requested_run(id, request.generation)?;
         let description = describe::requested_run(&self.rows, id, &run, request);
         let mut description = description.expect(READABLE);
+        wire::run_details::add(
+            &self.rows,
+            id,
+            &run,
+            &views::Reader::default(),
+            &mut description,
+        )
+        .expect(READABLE);
         large::restore_run(&self.rows, id, &mut description).expect(READABLE);
         Ok(v1::GetReply {
             position: Some(self.position()),

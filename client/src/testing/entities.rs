@@ -1,15 +1,15 @@
-//! Reads the states of entities in a test cluster, and delivers the requests that its workflows send.
+//! Reads the states and the dead letters of entities in a test cluster, and delivers the requests that its workflows send.
 
 use std::{collections::BTreeSet, sync::Arc};
 
 use holdfast_codec::wire::{
-    self, entities,
+    self, dead_letters, entities,
     relay::{self, Answer, CallFailed, Next},
     run_requests,
 };
 use holdfast_proto::{codes, v1};
 use holdfast_scheduler::{
-    entry::{ClientCommand, Command, Deploy, SettleOutgoing},
+    entry::{ClientCommand, Command, Deploy, LetterAction, SettleOutgoing},
     ids::{RequestId, RunId, Version},
     leader::Input,
     reply::Reply,
@@ -60,6 +60,44 @@ impl State {
         state.map_err(|rejected| refused_by_core(&rejected))
     }
 
+    pub(super) fn list_dead_letters(
+        &self,
+        request: &v1::ListDeadLettersRequest,
+    ) -> Result<v1::ListDeadLettersReply, Status> {
+        let filter =
+            dead_letters::filter(request, views::Reader::default()).map_err(bad_request)?;
+        let (mut reply, mut after) = (v1::ListDeadLettersReply::default(), None);
+        loop {
+            let (page, next) =
+                views::dead_letters(&self.rows, &filter, after, usize::MAX).expect(READABLE);
+            reply.dead_letters.extend(
+                page.iter()
+                    .map(|letter| dead_letters::describe(letter, request)),
+            );
+            if next.is_none() {
+                return Ok(reply);
+            }
+            after = next;
+        }
+    }
+
+    pub(super) fn change_dead_letters(
+        &mut self,
+        request: &v1::ChangeDeadLettersRequest,
+        action: LetterAction,
+    ) -> Result<v1::ChangeDeadLettersReply, Status> {
+        let change = dead_letters::change(request, action).map_err(bad_request)?;
+        let (Reply::Processed { count, .. }, _) =
+            self.apply_change(ClientCommand::ChangeDeadLetters(change))?
+        else {
+            unreachable!("the command counts what it has changed");
+        };
+        Ok(v1::ChangeDeadLettersReply {
+            changed: count,
+            ..Default::default()
+        })
+    }
+
     fn outgoing(&self) -> Vec<(OutgoingKey, Arc<OutgoingRequest>)> {
         let mut all = Vec::new();
         let scanned = views::scan_outgoing(&self.rows, OutgoingKey::default(), |key, request| {
@@ -87,11 +125,17 @@ impl State {
                 if key.due > self.now || (blocked.contains(&pair) && !is_given_up) {
                     continue;
                 }
-                match self.deliver(&request) {
+                let sent = self.send_due(&request);
+                let is_dead_letter = relay::is_dead_letter(&sent);
+                match self.after_send(&request, sent) {
                     Next::Settle(reply) => {
                         let sender = request.sender.clone();
-                        let settle =
-                            ClientCommand::SettleOutgoing(SettleOutgoing { sender, key, reply });
+                        let settle = ClientCommand::SettleOutgoing(SettleOutgoing {
+                            sender,
+                            key,
+                            reply,
+                            is_dead_letter,
+                        });
                         has_settled |= self.relay(settle) == Reply::Done;
                     }
                     Next::Repeat => _ = blocked.insert(pair),
@@ -101,31 +145,43 @@ impl State {
         }
     }
 
-    fn deliver(&mut self, request: &OutgoingRequest) -> Next {
+    fn send_due(&mut self, request: &OutgoingRequest) -> Answer {
         let message = relay::message(NAMESPACE, request);
-        self.record_sent(&message.request_id, request);
+        if !request.spec.only_starts {
+            self.record_sent(&message.request_id, request);
+        }
+        answer(self.send_outgoing(&message))
+    }
+
+    fn after_send(&mut self, request: &OutgoingRequest, sent: Answer) -> Next {
+        let next = relay::after_send(request, sent, self.now);
+        let Next::Withdraw(refusal) = next else {
+            return next;
+        };
+        let message = relay::message(NAMESPACE, request);
         let (run, id) = (
             &request.spec.run,
             RequestId::from_stored(&message.request_id),
         );
-        let sent = self.send_outgoing(&message, run, &id);
-        let next = relay::after_send(request, answer(sent), self.now);
-        let Next::Withdraw(refusal) = next else {
-            return next;
-        };
         let withdrawal = run_requests::withdraw(&relay::withdrawal(&message)).map_err(bad_request);
         let withdrawn = withdrawal
             .and_then(|command| self.call(ClientCommand::WithdrawRequest(command), run, &id));
         relay::after_withdrawal(answer(withdrawn), refusal)
     }
 
-    fn send_outgoing(
-        &mut self,
-        message: &v1::SendRequest,
-        run: &RunId,
-        id: &RequestId,
-    ) -> Result<v1::RequestStatus, Status> {
+    fn send_outgoing(&mut self, message: &v1::SendRequest) -> Result<v1::RequestStatus, Status> {
         let send = run_requests::send(message).map_err(bad_request)?;
+        let (run, id) = (&send.run.clone(), &send.id.clone());
+        if message
+            .sender
+            .as_ref()
+            .is_some_and(|sender| sender.only_starts)
+        {
+            return match self.relay(ClientCommand::SendRequest(send)) {
+                Reply::Rejected(rejected) => Err(refused_by_core(&rejected)),
+                _ => Ok(relay::started()),
+            };
+        }
         if let Ok(known) = self.request(run, id)
             && known.record.digest == send.digest
             && known.record.outcome.is_none()

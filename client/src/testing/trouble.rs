@@ -22,6 +22,21 @@ impl TestCluster {
         }
     }
 
+    /// Lets a workflow for trouble also get notices about dead letters and other losses, as
+    /// `holdfast cluster set trouble.losses=HANDLER` does.
+    ///
+    /// # Panics
+    /// As for [`on_trouble`](Self::on_trouble).
+    pub fn report_losses(&self, handler: &str) {
+        if let Err(why) = self.try_report_losses(handler) {
+            panic!("{why}");
+        }
+    }
+
+    pub(crate) fn try_report_losses(&self, handler: &str) -> Result<(), String> {
+        self.set_handler(trouble::LOSSES_SETTING, handler)
+    }
+
     pub(crate) fn try_on_trouble(
         &self,
         handler: &str,
@@ -31,8 +46,12 @@ impl TestCluster {
             Some(watched) => format!("{}.{watched}", trouble::SETTING),
             None => trouble::SETTING.to_owned(),
         };
+        self.set_handler(&name, handler)
+    }
+
+    fn set_handler(&self, name: &str, handler: &str) -> Result<(), String> {
         let setting = SetSetting {
-            name: wire::name("workflow", &name).map_err(|bad| bad.to_string())?,
+            name: wire::name("workflow", name).map_err(|bad| bad.to_string())?,
             value: handler.to_owned(),
             request: RequestId::from_stored(&crate::Client::request_id()),
             partitions: 1,

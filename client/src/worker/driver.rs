@@ -534,6 +534,7 @@ fn result_of(grant: &v1::Grant, kind: attempt_outcome::Kind) -> v1::StepResult {
         outcome: Some(v1::AttemptOutcome {
             kind: Some(kind),
             traceback: String::new(),
+            read_key: false,
         }),
     }
 }

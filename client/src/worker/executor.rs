@@ -185,8 +185,14 @@ impl Executor {
         let is_shut_down = self.0.is_shut_down.load(Ordering::Relaxed);
         // If the process was frozen, the lease may have ended in the meantime.
         if is_shut_down || self.0.lease_times.watch(partition).is_over() {
-            let stopped = Kind::Stopped(v1::Empty {});
-            return self.send_outcome(assignment, stopped, String::new());
+            let kind = Some(Kind::Stopped(v1::Empty {}));
+            return self.send_outcome(
+                assignment,
+                v1::AttemptOutcome {
+                    kind,
+                    ..Default::default()
+                },
+            );
         }
         let protocol = self.protocol(partition);
         let executor = self.clone();
@@ -194,7 +200,15 @@ impl Executor {
             let cx = executor.step_cx(&assignment, stop);
             let outcome = executor.execute(&assignment, cx.clone(), protocol).await;
             let traceback = cx.0.traceback.get().cloned().unwrap_or_default();
-            executor.send_outcome(assignment, outcome, traceback);
+            let read_key = cx.0.has_read_key.load(Ordering::Relaxed);
+            executor.send_outcome(
+                assignment,
+                v1::AttemptOutcome {
+                    kind: Some(outcome),
+                    traceback,
+                    read_key,
+                },
+            );
         });
     }
 
@@ -357,6 +371,7 @@ impl Executor {
             lease_ends_at: lease_end_of(grant),
             app: self.0.app.clone(),
             has_left_out_progress: AtomicBool::new(false),
+            has_read_key: AtomicBool::new(false),
             saver: Arc::new(Saver::new(
                 self.0.nodes.clone(),
                 Arc::clone(&self.0.protocols),
@@ -380,15 +395,12 @@ impl Executor {
     }
 
     /// Sends the outcome of an attempt to the driver or the node that has assigned it.
-    fn send_outcome(&self, assignment: Assignment, outcome: Kind, traceback: String) {
+    fn send_outcome(&self, assignment: Assignment, outcome: v1::AttemptOutcome) {
         let slots = slots_of(&assignment);
         let Assignment { run, grant, .. } = assignment;
         let (entry, fence) = (grant.entry, grant.fence);
         let lease = (run.partition, fence);
-        let outcome = Some(v1::AttemptOutcome {
-            kind: Some(outcome),
-            traceback,
-        });
+        let outcome = Some(outcome);
         match assignment.assigned_by {
             AssignedBy::Driver => {
                 let attempt = self.0.attempts.lock().remove(&lease);

@@ -26,6 +26,7 @@ mod running;
 mod runtime_watchdog;
 pub(crate) mod saver;
 mod shares;
+mod signal_shapes;
 mod stream;
 mod stream_message;
 mod stuck;
@@ -435,6 +436,7 @@ where
     Arc::new(move |state, input| {
         let f = Arc::clone(&f);
         Box::pin(async move {
+            state.find_unread_input::<I>(&input);
             let input: I = state
                 .convert(|| marks::read(&input))
                 .map_err(|cause| unreadable_input(&state, cause.to_string()))?;
@@ -460,7 +462,7 @@ pub(crate) fn unreadable_input(state: &WorkflowState, cause: String) -> Fail {
         !has_just_folded,
         "the run's input is of another type: {cause}; register code that can read it, then resume the run"
     );
-    Fail::new("INPUT_TYPE", cause)
+    state.note_input_problem(Fail::new("INPUT_TYPE", cause))
 }
 
 /// Lets a function of the program execute a step whose input and output are JSON.

@@ -15,7 +15,7 @@ use tokio::{
 };
 use uuid::Uuid;
 
-use super::{driver::WorkflowFuture, missing_steps::MissingSteps};
+use super::{driver::WorkflowFuture, missing_steps::MissingSteps, signal_shapes::SignalShapes};
 use crate::{
     client::Client,
     cx::{Clock, StepBody, WorkflowState, builtin_steps},
@@ -76,6 +76,7 @@ pub(super) struct Registry {
     pub(super) function_failed: Notify,
     /// Set while the steps of a guest cannot run.
     pub(super) is_stalled: Arc<AtomicBool>,
+    pub(super) signal_shapes: SignalShapes,
 }
 
 impl Registry {
@@ -97,6 +98,7 @@ impl Registry {
             missing_steps: MissingSteps::default(),
             function_failed: Notify::new(),
             is_stalled: Arc::default(),
+            signal_shapes: SignalShapes::default(),
             unattached: watch::Sender::new(None),
             drain_end: watch::Sender::new(None),
         }
@@ -132,6 +134,7 @@ impl Registry {
             missing_steps: MissingSteps::default(),
             function_failed: Notify::new(),
             is_stalled: Arc::default(),
+            signal_shapes: SignalShapes::default(),
             drain_end: watch::Sender::new(None),
         }
     }

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use holdfast_proto::v1;
 
 use super::{driver::Driver, registry::Registry};
-use crate::{codec::Payloads, cx::WorkflowState, error};
+use crate::{codec::Payloads, cx::WorkflowState, error, notice};
 
 /// The threads that may replay runs at the same time. A workflow function may block its thread forever.
 const THREADS_MAX: usize = 8;
@@ -98,8 +98,11 @@ impl Replayer {
             let _permit = permit;
             let mut replayed = v1::Replayed::default();
             for run in runs {
+                let value = run.checked_value.as_ref().map_or(0, |value| value.number);
                 let misfit = self.replay(run, &mut replayed.changed_prompts);
-                replayed.misfits.extend(misfit);
+                replayed
+                    .misfits
+                    .extend(misfit.map(|misfit| v1::Misfit { value, ..misfit }));
             }
             answer(replayed);
         };
@@ -137,6 +140,13 @@ impl Replayer {
             let why = format!("this worker has not registered {name}@v{version}");
             return Some(failed(run, "NOT_REGISTERED", why));
         };
+        if let Some(value) = drive
+            .checked_value
+            .as_ref()
+            .filter(|value| !value.signal.is_empty())
+        {
+            return self.check_signal(&version, &value.signal, &drive);
+        }
         let no_steps = Box::new(|_: &str, _: Bytes| None); // nothing is executed
         let queue = self.registry.queue.clone();
         let state = WorkflowState::new(run, queue, no_steps);
@@ -145,7 +155,20 @@ impl Replayer {
         let function = (workflow.call)(Rc::clone(&state), drive.input.clone());
         let driver = Driver::new(Rc::clone(&state), function);
         if drive.fence == 0 {
+            state
+                .value_check
+                .borrow_mut()
+                .get_or_insert_default()
+                .is_about_input = drive.checked_value.is_some();
             let misfit = driver.find_misfit(drive);
+            let check = state.value_check.take().unwrap_or_default();
+            self.registry.signal_shapes.learn(version, check.signals);
+            if check.is_about_input {
+                // All that follows may differ from a real call, which has a state and a journal.
+                return check
+                    .problem
+                    .map(|problem| failed(state.run.clone(), &problem.code, problem.message));
+            }
             if misfit.is_none() && state.inner.borrow().has_changed_prompt {
                 changed_prompts.push(state.run.clone());
             }
@@ -154,6 +177,25 @@ impl Replayer {
         (self.warn)(driver.replay_cancelled(drive)?);
         None
     }
+
+    fn check_signal(
+        &self,
+        version: &(String, u32),
+        signal: &str,
+        drive: &v1::Drive,
+    ) -> Option<v1::Misfit> {
+        let run = drive.run.clone();
+        let Some(shape) = self.registry.signal_shapes.of(version, signal) else {
+            return Some(failed(run, "NOT_CHECKED", String::new()));
+        };
+        let mismatch = shape.check(&drive.input).err()?;
+        let why = self.payloads.hide_cause(mismatch.to_string(), |why| {
+            notice::warning(&format!(
+                "signal {signal} of run {run} cannot be read: {why}"
+            ));
+        });
+        Some(failed(run, "INPUT_TYPE", why))
+    }
 }
 
 fn failed(run: String, code: &str, mut message: String) -> v1::Misfit {
@@ -161,6 +203,7 @@ fn failed(run: String, code: &str, mut message: String) -> v1::Misfit {
     v1::Misfit {
         run,
         diverged: None,
+        value: 0,
         failure: Some(v1::Failure {
             code: code.to_owned(),
             message,

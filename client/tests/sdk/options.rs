@@ -268,6 +268,7 @@ async fn check_lists(checked: &mut Checked, node: &Node) {
         statuses([Status::Paused, Status::Failed]) => "statuses: [Paused, Failed]",
         retrying() => "retrying: true",
         queue_full() => "queue_full: true",
+        with_losses() => "losses: true",
         step("x") => r#"step: Some("x")"#,
         code("x") => r#"code: Some("x")"#,
         cause("x") => r#"cause: Some("x")"#,

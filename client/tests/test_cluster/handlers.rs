@@ -1,6 +1,7 @@
 //! Entities with handlers: an account, and the outside bank that it pays through.
 
 mod commits;
+mod dead_letters;
 mod deploys;
 mod keys;
 mod life;
@@ -32,6 +33,7 @@ const SPEND: Handler<Account, String, i64> = ACCOUNT.handler("spend");
 const WIRE: Step<i64, ()> = Step::new("wire");
 const RECALL: Step<Undo<i64, ()>, ()> = Step::new("recall");
 const DECLINE: Step<(), ()> = Step::new("decline");
+const QUERY: Step<(), ()> = Step::new("query");
 const WIRING: Workflow<(), ()> = Workflow::new("wiring");
 const HOUR: Duration = Duration::from_secs(3600);
 
@@ -53,6 +55,11 @@ async fn spend(account: &mut Account, cx: Cx, script: String) -> Result<i64, Fai
             ("flood", to) => (0..1_001).for_each(|_| cx.request(to, DEPOSIT, 1).send()),
             ("charge", to) => cx.request(to, WITHDRAW, 10).send(),
             ("later", to) => cx.request(to, DEPOSIT, 10).send_after(DAY),
+            ("pay", _) => cx.step(WIRE, 10).await?,
+            ("query", _) => cx.step(QUERY, ()).await?,
+            ("grow", _) => account.notes.push("x".repeat(3_000_000)),
+            ("start", id) => cx.start(WIRING, id, ()),
+            ("detach", id) => _ = cx.child(WIRING, ()).id(id).detached().await?,
             ("refuse", _) => return Err(Fail::new("NO", "not today")),
             ("end", _) => cx.end_entity(),
             _ => panic!("a bug"),
@@ -127,6 +134,7 @@ impl Bank {
                 cx.app::<Wired>().lock().insert(undo.key, 0);
                 Ok(())
             })
+            .step(QUERY, async |_, ()| Ok(()))
             .step(DECLINE, async |_, ()| {
                 Err(StepError::terminal("DECLINED", "no"))
             })

@@ -53,11 +53,8 @@ impl<'b> Rest<'b> {
 
 fn write_text(out: &mut Vec<u8>, text: &str) {
     out.extend_from_slice(text.as_bytes());
-    // Stored keys have no empty texts. An empty text only begins a range, and must sort before all
-    // others.
-    if !text.is_empty() {
-        out.push(0);
-    }
+    // An empty text, which only begins a range, thus sorts before all others, whatever parts follow it.
+    out.push(0);
 }
 
 /// Declares for each of these types how a value is written to `out`, and how it is read from `rest`.
@@ -232,5 +229,7 @@ numbered! {
         8 => Terminated,
         9 => TimedOut,
         10 => Retrying,
+        11 => DeadLetters,
+        12 => Losses,
     }
 }

@@ -70,6 +70,7 @@ one_of! {
         132 => Emit(emit),
         140 => RepairEntity(repair),
         141 => SettleOutgoing(settled),
+        170 => ChangeDeadLetters(settled),
         150 => SetShare(share),
     }
 
@@ -111,7 +112,7 @@ message! {
     }
     Warning { 1 => left_out, 2 => reason }
     Signal { 1 => run, 2 => name, 3 => id, 4 => payload }
-    SendRequest { 1 => run, 2 => name, 3 => id, 4 => input, 5 => digest, 6 => start }
+    SendRequest { 1 => run, 2 => name, 3 => id, 4 => input, 5 => digest, 6 => start, 7 => sender, 8 => entity }
     WithdrawRequest { 1 => run, 2 => id }
     AnswerWait { 1 => run, 2 => token, 3 => by, 4 => payload, _ => kind }
     ChangeRun { 1 => run, 2 => reason, 3 => request }
@@ -164,7 +165,7 @@ message! {
         121 => upgrades,
     }
     StepKey { 1 => scope, 2 => name, 3 => occurrence }
-    StepResult { 1 => operation, 2 => fence, 3 => outcome, 4 => traceback }
+    StepResult { 1 => operation, 2 => fence, 3 => outcome, 4 => traceback, 5 => has_read_key }
     Report { 1 => run, 2 => result }
     Progress { 1 => run, 2 => operation, 3 => fence, 4 => progress }
     SaveValue { 1 => run, 2 => operation, 3 => fence, 4 => number, 5 => value }

@@ -121,6 +121,7 @@ message! {
         120 => failure_rows,
         140 => entity_state,
         150 => merged_starts,
+        170 => kept_longer,
     }
     EarlierGeneration { 1 => run, 2 => payloads }
     RestartData { 1 => undos, 2 => kept, 3 => protocol, 4 => unanswered, 120 => fold }
@@ -341,7 +342,7 @@ message! {
         100 => served,
     }
     ServedTurn { 1 => priority, 2 => turn }
-    Workflow { 1 => name, 2 => current, 23 => ramp, 24 => failures }
+    Workflow { 1 => name, 2 => current, 23 => ramp, 24 => failures, 25 => rolled_back_from }
     Failures { 1 => count, 2 => last }
     Ramp { 1 => version, 2 => percent }
     VersionRow { 1 => name, 2 => version, 3 => queue, 4 => open, 5 => shape, 100 => entity }

@@ -83,6 +83,12 @@ fn write_row(out: &mut Writer, row: &Row) {
         Row::MergedStart(start) => start.write_fields(out),
         Row::NumberedStart(id) => out.field(1, id),
         Row::NoticePace(pace) => pace.write_fields(out),
+        Row::DeadLetter(letter) => letter.write_fields(out),
+        Row::LetterSender(sender) => sender.write_fields(out),
+        Row::RetrySweep(sweep) => sweep.write_fields(out),
+        Row::Losses(losses) => losses.write_fields(out),
+        Row::LossCounts(counts) => counts.write_fields(out),
+        Row::UnindexedFrom(key) => key.write_fields(out),
     }
 }
 
@@ -102,6 +108,7 @@ fn read_format(key: &Key, bytes: &[u8]) -> Result<FeatureLevel, DecodeError> {
 }
 
 /// Decodes the row under this key. Fails if a newer release wrote it; the replica must stop then.
+#[expect(clippy::too_many_lines, reason = "a line for each kind of key")]
 pub fn decode(key: &Key, bytes: &Bytes) -> Result<Row, DecodeError> {
     let level = read_format(key, bytes)?;
     let reader = Reader::new(bytes, 1);
@@ -130,6 +137,9 @@ pub fn decode(key: &Key, bytes: &Bytes) -> Result<Row, DecodeError> {
         | Key::ByAttribute(..)
         | Key::ByParent(..)
         | Key::LargePayload(..)
+        | Key::LetterExpiry(..)
+        | Key::LossExpiry(..)
+        | Key::Delayed(..)
         | Key::EarlyParts(..) => Row::Mark,
         Key::Session(_) => Row::Session(Message::read_fields(reader)?),
         Key::Limit(_) => Row::Limit(Message::read_fields(reader)?),
@@ -165,6 +175,12 @@ pub fn decode(key: &Key, bytes: &Bytes) -> Result<Row, DecodeError> {
         Key::NoticePace(_) => Row::NoticePace(Message::read_fields(reader)?),
         Key::Streams(_) => Row::Streams(Message::read_fields(reader)?),
         Key::Batch(..) => Row::Batch(Message::read_fields(reader)?),
+        Key::DeadLetter(..) => Row::DeadLetter(Message::read_fields(reader)?),
+        Key::LetterSender(..) => Row::LetterSender(Message::read_fields(reader)?),
+        Key::RetrySweep => Row::RetrySweep(Message::read_fields(reader)?),
+        Key::Losses(_) => Row::Losses(Message::read_fields(reader)?),
+        Key::LossCounts(_) => Row::LossCounts(Message::read_fields(reader)?),
+        Key::UnindexedFrom => Row::UnindexedFrom(Message::read_fields(reader)?),
     })
 }
 

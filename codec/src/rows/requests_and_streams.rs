@@ -14,7 +14,7 @@ use crate::{
 };
 
 message! {
-    OpenRequest { 1 => number, 2 => name, 3 => received_by, 100 => postponed_until }
+    OpenRequest { 1 => number, 2 => name, 3 => received_by, 100 => postponed_until, 101 => source, 102 => is_overtaken }
     RequestRecord {
         1 => name,
         2 => digest,
@@ -23,8 +23,9 @@ message! {
         5 => has_started_run,
         6 => number,
         _ => outcome,
+        13 => is_dead_letter,
     }
-    RequestInput { 1 => id, 2 => input, 100 => arrived }
+    RequestInput { 1 => id, 2 => input, 100 => arrived, 101 => sender }
     RequestNumbers { 1 => oldest, 2 => next, 100 => remembered_for }
     SettledRequest { 1 => at, 2 => id }
 

@@ -389,6 +389,8 @@ pub fn workflow(partition: u32, workflow: &WorkflowView, now: Timestamp) -> v1::
             open_runs,
             served: *is_served,
             entity: row.entity.is_some(),
+            dead_letters: workflow.losses.dead_letters(row.version),
+            dropped: workflow.losses.recently_dropped(row.version, now),
             stranded: open_runs > 0 && !is_served,
             by_state: by_state(&row.open),
             input_shape: row.shape.to_string(),

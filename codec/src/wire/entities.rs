@@ -8,7 +8,11 @@ use holdfast_scheduler::{
     large_payload,
     reply::Rejected,
     rows::{Fault, ReadRows, TypedRows},
-    values::{entity::StoredState, request::OpenRequest, run::Run},
+    values::{
+        entity::StoredState,
+        request::OpenRequest,
+        run::{FinishedRun, Run},
+    },
     views::AnyRun,
 };
 
@@ -56,6 +60,7 @@ pub(super) fn drive<'r, R: ReadRows + ?Sized>(
         requests,
         first_seq: entity.first_row.0,
         first_entry: entity.first_operation.0,
+        layout: entity.layout.clone(),
     }))
 }
 
@@ -89,6 +94,11 @@ pub(super) fn describe<R: ReadRows + ?Sized>(
         entity.request_in_progress = request.id.to_string();
     }
     Ok(Some(entity))
+}
+
+/// Refuses to read an entity whose state has expired. It would pass for one with the initial state.
+pub fn refuse_expired(run: &FinishedRun) -> Option<Rejected> {
+    entities::refuse_if_stopped(run).filter(|_| run.forgotten && run.entity_state.is_some())
 }
 
 /// Reads the state of the run that has this ID. The caller adds the position.

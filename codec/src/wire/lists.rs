@@ -38,6 +38,7 @@ pub fn filter(request: &v1::ListRequest) -> Checked<Filter> {
         text,
         diverged,
         queue_full,
+        losses,
     } = request.filter.clone().unwrap_or_default();
     statuses.extend(Some(request.status).filter(|status| *status != 0));
     if request.version != 0 && request.workflow.is_empty() {
@@ -63,6 +64,7 @@ pub fn filter(request: &v1::ListRequest) -> Checked<Filter> {
         ended: time_range("ended_before", ended_after_unix_ms, ended_before_unix_ms)?,
         error: ErrorFilter {
             is_retried: retrying,
+            is_loss: losses,
             step: step.map(|text| name("step", &text)).transpose()?,
             code: not_blank("code", code)?,
             cause: cause.map_err(|problem| invalid("cause", problem))?,
@@ -109,6 +111,8 @@ pub(super) fn run_error(error: &RunError) -> v1::RunError {
         message: truncated_to(&error.message, LISTED_MESSAGE_BYTES_MAX),
         cause: error.cause.to_string(),
         since_unix_ms: error.first.0,
+        dead_letters: error.dead_letters,
+        dropped: error.dropped,
         next_try_unix_ms: error.next_try.map_or(0, |at| at.0),
     }
 }
@@ -132,6 +136,8 @@ pub fn error_group((kind, errors): (ErrorKind, ErrorGroup)) -> v1::ErrorInfo {
         paused: errors.paused,
         quarantined: errors.quarantined,
         failed: errors.failed,
+        dead_letters: errors.dead_letters,
+        dropped: errors.dropped,
         next_try_unix_ms: errors.next_try.map_or(0, |at| at.0),
     }
 }

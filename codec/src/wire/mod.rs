@@ -4,6 +4,7 @@
 //! is decided by the core.
 
 mod answers;
+pub mod dead_letters;
 pub mod describe;
 pub mod entities;
 pub mod history;
@@ -14,10 +15,12 @@ pub mod payloads;
 pub mod relay;
 mod replies;
 mod requests;
+pub mod run_details;
 pub mod run_requests;
 mod schedules;
 pub mod spellings;
 pub mod steps;
+pub mod stored_values;
 pub mod streams;
 pub mod trouble;
 pub mod views;

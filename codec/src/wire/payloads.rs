@@ -415,6 +415,7 @@ mod tests {
                     fence: Fence::from_wire(1),
                     outcome: AttemptOutcome::Done(output.into()),
                     traceback: String::new(),
+                    has_read_key: false,
                 },
             };
             let rows = rows_with_step(&run, level);

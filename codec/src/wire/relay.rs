@@ -49,21 +49,46 @@ pub struct Withdrawal {
 
 pub fn message(namespace: &str, request: &OutgoingRequest) -> v1::SendRequest {
     let spec = &request.spec;
+    let null = Bytes::from_static(b"null");
+    let (input, start_input, if_ended) = if spec.only_starts {
+        (null, request.input.clone(), v1::IfEnded::ReturnResult)
+    } else {
+        // A loop that has ended would begin again without its state.
+        (request.input.clone(), null, v1::IfEnded::Reject)
+    };
     v1::SendRequest {
         run_id: spec.run.to_string(),
         name: spec.name.to_string(),
         request_id: id_of(namespace, request),
-        input: request.input.clone(),
+        input,
         wait_ms: 0,
-        // A loop that has ended would begin again without its state.
+        entity: String::new(),
+        sender: Some(v1::RequestSender {
+            run_id: request.sender.to_string(),
+            waits: spec.send_after.is_none(),
+            only_starts: spec.only_starts,
+        }),
         start: spec.workflow.as_ref().map(|workflow| v1::StartRequest {
             workflow: workflow.to_string(),
-            input: Bytes::from_static(b"null"),
-            if_ended: v1::IfEnded::Reject.into(),
+            input: start_input,
+            if_ended: if_ended.into(),
             tenant: request.tenant.as_ref().map(ToString::to_string),
             ..v1::StartRequest::default()
         }),
     }
+}
+
+/// The answer to a message that has only started its run.
+pub fn started() -> v1::RequestStatus {
+    v1::RequestStatus {
+        state: RequestState::Replied.into(),
+        reply: Bytes::from_static(b"null"),
+        ..v1::RequestStatus::default()
+    }
+}
+
+pub fn is_dead_letter(answer: &Answer) -> bool {
+    answer.as_ref().is_ok_and(|status| status.dead_letter)
 }
 
 pub fn withdrawal(sent: &v1::SendRequest) -> v1::WithdrawRequest {
@@ -197,6 +222,7 @@ mod tests {
             name: Name::from_stored("deposit"),
             send_after: None,
             permitted: Vec::new(),
+            only_starts: false,
         };
         let request = OutgoingRequest {
             sender: RunId::from_stored("ada"),

@@ -300,6 +300,7 @@ fn kind_to_wire(kind: &OperationKind, payloads: bool) -> v1::intent::Kind {
 fn commit_to_wire(commit: &Commit, payloads: bool) -> v1::CommitIntent {
     let requests = commit.requests.iter();
     v1::CommitIntent {
+        layout: String::new(),
         requests: requests
             .map(|request| handled_to_wire(request, payloads))
             .collect(),
@@ -375,6 +376,7 @@ fn step_spec_to_wire(spec: &StepSpec, payloads: bool) -> v1::StepIntent {
                 .unwrap_or_default(),
             name: request.name.to_string(),
             send_after_ms: request.send_after.map(|delay| delay.0),
+            only_starts: request.only_starts,
         }),
         output_shape: String::new(), // the worker knows it from the workflow's code
     }

@@ -7,7 +7,11 @@ use holdfast_scheduler::{
     entry::{SendRequest, Start, WithdrawRequest},
     ids::{Digest, RequestId, RunId},
     rows::{Fault, ReadRows, TypedRows},
-    values::{request::RequestOutcome, run::Run},
+    values::{
+        dead_letter::is_mistake,
+        request::{RequestOutcome, Sender, SenderCall},
+        run::Run,
+    },
     views::{self, RequestView},
 };
 
@@ -29,6 +33,22 @@ pub fn send(request: &v1::SendRequest) -> Checked<SendRequest> {
         input,
         digest: Digest(digest),
         start: start.map(|start| start_of(request, start)).transpose()?,
+        sender: request.sender.as_ref().map(sender).transpose()?,
+        entity: (!request.entity.is_empty())
+            .then(|| name("entity", &request.entity))
+            .transpose()?,
+    })
+}
+
+fn sender(sender: &v1::RequestSender) -> Checked<Sender> {
+    let call = match (sender.only_starts, sender.waits) {
+        (true, _) => SenderCall::Start,
+        (false, true) => SenderCall::Request,
+        (false, false) => SenderCall::Send,
+    };
+    Ok(Sender {
+        run: run_id(&sender.run_id)?,
+        call,
     })
 }
 
@@ -86,7 +106,11 @@ pub fn status(run: &RunId, id: &RequestId, request: &RequestView) -> v1::Request
             State::Replied
         }
         Some(RequestOutcome::Refused { code, message }) => {
-            let (code, message) = (code.clone(), message.clone());
+            let (code, mut message) = (code.clone(), message.clone());
+            status.dead_letter = record.is_dead_letter;
+            if record.is_dead_letter && is_mistake(code.as_str()) {
+                message.push_str("; the request is kept as a dead letter");
+            }
             status.refusal = Some(v1::Failure { code, message });
             State::Refused
         }

@@ -230,6 +230,7 @@ mod tests {
             outcome: Some(v1::AttemptOutcome {
                 kind: Some(Kind::Done(Bytes::new())),
                 traceback: String::new(),
+                read_key: false,
             }),
         };
         let outcome = report(request).unwrap().result.outcome;

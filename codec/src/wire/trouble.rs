@@ -29,10 +29,10 @@ pub fn check_setting<R: ReadRows + ?Sized>(
     if setting.value.is_empty() {
         return Ok(Ok(None));
     }
-    if setting.value != trouble::NONE
-        && let Some(rejected) = refuse_handler(rows, &Name::from_stored(&setting.value))?
-    {
-        return Ok(Err(rejected));
+    for handler in trouble::receivers(&setting.value) {
+        if let Some(rejected) = refuse_handler(rows, &Name::from_stored(handler))? {
+            return Ok(Err(rejected));
+        }
     }
     if let Some(watched) = trouble::watched_by(setting.name.as_str()).map(Name::from_stored)
         && rows.workflow(&watched)?.is_none()

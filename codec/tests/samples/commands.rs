@@ -134,6 +134,7 @@ fn results() -> Vec<StepResult> {
             fence: fence(77 << 16 | u64::from(number)),
             outcome,
             traceback: String::new(),
+            has_read_key: false,
         })
         .collect()
 }
@@ -423,6 +424,7 @@ fn later_commands() -> Vec<Command> {
         .chain(super::capacity::commands())
         .chain(super::access::commands_of_people())
         .chain(super::triggers::commands())
+        .chain(super::dead_letters::commands())
         .collect()
 }
 

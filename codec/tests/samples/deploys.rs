@@ -110,6 +110,7 @@ pub fn rows() -> Vec<(Key, Row)> {
             percent: 10,
         }),
         failures: None,
+        rolled_back_from: None,
     };
     vec![
         (Key::Run(run()), Row::Run(Arc::new(restarted))),

@@ -69,6 +69,7 @@ fn request_spec(send_after: Option<Millis>) -> Arc<RequestSpec> {
         name: name("deposit"),
         send_after,
         permitted: vec![name("account"), name("order")],
+        only_starts: false,
     })
 }
 
@@ -115,7 +116,13 @@ fn operations() -> Vec<Operation> {
         traceback: "line 7".into(),
         ..begun.clone()
     });
-    let commit = |requests, state| OperationKind::Commit(Box::new(Commit { requests, state }));
+    let commit = |requests, state| {
+        OperationKind::Commit(Box::new(Commit {
+            requests,
+            state,
+            layout: String::new(),
+        }))
+    };
     let kinds = [
         OperationKind::Handle(Box::new(begun)),
         OperationKind::Step(request_step(None)),
@@ -168,6 +175,7 @@ pub fn commands() -> Vec<Command> {
             sender: run(),
             key: SENT,
             reply,
+            is_dead_letter: false,
         })
     });
     let of_workers = [attach, advance(Vec::new(), operations(), None)];
@@ -189,6 +197,9 @@ fn entity() -> Run {
         is_ending: true,
         next_cut: Seq(8),
         requests_since_cut: 5,
+        has_used_key: false,
+        retries: None,
+        layout: String::new(),
     }));
     run.open_requests.push(name("pay"), &bytes("10"));
     run.open_requests.list[0].postponed_until = Some(AT);
@@ -217,6 +228,7 @@ pub fn rows() -> Vec<(Key, Row)> {
         id: request(),
         input: bytes("10"),
         arrived: AT,
+        sender: None,
     };
     let numbers = RequestNumbers {
         oldest: 3,

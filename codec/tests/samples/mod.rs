@@ -5,6 +5,7 @@ mod capacity;
 mod children;
 mod cluster_calls;
 mod commands;
+mod dead_letters;
 mod deploys;
 mod entities;
 mod failing_steps;

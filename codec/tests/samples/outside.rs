@@ -54,6 +54,7 @@ pub fn commands() -> Vec<Command> {
             not_yet: true,
         },
         traceback: String::new(),
+        has_read_key: false,
     };
     let answer = |kind| {
         ClientCommand::AnswerWait(AnswerWait {

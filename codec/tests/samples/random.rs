@@ -5,6 +5,7 @@
 
 mod access;
 mod commands;
+mod dead_letters;
 mod entities;
 mod requests_and_streams;
 mod rows;

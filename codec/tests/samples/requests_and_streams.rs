@@ -53,6 +53,8 @@ pub fn commands() -> Vec<Command> {
         input: bytes("\"tea\""),
         digest: Digest(7),
         start: Some(Box::new(start)),
+        entity: None,
+        sender: None,
     };
     let withdrawal = WithdrawRequest {
         run: run(),
@@ -125,6 +127,7 @@ pub fn rows() -> Vec<(Key, Row)> {
         id: request(),
         input: bytes("\"tea\""),
         arrived: Timestamp(0),
+        sender: None,
     };
     let numbers = RequestNumbers {
         oldest: 3,
@@ -205,6 +208,7 @@ fn records() -> impl Iterator<Item = (Key, Row)> {
             has_started_run: true,
             number: 4,
             outcome,
+            is_dead_letter: false,
         };
         (
             Key::Request(run(), request()),

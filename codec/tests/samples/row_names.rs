@@ -75,6 +75,15 @@ named!(KINDS, kind(Key),
     Key::NumberedStart(..) => "numbered-start",
     Key::Notice(..) => "notice",
     Key::NoticePace(_) => "notice-pace",
+    Key::DeadLetter(..) => "dead-letter",
+    Key::LetterSender(..) => "letter-sender",
+    Key::RetrySweep => "retry-sweep",
+    Key::Losses(_) => "losses",
+    Key::LossCounts(_) => "loss-counts",
+    Key::LetterExpiry(..) => "letter-expiry",
+    Key::LossExpiry(..) => "loss-expiry",
+    Key::Delayed(..) => "delayed",
+    Key::UnindexedFrom => "unindexed-from",
     Key::PartitionCount => "partition-count",
 );
 named!(MODES, mode(Mode),
@@ -161,6 +170,8 @@ named!(CLASSES, class(StatusClass),
     StatusClass::Terminated => "class terminated",
     StatusClass::TimedOut => "class timed out",
     StatusClass::Retrying => "class retrying",
+    StatusClass::DeadLetters => "class dead letters",
+    StatusClass::Losses => "class losses",
 );
 
 /// The samples of rows must have all of these names.
@@ -250,6 +261,12 @@ pub fn row_names(key: &Key, row: &Row) -> Vec<&'static str> {
         | Row::MergedStart(_)
         | Row::NumberedStart(_)
         | Row::NoticePace(_)
+        | Row::DeadLetter(_)
+        | Row::LetterSender(_)
+        | Row::RetrySweep(_)
+        | Row::Losses(_)
+        | Row::LossCounts(_)
+        | Row::UnindexedFrom(_)
         | Row::Bytes(_)
         | Row::Signal(_)
         | Row::UndoableChild(_)

@@ -141,6 +141,7 @@ pub fn rows() -> Vec<(Key, Row)> {
         current: Version(2),
         ramp: None,
         failures: None,
+        rolled_back_from: None,
     };
     rows.push((Key::Workflow(name("order")), Row::Workflow(workflow)));
     let version = VersionRow {
@@ -228,6 +229,7 @@ pub fn rows() -> Vec<(Key, Row)> {
     rows.extend(super::stops_and_signals::slow_stop_and_buffered_signal());
     rows.push(super::access::row_with_people());
     rows.extend(super::triggers::rows());
+    rows.extend(super::dead_letters::rows());
     rows
 }
 

@@ -364,6 +364,7 @@ pub(super) fn finished() -> Vec<FinishedRun> {
         forgotten: false,
         entity_state: None,
         merged_starts: 0,
+        kept_longer: Millis(0),
     });
     let mut done: Vec<FinishedRun> = done.collect();
     done.push(FinishedRun {

@@ -227,6 +227,7 @@ pub fn third_level_rows() -> [(Key, Row); 2] {
             count: 3,
             last: Timestamp(7),
         }),
+        rolled_back_from: None,
     };
     [
         (

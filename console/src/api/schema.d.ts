@@ -176,6 +176,57 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/dead-letters": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /** List the refused requests that entities keep, by entity and in the order of their arrival. */
+        get: operations["list_dead_letters"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/dead-letters/discard": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Make the refusals of dead letters final, and delete their inputs. */
+        post: operations["discard_dead_letters"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/dead-letters/retry": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Queue dead letters again, with their IDs. A cause selects only those that workflows have sent. */
+        post: operations["retry_dead_letters"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/demo/kill-leader": {
         parameters: {
             query?: never;
@@ -1313,7 +1364,7 @@ export interface paths {
         };
         get?: never;
         put?: never;
-        /** Replay open runs on a connected worker that has this version, and list those that its code does not fit. Nothing changes. */
+        /** Replay open runs on a connected worker that has this version, and list the runs and stored values that its code does not fit. Nothing changes. */
         post: operations["check_version"];
         delete?: never;
         options?: never;
@@ -1693,6 +1744,19 @@ export interface components {
             /** @description Reason of the cancellation. */
             message: string;
         };
+        /** @description Selects dead letters by their IDs, or by their cause. */
+        ChangeDeadLettersRequest: {
+            /** @description Takes the place of the IDs. A request then changes one page of dead letters. */
+            cause?: string | null;
+            /** @description `next_page_token` of the previous response. */
+            page_token?: string | null;
+            /** @description Stored in the audit log. */
+            reason?: string | null;
+            /** @description IDs of requests. Those that are no dead letters any more are left out. */
+            request_ids?: string[];
+            /** @description ID of the entity. With a cause, it is optional. */
+            run_id?: string | null;
+        };
         /** @description Why a run is changed. */
         ChangeRequest: {
             /** @description Stored with the run. */
@@ -1716,11 +1780,20 @@ export interface components {
         Checked: {
             /** @description IDs of the runs that fit, but in which a call of a model has another prompt than its recorded answer. */
             changed_prompts: string[];
+            /** @description Number of stored requests, signals and inputs that were checked for this response. */
+            checked_values: string;
             diverging: components["schemas"]["DivergingRun"][];
             /** @description Send it in the next request. `null` once all runs are checked. */
             next_page_token: string | null;
+            /** @description What the options of the version would change, each with the number of entities in this response that it concerns. */
+            option_effects: {
+                [key: string]: string;
+            };
             /** @description Number of runs replayed for this response. */
             replayed: string;
+            /** @description Number of those whose type the worker does not know. */
+            unchecked_values: string;
+            unreadable_values: components["schemas"]["UnreadableValue"][];
             /** @description Name of the worker. */
             worker: string;
         };
@@ -1903,6 +1976,69 @@ export interface components {
             partition: number;
             term: string;
         };
+        /** @description A request that an entity has refused, and keeps until it is retried or discarded. */
+        DeadLetter: {
+            /** Format: date-time */
+            arrived: string;
+            /** @description Whether it is retried without a person once the code changes. */
+            automatic_retry: boolean;
+            /** @description Key of all dead letters with this workflow, name and code. */
+            cause: string;
+            code: string;
+            /** @description ID of the request. */
+            id: string;
+            /** @description Input of the request, if requested with `payloads=true`. */
+            input: unknown;
+            /** @description What its handler has done, and no undo has taken back. */
+            lasting_steps: string[];
+            message: string;
+            /** @description Whether a program is wrong. Otherwise a handler or a person has refused it. */
+            mistake: boolean;
+            /** @description Name of the request. */
+            name: string;
+            /** Format: date-time */
+            refused: string;
+            /** @description ID of the entity. */
+            run_id: string;
+            /** @description The run that has sent it. `null` for a client. */
+            sender: string | null;
+            /** @description Where the handler has failed if it has a bug, and if requested with `payloads=true`. */
+            traceback: string | null;
+            /**
+             * Format: u-int32
+             * @description The version that has refused it.
+             */
+            version: number;
+            workflow: string;
+        };
+        /** @description A page of dead letters. */
+        DeadLetters: {
+            dead_letters: components["schemas"]["DeadLetter"][];
+            /** @description `null` on the last page. */
+            next_page_token: string | null;
+        };
+        /** @description What has happened to the selected dead letters. */
+        DeadLettersChanged: {
+            /** Format: u-int32 */
+            changed: number;
+            /**
+             * Format: u-int32
+             * @description Number of dead letters with this cause that are not retried, because clients have sent them.
+             */
+            left_to_ids: number;
+            /** @description Send it in the next request. `null` once all are changed. */
+            next_page_token: string | null;
+        };
+        /** @description A request that was sent for later. */
+        DelayedRequest: {
+            /** Format: date-time */
+            due: string;
+            name: string;
+            /** @description ID of the run that has sent it. */
+            sender: string;
+            /** @description ID of the run that gets it. */
+            target: string;
+        };
         /** @description A schedule that was deleted. */
         DeletedSchedule: {
             name: string;
@@ -1981,6 +2117,8 @@ export interface components {
         Entity: {
             /** @description Names of the requests that its version handles. */
             handlers: string[];
+            /** @description What that request has done that no undo takes back. */
+            lasting_steps: string[];
             /** @description ID of the request whose handler has begun an operation. */
             request_in_progress: string | null;
             /** @description Revision of its state. */
@@ -2008,6 +2146,16 @@ export interface components {
              * @description Number of runs with this error.
              */
             count: number;
+            /**
+             * Format: u-int32
+             * @description If the error is a loss, the number of requests that are kept. `step` is then the name of the request.
+             */
+            dead_letters: number;
+            /**
+             * Format: u-int32
+             * @description If the error is a loss, how often something was not kept.
+             */
+            dropped: number;
             /** @description ID of the newest run with this error. */
             example: string;
             /**
@@ -2513,6 +2661,25 @@ export interface components {
              */
             left_out: string;
             limits: components["schemas"]["Limit"][];
+        };
+        /** @description What a run has dropped for one cause, or keeps as dead letters. */
+        Loss: {
+            /** @description Key with which runs and dead letters are listed. */
+            cause: string;
+            code: string;
+            /** Format: u-int32 */
+            dead_letters: number;
+            /**
+             * Format: u-int32
+             * @description How often something was not kept.
+             */
+            dropped: number;
+            /** @description The newest message. */
+            message: string;
+            /** @description Name of the request, if one was refused. */
+            request: string | null;
+            /** Format: date-time */
+            since: string;
         };
         /** @description A map with its options. The input is that of the first item. */
         MapAsked: components["schemas"]["StepAsked"] & {
@@ -3045,12 +3212,14 @@ export interface components {
             result: components["schemas"]["ReportResult"];
         };
         /**
-         * @description State of a request. Only `queued` and `received` can still change.
+         * @description State of a request. Only `queued` and `received` can still change, and the refusal of a dead letter.
          * @enum {string}
          */
         RequestState: "queued" | "received" | "replied" | "refused" | "withdrawn" | "not_received" | "unanswered";
         /** @description A request to a run. */
         RequestStatus: {
+            /** @description Whether the refused request is kept. A retry can then still change its outcome. */
+            dead_letter: boolean;
             /** @description What the run waits for, while the request has no outcome. */
             explanation: string | null;
             /**
@@ -3074,6 +3243,8 @@ export interface components {
         };
         /** @description Where a workflow sends a request. */
         RequestTarget: {
+            /** @description Whether that run is only started, and gets no request. */
+            only_starts: boolean;
             /** @description Name of the request. */
             request: string;
             run_id: string;
@@ -3151,6 +3322,8 @@ export interface components {
              * @description Workers that crashed while they executed the run, since its last progress.
              */
             crashes: number;
+            /** @description The next 20 requests for later that it has sent, or will get. */
+            delayed_requests: components["schemas"]["DelayedRequest"][];
             /** @description Whether the run is quarantined because the code of its workers does not fit its journal. */
             diverged: boolean;
             /** @description Fence of that worker's lease. */
@@ -3188,6 +3361,8 @@ export interface components {
              * @description Number of rows in the journal.
              */
             journal_rows: number;
+            /** @description What it has dropped or keeps as dead letters, the newest first. */
+            losses: components["schemas"]["Loss"][];
             /** @description Completed steps that a termination left without their undo. */
             not_undone: string[];
             /** @description Open steps, timers and waits. */
@@ -3845,6 +4020,20 @@ export interface components {
              */
             at?: string | null;
         };
+        /** @description A stored value that the code of a version cannot read, or reads only in part. */
+        UnreadableValue: {
+            /** @description Whether the current code has the same problem, so that a deploy makes nothing worse. */
+            also_now: boolean;
+            /** @description `INPUT_TYPE`, `NO_HANDLER` or `UNREAD_FIELDS`. */
+            code: string;
+            /** @description `queued_request`, `delayed_request`, `dead_letter`, `signal`, `run_input` or `schedule_input`. */
+            kind: string;
+            message: string;
+            /** @description Name of the request or signal. */
+            name: string | null;
+            /** @description The run that gets the value, or the schedule. */
+            owner: string;
+        };
         /** @description The fields of a schedule to change. Those that are left out stay as they are. */
         UpdateScheduleRequest: {
             attributes?: components["schemas"]["BTreeMap"] | null;
@@ -3879,6 +4068,10 @@ export interface components {
             by_status: {
                 [key: string]: string;
             };
+            /** @description Number of dead letters that it has refused. */
+            dead_letters: string;
+            /** @description Number of its other losses, since its last day without any. */
+            dropped: string;
             /** @description Whether its runs are entities with handlers. */
             entity: boolean;
             /** @description JSON Schema of the input. `null` if unknown. */
@@ -4073,6 +4266,10 @@ export interface components {
             };
             /** @description Whether new runs use it. */
             current: boolean;
+            /** @description Number of dead letters that it has refused. */
+            dead_letters: string;
+            /** @description Number of its other losses, since its last day without any. */
+            dropped: string;
             name: string;
             open_runs: string;
             queue: string;
@@ -4472,6 +4669,127 @@ export interface operations {
                 };
                 content: {
                     "application/json": components["schemas"]["Done"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    list_dead_letters: {
+        parameters: {
+            query?: {
+                /** @description Only the dead letters of this entity. */
+                run_id?: string;
+                /** @description Only those of this kind of entity. */
+                workflow?: string;
+                /** @description Only those with this `cause`. */
+                cause?: string;
+                /** @description Include inputs and tracebacks. */
+                payloads?: boolean;
+                /** @description The default is 50, and the maximum 500. A short page need not be the last one. */
+                page_size?: number;
+                /** @description `next_page_token` of the previous page. */
+                page_token?: string;
+                /** @description Return the data of this node, even if it may be out of date. */
+                stale?: boolean;
+                /** @description Return data at least as recent as this position. */
+                at_least?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description A page of dead letters. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["DeadLetters"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    discard_dead_letters: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["ChangeDeadLettersRequest"];
+            };
+        };
+        responses: {
+            /** @description What has happened to the selected dead letters. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["DeadLettersChanged"];
+                };
+            };
+            /** @description The request failed */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    retry_dead_letters: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": components["schemas"]["ChangeDeadLettersRequest"];
+            };
+        };
+        responses: {
+            /** @description What has happened to the selected dead letters. */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["DeadLettersChanged"];
+                };
+            };
+            /** @description An entity was terminated, and has to be restarted first */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
                 };
             };
             /** @description The request failed */
@@ -5113,6 +5431,8 @@ export interface operations {
                 diverged?: boolean;
                 /** @description Only runs whose queue is full of requests that their function does not receive. */
                 queue_full?: boolean;
+                /** @description Only runs with dead letters or other losses. */
+                losses?: boolean;
                 /** @description Only runs of this workflow. */
                 workflow?: string;
                 /** @description Only runs of this version. Requires `workflow`. */
@@ -5215,6 +5535,8 @@ export interface operations {
                 diverged?: boolean;
                 /** @description Only runs whose queue is full of requests that their function does not receive. */
                 queue_full?: boolean;
+                /** @description Only runs with dead letters or other losses. */
+                losses?: boolean;
                 /** @description Only runs of this workflow. */
                 workflow?: string;
                 /** @description Only runs of this version. Requires `workflow`. */

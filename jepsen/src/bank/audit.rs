@@ -8,6 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use self::excuses::Excuse;
+use super::broken_deploys::{
+    STANDING, deploys_are_reported_and_repaired, standing_orders_are_alive,
+};
 use super::outside::cents_by_payment;
 use super::records::{Books, Outcome, Payment, PaymentKind, PaymentRecord, Statement};
 use super::sites::SiteRecords;
@@ -19,6 +22,14 @@ use crate::records::Verdict;
 const OUTSIDE: &str = "outside";
 /// The refusal that follows from the payment alone.
 const DECLINED: &str = "DECLINED";
+/// The refusals that only a broken deploy explains.
+pub(super) const MISTAKES: [&str; 5] = [
+    "HANDLER_BUG",
+    "INPUT_TYPE",
+    "NO_HANDLER",
+    "REPLY_TYPE",
+    "STATE_TYPE",
+];
 
 /// The cents that one payment has added to each holder. Holders without a change are left out.
 type Changes<'a> = BTreeMap<&'a str, i64>;
@@ -59,6 +70,14 @@ pub fn audit(books: &Books) -> Audit {
         (
             "B8 leaders return to the preferred site",
             books.sites.leaders_return(),
+        ),
+        (
+            "B9 each standing order is alive",
+            standing_orders_are_alive(books),
+        ),
+        (
+            "B10 broken deploys are seen and repaired",
+            deploys_are_reported_and_repaired(books),
         ),
         ("H1 the harness saw nothing go wrong", observed(books)),
     ];
@@ -142,7 +161,7 @@ fn expected_changes<'a>(payment: &'a Payment, outcome: Option<&Outcome>) -> Chan
     match payment.kind {
         PaymentKind::Deposit => [(account, cents)].into(),
         PaymentKind::Withdraw => [debit].into(),
-        PaymentKind::Pay | PaymentKind::Express | PaymentKind::Payout => {
+        PaymentKind::Pay | PaymentKind::Express | PaymentKind::Payout | PaymentKind::Remit => {
             [debit, (OUTSIDE, cents)].into()
         }
         PaymentKind::Call | PaymentKind::Send | PaymentKind::Transfer => {
@@ -177,7 +196,7 @@ fn find_unknown_payments(
         .map(|r| r.payment.id.as_str())
         .collect();
     for (id, changed) in changes {
-        if !known.contains(id) {
+        if !known.contains(id) && !id.starts_with(STANDING) {
             findings
                 .violation(|| format!("no caller has made {id}, which has changed {changed:?}"));
         }
@@ -288,7 +307,8 @@ fn outcomes_are_final(books: &Books) -> Findings {
         }
         if let Outcome::Refused { code } = outcome {
             let is_declined = code == DECLINED && record.payment.declined;
-            if !is_declined && !is_changeable_refusal(record.payment.kind, code) {
+            let is_mistake = MISTAKES.contains(&code.as_str()) && !books.broken.deploys.is_empty();
+            if !is_declined && !is_mistake && !is_changeable_refusal(record.payment.kind, code) {
                 findings.violation(|| format!("nothing explains the refusal of {id}: {code}"));
             }
         }

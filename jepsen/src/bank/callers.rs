@@ -10,7 +10,7 @@ use holdfast::{Client, Request, RequestError, RunError, Workflow};
 use tokio::time::{MissedTickBehavior, timeout};
 
 use super::ACCOUNT;
-use super::audit::is_excused;
+use super::audit::{MISTAKES, is_excused};
 use super::conduct::Bank;
 use super::records::{Books, Call, Outcome, Payment, PaymentKind, PaymentRecord, Statement};
 use crate::clock::monotonic_ns;
@@ -44,6 +44,7 @@ impl PaymentKind {
             Self::Withdraw => Target::Handler("debit"),
             Self::Pay => Target::Handler("pay"),
             Self::Express => Target::Handler("express"),
+            Self::Remit => Target::Handler("remit"),
             Self::Call => Target::Handler("call"),
             Self::Send => Target::Handler("send"),
             Self::Transfer => Target::Workflow("transfer"),
@@ -133,22 +134,42 @@ impl Bank {
             ended: monotonic_ns(),
             answer,
         };
-        self.books.lock().payments[index].calls.push(call);
+        let mut books = self.books.lock();
+        let record = &mut books.payments[index];
+        let is_first_outcome = record.calls.iter().all(|call| call.answer.is_err());
+        let is_mistake = matches!(&call.answer, Ok(Outcome::Refused { code }) if MISTAKES.contains(&code.as_str()));
+        record.calls.push(call);
+        // Some callers pay again under a new ID.
+        if is_first_outcome && is_mistake && self.dice(&record.payment.id).chance(50) {
+            let id = format!("{}-again", record.payment.id);
+            let again = PaymentRecord::new(Payment {
+                id,
+                ..record.payment.clone()
+            });
+            books.payments.push(again);
+        }
         index
+    }
+
+    pub(super) async fn read_statements(
+        &self,
+        within: Duration,
+    ) -> Result<BTreeMap<String, Statement>, String> {
+        let reads = self.accounts.iter().map(async |account| {
+            let request = self.client.start(START, account, ()).request(STATEMENT, ());
+            let reply = request.timeout(within).await;
+            let statement =
+                reply.map_err(|cause| format!("{account} gives no statement: {cause}"))?;
+            Ok((account.clone(), statement))
+        });
+        futures::future::join_all(reads).await.into_iter().collect()
     }
 
     /// Records the statements of all accounts, once the money that was sent has arrived or has had its time.
     pub(super) async fn collect_statements(&self, within: Duration) -> Result<(), String> {
         for _ in 0..STATEMENT_ROUNDS {
             tokio::time::sleep(STATEMENT_INTERVAL).await;
-            let mut statements = BTreeMap::new();
-            for account in &self.accounts {
-                let request = self.client.start(START, account, ()).request(STATEMENT, ());
-                let reply = request.timeout(within).await;
-                let statement =
-                    reply.map_err(|cause| format!("{account} gives no statement: {cause}"))?;
-                statements.insert(account.clone(), statement);
-            }
+            let statements = self.read_statements(within).await?;
             let mut books = self.books.lock();
             let is_complete = has_sent_money_arrived(&books, &statements);
             books.statements = Some(statements);
@@ -167,7 +188,11 @@ fn has_sent_money_arrived(books: &Books, statements: &BTreeMap<String, Statement
     })
 }
 
-async fn request(client: &Client, name: &'static str, payment: Payment) -> Result<Outcome, String> {
+pub(super) async fn request(
+    client: &Client,
+    name: &'static str,
+    payment: Payment,
+) -> Result<Outcome, String> {
     let (account, id) = (
         client.start(START, &payment.account, ()),
         payment.id.clone(),

@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use super::broken_deploys::Defect;
 use super::operator::{DEPLOYS, NEWEST_VERSION, OperatorAction};
 use super::records::{BOOKS, Books, PaymentKind};
 use super::sites::{Holds, SiteFault};
@@ -46,6 +47,8 @@ pub struct BankOptions {
     pub accounts: u16,
     pub kinds: Vec<PaymentKind>,
     pub actions: Vec<OperatorAction>,
+    /// The broken deploys, one after the other.
+    pub defects: Vec<Defect>,
     /// The sites to lose, one after the other.
     pub site_faults: Vec<SiteFault>,
     /// The shell command that starts the timing worker of the site whose name follows it.
@@ -79,6 +82,7 @@ pub(super) struct Bank {
     /// Whether all faults are over, so that no outcome can be lost any more.
     pub is_repaired: Cell<bool>,
     pub site_faults: Vec<SiteFault>,
+    pub defects: Vec<Defect>,
     pub holds: Arc<Holds>,
     actions: Vec<OperatorAction>,
 }
@@ -127,9 +131,10 @@ async fn set_up_and_run(
     books.lock().partitions = test.partitions;
     write_setup(&store, &setup_of(&test)?)?;
     let testbed = Testbed::set_up(test, store.clone()).await?;
+    let is_supervised = options.defects.is_empty(); // otherwise only the advice of the product may help
     let ended = tokio::select! {
         ended = Box::pin(Bank::run(options, &testbed, &books, holds)) => ended,
-        () = supervise(&testbed) => Ok(()),
+        () = supervise(&testbed), if is_supervised => Ok(()),
         _ = interrupted.wait_for(|is_interrupted| *is_interrupted) => Err("the test run was interrupted".to_owned()),
     };
     testbed.tear_down().await;
@@ -178,6 +183,7 @@ impl Bank {
             kinds: options.kinds,
             is_repaired: Cell::new(false),
             site_faults: options.site_faults,
+            defects: options.defects,
             holds,
             actions: options.actions,
         };
@@ -211,6 +217,8 @@ impl Bank {
         let fault_phase = async {
             if testbed.options.has_sites {
                 self.lose_sites().await?;
+            } else if !self.defects.is_empty() {
+                Box::pin(self.break_deploys()).await?;
             } else {
                 sleep(testbed.options.duration).await;
             }

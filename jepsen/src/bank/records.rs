@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::broken_deploys::DeployRecords;
 use super::sites::SiteRecords;
 
 /// The file with the [`Books`] of a test run.
@@ -30,6 +31,8 @@ pub enum PaymentKind {
     Transfer,
     /// A workflow debits an account, and pays the outside bank in two parallel branches with named keys
     Payout,
+    /// A handler pays the outside bank in its last step, which has no undo; only for broken deploys
+    Remit,
 }
 
 /// The input of every handler and workflow.
@@ -154,6 +157,8 @@ pub struct Books {
     pub(super) losses: Vec<Loss>,
     #[serde(default)]
     pub(super) sites: SiteRecords,
+    #[serde(default)]
+    pub(super) broken: DeployRecords,
     /// They are missing unless all accounts have answered.
     pub(super) statements: Option<BTreeMap<String, Statement>>,
     /// What the harness itself saw a node do that no node may do.

@@ -4,6 +4,8 @@
 //!
 //! `jepsen/python/bank.py` and `typescript/test/faults/bank.ts` do the same.
 
+mod breakable;
+
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -16,7 +18,9 @@ use holdfast_local::http;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use self::breakable::Code;
 use super::ACCOUNT;
+use super::broken_deploys::Defect;
 use super::operator::NEWEST_VERSION;
 use super::outside::address_from_env;
 use super::records::{Booking, Order, Payment, Statement, Wire};
@@ -65,21 +69,34 @@ impl Keys {
 pub fn run_worker(keys: Keys) -> LocalBoxFuture<'static, Result<(), String>> {
     Box::pin(async move {
         let address = address_from_env()?;
+        if [1, 2]
+            .into_iter()
+            .any(|version| Code::of(version).has(Defect::NoStart))
+        {
+            return Err("this worker is broken on purpose".to_owned());
+        }
         let client = Client::from_env().await.map_err(|e| e.to_string())?;
         let mut worker = Worker::new(&client, "bank")
             .app(address)
-            .entity(with_handlers(FIRST))
-            .entity(with_handlers(ROLLED_BACK))
-            .entity(with_handlers(NEWEST).on(NEWEST.handler("express"), Account::pay))
+            .entity(with_handlers(FIRST, Code::of(1)))
+            .entity(with_handlers(ROLLED_BACK, Code::of(2)))
+            .entity(
+                with_handlers(NEWEST, Code::of(NEWEST_VERSION))
+                    .on(NEWEST.handler("express"), Account::pay),
+            )
             .step(LOOK_UP, look_up)
             .step(SEND_WIRE, move |cx, wire| order(cx, keys, wire, None))
             .step(RECALL, move |cx, undo| {
                 order(cx, keys, undo.input, Some(undo.key))
             })
             .step(CONFIRM, async |_, payment| confirm(&payment));
-        for version in [1, NEWEST_VERSION] {
+        for version in 1..=NEWEST_VERSION {
+            let code = Code::of(version);
             worker = worker
-                .workflow(Workflow::new("transfer").version(version), transfer)
+                .workflow(
+                    Workflow::new("transfer").version(version),
+                    async move |cx, payment| transfer(code, cx, payment).await,
+                )
                 .workflow(Workflow::new("payout").version(version), payout);
         }
         worker.run().await.map_err(|cause| cause.to_string())
@@ -132,17 +149,13 @@ struct Account<R> {
     #[serde(flatten)]
     rules: R,
     bookings: Vec<Booking>,
+    /// Only a defect sets it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rate: Option<f64>,
 }
 
-fn with_handlers<R: Rules>(entity: Entity<Account<R>>) -> Handlers<Account<R>> {
-    entity
-        .on(
-            entity.handler("credit"),
-            async |account: &mut Account<R>, _, payment: Payment| {
-                account.book(&payment, payment.cents);
-                Ok(0)
-            },
-        )
+fn with_handlers<R: Rules>(entity: Entity<Account<R>>, code: Code) -> Handlers<Account<R>> {
+    code.handlers(entity)
         .on(
             entity.handler("revoke"),
             async |account: &mut Account<R>, _, payment: Payment| {
@@ -224,12 +237,15 @@ impl<R: Rules> Account<R> {
     }
 }
 
-async fn transfer(cx: Cx, payment: Payment) -> Result<i64, Fail> {
+async fn transfer(code: Code, cx: Cx, payment: Payment) -> Result<i64, Fail> {
+    code.pass(Defect::BugBefore);
     let debit = cx.request(&payment.account, DEBIT, payment.clone());
     debit.undo(CREDIT).await?;
+    code.pass(Defect::BugBetween);
     let credit = cx.request(&payment.payee, CREDIT, payment.clone());
     credit.undo(REVOKE).await?;
     cx.step(CONFIRM, payment).await?;
+    code.pass(Defect::BugAfter);
     Ok(0)
 }
 

@@ -9,8 +9,8 @@ use std::time::Duration;
 use clap::builder::ArgPredicate::IsPresent;
 use clap::{ValueEnum, value_parser};
 use holdfast_jepsen::bank::{
-    BOOKS, BankOptions, Books, Keys, OperatorAction, PaymentKind, SiteFault, audit, conduct,
-    run_timing_worker, run_worker,
+    BOOKS, BankOptions, Books, Defect, Keys, OperatorAction, PaymentKind, SiteFault, audit,
+    conduct, run_timing_worker, run_worker,
 };
 use holdfast_jepsen::load::BANK;
 use holdfast_jepsen::nemesis::FaultKind;
@@ -28,10 +28,14 @@ pub struct Bank {
     /// Faults of processes and links, separated by commas, or none, or chaos
     #[arg(long, default_value = "kill-leader,kill-worker,partition")]
     #[arg(default_value_if("lose_sites", IsPresent, "none"))]
+    #[arg(default_value_if("broken_deploys", IsPresent, "none"))]
     nemesis: String,
     /// Run five nodes in the sites a, b and c, and lose these in turn, such as kill-a,cut-b; leaders prefer a (needs root)
     #[arg(long, value_name = "FAULTS", value_delimiter = ',', conflicts_with_all = ["nemesis", "duration"])]
     lose_sites: Vec<SiteFault>,
+    /// Deploy code with these defects in turn, and repair each only by the advice of the product
+    #[arg(long, value_enum, value_name = "DEFECTS", value_delimiter = ',', conflicts_with_all = ["lose_sites", "operator", "payments", "duration"])]
+    broken_deploys: Vec<Defect>,
     /// Average time between two faults of a kind
     #[arg(long, default_value = "8s", value_parser = parse_time)]
     nemesis_interval: Duration,
@@ -40,7 +44,7 @@ pub struct Bank {
     #[arg(default_value_if("lose_sites", IsPresent, "cancel"))]
     operator: Vec<OperatorAction>,
     /// Kinds of payments, separated by commas; express is left out without deploys
-    #[arg(long, value_enum, value_delimiter = ',', default_values_t = PaymentKind::value_variants().to_vec())]
+    #[arg(long, value_enum, value_delimiter = ',', default_values_t = usual_payments())]
     payments: Vec<PaymentKind>,
     /// Time with faults; it grows until each fault, action and kind of payment has occurred
     #[arg(long, default_value = "30s", value_parser = parse_time)]
@@ -60,6 +64,12 @@ pub struct Bank {
     /// Folder for the results
     #[arg(long, default_value = "store")]
     store: PathBuf,
+}
+
+/// A cancellation could not take back a remittance.
+fn usual_payments() -> Vec<PaymentKind> {
+    let all = PaymentKind::value_variants().iter().copied();
+    all.filter(|kind| *kind != PaymentKind::Remit).collect()
 }
 
 impl Bank {
@@ -96,7 +106,16 @@ impl Bank {
         }
     }
 
-    fn options(self) -> Result<BankOptions, String> {
+    fn options(mut self) -> Result<BankOptions, String> {
+        if !self.broken_deploys.is_empty() {
+            self.operator.clear();
+            self.payments = vec![
+                PaymentKind::Deposit,
+                PaymentKind::Send,
+                PaymentKind::Transfer,
+                PaymentKind::Remit,
+            ];
+        }
         let faults = FaultKind::parse_list(&self.nemesis)?;
         if let Some(kind) = faults.iter().find(|kind| !kind.suits_bank()) {
             let name = kind.name();
@@ -140,6 +159,7 @@ impl Bank {
         Ok(BankOptions {
             test: if has_sites { test.in_sites() } else { test },
             site_faults: self.lose_sites,
+            defects: self.broken_deploys,
             timing_command: format!("{own_worker} --timing-in"),
             worker_command: self.worker_cmd.unwrap_or(own_worker),
             accounts: self.accounts,

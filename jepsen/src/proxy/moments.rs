@@ -232,6 +232,7 @@ mod tests {
             outcome: Some(v1::AttemptOutcome {
                 kind: Some(attempt_outcome::Kind::Done("7".into())),
                 traceback: String::new(),
+                read_key: false,
             }),
             ..Default::default()
         };

@@ -1,5 +1,6 @@
 //! Implements the `Entities` service, which reads the state of an entity and repairs it.
 
+mod dead_letters;
 pub(super) mod routes;
 
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use holdfast_scheduler::{
     entry::{ClientCommand, RepairEntity},
     ids::RunId,
     levels,
+    rows::TypedRows,
 };
 
 use super::{
@@ -25,7 +27,7 @@ use super::{
     runs::{RunsApi, change_reply},
     status,
 };
-use crate::partitions::Partition;
+use crate::{machine::SnapshotRows, partitions::Partition};
 
 pub struct EntitiesApi(pub Arc<Api>);
 
@@ -34,6 +36,9 @@ grpc_service! {
         get_state(v1::GetStateRequest) -> v1::EntityState;
         replace_state(v1::ReplaceStateRequest) -> v1::ChangeReply;
         refuse_request(v1::RefuseRequestRequest) -> v1::ChangeReply;
+        list_dead_letters(v1::ListDeadLettersRequest) -> v1::ListDeadLettersReply;
+        retry_dead_letters(v1::ChangeDeadLettersRequest) -> v1::ChangeDeadLettersReply;
+        discard_dead_letters(v1::ChangeDeadLettersRequest) -> v1::ChangeDeadLettersReply;
     }
 }
 
@@ -49,7 +54,9 @@ impl EntitiesApi {
         let read = runs.read_run(&partition, &id, freshness, move |rows, run| {
             entities::read_state(rows, &run_id, run)
         });
-        let (state, position) = read.await?;
+        let (state, position) = read
+            .await
+            .map_err(|missing| expired_state(&partition, &id).unwrap_or(missing))?;
         let mut state = state.map_err(|rejected| status::rejected(&rejected))?;
         state.position = Some(position);
         let caller = Caller::current();
@@ -103,4 +110,15 @@ impl EntitiesApi {
             .await?;
         Ok(partition)
     }
+}
+
+fn expired_state(partition: &Partition, id: &RunId) -> Option<Status> {
+    let ended = partition
+        .replica
+        .look(|rows| SnapshotRows(rows).finished(id))
+        .ok()??;
+    let rejected = entities::refuse_expired(&ended)?;
+    Caller::current()
+        .permits_workflow(ended.workflow.as_str())
+        .then(|| status::rejected(&rejected))
 }

@@ -211,6 +211,7 @@ async fn end_lease(partition: &Partition, message: &ToWorker, why: &str) {
                     not_yet: false,
                 },
                 traceback: String::new(),
+                has_read_key: false,
             },
         }),
         ToWorker::Drive(v1::Drive { run, fence, .. })

@@ -4,12 +4,15 @@
 
 use std::{collections::BTreeMap, str::FromStr};
 
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use tonic::Status;
 
+use holdfast_codec::keys;
 use holdfast_scheduler::{
     audit_log::Place,
     entry::NodeSecret,
-    ids::{OperationNo, RunId},
+    ids::{BatchPlace, OperationNo, RunId},
+    rows::Key,
     steps,
     time::Timestamp,
     views::{self, QuestionStart},
@@ -116,6 +119,17 @@ impl PageTokens {
         })
     }
 
+    pub fn of_letters(&self, (run, place): &(RunId, BatchPlace)) -> String {
+        self.write(&format!("{}:{run}", place.0))
+    }
+
+    pub fn letters_start(&self, token: &str) -> Result<views::LetterStart, Status> {
+        self.read(token, |start| {
+            let [place, run] = split(start)?;
+            Ok((run_id(run)?, BatchPlace(parse(place)?)))
+        })
+    }
+
     pub fn of_waits(&self, (since, run, operation): &(Timestamp, RunId, OperationNo)) -> String {
         self.write(&format!("{}:{operation}:{run}", since.0))
     }
@@ -156,6 +170,26 @@ impl PageTokens {
         }
         parse_place(place).map(Some)
     }
+}
+
+/// The token with which the check of a version continues with stored values, after this row.
+pub fn values_token(partition: u32, last: Option<&Key>) -> String {
+    let last = last.map(|key| URL_SAFE_NO_PAD.encode(keys::encode(key)));
+    format!("values:{partition}:{}", last.unwrap_or_default())
+}
+
+/// `None` for a token of replayed runs.
+pub fn values_start(token: &str) -> Result<Option<(u32, Option<Key>)>, Status> {
+    let Some(start) = token.strip_prefix("values:") else {
+        return Ok(None);
+    };
+    let [partition, last] = split::<2>(start)?;
+    let last = URL_SAFE_NO_PAD.decode(last).map_err(|_| invalid_token())?;
+    let last = (!last.is_empty()).then(|| keys::decode(&last)).transpose();
+    Ok(Some((
+        parse(partition)?,
+        last.map_err(|_| invalid_token())?,
+    )))
 }
 
 /// The token of the next page of replayed runs: `partition:run`. Without a run, the page begins

@@ -14,7 +14,7 @@ use prost::Message;
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
-use holdfast_codec::wire::run_requests;
+use holdfast_codec::wire::{relay, run_requests};
 use holdfast_proto::{codes, v1};
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
@@ -30,6 +30,10 @@ use super::{
     Api, Call, Hop, access::Caller, describe, runs::traceparent, status, waiting::deadline,
 };
 use crate::{machine::SnapshotRows, partitions::Partition};
+
+/// Marks the calls with which this node delivers the requests of workflows.
+#[derive(Clone)]
+pub(super) struct FromRelay;
 
 pub struct RequestsApi(pub Arc<Api>);
 
@@ -49,7 +53,11 @@ impl RequestsApi {
         request: Request<v1::SendRequest>,
     ) -> Result<Response<v1::RequestStatus>, Status> {
         let traceparent = traceparent(request.metadata().as_ref());
+        let is_from_relay = request.extensions().get::<FromRelay>().is_some();
         let mut call = Call::new(request);
+        if call.hop == Hop::First && !is_from_relay {
+            call.message.sender = None;
+        }
         if let Some(start) = &mut call.message.start
             && start.traceparent.is_empty()
         {
@@ -58,6 +66,14 @@ impl RequestsApi {
         let send = run_requests::send(&call.message).map_err(status::bad_request)?;
         let (hop, deadline) = (call.hop, deadline(call.message.wait_ms));
         let partition = self.partition_of(&send.run).await?;
+        if call
+            .message
+            .sender
+            .as_ref()
+            .is_some_and(|sender| sender.only_starts)
+        {
+            return Box::pin(self.only_start(&partition, send, call)).await;
+        }
         if let Some(start) = &send.start {
             self.verify_start(&partition, start).await?;
         } else if !self.verify_limits(&partition, &send.run).await? {
@@ -77,6 +93,33 @@ impl RequestsApi {
             partition.run_metrics.count_request(label(request.state()));
         }
         Ok(respond(request))
+    }
+
+    /// Starts the run that a handler has requested with its commit. The type of the input is not checked: no caller could
+    /// correct it, whereas a run that fails can be restarted.
+    async fn only_start(
+        &self,
+        partition: &Partition,
+        send: SendRequest,
+        call: Call<v1::SendRequest>,
+    ) -> Result<Response<v1::RequestStatus>, Status> {
+        let Some(workflow) = send.start.as_ref().map(|start| start.workflow.clone()) else {
+            return Err(status::invalid("start", "is required"));
+        };
+        Caller::current().verify_workflow(workflow.as_str())?;
+        self.verify_limits(partition, &send.run).await?;
+        self.0
+            .verify_level(partition, levels::RELEASE_0_5_0, "starts by handlers need")
+            .await?;
+        let convert = |reply, _| {
+            if let Reply::Started { created: true, .. } = reply {
+                partition.run_metrics.count_started(&workflow);
+            }
+            Ok(relay::started())
+        };
+        self.0
+            .propose(partition, ClientCommand::SendRequest(send), &call, convert)
+            .await
     }
 
     /// Proposes a request, and waits for its outcome. If its run ends before the function has received it, its start

@@ -1,4 +1,4 @@
-//! Gauges about schedules that start no runs, and about workflows whose runs all fail.
+//! Gauges about schedules that start no runs, and about workflows whose runs all fail or have losses.
 
 use std::collections::BTreeMap;
 
@@ -15,11 +15,13 @@ use crate::{
     labels::name_label, machine::SnapshotRows, partitions::Partition, schedule_times::Overdue,
 };
 
-/// The values by label. Of names that share a label, the worst one counts.
+/// The values by label. Of names that share a label, the worst one counts, and their losses add up.
 #[derive(Default)]
 struct Values {
     overdue_secs: BTreeMap<String, f64>,
     failures: BTreeMap<String, f64>,
+    dead_letters: BTreeMap<String, f64>,
+    dropped: BTreeMap<String, f64>,
 }
 
 pub(super) async fn update(partition: &Partition, labels: &KnownLabels) {
@@ -43,6 +45,16 @@ pub(super) async fn update(partition: &Partition, labels: &KnownLabels) {
         group,
         values.failures,
     );
+    labels.set(
+        ("holdfast_dead_letters", "workflow"),
+        group,
+        values.dead_letters,
+    );
+    labels.set(
+        ("holdfast_dropped_recently", "workflow"),
+        group,
+        values.dropped,
+    );
 }
 
 #[expect(clippy::cast_precision_loss, reason = "a gauge")]
@@ -58,6 +70,15 @@ fn read<R: ReadRows + ?Sized>(rows: &R, now: Timestamp) -> Result<Values, Fault>
     }
     for workflow in views::workflows(rows)? {
         let label = name_label("workflow", workflow.name.as_str());
+        let losses = &workflow.losses;
+        let letters: u64 = losses.letters.iter().map(|letters| letters.count).sum();
+        let dropped: u64 = losses
+            .dropped
+            .iter()
+            .map(|by| losses.recently_dropped(by.version, now))
+            .sum();
+        *values.dead_letters.entry(label.clone()).or_default() += letters as f64;
+        *values.dropped.entry(label.clone()).or_default() += dropped as f64;
         let worst = values.failures.entry(label).or_default();
         *worst = worst.max(f64::from(workflow.failures_in_a_row(now)));
     }

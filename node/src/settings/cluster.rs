@@ -62,7 +62,7 @@ pub fn names() -> [&'static str; 3] {
 
 pub fn description(name: &str) -> &'static str {
     if trouble::is_setting(name) {
-        return super::trouble::ABOUT;
+        return super::trouble::about(name);
     }
     if let Some(own) = WorkflowRetention::of(name) {
         return description(own.replaced);
@@ -104,6 +104,7 @@ pub fn verify(name: &str, value: &str) -> Result<(), String> {
             SPREAD_AFTER,
             sites::PREFERRED,
             trouble::SETTING,
+            trouble::LOSSES_SETTING,
         ],
         &backups::NAMES[..],
     ]

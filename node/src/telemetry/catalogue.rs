@@ -259,6 +259,14 @@ pub static SECTIONS: [(&str, &[Metric]); 6] = [
                 "by `group` and `workflow`: consecutive runs that failed or timed out; reset by a completed run, or after two days without a failure; alert from 3",
             ),
             gauge(
+                "holdfast_dead_letters",
+                "by `group` and `workflow`: refused requests that entities keep until they are retried or discarded; alert above 0",
+            ),
+            gauge(
+                "holdfast_dropped_recently",
+                "by `group` and `workflow`: requests, signals and other work that runs have dropped; reset after a day without any; alert above 0",
+            ),
+            gauge(
                 "holdfast_schedule_overdue_seconds",
                 "by `group` and `schedule`: time since a schedule should have started a run, usually because its last one is still open; alert above 15 minutes",
             ),

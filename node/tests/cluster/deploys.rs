@@ -53,6 +53,7 @@ async fn waiting_run(cluster: &Cluster) -> Worker {
         outcome: Some(v1::AttemptOutcome {
             kind: Some(large),
             traceback: String::new(),
+            read_key: false,
         }),
         ..done(&grant)
     };

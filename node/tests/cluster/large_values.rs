@@ -57,6 +57,7 @@ async fn a_saved_value_is_acknowledged_and_comes_with_the_next_attempt() {
         outcome: Some(v1::AttemptOutcome {
             kind: Some(stopped),
             traceback: String::new(),
+            read_key: false,
         }),
         ..done(&grant)
     };
@@ -101,6 +102,7 @@ async fn a_large_output_comes_back_whole_to_workers_and_people() {
         outcome: Some(v1::AttemptOutcome {
             kind: Some(large),
             traceback: String::new(),
+            read_key: false,
         }),
         ..done(&grant)
     };
@@ -226,6 +228,7 @@ async fn a_run_with_a_large_output_leaves_a_worker_of_an_older_release_for_a_cur
         outcome: Some(v1::AttemptOutcome {
             kind: Some(large),
             traceback: String::new(),
+            read_key: false,
         }),
     };
     bank.send(From::Report(report)).await;

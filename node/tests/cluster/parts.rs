@@ -45,6 +45,7 @@ async fn heartbeats_are_echoed_while_a_large_message_is_on_its_way() {
         outcome: Some(v1::AttemptOutcome {
             kind: Some(large),
             traceback: String::new(),
+            read_key: false,
         }),
         ..done(&grant)
     };

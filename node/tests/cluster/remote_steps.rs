@@ -351,6 +351,7 @@ async fn heartbeats_keep_the_leases_that_they_name_and_say_when_a_step_has_to_st
         outcome: Some(v1::AttemptOutcome {
             kind: Some(stopped),
             traceback: String::new(),
+            read_key: false,
         }),
     };
     steps(&cluster, node).report(stopped).await.unwrap();

@@ -466,6 +466,7 @@ async fn a_worker_learns_when_a_failed_step_is_tried_again() {
     let outcome = Some(v1::AttemptOutcome {
         kind: Some(overloaded),
         traceback: String::new(),
+        read_key: false,
     });
 
     let failed = v1::StepResult {
@@ -570,6 +571,7 @@ async fn a_cancelled_run_undoes_its_completed_steps() {
         outcome: Some(v1::AttemptOutcome {
             kind: Some(undone),
             traceback: String::new(),
+            read_key: false,
         }),
     };
     worker.send(From::Report(report)).await;

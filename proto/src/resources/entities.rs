@@ -15,6 +15,8 @@ pub struct Entity {
     revision: String,
     /// ID of the request whose handler has begun an operation.
     request_in_progress: Option<String>,
+    /// What that request has done that no undo takes back.
+    lasting_steps: Vec<String>,
 }
 
 /// The state of an entity after the last request that has ended.
@@ -62,6 +64,8 @@ pub struct RequestTarget {
     request: String,
     /// The delay, if the sender does not wait for the outcome.
     send_after: Option<String>,
+    /// Whether that run is only started, and gets no request.
+    only_starts: bool,
 }
 
 impl From<v1::HandledRequest> for HandledRequest {
@@ -90,6 +94,7 @@ impl From<v1::RequestTarget> for RequestTarget {
             run_id: target.run_id,
             workflow: format::optional_text(target.workflow),
             request: target.name,
+            only_starts: target.only_starts,
             send_after: target.send_after_ms.map(format::duration),
         }
     }
@@ -99,6 +104,7 @@ impl From<v1::EntityDescription> for Entity {
     fn from(entity: v1::EntityDescription) -> Self {
         Self {
             handlers: entity.handlers,
+            lasting_steps: entity.lasting_steps,
             revision: entity.revision.to_string(),
             request_in_progress: format::optional_text(entity.request_in_progress),
         }

@@ -21,6 +21,8 @@ pub struct RequestStatus {
     pub reply: Payload,
     /// Why the workflow has refused the request.
     pub refusal: Option<Refusal>,
+    /// Whether the refused request is kept. A retry can then still change its outcome.
+    pub dead_letter: bool,
     /// How the run has ended, if that has left the request without a reply.
     pub run_status: Option<Status>,
     /// What the run waits for, while the request has no outcome.
@@ -31,7 +33,7 @@ pub struct RequestStatus {
     pub stream_position: String,
 }
 
-/// State of a request. Only `queued` and `received` can still change.
+/// State of a request. Only `queued` and `received` can still change, and the refusal of a dead letter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RequestState {
@@ -107,6 +109,7 @@ impl From<v1::RequestStatus> for RequestStatus {
             refusal: status.refusal.map(Refusal::from),
             explanation: format::optional_text(status.explanation),
             generation: status.generation,
+            dead_letter: status.dead_letter,
             stream_position: status.stream_position,
         }
     }

@@ -6,6 +6,7 @@ use utoipa::ToSchema;
 use super::{
     access::AuditRecord,
     attributes::{self, Attributes},
+    dead_letters::{DelayedRequest, Loss},
     entities::Entity,
     format,
     payload::Payload,
@@ -197,6 +198,10 @@ pub struct Run {
     unread_signals: Vec<String>,
     /// Requests that have no outcome yet, for at most 16 names.
     open_requests: Vec<OpenRequests>,
+    /// What it has dropped or keeps as dead letters, the newest first.
+    losses: Vec<Loss>,
+    /// The next 20 requests for later that it has sent, or will get.
+    delayed_requests: Vec<DelayedRequest>,
     /// Open steps, timers and waits.
     open: Vec<OpenStep>,
     /// Undos that have to run before the run ends.
@@ -253,6 +258,8 @@ impl From<v1::RunDescription> for Run {
             crashes: run.crashes,
             signals_buffered: run.signals_buffered,
             unread_signals: run.unread_signals,
+            losses: run.losses.into_iter().map(Into::into).collect(),
+            delayed_requests: run.delayed_requests.into_iter().map(Into::into).collect(),
             open_requests: run.open_requests.into_iter().map(Into::into).collect(),
             open: run.open.into_iter().map(OpenStep::from).collect(),
             undos: run.undos.into_iter().map(OwedUndo::from).collect(),

@@ -47,6 +47,10 @@ pub struct Version {
     input_schema: Payload,
     /// Whether its runs are entities with handlers.
     entity: bool,
+    /// Number of dead letters that it has refused.
+    pub dead_letters: String,
+    /// Number of its other losses, since its last day without any.
+    pub dropped: String,
 }
 
 /// Converts the status names of the wire to those of this API.
@@ -66,6 +70,36 @@ fn as_texts(counts: BTreeMap<String, u64>) -> BTreeMap<String, String> {
         .collect()
 }
 
+/// A stored value that the code of a version cannot read, or reads only in part.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct UnreadableValue {
+    /// `queued_request`, `delayed_request`, `dead_letter`, `signal`, `run_input` or `schedule_input`.
+    kind: String,
+    /// The run that gets the value, or the schedule.
+    owner: String,
+    /// Name of the request or signal.
+    name: Option<String>,
+    /// `INPUT_TYPE`, `NO_HANDLER` or `UNREAD_FIELDS`.
+    code: String,
+    message: String,
+    /// Whether the current code has the same problem, so that a deploy makes nothing worse.
+    also_now: bool,
+}
+
+impl From<v1::UnreadableValue> for UnreadableValue {
+    fn from(value: v1::UnreadableValue) -> Self {
+        let v1::Failure { code, message } = value.reason.unwrap_or_default();
+        Self {
+            kind: value.kind,
+            owner: value.owner,
+            name: super::format::optional_text(value.name),
+            code,
+            message,
+            also_now: value.also_now,
+        }
+    }
+}
+
 impl From<v1::VersionInfo> for Version {
     fn from(version: v1::VersionInfo) -> Self {
         Self {
@@ -74,6 +108,8 @@ impl From<v1::VersionInfo> for Version {
             served: version.served,
             stranded: version.stranded,
             entity: version.entity,
+            dead_letters: version.dead_letters.to_string(),
+            dropped: version.dropped.to_string(),
             open_runs: version.open_runs.to_string(),
             by_status: as_texts(by_status(version.by_state)),
             input_schema: Payload::from_stored(version.input_shape.as_bytes()),

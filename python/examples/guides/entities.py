@@ -33,6 +33,16 @@ def notify_payee(bill: Bill) -> None:
         raise hf.Fail("NO_PAYEE", "the bill names no payee")
 
 
+@hf.step
+def charge_card(cents: int, attempt: hf.Attempt) -> None:
+    paid[attempt.idempotency_key] = cents
+
+
+@hf.workflow
+async def collect_fee(cx: hf.Cx, cents: int) -> None:
+    await cx.step(charge_card, cents)
+
+
 FEE_CENTS = 5
 MONTH = timedelta(days=30)
 
@@ -70,7 +80,7 @@ class Account:
     @hf.handler
     async def charge_fee(self, cx: hf.Cx, plan: str) -> None:
         if plan == self.plan:  # otherwise the account was closed, or has a newer plan
-            self.cents -= FEE_CENTS
+            cx.start(collect_fee, f"fee-{cx.request_id}", FEE_CENTS)
             cx.send(cx.run_id, Account.charge_fee, plan, delay=MONTH)
 
     @hf.handler
@@ -126,4 +136,4 @@ class AccountV2:
 
 
 if __name__ == "__main__":
-    hf.serve(Account, transfer, wire, recall, notify_payee, queue="accounts")
+    hf.serve(Account, transfer, collect_fee, wire, recall, notify_payee, charge_card, queue="accounts")

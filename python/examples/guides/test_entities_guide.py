@@ -10,6 +10,8 @@ from entities import (
     Bill,
     Transfer,
     balance_of,
+    charge_card,
+    collect_fee,
     notify_payee,
     paid,
     pay_bill,
@@ -25,7 +27,7 @@ TO_BOB = Transfer("account-ada", "account-bob", 10)
 
 def open_account(holdfast: Cluster) -> hf.Entity[Account]:
     paid.clear()
-    holdfast.serve(Account, transfer, wire, recall, notify_payee)
+    holdfast.serve(Account, transfer, collect_fee, wire, recall, notify_payee, charge_card)
     ada = holdfast.entity(Account, "account-ada")
     ada.request(Account.deposit, 100, timeout=None)
     return ada
@@ -75,10 +77,17 @@ def test_one_fee_is_charged_each_month_until_the_account_is_closed(holdfast: Clu
     holdfast.advance(2.5 * MONTH)
     with pytest.raises(hf.RequestRefused, match="NOT_SETTLED"):
         ada.request(Account.close)
-    assert ada.request(Account.withdraw, 90) == 0
+    assert ada.request(Account.withdraw, 100) == 0
     ada.request(Account.close)
     holdfast.advance(2 * MONTH)
-    assert ada.state() == Account()
+    assert (ada.state(), list(paid.values())) == (Account(), [5, 5])
+
+
+def test_the_fees_go_on_after_a_declined_card(holdfast: Cluster) -> None:
+    open_account(holdfast).request(Account.subscribe)
+    holdfast.fail_times(charge_card, 1, hf.Fail("DECLINED"))
+    holdfast.advance(12.5 * MONTH)
+    assert len(paid) == 11
 
 
 def test_version_2_continues_with_the_balance_of_version_1(holdfast: Cluster) -> None:

@@ -194,12 +194,14 @@ def test_a_bill_is_paid_once_and_one_that_fails_halfway_is_recalled(holdfast: Cl
 # entities.md: Send a request from a workflow
 @recipe(entities, entities.Account)
 def test_a_fee_and_a_transfer_are_booked_once(holdfast: Cluster) -> None:
+    entities.paid.clear()
     ada = holdfast.entity(entities.Account, "account-ada")
     ada.request(entities.Account.deposit, 100, timeout=None)
     ada.request(entities.Account.subscribe, timeout=None)
     holdfast.advance(timedelta(days=45))
     holdfast.start(entities.transfer, "transfer-1", entities.Transfer("account-ada", "account-bob", 10)).result()
-    assert (ada.state().cents, entities.balance_of(holdfast, "bob")) == (85, 10)
+    assert (ada.state().cents, entities.balance_of(holdfast, "bob")) == (90, 10)
+    assert list(entities.paid.values()) == [5]
 
 
 # limits.md: Call an API with a rate limit

@@ -75,6 +75,8 @@ def _of_object(plain: dict[str, Any], value: Any, prefix: str) -> Iterator[str]:
         return  # most items of a long list end here
     stored = {key: part for key, part in plain.items() if key not in marks.ALL}
     if attributes is not None:
+        if _is_marked_as_other(plain, cls):
+            yield prefix + marks.CLASS
         read = {key: getattr(value, name, None) for key, name in attributes.items()}
         read |= getattr(value, "__pydantic_extra__", None) or {}
         if marks.FIELDS in plain:
@@ -91,6 +93,11 @@ def _of_object(plain: dict[str, Any], value: Any, prefix: str) -> Iterator[str]:
             yield prefix + key
         elif type(part) in _NESTED:
             yield from _unread(part, read[key], f"{prefix}{key}.")
+
+
+def _is_marked_as_other(plain: dict[str, Any], cls: type) -> bool:
+    """Code without the union reads the value as its only class, and would write it without the mark."""
+    return str(plain.get(marks.CLASS, cls.__name__)).partition("#")[0] != cls.__name__
 
 
 @cache

@@ -1,7 +1,8 @@
 """What deploys, rollbacks and repairs do to entities and loops, with a real node."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, make_dataclass
+from datetime import datetime, timezone
 from typing import Any
 
 import pytest
@@ -240,3 +241,87 @@ def test_a_loop_takes_the_current_version_at_a_fold_and_hands_its_state_to_an_en
         command(node, "deploy", "set", "handover@v2")
         assert [ada.request(PAY, 100) for _ in range(2)] == [800, 699]
     assert node.client.entity(second, "handover").state().cents == 699
+
+
+def test_a_codec_hides_dead_letters_and_their_retries_read_them(node: Node) -> None:
+    first = account("hidden", 1)
+
+    @hf.entity(name="hidden", version=2)
+    @dataclass
+    class Broken:
+        @hf.handler
+        async def pay(self, cx: hf.Cx, cents: int) -> int:
+            raise KeyError
+
+    with hf.Client(node.address, codec=Inverted()) as client, hf.Worker(first, Broken, queue="hidden", client=client):
+        command(node, "deploy", "set", "hidden@v2")
+        ada = client.entity(first, "hidden")
+        with pytest.raises(hf.RequestRefused):
+            ada.request(PAY, -987654321, id="click")
+        assert [letter.input for letter in ada.dead_letters()] == [-987654321]
+        assert "987654321" not in command(node, "dead-letter", "list", "--payloads")
+        command(node, "deploy", "check", "hidden@v1")
+        command(node, "deploy", "set", "hidden@v1")
+        ada.retry_dead_letters("click")
+        until(lambda: ada.state().cents == 987655321)
+
+
+def test_the_check_names_requests_that_a_version_cannot_handle_and_what_its_options_delete(node: Node) -> None:
+    def plan(version: int, name: str, input: Any, **options: Any) -> Any:
+        @hf.entity(name="plan", version=version, **options)
+        @dataclass
+        class Plan:
+            @hf.handler(name=name)
+            async def renew(self, cx: hf.Cx, cents: input) -> int:
+                cx.send(cx.run_id, PAY, cents, delay=3600)
+                return 0
+
+        return Plan
+
+    versions = plan(1, "pay", int), plan(2, "charge", int), plan(3, "pay", str), plan(4, "pay", int, idle_timeout=60)
+    ada = node.client.entity(versions[0], "plan")
+    with hf.Worker(*versions, queue="plan", client=node.client):
+        command(node, "deploy", "set", "plan@v1")
+        ada.request(PAY, 5)
+        with pytest.raises(hf.RequestRefused):
+            ada.request(hf.Request[str, int]("pay"), "five")
+        ada.pause()
+        ada.send_request(PAY, 6)
+        for version, code in [(2, "NO_HANDLER"), (3, "INPUT_TYPE")]:
+            found = command(node, "deploy", "check", f"plan@v{version}", exit_code=8)
+            assert all(text in found for text in [code, "pay", "2 of 3 stored values"]), found
+        found = command(node, "deploy", "check", "plan@v4")
+        assert all(text in found for text in ["for 1 entity, the idle timeout deletes", "dead letter"]), found
+
+
+def test_the_check_reads_buffered_signals_and_the_inputs_of_schedules_and_of_runs_for_later(node: Node) -> None:
+    def survey(version: int, input_field: str, signal_field: str) -> Any:
+        forms: Any = [make_dataclass("Form", [(name, int)]) for name in [input_field, signal_field]]
+        form: Any = forms[0]
+
+        @hf.workflow(name="survey", version=version)
+        async def code(cx: hf.Cx, input: form) -> None:
+            await cx.wait(hf.Signal[forms[1]]("answer"))
+
+        return code
+
+    value, named = {"stars": 5}, hf.Workflow[Any, Any]("survey")
+    versions = survey(1, "stars", "stars"), survey(2, "grade", "stars"), survey(3, "stars", "grade")
+    with hf.Worker(*versions, queue="survey", client=node.client):
+        command(node, "deploy", "set", "survey@v1")
+        node.client.create_schedule(named, "survey", value, cron="@yearly")
+        node.client.start(named, "survey", value, at=datetime(2099, 1, 1, tzinfo=timezone.utc)).signal("answer", value)
+        command(node, "deploy", "check", "survey@v1")
+        for version, kinds in [(2, ["schedule input", "run input"]), (3, ["signal answer"])]:
+            found = command(node, "deploy", "check", f"survey@v{version}", exit_code=8)
+            assert all(text in found for text in [*kinds, "grade"]), found
+
+
+def test_the_state_of_a_terminated_entity_whose_data_has_expired_is_an_error(node: Node) -> None:
+    ada = node.client.entity(first := renamed("expired", 1, remember_ids=1), "expired")
+    with hf.Worker(first, queue="expired", client=node.client):
+        ada.request(PAY, 1)
+    command(node, "cluster", "set", "retention.failed.expired=1s", "--yes")
+    ada.terminate("closed")
+    with pytest.raises(hf.ClientError, match="its state is deleted"):
+        until(lambda: ada.state().balance == 0)

@@ -47,7 +47,7 @@ NUMBERS = "burst capacity concurrency factor generation input max_attempts max_i
 NUMBERS += "slots version"
 DURATIONS = "cap catch_up delay every give_up_after grace heartbeat idle_timeout jitter max_wait per quiet "
 DURATIONS += "remember_ids timeout valid_for"
-FLAGS = "at_most_once fallible from_failure input_is_template movable retrying upgrade whole_cluster"
+FLAGS = "at_most_once fallible from_failure input_is_template losses movable retrying upgrade whole_cluster"
 ROWS: dict[str, Row] = {
     **{name: ("x", f"{name}:x") for name in STRINGS.split()},
     **{name: (7, f"{name}:7") for name in NUMBERS.split()},

@@ -148,6 +148,7 @@ fn advance(driver: &Driver) -> Advance {
         fence,
         outcome: AttemptOutcome::Done(Bytes::from_static(b"null")),
         traceback: String::new(),
+        has_read_key: false,
     });
     let entry = driver.number - 1;
     let (name, kind) = if entry < STEPS {

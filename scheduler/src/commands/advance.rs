@@ -43,7 +43,7 @@ use crate::{
     entry::StateChange,
     entry::{Advance, AttemptOutcome, Operation, OperationKind, Work, WorkflowFailure},
     ids::{DeliveryNo, FeatureLevel, OperationNo, Ticket},
-    levels,
+    levels, losses,
     reply::{AdvanceOutcome, Advanced, End, JournalRow, Outcome, Rejected, Reply},
     rows::{Fault, Key, Row, Rows, TypedRows},
     time::Timestamp,
@@ -125,6 +125,7 @@ fn reply_of_ended_run<R: Rows>(
     let last = run.last_advance.as_ref();
     let repeated = repeat_reply(context, advance, run.generation, last, None)?;
     if repeated.is_none() && !run.forgotten && has_late_warnings(context, advance, last) {
+        losses::add_warnings(context, (&*run).into(), &run.warnings, &advance.warnings)?;
         let mut run = Arc::unwrap_or_clone(run);
         add_warnings(&mut run.warnings, &advance.warnings);
         context.put(Key::Finished(run.id.clone()), Row::Finished(Arc::new(run)));
@@ -152,6 +153,8 @@ struct Changes {
 
     /// What an entity has committed.
     state: Option<StateChange>,
+    /// Why an entity is held instead of refusing its request.
+    quarantine: Option<String>,
 }
 
 /// Records what the driver sends, decides whether it keeps its lease, and grants it the next steps.
@@ -245,6 +248,9 @@ fn record_changes<R: Rows>(
     if let Some(failure) = &advance.failure {
         record_workflow_failure(context, run, failure)?;
     }
+    if let Some(reason) = &changes.quarantine {
+        run.quarantine(reason.clone());
+    }
     pause_if_journal_is_full(run, context.level);
     if changes.end.is_none() {
         continue_requested_undos(context, run)?;
@@ -266,7 +272,8 @@ fn decide_outcome<R: Rows>(
     }
     // Below level `RELEASE_0_1_1`, an output that does not count ends the leases on all other steps.
     let drops_steps = changes.is_superseded && context.level < levels::RELEASE_0_1_1;
-    let must_replay = changes.is_superseded || advance.failure.is_some();
+    let must_replay =
+        changes.is_superseded || advance.failure.is_some() || changes.quarantine.is_some();
     // An entity has nothing to wait for between two requests.
     let has_done_nothing = run.is_between_requests() && run.is_live();
     if changes.folded.is_some()
@@ -312,6 +319,7 @@ fn record_results<R: Rows>(
         }
         let work = Work::Step(run.id.clone(), result.operation);
         let failure = failed_attempts::reported(context, run, &work, result)?;
+        entities::lasting::note_result(context, run, result);
         let outcome = finish_attempt(context, run, result.operation, &result.outcome)?;
         failed_attempts::store(context, run, failure);
         let list = if is_done {

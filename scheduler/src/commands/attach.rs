@@ -212,8 +212,15 @@ fn register_workflows<R: Rows>(
                     current: version,
                     ramp: None,
                     failures: None,
+                    rolled_back_from: None,
                 };
                 context.put(Key::Workflow(name.clone()), Row::Workflow(row));
+            }
+            Some(known) if known.current < version && known.rolled_back_from >= Some(version) => {
+                warnings.push(format!(
+                    "{name}@v{version} was rolled back, so new runs take v{}",
+                    known.current
+                ));
             }
             Some(known) if known.current < version => warnings.push(format!(
                 "new runs take {name}@v{}; `holdfast deploy set {name}@v{version}` moves them",

@@ -288,6 +288,7 @@ pub fn resume_run<R: Rows>(
     };
     context.deliver(run, Delivery::note(note));
     run.resume(context.now);
+    entities::restart_idle_time(context, run);
     limit_turns::assign_again(context, run)?;
     // Collected first: the lost leases below may hold further steps, and no person has decided
     // about those yet.

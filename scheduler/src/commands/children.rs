@@ -37,6 +37,7 @@ use crate::{
         run::{OpenKind, Run, VersionRow},
         run_order::RunOrder,
         step::truncated,
+        warning::Warning,
     },
     views,
 };
@@ -96,6 +97,9 @@ pub fn start_child<R: Rows>(
     store_part::copy(context, (&parent.id, &child.id), &spec.input)?;
     store_part::require_protocol(&mut child, &spec.input, context.level);
     if let Some(earlier) = earlier {
+        if spec.detached && parent.entity.is_some() && context.level >= levels::RELEASE_0_5_0 {
+            parent.add_warnings(&[Warning::of_repeated_child(&spec.run)]);
+        }
         delete_earlier_generation(context, &earlier)?;
         child.merged_starts = earlier.merged_starts;
         entities::state::inherit(context, &mut child, &earlier);

@@ -19,13 +19,13 @@ use crate::{
         failed_attempts, fold_journal::delete_payloads, idempotency, merged_starts,
         received_signals, settled_requests, store_part,
     },
-    commands::{entities, named_keys},
+    commands::{dead_letters, entities, named_keys},
     entry::{CollectExpiredRuns, Operation},
-    ids::{Generation, Name, OperationNo, RequestId, RunId, Seq},
-    index_rows, levels,
+    ids::{BatchPlace, Generation, Name, OperationNo, RequestId, RunId, Seq},
+    index_rows, levels, losses,
     reply::{End, Reply},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, RetentionClass, Row, Rows, TypedRows},
-    time::Timestamp,
+    time::{Millis, Timestamp},
     values::entity::StoredState,
     values::{
         attribute::Attributes,
@@ -42,6 +42,9 @@ pub const ROWS_MAX: u64 = 4_096;
 /// release has kept all of them.
 const GENERATIONS_PER_END: usize = 2;
 
+/// How often an entity that is kept for its dead letters is checked again.
+const LETTERS_CHECKED_EVERY: Millis = Millis::from_secs(86_400);
+
 /// Deletes the runs that ended first. Each has a savepoint of its own.
 pub fn apply<R: Rows>(
     context: &mut ApplyContext<'_, R>,
@@ -55,7 +58,11 @@ pub fn apply<R: Rows>(
     expired.truncate(max_runs);
     let (mut count, mut rows) = (0, 0);
     for key in &expired {
-        let (Key::ByEnd(.., id) | Key::ByWorkflowEnd(.., id)) = key else {
+        let (Key::ByEnd(.., id)
+        | Key::ByWorkflowEnd(.., id)
+        | Key::LetterExpiry(_, id, _)
+        | Key::LossExpiry(_, id)) = key
+        else {
             continue;
         };
         if rows >= ROWS_MAX {
@@ -96,7 +103,7 @@ fn rows_of_generation(run: &FinishedRun) -> u64 {
     u64::from(run.journal_rows.0) + u64::from(failures) + 8
 }
 
-/// The keys of the runs that have expired, and of those that have to move to the index of their workflow.
+/// The keys of the runs, dead letters and losses that have expired, and of the runs that have to move to the index of their workflow.
 pub fn due_keys<R: ReadRows + ?Sized>(
     rows: &R,
     command: &CollectExpiredRuns,
@@ -106,7 +113,11 @@ pub fn due_keys<R: ReadRows + ?Sized>(
     let (mut due, first_id) = (Vec::new(), RunId::from_stored(""));
     let mut add = |range: KeyRange, before: Timestamp| {
         rows.scan(&range, &mut |key, _| {
-            let (Key::ByEnd(_, ended, _) | Key::ByWorkflowEnd(_, _, ended, _)) = &key else {
+            let (Key::ByEnd(_, ended, _)
+            | Key::ByWorkflowEnd(_, _, ended, _)
+            | Key::LetterExpiry(ended, ..)
+            | Key::LossExpiry(ended, _)) = &key
+            else {
                 return false;
             };
             let is_due = *ended < before.min(steady_now) && due.len() < max;
@@ -129,6 +140,12 @@ pub fn due_keys<R: ReadRows + ?Sized>(
             let first = Key::ByWorkflowEnd(class, workflow, Timestamp(0), first_id.clone());
             add(KeyRange::starting_at(first, PrefixDepth::Two), before)?;
         }
+    }
+    for first in [
+        Key::LetterExpiry(Timestamp(0), first_id.clone(), BatchPlace(0)),
+        Key::LossExpiry(Timestamp(0), first_id),
+    ] {
+        add(KeyRange::starting_at(first, PrefixDepth::Kind), steady_now)?;
     }
     Ok(due)
 }
@@ -167,6 +184,16 @@ fn collect_or_move<R: Rows>(
     key: &Key,
     id: &RunId,
 ) -> Result<Reply, Fault> {
+    if let Key::LetterExpiry(.., place) = key {
+        return dead_letters::expire(context, id, *place).map(|()| Reply::Done);
+    }
+    if let Key::LossExpiry(..) = key {
+        // A letter that has expired in this command has moved the key.
+        if context.get(key)?.is_some() {
+            losses::forget_dropped(context, id)?;
+        }
+        return Ok(Reply::Done);
+    }
     if context.deleted(id)?.is_some() {
         context.delete(Key::Deleted(id.clone()));
         context.delete(key.clone());
@@ -175,12 +202,54 @@ fn collect_or_move<R: Rows>(
     let Some(run) = context.finished(id)? else {
         return Ok(Reply::NothingToDo);
     };
-    if run.ended_steadily() < command.cutoff(run.retention_class(), &run.workflow) {
-        return collect(context, id);
+    let cutoff = command.cutoff(run.retention_class(), &run.workflow);
+    if run.ended_steadily() < cutoff {
+        let Some(time) = time_still_needed(context, &run)? else {
+            return collect(context, id);
+        };
+        keep_longer(
+            context,
+            &run,
+            cutoff
+                .min(context.steady_now)
+                .after(time)
+                .since(run.ended_steadily()),
+        );
+        return Ok(Reply::Done);
     }
     context.delete(index_rows::end_key(&run));
     context.put(index_rows::workflow_end_key(&run), Row::Mark);
     Ok(Reply::Done)
+}
+
+/// An entity stays while it has dead letters. One that would begin again also has to recognize repeats.
+fn time_still_needed<R: Rows>(
+    context: &ApplyContext<'_, R>,
+    run: &FinishedRun,
+) -> Result<Option<Millis>, Fault> {
+    if context.level < levels::RELEASE_0_5_0 || run.forgotten {
+        return Ok(None);
+    }
+    if dead_letters::count(context, &run.id)? > 0 {
+        return Ok(Some(LETTERS_CHECKED_EVERY));
+    }
+    if run.entity_state.is_none() || !matches!(run.end, End::Completed(_)) {
+        return Ok(None);
+    }
+    let until = settled_requests::remembered_until(context, &run.id)?;
+    Ok(until
+        .filter(|until| *until > context.steady_now)
+        .map(|until| until.since(context.steady_now)))
+}
+
+fn keep_longer<R: Rows>(context: &mut ApplyContext<'_, R>, run: &FinishedRun, time: Millis) {
+    index_rows::delete_end_key(context, run);
+    let kept = FinishedRun {
+        kept_longer: Millis(run.kept_longer.0.saturating_add(time.0)),
+        ..run.clone()
+    };
+    context.put(index_rows::end_key(&kept), Row::Mark);
+    context.put(Key::Finished(run.id.clone()), Row::Finished(Arc::new(kept)));
 }
 
 /// Deletes the data of a run, or its ID if the data is gone. `Processed` means that the next command has to continue.
@@ -199,6 +268,7 @@ pub fn collect<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result
     let has_batches = !run.forgotten && context.level >= levels::RELEASE_0_3_0;
     if has_batches
         && (received_signals::delete_batch(context, id)?
+            || dead_letters::delete_some(context, id)?
             || settled_requests::delete_some(context, id)?)
     {
         let (count, has_more) = (1, true);
@@ -283,6 +353,7 @@ fn delete_data<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result
     audit_log::delete_records_of(context, id)?;
     emit::delete_all(context, id)?;
     named_keys::delete_all(context, id)?;
+    losses::forget_dropped(context, id)?;
     for payload in store_part::payloads_of(context, id)? {
         store_part::delete(context, id, payload);
     }

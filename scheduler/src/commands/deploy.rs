@@ -5,6 +5,7 @@ use crate::{
     commands::entities,
     entry::Deploy,
     ids::{Name, Version},
+    levels,
     reply::{Rejected, Reply},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows, TypedRows},
     values::run::Workflow,
@@ -18,7 +19,14 @@ pub fn apply<R: Rows>(context: &mut ApplyContext<'_, R>, command: &Deploy) -> Re
         Ok(workflow) => workflow,
         Err(rejected) => return Ok(rejected.into()),
     };
+    let ramped = workflow.ramp.map(|ramp| ramp.version);
+    let highest = workflow
+        .rolled_back_from
+        .max(ramped)
+        .max(Some(workflow.current));
     let row = Workflow {
+        rolled_back_from: highest
+            .filter(|highest| *highest > version && context.level >= levels::RELEASE_0_5_0),
         name: name.clone(),
         current: version,
         ramp: None,

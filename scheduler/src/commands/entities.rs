@@ -4,6 +4,7 @@
 //! failure its undos follow. Where a run would then become final, the entity turns to its next request.
 
 pub mod commit;
+pub mod lasting;
 pub mod repair;
 pub mod state;
 pub mod versions;
@@ -13,15 +14,18 @@ use bytes::Bytes;
 use crate::{
     apply_context::ApplyContext,
     bounds,
-    commands::{completed_children, ending::begin_ending, fold_journal::fold_journal},
+    commands::{
+        completed_children, dead_letters::retries, ending::begin_ending, fold_journal::fold_journal,
+    },
     entry::StateChange,
     ids::{DeliveryNo, OperationNo, Seq},
-    reply::End,
+    levels,
+    reply::{End, Rejected},
     rows::{Fault, Rows},
     time::Millis,
     values::{
         entity::Entity,
-        run::{Mode, Run},
+        run::{FinishedRun, Mode, Run},
     },
 };
 
@@ -35,6 +39,36 @@ fn entity_of(run: &mut Run) -> &mut Entity {
 /// How a request ends that has been committed, and an entity that has deleted its state.
 pub fn completed() -> End {
     End::Completed(Bytes::from_static(b"null"))
+}
+
+/// An entity that has ended itself begins again with its next request. One that was stopped waits for a person.
+pub fn refuse_if_stopped(run: &FinishedRun) -> Option<Rejected> {
+    if matches!(run.end, End::Completed(_)) {
+        return None;
+    }
+    let why = if run.forgotten {
+        "the retention period of the entity is over, and its state is deleted; use another ID, or start it as a new generation"
+    } else {
+        "the entity takes no requests until `holdfast run restart` continues it with its state"
+    };
+    let (run, status, why) = (run.id.clone(), run.end.status(), why.to_owned());
+    Some(Rejected::NotNow { run, status, why })
+}
+
+fn begin_idle_time<R: Rows>(context: &ApplyContext<'_, R>, entity: &mut Entity) {
+    entity.idle_since = context.now;
+    entity.jumped = context.now.since(context.steady_now);
+}
+
+/// Gives an entity its whole idle timeout again, so that a deploy or a resume deletes no state at once.
+pub fn restart_idle_time<R: Rows>(context: &ApplyContext<'_, R>, run: &mut Run) {
+    if let Some(entity) = run
+        .entity
+        .as_mut()
+        .filter(|_| context.level >= levels::RELEASE_0_5_0)
+    {
+        begin_idle_time(context, entity);
+    }
 }
 
 /// Whether this end is only that of a request.
@@ -70,6 +104,7 @@ pub fn end_request<R: Rows>(
     run.children_to_end = None;
     run.forget_failures_of_workers();
     entity_of(run).is_ending = false;
+    entity_of(run).has_used_key = false;
     begin_journal(context, run)?;
     run.ready_since = None;
     prepare_next(context, run)
@@ -123,6 +158,7 @@ pub fn prepare_next<R: Rows>(
         return Ok(());
     }
     versions::take_current(context, run)?;
+    retries::queue_next(context, run)?;
     for request in &mut run.open_requests.list {
         request
             .postponed_until
@@ -144,7 +180,8 @@ pub fn fire<R: Rows>(context: &mut ApplyContext<'_, R>, run: &mut Run) -> Result
         entity.jumped = jumped;
     }
     prepare_next(context, run)?; // the code may have another idle timeout by now
-    if run.entity_due().is_some_and(|due| due <= context.now) {
+    let is_due = run.entity_due().is_some_and(|due| due <= context.now);
+    if is_due && !entity_of(run).is_retrying_letters() {
         state::change(context, run, &StateChange::Delete)?;
         begin_ending(context, run, completed())?;
     }

@@ -7,6 +7,7 @@ use crate::{
     bounds,
     commands::{
         attempt_outcome::{finish_attempt, work_under_fence},
+        dead_letters::retries,
         diverged_runs,
         ending::store_or_finish,
         failed_attempts::{self, TIMED_OUT},
@@ -113,6 +114,13 @@ pub fn end_session_at_once<R: Rows>(
 fn delete_session<R: Rows>(context: &mut ApplyContext<'_, R>, id: SessionId) -> Result<(), Fault> {
     context.with_savepoint(|context| {
         stopping_attempts::end_all_of(context, id)?;
+        for (workflow, _) in context
+            .session(id)?
+            .iter()
+            .flat_map(|session| &session.workflows)
+        {
+            retries::begin_sweep(context, workflow)?;
+        }
         context.delete(Key::Session(id));
         context.emit(Effect::SessionEnded(id));
         Ok(Reply::Done)

@@ -10,13 +10,13 @@ use std::sync::Arc;
 use crate::{
     apply_context::ApplyContext,
     bounds,
-    commands::entities,
     commands::{
         children::{cancel_withdrawn, end_children, withdraw_next_children},
         ending::{begin_ending, cancel_function, store_or_finish},
         limit_queue::schedule_step,
         undos::retry_undos,
     },
+    commands::{dead_letters::retries, entities, outgoing::delayed},
     effect::Effect,
     explain,
     ids::{OperationNo, RunId},
@@ -54,7 +54,12 @@ pub fn apply<R: Rows>(
             _ => 1,
         };
     }
-    let is_sweeping = entities::versions::sweep(context)?;
+    let is_sweeping = [
+        entities::versions::sweep(context)?,
+        retries::sweep(context)?,
+        delayed::index_next(context)?,
+    ]
+    .contains(&true);
     let next = context.indexes().deadlines.times().next();
     let has_more = is_sweeping || next.is_some_and(|due| due <= up_to);
     if let Some(next) = next.filter(|_| !has_more) {

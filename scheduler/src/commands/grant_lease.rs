@@ -96,9 +96,9 @@ fn choose_version<R: Rows>(
     run: &mut Arc<Run>,
 ) -> Result<bool, Fault> {
     if run.is_between_requests() {
-        let before = run.version;
+        let before = (run.version, run.open_requests.next);
         entities::prepare_next(context, Arc::make_mut(run))?;
-        return Ok(run.version != before);
+        return Ok((run.version, run.open_requests.next) != before); // it may have queued dead letters
     }
     if run.version != Version::PENDING {
         return Ok(false);

@@ -42,6 +42,7 @@ pub mod children;
 pub mod collect_expired_runs;
 pub mod complete_step;
 pub mod completed_children;
+pub mod dead_letters;
 pub mod deploy;
 pub mod diverged_runs;
 pub mod earlier_failures;

@@ -6,20 +6,54 @@ use std::sync::Arc;
 
 use crate::{
     apply_context::ApplyContext,
-    commands::settled_requests,
+    commands::{
+        dead_letters::{self, Refusal, retries},
+        entities::lasting::HandlerPast,
+        settled_requests,
+    },
     entry::RequestReply,
     ids::{Name, OperationNo, RequestId, RunId},
     journal::Delivery,
-    levels,
+    levels, losses,
     reply::{Outcome, Status},
-    rows::{Fault, Key, Rows, TypedRows},
+    rows::{Fault, Key, Row, Rows, TypedRows},
     values::{
-        request::{RequestInput, RequestOutcome},
+        dead_letter::WorkerCode,
+        request::{
+            OpenRequest, RequestInput, RequestOutcome, RequestRecord, RequestSource, SenderCall,
+        },
         run::{OpenKind, Run},
         step::truncated,
         warning::Warning,
     },
 };
+
+/// Stores a request as the last one of the queue.
+pub fn add<'r, R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &'r mut Run,
+    request: RequestInput,
+    record: RequestRecord,
+) -> &'r mut OpenRequest {
+    let name = record.name.clone().expect("the request has arrived");
+    let open = run.open_requests.push(name, &request.input);
+    if request.sender.is_some() {
+        open.source = RequestSource::Run;
+    }
+    let record = RequestRecord {
+        number: open.number,
+        ..record
+    };
+    context.put(
+        Key::Request(run.id.clone(), request.id.clone()),
+        Row::Request(Arc::new(record)),
+    );
+    context.put(
+        Key::OpenRequest(run.id.clone(), open.number),
+        Row::OpenRequest(request),
+    );
+    open
+}
 
 /// Gives an operation the oldest queued request with one of these names.
 pub fn receive<R: Rows>(
@@ -91,7 +125,7 @@ pub fn reply<R: Rows>(
     settle(context, run, record.number, outcome_of(reply))
 }
 
-pub fn outcome_of(reply: &RequestReply) -> RequestOutcome {
+fn outcome_of(reply: &RequestReply) -> RequestOutcome {
     match reply {
         RequestReply::Value(value) => RequestOutcome::Replied(value.clone()),
         RequestReply::Refusal { code, message } => RequestOutcome::Refused {
@@ -112,6 +146,13 @@ pub fn refuse_unreadable<R: Rows>(
         return Ok(());
     };
     run.add_warnings(&[Warning::of_unreadable_request(&request.name, why)]);
+    losses::add_dropped(
+        context,
+        (&*run).into(),
+        Some(&request.name),
+        "INPUT_TYPE",
+        why,
+    )?;
     let outcome = RequestOutcome::Refused {
         code: "INPUT_TYPE".to_owned(),
         message: truncated(why),
@@ -140,6 +181,10 @@ pub fn settle_at_end<R: Rows>(
     status: Status,
 ) -> Result<(), Fault> {
     for request in run.open_requests.list.clone() {
+        if let Some(refusal) = refusal_at_end(context, run, &request, status)? {
+            refuse(context, run, request.number, refusal)?;
+            continue;
+        }
         if request.is_queued() {
             settle(
                 context,
@@ -162,6 +207,61 @@ pub fn settle_at_end<R: Rows>(
     Ok(())
 }
 
+/// A stopped entity keeps the requests for which no caller waits: sends, and dead letters that were being retried.
+fn refusal_at_end<R: Rows>(
+    context: &ApplyContext<'_, R>,
+    run: &Run,
+    open: &OpenRequest,
+    status: Status,
+) -> Result<Option<Refusal>, Fault> {
+    let mut refusal = match open.source {
+        RequestSource::DeadLetter => Refusal {
+            is_mistake: true,
+            ..Refusal::of_stopped_entity(status)
+        },
+        RequestSource::Run if is_send(&input_of(context, &run.id, open.number)?) => {
+            Refusal::of_stopped_entity(status)
+        }
+        RequestSource::Run | RequestSource::Client => return Ok(None),
+    };
+    if !open.is_queued() {
+        refusal.lasting_steps = HandlerPast::read(context, run)?.lasting_steps();
+    }
+    Ok(Some(refusal))
+}
+
+fn is_send(request: &RequestInput) -> bool {
+    request
+        .sender
+        .as_ref()
+        .is_some_and(|sender| sender.call == SenderCall::Send)
+}
+
+/// Refuses the open request of an entity with this number, which may become a dead letter.
+pub fn refuse<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    number: u64,
+    mut refusal: Refusal,
+) -> Result<(), Fault> {
+    if context.level < levels::RELEASE_0_5_0 {
+        return settle(context, run, number, refusal.outcome());
+    }
+    let is_overtaken = run
+        .open_requests
+        .get(number)
+        .is_some_and(|open| open.is_overtaken);
+    let (request, record) = remove(context, run, number)?;
+    refusal
+        .refused_by
+        .take_if(|_| is_overtaken || !is_send(&request));
+    if let Some(session) = refusal.refused_by {
+        let version = run.version;
+        retries::wait_for_change(run, WorkerCode { version, session }, record.place);
+    }
+    dead_letters::store_refusal(context, (&*run).into(), request, record, &refusal)
+}
+
 /// Gives the open request with this number its outcome.
 pub fn settle<R: Rows>(
     context: &mut ApplyContext<'_, R>,
@@ -169,17 +269,35 @@ pub fn settle<R: Rows>(
     number: u64,
     outcome: RequestOutcome,
 ) -> Result<(), Fault> {
-    let RequestInput { id, input, .. } = input_of(context, &run.id, number)?;
-    let Some(record) = context.request(&run.id, &id)? else {
-        return Err(Fault(format!("run {} lacks its request {id}", run.id)));
-    };
-    run.open_requests.remove(number, &input);
+    if matches!(outcome, RequestOutcome::Replied(_)) {
+        retries::note_handled(context, run, number)?;
+    }
+    let (request, record) = remove(context, run, number)?;
+    settled_requests::store(context, (&run.id, &request.id), record, outcome)
+}
+
+fn remove<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &mut Run,
+    number: u64,
+) -> Result<(RequestInput, RequestRecord), Fault> {
+    let request = input_of(context, &run.id, number)?;
+    let record = record_of(context, &run.id, &request.id)?;
+    run.open_requests.remove(number, &request.input);
     context.delete(Key::OpenRequest(run.id.clone(), number));
     if let Some(entity) = &run.entity {
         settled_requests::remember_for(context, &run.id, entity.remember_ids)?;
     }
-    let record = Arc::unwrap_or_clone(record);
-    settled_requests::store(context, (&run.id, &id), record, outcome)
+    Ok((request, record))
+}
+
+pub fn record_of<R: Rows>(
+    context: &ApplyContext<'_, R>,
+    run: &RunId,
+    id: &RequestId,
+) -> Result<RequestRecord, Fault> {
+    let record = context.request(run, id)?.map(Arc::unwrap_or_clone);
+    record.ok_or_else(|| Fault(format!("run {run} lacks its request {id}")))
 }
 
 pub fn input_of<R: Rows>(

@@ -3,6 +3,7 @@
 //! To its run, a request is a step in the state `Sent`. Only its real outcome ends it, so that a run never goes on, or ends,
 //! without knowing whether the request was handled.
 
+pub mod delayed;
 mod terminated;
 
 use std::sync::Arc;
@@ -20,6 +21,8 @@ use crate::{
     entry::{AttemptOutcome, OperationKind, RequestReply, RequestSpec, SettleOutgoing, StepSpec},
     ids::OperationNo,
     journal::Delivery,
+    levels,
+    losses::{self, Owner},
     reply::{Outcome, Reply},
     rows::{Fault, Key, Row, Rows, TypedRows},
     values::{
@@ -35,26 +38,30 @@ pub fn send_step<R: Rows>(
     run: &mut Run,
     operation: OperationNo,
     spec: &StepSpec,
-) -> Option<Outcome> {
-    let request = spec.request.as_ref()?;
+) -> Result<Option<Outcome>, Fault> {
+    let Some(request) = &spec.request else {
+        return Ok(None);
+    };
     let is_awaited = request.send_after.is_none();
     if is_awaited && request.run == run.id {
         run.open.remove(&operation);
-        return Some(Outcome::Failed {
+        return Ok(Some(Outcome::Failed {
             code: "REFUSED".to_owned(),
             message: "a run cannot wait for a request to itself; send it without waiting"
                 .to_owned(),
             attempts: 0,
-        });
+        }));
     }
     let key = send(context, run, spec, run.key_source(operation))?;
     if !is_awaited {
         run.open.remove(&operation);
-        return Some(Outcome::Done(Bytes::from_static(b"null")));
+        return Ok(Some(Outcome::Done(Bytes::from_static(b"null"))));
     }
-    run.step_mut(operation)?.attempts.send(key);
-    remember_undo(run, operation);
-    None
+    if let (Some(key), Some(step)) = (key, run.step_mut(operation)) {
+        step.attempts.send(key);
+        remember_undo(run, operation);
+    }
+    Ok(None)
 }
 
 /// Stores the request that a step describes. `None` if it is another kind of step.
@@ -63,8 +70,11 @@ pub fn send<R: Rows>(
     run: &Run,
     step: &StepSpec,
     source: KeySource,
-) -> Option<OutgoingKey> {
-    let spec = step.request.clone()?;
+) -> Result<Option<OutgoingKey>, Fault> {
+    let Some(spec) = step.request.clone() else {
+        return Ok(None);
+    };
+    report_unknown_workflow(context, run, &spec)?;
     let due = context.now.after(spec.send_after.unwrap_or_default());
     let request = OutgoingRequest {
         sender: run.id.clone(),
@@ -77,8 +87,34 @@ pub fn send<R: Rows>(
     };
     let ticket = context.next_ticket();
     let key = OutgoingKey { due, ticket };
+    delayed::add(context, key, &request);
     store(context, key, request);
-    Some(key)
+    Ok(Some(key))
+}
+
+/// Such a send waits for a deploy. If the name is misspelt, nothing else would show that.
+fn report_unknown_workflow<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &Run,
+    spec: &RequestSpec,
+) -> Result<(), Fault> {
+    if let (Some(workflow), Some(_)) = (&spec.workflow, spec.send_after)
+        && *workflow != run.workflow
+        && context.workflow(workflow)?.is_none()
+    {
+        let message = format!(
+            "what it has sent to {} waits until a worker registers {workflow}",
+            spec.run
+        );
+        losses::add_dropped(
+            context,
+            run.into(),
+            Some(&spec.name),
+            "UNKNOWN_WORKFLOW",
+            &message,
+        )?;
+    }
+    Ok(())
 }
 
 /// Sends the request that undoes the one of this operation.
@@ -159,7 +195,8 @@ pub fn settle<R: Rows>(
     };
     context.delete(Key::Outgoing(command.key));
     if request.spec.send_after.is_some() {
-        settle_send(context, &request, &command.reply)?;
+        delayed::remove(context, command.key, &request);
+        settle_send(context, &request, command)?;
         return Ok(Reply::Done);
     }
     let awaiting = context.run(&request.sender)?.and_then(|run| {
@@ -181,6 +218,7 @@ pub fn settle<R: Rows>(
         if terminated::has_withdrawn(&run, operation, &request, &command.reply, context.now) {
             terminated::send_again(context, &mut run, operation, &request)?;
         } else {
+            warn_if_unseen(context, &mut run, operation, &request, &command.reply);
             settle_step(context, &mut run, operation, &outcome)?;
         }
     }
@@ -199,6 +237,23 @@ fn retire_if_withdrawn<R: Rows>(
         named_keys::retire(context, &request.sender, request.source.named)?;
     }
     Ok(())
+}
+
+fn warn_if_unseen<R: Rows>(
+    context: &ApplyContext<'_, R>,
+    run: &mut Run,
+    operation: OperationNo,
+    request: &OutgoingRequest,
+    reply: &RequestReply,
+) {
+    let is_unseen = run.is_ending() || run.step(operation).is_some_and(|step| step.withdrawn);
+    let stays_done = matches!(reply, RequestReply::Value(_)) && run.undo(operation).is_none();
+    if is_unseen && stays_done && context.level >= levels::RELEASE_0_5_0 {
+        run.add_warnings(&[Warning::of_unseen_reply(
+            &request.spec.run,
+            &request.spec.name,
+        )]);
+    }
 }
 
 fn settle_step<R: Rows>(
@@ -221,24 +276,47 @@ fn settle_step<R: Rows>(
 fn settle_send<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     request: &OutgoingRequest,
-    reply: &RequestReply,
+    command: &SettleOutgoing,
 ) -> Result<(), Fault> {
-    let RequestReply::Refusal { code, message } = reply else {
+    let reply @ RequestReply::Refusal { code, message } = &command.reply else {
         return Ok(());
     };
     let sent = format!("sent request {} to {}", request.spec.name, request.spec.run);
     let warnings = [Warning::new(&sent, &format!("[{code}] {message}"))];
+    let report = |context: &mut ApplyContext<'_, R>, sender: Owner<'_>| {
+        if command.is_dead_letter {
+            return Ok(());
+        }
+        losses::add_dropped(
+            context,
+            sender,
+            Some(&request.spec.name),
+            code,
+            &format!("{sent}: {message}"),
+        )
+    };
     if let Some(mut run) = context.run(&request.sender)? {
+        report(context, (&*run).into())?;
         Arc::make_mut(&mut run).add_warnings(&warnings);
         context.store_run(run);
     } else if let Some(mut run) = context
         .finished(&request.sender)?
         .filter(|run| !run.forgotten)
     {
+        report(context, (&*run).into())?;
         add_warnings(&mut Arc::make_mut(&mut run).warnings, &warnings);
         context.put(Key::Finished(run.id.clone()), Row::Finished(run));
     } else {
-        return Ok(()); // it was deleted
+        // The sender was deleted, so only the workflow of the target can count this.
+        return match request
+            .spec
+            .workflow
+            .as_ref()
+            .filter(|_| !command.is_dead_letter)
+        {
+            Some(workflow) => losses::count_dropped(context, workflow),
+            None => Ok(()),
+        };
     }
     retire_if_withdrawn(context, request, reply)
 }

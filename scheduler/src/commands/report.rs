@@ -9,7 +9,7 @@ use crate::{
         advance::check::check_item,
         attempt_outcome::{finish_attempt, work_under_fence},
         ending::store_or_finish,
-        failed_attempts,
+        entities, failed_attempts,
         late_report::{take_back_loss, work_of_lost_lease},
         stopping_attempts, store_part,
         undos::finish_undo_attempt,
@@ -91,6 +91,7 @@ fn finish_step<R: Rows>(
     run: &mut Run,
     result: &StepResult,
 ) -> Result<(), Fault> {
+    entities::lasting::note_result(context, run, result);
     let outcome = finish_attempt(context, run, result.operation, &result.outcome)?;
     // The journal of an ending run records only the outputs, which undos need.
     let recorded =

@@ -7,22 +7,24 @@ use std::sync::Arc;
 use crate::{
     apply_context::ApplyContext,
     bounds,
-    commands::entities,
+    commands::{
+        dead_letters::{self, Refusal},
+        entities,
+    },
     commands::{
         ending::store_or_finish, idempotency::key_reused, open_requests, run_status,
         settled_requests, start,
     },
     entry::{IfEnded, SendRequest, Start, WithdrawRequest},
-    ids::{BatchPlace, Digest, Generation},
+    ids::{BatchPlace, Digest, Generation, Name, RunId},
     journal::Delivery,
     levels,
-    reply::End,
     reply::{Rejected, Reply},
-    rows::{Fault, Key, Row, Rows, TypedRows},
+    rows::{Fault, Rows, TypedRows},
     time::Timestamp,
     values::{
         cluster_call::CallTarget,
-        request::{RequestInput, RequestOutcome, RequestRecord},
+        request::{OpenRequest, RequestInput, RequestOutcome, RequestRecord, Sender, SenderCall},
         run::{FinishedRun, Run},
     },
     views::{self, AnyRun},
@@ -36,12 +38,15 @@ pub fn send<R: Rows>(
     if let Some(rejected) = check(context, request) {
         return Ok(rejected.into());
     }
-    let run = views::run(context, &request.run)?;
     let start = request.start.as_deref();
-    if let (Some(start), Some(AnyRun::Live(run))) = (start, &run)
-        && run.workflow != start.workflow
+    if let Some(start) = start.filter(|_| is_from(context, request, SenderCall::Start)) {
+        return start::apply(context, start);
+    }
+    let run = views::run(context, &request.run)?;
+    if let Some(AnyRun::Live(run)) = &run
+        && let Some(rejected) = check_workflow(context, request, run)
     {
-        return Ok(Rejected::IdConflict(request.run.clone()).into());
+        return Ok(rejected.into());
     }
     let first = settled_requests::remembered(context, &request.run, &request.id)?;
     if let Some(first) = &first {
@@ -49,6 +54,9 @@ pub fn send<R: Rows>(
         if !first.name.as_ref().is_none_or(is_same) {
             let target = CallTarget::Run(request.run.clone());
             return Ok(key_reused(target, &request.id).into());
+        }
+        if first.is_dead_letter && is_from(context, request, SenderCall::Send) {
+            return dead_letters::by_hand::send_again(context, &request.run, &request.id);
         }
         if start.is_none() || !first.can_be_sent_again() {
             return Ok(Reply::Done);
@@ -59,6 +67,13 @@ pub fn send<R: Rows>(
         (Some(AnyRun::Live(run)), _) => send_to_open_run(context, request, run),
         (None, None) => Ok(Rejected::NoSuchRun(request.run.clone()).into()),
         (None, Some(start)) => start_and_send(context, request, start),
+        (Some(AnyRun::Final(run)), _) if keeps_send(context, request, run) => {
+            let input = input_of(context, request);
+            let record = new_record(context, request, run.generation);
+            let refusal = Refusal::of_stopped_entity(run.end.status());
+            dead_letters::store_refusal(context, (&**run).into(), input, record, &refusal)?;
+            Ok(Reply::Done)
+        }
         (Some(AnyRun::Final(run)), Some(start)) if run.entity_state.is_some() => {
             send_to_ended_entity(context, request, start, run)
         }
@@ -83,6 +98,60 @@ fn check<R: Rows>(context: &ApplyContext<'_, R>, request: &SendRequest) -> Optio
     (start.run != request.run || start.signal.is_some()).then(|| Rejected::Invalid(why.to_owned()))
 }
 
+fn sender_of<'r, R: Rows>(
+    context: &ApplyContext<'_, R>,
+    request: &'r SendRequest,
+) -> Option<&'r Sender> {
+    request
+        .sender
+        .as_ref()
+        .filter(|_| context.level >= levels::RELEASE_0_5_0)
+}
+
+fn is_from<R: Rows>(
+    context: &ApplyContext<'_, R>,
+    request: &SendRequest,
+    call: SenderCall,
+) -> bool {
+    sender_of(context, request).is_some_and(|sender| sender.call == call)
+}
+
+/// Refuses a request that is meant for another workflow than that of the run.
+fn check_workflow<R: Rows>(
+    context: &ApplyContext<'_, R>,
+    request: &SendRequest,
+    run: &Run,
+) -> Option<Rejected> {
+    if request
+        .start
+        .as_ref()
+        .is_some_and(|start| start.workflow != run.workflow)
+    {
+        return Some(Rejected::IdConflict(run.id.clone()));
+    }
+    let meant = request
+        .entity
+        .as_ref()
+        .filter(|meant| **meant != run.workflow)?;
+    (run.entity.is_some() && context.level >= levels::RELEASE_0_5_0)
+        .then(|| other_entity(&run.id, &run.workflow, meant))
+}
+
+pub fn other_entity(run: &RunId, actual: &Name, meant: &Name) -> Rejected {
+    Rejected::Invalid(format!(
+        "run {run} belongs to {actual}, not to {meant}; put the kind of an entity into its ID, as in {meant}-{run}"
+    ))
+}
+
+pub fn overflow(run: &Run) -> Rejected {
+    let open = &run.open_requests;
+    Rejected::RequestOverflow {
+        run: run.id.clone(),
+        requests: u32::try_from(open.list.len()).unwrap_or(u32::MAX),
+        bytes: open.bytes,
+    }
+}
+
 fn send_to_open_run<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     request: &SendRequest,
@@ -93,13 +162,12 @@ fn send_to_open_run<R: Rows>(
         context.level >= levels::RELEASE_0_4_0
             && run.admits_past_queue(&request.name, &request.input)
     };
-    if !open.has_room_for(&request.input) && !is_awaited() {
-        let overflow = Rejected::RequestOverflow {
-            run: run.id.clone(),
-            requests: u32::try_from(open.list.len()).unwrap_or(u32::MAX),
-            bytes: open.bytes,
-        };
-        return Ok(overflow.into());
+    let is_held_back = match sender_of(context, request) {
+        Some(sender) => dead_letters::holds_back(context, run, sender)?,
+        None => false,
+    };
+    if is_held_back || !open.has_room_for(&request.input) && !is_awaited() {
+        return Ok(overflow(run).into());
     }
     let record = new_record(context, request, run.generation);
     queue(context, request, run.clone(), record)?;
@@ -123,6 +191,22 @@ fn start_and_send<R: Rows>(
     Ok(reply)
 }
 
+/// Whether this is a send to a stopped entity, which a person may restart.
+fn keeps_send<R: Rows>(
+    context: &ApplyContext<'_, R>,
+    request: &SendRequest,
+    run: &FinishedRun,
+) -> bool {
+    is_from(context, request, SenderCall::Send)
+        && run.entity_state.is_some()
+        && !run.forgotten
+        && entities::refuse_if_stopped(run).is_some()
+        && request
+            .start
+            .as_ref()
+            .is_none_or(|start| start.workflow == run.workflow)
+}
+
 /// An entity that has ended itself begins again, whatever the start says. One that was stopped waits for a person.
 fn send_to_ended_entity<R: Rows>(
     context: &mut ApplyContext<'_, R>,
@@ -130,14 +214,8 @@ fn send_to_ended_entity<R: Rows>(
     start: &Start,
     run: &FinishedRun,
 ) -> Result<Reply, Fault> {
-    if !matches!(run.end, End::Completed(_)) {
-        let why = if run.forgotten {
-            "the retention period of the entity is over, and its state is deleted; use another ID, or start it as a new generation"
-        } else {
-            "the entity takes no requests until `holdfast run restart` continues it with its state"
-        };
-        let (run, status, why) = (run.id.clone(), run.end.status(), why.to_owned());
-        return Ok(Rejected::NotNow { run, status, why }.into());
+    if let Some(rejected) = entities::refuse_if_stopped(run) {
+        return Ok(rejected.into());
     }
     let start = Start {
         if_ended: IfEnded::NewGeneration,
@@ -178,6 +256,20 @@ fn new_record<R: Rows>(
         has_started_run: false,
         number: 0,
         outcome: None,
+        is_dead_letter: false,
+    }
+}
+
+fn input_of<R: Rows>(context: &ApplyContext<'_, R>, request: &SendRequest) -> RequestInput {
+    RequestInput {
+        id: request.id.clone(),
+        input: request.input.clone(),
+        arrived: if context.level >= levels::RELEASE_0_4_0 {
+            context.now
+        } else {
+            Timestamp(0)
+        },
+        sender: sender_of(context, request).cloned(),
     }
 }
 
@@ -187,21 +279,9 @@ fn queue<R: Rows>(
     mut run: Run,
     record: RequestRecord,
 ) -> Result<(), Fault> {
-    let number = run.open_requests.push(request.name.clone(), &request.input);
-    let input = RequestInput {
-        id: request.id.clone(),
-        input: request.input.clone(),
-        arrived: if context.level >= levels::RELEASE_0_4_0 {
-            context.now
-        } else {
-            Timestamp(0)
-        },
-    };
-    let key = Key::OpenRequest(run.id.clone(), number);
-    context.put(key, Row::OpenRequest(input));
-    let key = Key::Request(run.id.clone(), request.id.clone());
-    let record = RequestRecord { number, ..record };
-    context.put(key, Row::Request(Arc::new(record)));
+    let mut input = input_of(context, request);
+    input.sender.take_if(|_| run.entity.is_none());
+    open_requests::add(context, &mut run, input, record);
     let outcomes = open_requests::serve_receives(context, &mut run)?;
     if !outcomes.is_empty() {
         context.deliver(&mut run, Delivery::outcomes(outcomes));
@@ -251,6 +331,7 @@ pub fn withdraw<R: Rows>(
                 has_started_run: false,
                 number: 0,
                 outcome: None,
+                is_dead_letter: false,
             };
             settled_requests::store(context, key, record, withdrawn)?;
         }
@@ -258,7 +339,11 @@ pub fn withdraw<R: Rows>(
             settled_requests::store(context, key, Arc::unwrap_or_clone(record), withdrawn)?;
         }
         (Some(record), AnyRun::Live(run))
-            if record.outcome.is_none() && run.open_requests.is_queued(record.number) =>
+            if record.outcome.is_none()
+                && run
+                    .open_requests
+                    .get(record.number)
+                    .is_some_and(OpenRequest::can_be_withdrawn) =>
         {
             let mut run = Arc::unwrap_or_clone(run);
             open_requests::settle(context, &mut run, record.number, withdrawn)?;

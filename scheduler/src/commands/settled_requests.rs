@@ -11,7 +11,7 @@ use crate::{
     effect::Effect,
     ids::{RequestId, RunId},
     rows::{Fault, Key, ReadRows, Row, Rows, TypedRows},
-    time::Millis,
+    time::{Millis, Timestamp},
     values::request::{RequestNumbers, RequestOutcome, RequestRecord, SettledRequest},
 };
 
@@ -62,7 +62,7 @@ pub fn remembered<R: Rows>(
     id: &RequestId,
 ) -> Result<Option<Arc<RequestRecord>>, Fault> {
     let record = context.request(run, id)?;
-    if let Some(record) = record.as_ref().filter(|record| record.outcome.is_some())
+    if let Some(record) = record.as_ref().filter(|record| record.is_settled())
         && let Some(period) = context
             .request_numbers(run)?
             .unwrap_or_default()
@@ -73,6 +73,15 @@ pub fn remembered<R: Rows>(
         return Ok(None);
     }
     Ok(record)
+}
+
+/// When an entity forgets its newest outcome, on the steady clock.
+pub fn remembered_until<R: ReadRows>(rows: &R, run: &RunId) -> Result<Option<Timestamp>, Fault> {
+    let numbers = rows.request_numbers(run)?.unwrap_or_default();
+    let newest = rows.settled_request(run, numbers.next.saturating_sub(1))?;
+    Ok(newest
+        .zip(numbers.remembered_for)
+        .map(|(newest, period)| newest.at.after(period)))
 }
 
 /// Sets how long a run remembers outcomes, also after its end.
@@ -110,7 +119,7 @@ fn forget_oldest<R: Rows>(
         }
         // The request may have been sent to another generation since.
         let record = context.request(run, &old.id)?;
-        if record.is_some_and(|record| record.outcome.is_some() && record.number == number) {
+        if record.is_some_and(|record| record.is_settled() && record.number == number) {
             context.delete(Key::Request(run.clone(), old.id));
         }
         context.delete(Key::SettledRequest(run.clone(), number));

@@ -26,6 +26,8 @@ pub struct Commit {
     pub requests: Vec<HandledRequest>,
     /// `None` if the state is the same as before, and in the journal.
     pub state: Option<StateChange>,
+    /// As in `Entity`. Earlier releases ignore it.
+    pub layout: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -80,6 +82,21 @@ pub enum EntityRepair {
     RefuseRequest(RequestId),
 }
 
+/// An operator retries or discards dead letters of one entity. Requests that are none any more are left out.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ChangeDeadLetters {
+    pub run: RunId,
+    pub action: LetterAction,
+    pub ids: Vec<RequestId>,
+    pub reason: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LetterAction {
+    Retry,
+    Discard,
+}
+
 /// Makes a step a request to another run, which a node delivers. The timeout of the step bounds its time in the queue, and
 /// its undo is another request with the same input.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -92,6 +109,8 @@ pub struct RequestSpec {
     pub send_after: Option<Millis>,
     /// The workflows that the API key of the worker is limited to. The node that has received the Advance sets them.
     pub permitted: Vec<Name>,
+    /// Whether the run is only started, with the input of the step, and gets no request.
+    pub only_starts: bool,
 }
 
 /// A node has learned the outcome of a request that a workflow has sent.
@@ -101,4 +120,6 @@ pub struct SettleOutgoing {
     pub key: OutgoingKey,
     /// Each outcome other than a reply is a refusal here.
     pub reply: RequestReply,
+    /// Whether the other run keeps the refused request, so that it is no loss of the sender.
+    pub is_dead_letter: bool,
 }

@@ -99,6 +99,8 @@ pub struct StepResult {
     pub outcome: AttemptOutcome,
     /// Where the attempt has failed. Empty if its worker does not say so. Earlier releases ignore this.
     pub traceback: String,
+    /// Whether the attempt has read its idempotency key, which only a step with an effect needs.
+    pub has_read_key: bool,
 }
 
 /// How one attempt at a step, a probe or an undo ended.

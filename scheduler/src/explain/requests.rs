@@ -36,6 +36,13 @@ pub(super) fn full_queue(run: &Run) -> Option<String> {
 
 /// For an entity that has nothing to do.
 pub(super) fn idle_entity(run: &Run, now: Timestamp) -> String {
+    if run
+        .entity
+        .as_ref()
+        .is_some_and(|entity| entity.is_retrying_letters())
+    {
+        return "retrying its dead letters".to_owned();
+    }
     if let Some(postponed) = run.open_requests.list.first() {
         let (workflow, version, name) = (&run.workflow, run.version, &postponed.name);
         return format!(

@@ -46,6 +46,9 @@ pub(super) fn check<R: ReadRows + ?Sized>(
         };
         let numbered = match record.outcome {
             None => rows.open_request(&run, record.number)?.map(|open| open.id),
+            Some(_) if record.is_dead_letter => rows
+                .dead_letter(&run, record.place)?
+                .map(|letter| letter.id.clone()),
             Some(_) => rows.settled_request(&run, record.number)?.map(|row| row.id),
         };
         if numbered.as_ref() != Some(&id) {

@@ -11,27 +11,51 @@ use crate::{
     time::Timestamp,
     values::{
         attribute::{Attribute, Attributes},
+        loss::Loss,
         run::Mode,
         step::truncated_to,
     },
-    views::{self, AnyRun},
+    views::{self, AnyRun, Summary},
 };
 
 const MESSAGE_BYTES_MAX: usize = 300;
 
 pub(super) fn json(run: &AnyRun, now: Timestamp) -> String {
     let summary = run.summary();
-    let cause = Cause::of(run);
+    let status = summary.status.to_string().replace(' ', "_");
+    write_notice(&summary, &status, &Cause::of(run), now)
+}
+
+pub(super) fn of_loss(run: &Summary, loss: &Loss) -> String {
+    let status = if loss.dead_letters > 0 {
+        "dead_letter"
+    } else {
+        "dropped"
+    };
+    let cause = Cause {
+        step: loss.request.clone(),
+        code: Some(loss.code.clone()),
+        message: loss.message.clone(),
+    };
+    write_notice(
+        &Summary {
+            version: loss.version,
+            ..run.clone()
+        },
+        status,
+        &cause,
+        loss.last,
+    )
+}
+
+fn write_notice(summary: &Summary, status: &str, cause: &Cause, now: Timestamp) -> String {
     let optional = |text: Option<&str>| text.map_or_else(|| "null".to_owned(), string);
     object([
         ("run_id", string(summary.id.as_str())),
         ("generation", summary.generation.to_string()),
         ("workflow", string(summary.workflow.as_str())),
         ("version", summary.version.to_string()),
-        (
-            "status",
-            string(&summary.status.to_string().replace(' ', "_")),
-        ),
+        ("status", string(status)),
         ("at_unix_ms", now.0.to_string()),
         ("step", optional(cause.step.as_ref().map(Name::as_str))),
         ("code", optional(cause.code.as_deref())),

@@ -37,6 +37,11 @@ impl Cause {
         }
     }
 
+    /// It differs from the cause of a failure with the same code, so that a command for failed runs selects no healthy entity.
+    pub fn of_loss(workflow: &Name, request: Option<&Name>, code: &str) -> Self {
+        Self::new(workflow, request, Some(&format!("loss\n{code}")), "")
+    }
+
     /// The cause as a reader without payloads knows it.
     #[must_use]
     pub fn up_to_quote(self) -> Self {

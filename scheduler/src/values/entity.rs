@@ -4,9 +4,10 @@ use crate::{
     bounds,
     entry::EntitySpec,
     ids::{Name, OperationNo, Protocol, RunId, Seq, Version},
-    time::{Millis, Timestamp},
+    time::{Millis, Timestamp, format_span},
     values::{
-        request::OpenRequest,
+        dead_letter::Retries,
+        request::{OpenRequest, RequestSource},
         run::{Run, VersionRow},
     },
 };
@@ -19,6 +20,8 @@ const OFFERED_MIN: usize = 8;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Entity {
     pub state: StoredState,
+    /// What the SDK has noted about the types with which it has written the state. Only workers read it.
+    pub layout: String,
     /// Where the journal of the request in progress, or of the next one, begins. Earlier rows are only history.
     pub first_row: Seq,
     pub first_operation: OperationNo,
@@ -37,6 +40,9 @@ pub struct Entity {
     pub next_cut: Seq,
     /// The number of requests since that row.
     pub requests_since_cut: u32,
+    pub retries: Option<Retries>,
+    /// Whether a step without an undo has read its idempotency key in the request in progress.
+    pub has_used_key: bool,
 }
 
 /// Describes the rows under `Key::State`: the first one has a whole state, and the others have patches.
@@ -61,6 +67,35 @@ impl Entity {
     pub fn take_options(&mut self, spec: &EntitySpec) {
         self.idle_timeout = spec.idle_timeout;
         self.remember_ids = spec.remember_ids.unwrap_or(REMEMBER_IDS);
+    }
+
+    /// Whether these options would end the entity sooner than its own.
+    pub fn ends_sooner_with(&self, spec: &EntitySpec) -> bool {
+        spec.idle_timeout
+            .is_some_and(|new| self.idle_timeout.is_none_or(|own| new < own))
+    }
+
+    /// What the entity would delete sooner with these options, a sentence each.
+    pub fn effects_of(&self, spec: &EntitySpec) -> Vec<String> {
+        let mut effects = Vec::new();
+        if let Some(timeout) = spec.idle_timeout.filter(|_| self.ends_sooner_with(spec)) {
+            effects.push(format!(
+                "the idle timeout deletes the state {} after the deploy, unless a request arrives",
+                format_span(timeout)
+            ));
+        }
+        let remembered = spec.remember_ids.unwrap_or(REMEMBER_IDS);
+        if remembered < self.remember_ids {
+            effects.push(format!("IDs of requests that are older than {} are forgotten, so their repeats are handled again", format_span(remembered)));
+        }
+        effects
+    }
+
+    /// Whether it goes through its dead letters. Requests from runs wait meanwhile, so that they do not overtake any.
+    pub fn is_retrying_letters(&self) -> bool {
+        self.retries
+            .as_ref()
+            .is_some_and(|retries| retries.next.is_some())
     }
 }
 
@@ -106,14 +141,23 @@ impl Run {
         };
         let open = self.open_requests.list.iter();
         let offered = open.filter(|open| open.is_queued() && open.postponed_until.is_none());
-        offered.take(count)
+        let runs_wait = self
+            .entity
+            .as_deref()
+            .is_some_and(Entity::is_retrying_letters);
+        offered
+            .filter(move |open| !(runs_wait && open.source == RequestSource::Run))
+            .take(count)
     }
 
-    /// When a waiting entity tries a postponed request again, or has been idle for too long.
+    /// When a waiting entity tries a postponed request or dead letters again, or has been idle for too long.
     pub fn entity_due(&self) -> Option<Timestamp> {
         let entity = self.entity.as_ref()?;
         if self.drive.is_some() || self.ready_since.is_some() || !self.is_between_requests() {
             return None;
+        }
+        if entity.is_retrying_letters() {
+            return Some(entity.idle_since);
         }
         let open = &self.open_requests.list;
         if open.is_empty() {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::{
     bounds,
-    ids::{BatchPlace, Digest, Generation, Name, OperationNo, RequestId, StreamPosition},
+    ids::{BatchPlace, Digest, Generation, Name, OperationNo, RequestId, RunId, StreamPosition},
     reply::Status,
     time::{Millis, Timestamp},
 };
@@ -26,9 +26,16 @@ pub struct RequestRecord {
     pub number: u64,
     /// `None` while the request is open.
     pub outcome: Option<RequestOutcome>,
+    /// Whether `Key::DeadLetter` has it at its place. It then has no number, and is not forgotten.
+    pub is_dead_letter: bool,
 }
 
 impl RequestRecord {
+    /// Whether its outcome is final.
+    pub fn is_settled(&self) -> bool {
+        self.outcome.is_some() && !self.is_dead_letter
+    }
+
     pub fn stream_position(&self) -> StreamPosition {
         StreamPosition {
             generation: self.generation,
@@ -79,6 +86,34 @@ pub struct OpenRequest {
     pub received_by: Option<OperationNo>,
     /// Until this time, an entity waits for a worker that has its handler, and handles later requests.
     pub postponed_until: Option<Timestamp>,
+    pub source: RequestSource,
+    /// Whether it may be out of order, so that only a person may retry it.
+    pub is_overtaken: bool,
+}
+
+/// How a request has got into the queue of an entity. Other runs do not record this, nor do levels below `RELEASE_0_5_0`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum RequestSource {
+    #[default]
+    Client,
+    Run,
+    DeadLetter,
+}
+
+/// The run whose function has sent a request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Sender {
+    pub run: RunId,
+    pub call: SenderCall,
+}
+
+/// The method of `cx` that it has used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SenderCall {
+    Request,
+    Send,
+    /// Only the start of the request takes effect.
+    Start,
 }
 
 impl OpenRequests {
@@ -87,8 +122,8 @@ impl OpenRequests {
             && self.bytes + input.len() as u64 <= bounds::OPEN_REQUEST_BYTES_MAX
     }
 
-    /// Queues a request, and returns its number.
-    pub fn push(&mut self, name: Name, input: &Bytes) -> u64 {
+    /// Queues a request, and returns it.
+    pub fn push(&mut self, name: Name, input: &Bytes) -> &mut OpenRequest {
         let number = self.next;
         self.next += 1;
         self.bytes += input.len() as u64;
@@ -97,8 +132,14 @@ impl OpenRequests {
             name,
             received_by: None,
             postponed_until: None,
+            source: RequestSource::Client,
+            is_overtaken: false,
         });
-        number
+        self.list.last_mut().expect("it has just been added")
+    }
+
+    pub fn get(&self, number: u64) -> Option<&OpenRequest> {
+        self.list.iter().find(|request| request.number == number)
     }
 
     pub fn get_mut(&mut self, number: u64) -> Option<&mut OpenRequest> {
@@ -139,6 +180,11 @@ impl OpenRequests {
 }
 
 impl OpenRequest {
+    /// The retry of a dead letter is no longer a matter of its caller, who has got a refusal.
+    pub fn can_be_withdrawn(&self) -> bool {
+        self.is_queued() && self.source != RequestSource::DeadLetter
+    }
+
     pub fn is_queued(&self) -> bool {
         self.received_by.is_none()
     }
@@ -151,6 +197,8 @@ pub struct RequestInput {
     pub input: Bytes,
     /// 0 below level `RELEASE_0_4_0`.
     pub arrived: Timestamp,
+    /// Recorded like `RequestSource`.
+    pub sender: Option<Sender>,
 }
 
 /// The numbers of the settled requests of a run, in the order of their outcomes and across its generations.

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use crate::{
     bounds,
     entry::{HandledRequest, RequestReply},
-    ids::Name,
+    ids::{Name, RunId},
     values::step::truncated,
-    values::{attribute::Attribute, run::Run, step::truncated_to},
+    values::{attribute::Attribute, dead_letter::is_mistake, run::Run, step::truncated_to},
 };
 
 /// Begins the name of a signal that was left out.
@@ -15,16 +15,20 @@ const SIGNAL: &str = "signal ";
 /// Begins the name of signals that were still buffered when their run ended.
 const UNREAD_SIGNAL: &str = "unread signal ";
 
-/// The codes of refusals that no handler has intended.
-const MISTAKES: &[&str] = &[
-    "HANDLER_BUG",
-    "INPUT_TYPE",
-    "NO_HANDLER",
-    "REPLY_TOO_LARGE",
-    "REPLY_TYPE",
-    "SENDS_TOO_LARGE",
-    "STATE_TOO_LARGE",
-    "STATE_TYPE",
+/// The beginnings of what is left out, each with the code of its loss. All others have the code `LEFT_OUT`. Those without
+/// a code lose nothing, or their losses are recorded with more details.
+const LOSS_CODES: [(&str, Option<&str>); 11] = [
+    (SIGNAL, Some("UNREADABLE_SIGNAL")),
+    (UNREAD_SIGNAL, Some("UNREAD_SIGNAL")),
+    ("reply to request ", Some("NO_REPLY")),
+    ("reply of ", Some("UNSEEN_REPLY")),
+    ("undo of ", Some("NOT_UNDONE")),
+    ("earlier run ", Some("STARTED_AGAIN")),
+    ("request ", None),
+    ("sent request ", None),
+    ("move to v", None),
+    ("cancellation", None),
+    ("outcome of an old request", None),
 ];
 
 /// Warns users that a run has left out a value that could not be stored or read, or an operation that its function
@@ -88,7 +92,7 @@ impl Warning {
         let Some(RequestReply::Refusal { code, message }) = &request.reply else {
             return None;
         };
-        if !MISTAKES.contains(&code.as_str()) {
+        if !is_mistake(code) {
             return None;
         }
         let (id, traceback) = (&request.id, &request.traceback);
@@ -109,6 +113,29 @@ impl Warning {
         let max = bounds::STREAMS_PER_RUN_MAX;
         let reason = format!("a run has at most {max} streams");
         Self::new(&format!("stream {name}"), &reason)
+    }
+
+    pub fn of_unseen_reply(target: &RunId, name: &Name) -> Self {
+        let reason = "it was handled after the function had stopped waiting for it, and has no undo; give it one, or use its own timeout";
+        Self::new(&format!("reply of {target} to request {name}"), reason)
+    }
+
+    pub fn of_lasting_child(child: &RunId) -> Self {
+        let reason = "a handler has detached this run, and its request was refused afterwards; use cx.start, which starts a run with the commit";
+        Self::new(&format!("undo of {child}"), reason)
+    }
+
+    pub fn of_repeated_child(child: &RunId) -> Self {
+        let reason = "a handler has detached it again, with new idempotency keys; use cx.start, which starts an ID only once";
+        Self::new(&format!("earlier run {child}"), reason)
+    }
+
+    /// The code under which this warning is reported as a loss.
+    pub fn loss_code(&self) -> Option<&'static str> {
+        let known = LOSS_CODES
+            .iter()
+            .find(|(beginning, _)| self.left_out.starts_with(beginning));
+        known.map_or(Some("LEFT_OUT"), |(_, code)| *code)
     }
 
     pub fn is_about_signal(&self) -> bool {

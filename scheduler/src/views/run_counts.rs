@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    Filter, Summary, run,
-    run_indexes::{CHECKED_MAX, Index, classes, ended_in, is_open, of_workflow},
+    Filter, Summary,
+    run_indexes::{CHECKED_MAX, Index, OF_LOSSES, classes, ended_in, is_open, of_workflow},
 };
 use crate::{
     bounds,
@@ -118,7 +118,7 @@ impl Counter {
             let full = part.class.filter(|_| part.found > EXACT_UP_TO);
             match (part.ids.pop(), full) {
                 (Some(id), None) if self.checked.insert(id.clone()) => {
-                    if let Some(run) = run(rows, &id)?.and_then(|run| self.filter.select(&run)) {
+                    if let Some(run) = self.filter.select(rows, &id)? {
                         part.found += 1;
                         self.add_run(&run);
                     }
@@ -137,7 +137,15 @@ impl Counter {
         self.parts.is_empty()
     }
 
-    pub fn into_counts(self) -> Counts {
+    pub fn into_counts(mut self) -> Counts {
+        if OF_LOSSES
+            .iter()
+            .any(|class| self.counts.inexact.contains(class))
+        {
+            self.counts
+                .inexact
+                .extend([StatusClass::Live, StatusClass::Completed]);
+        }
         self.counts
     }
 

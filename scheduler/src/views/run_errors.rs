@@ -1,9 +1,10 @@
-//! The errors that a run has now, or has ended with.
+//! The errors that a run has now, or has ended with, and its losses.
 
-use super::AnyRun;
+use super::{AnyRun, Reader};
 use crate::{
-    ids::Name,
+    ids::{Name, RunId},
     reply::End,
+    rows::{Fault, ReadRows, TypedRows},
     time::Timestamp,
     values::{
         cause::{Cause, first_quote},
@@ -27,6 +28,9 @@ pub struct RunError {
     pub is_retried: bool,
     /// Set while that attempt waits for its time.
     pub next_try: Option<Timestamp>,
+    /// As in `Loss`, like the next field. Both are 0 unless the error is a loss.
+    pub dead_letters: u64,
+    pub dropped: u64,
 }
 
 impl RunError {
@@ -46,6 +50,8 @@ impl RunError {
             last: at,
             is_retried: false,
             next_try: None,
+            dead_letters: 0,
+            dropped: 0,
         }
     }
 
@@ -71,6 +77,42 @@ pub fn errors(run: &AnyRun, hides_quotes: bool) -> Vec<RunError> {
         errors.iter_mut().for_each(RunError::hide_quotes);
     }
     errors
+}
+
+/// The losses of a run, the newest first. The name of a request stands for the step.
+pub fn losses<R: ReadRows + ?Sized>(
+    rows: &R,
+    run: &RunId,
+    reader: &Reader,
+) -> Result<Vec<RunError>, Fault> {
+    let Some(losses) = rows.losses(run)? else {
+        return Ok(Vec::new());
+    };
+    let seen = losses
+        .list
+        .iter()
+        .rev()
+        .filter(|loss| reader.sees(&loss.workflow));
+    let errors = seen.map(|loss| {
+        let mut error = RunError {
+            cause: loss.cause(),
+            first: loss.first,
+            dead_letters: loss.dead_letters,
+            dropped: loss.dropped,
+            ..RunError::new(
+                &loss.workflow,
+                loss.request.as_ref(),
+                Some(&loss.code),
+                &loss.message,
+                loss.last,
+            )
+        };
+        if reader.hides_quotes {
+            error.hide_quotes();
+        }
+        error
+    });
+    Ok(errors.collect())
 }
 
 fn errors_of_open_run(run: &Run) -> Vec<RunError> {

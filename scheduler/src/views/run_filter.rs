@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::{AnyRun, RunError, Summary, errors};
+use super::{RunError, Summary, errors, losses, run};
 use crate::{
     ids::{Name, RunId, Version},
     reply::Status,
+    rows::{Fault, ReadRows},
     time::Timestamp,
     values::{attribute::Attribute, cause::Cause},
 };
@@ -36,6 +37,8 @@ pub struct Filter {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ErrorFilter {
     pub is_retried: bool,
+    /// Losses match only with this condition, or by their cause. So a filter for failures selects no healthy run.
+    pub is_loss: bool,
     pub step: Option<Name>,
     pub code: Option<String>,
     pub cause: Option<Cause>,
@@ -80,8 +83,13 @@ impl ErrorFilter {
         *self != Self::default()
     }
 
+    pub(super) fn may_match_loss(&self) -> bool {
+        self.is_loss || self.cause.is_some()
+    }
+
     fn matches(&self, error: &RunError) -> bool {
         (error.is_retried || !self.is_retried)
+            && (error.dead_letters + error.dropped > 0 || !self.is_loss)
             && (self.step.is_none() || self.step == error.step)
             && (self.code.is_none() || self.code == error.code)
             && self.cause.is_none_or(|cause| cause.matches(error.cause))
@@ -90,15 +98,28 @@ impl ErrorFilter {
 
 impl Filter {
     /// The run as a list shows it, if it matches. Its error is the first one that the filter selects.
-    pub(super) fn select(&self, run: &AnyRun) -> Option<Summary> {
-        let mut summary = Some(run.summary()).filter(|run| self.matches_summary(run))?;
-        let has_text_in_id = self.has_text(summary.id.as_str());
-        let mut errors = errors(run, self.reader.hides_quotes).into_iter();
-        summary.error = errors.find(|error| {
+    pub(super) fn select<R: ReadRows + ?Sized>(
+        &self,
+        rows: &R,
+        id: &RunId,
+    ) -> Result<Option<Summary>, Fault> {
+        let Some(run) = run(rows, id)? else {
+            return Ok(None);
+        };
+        let mut summary = run.summary();
+        if !self.matches_summary(&summary) {
+            return Ok(None);
+        }
+        let has_text_in_id = self.has_text(id.as_str());
+        let mut errors = errors(&run, self.reader.hides_quotes);
+        if self.error.may_match_loss() {
+            errors.extend(losses(rows, id, &self.reader)?);
+        }
+        summary.error = errors.into_iter().find(|error| {
             self.error.matches(error) && (has_text_in_id || self.has_text(&error.message))
         });
         let needs_error = self.error.is_set() || !has_text_in_id;
-        (summary.error.is_some() || !needs_error).then_some(summary)
+        Ok((summary.error.is_some() || !needs_error).then_some(summary))
     }
 
     fn matches_summary(&self, run: &Summary) -> bool {

@@ -18,6 +18,9 @@ pub(super) const CHECKED_MAX: usize = 5_000;
 /// A key that rules its run out is much cheaper than the row of the run.
 const KEYS_PER_CHECKED_RUN: usize = 10;
 
+/// Their runs can have any status.
+pub(super) const OF_LOSSES: [StatusClass; 2] = [StatusClass::DeadLetters, StatusClass::Losses];
+
 /// An index that has the newest run first.
 pub(super) enum Index {
     Time,
@@ -129,10 +132,10 @@ pub(super) fn is_open(class: StatusClass) -> bool {
 }
 
 fn may_have_errors(class: StatusClass) -> bool {
-    is_open(class) || class == StatusClass::Failed
+    is_open(class) || class == StatusClass::Failed || OF_LOSSES.contains(&class)
 }
 
-/// The classes that together have all runs that match. A run of `Retrying` may be in a second one.
+/// The classes that together have all runs that match. A run that is retrying or has losses may be in several.
 pub(super) fn classes<R: ReadRows + ?Sized>(
     rows: &R,
     filter: &Filter,
@@ -166,6 +169,10 @@ pub(super) fn classes<R: ReadRows + ?Sized>(
         classes
             .retain(|class| !(filter.error.is_retried || filter.error.is_set() && *class == Live));
         classes.insert(0, Retrying);
+    }
+    if filter.error.may_match_loss() {
+        classes.retain(|_| !filter.error.is_loss);
+        classes.extend(OF_LOSSES);
     }
     Ok(classes)
 }

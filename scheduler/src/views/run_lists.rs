@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use super::{
-    Filter, Summary, run,
+    Filter, Summary,
     run_indexes::{CHECKED_MAX, Candidates, Index, classes, ended_in},
 };
 use crate::{
@@ -26,7 +26,7 @@ pub fn list<R: ReadRows + ?Sized>(
     let Candidates { runs, mut next } = candidates(rows, filter, after, CHECKED_MAX.max(limit))?;
     let mut page = Vec::new();
     for (started, id) in runs {
-        page.extend(run(rows, &id)?.and_then(|run| filter.select(&run)));
+        page.extend(filter.select(rows, &id)?);
         if page.len() == limit {
             next = Some((started, id));
             break;

@@ -13,7 +13,10 @@ use crate::{
     reply::{Rejected, Status},
     rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, TypedRows},
     time::Timestamp,
-    values::run::{Failures, Ramp, VersionRow},
+    values::{
+        loss::LossCounts,
+        run::{Failures, Ramp, VersionRow},
+    },
 };
 
 /// How many registered names the refusal of an unknown workflow lists.
@@ -26,6 +29,7 @@ pub struct WorkflowView {
     pub current: Version,
     pub ramp: Option<Ramp>,
     pub failures: Option<Failures>,
+    pub losses: Arc<LossCounts>,
     /// All versions, and whether a session can drive each. The current one counts the runs that have no version yet.
     pub versions: Vec<(VersionRow, bool)>,
 }
@@ -58,11 +62,13 @@ pub fn workflows<R: ReadRows + ?Sized>(rows: &R) -> Result<Vec<WorkflowView>, Fa
             current: row.current,
             ramp: row.ramp,
             failures: row.failures,
+            losses: Arc::default(),
             versions: Vec::new(),
         });
         true
     })?;
     for workflow in &mut workflows {
+        workflow.losses = rows.loss_counts(&workflow.name)?.unwrap_or_default();
         let first = Key::Version(workflow.name.clone(), Version::PENDING);
         let all = KeyRange::starting_at(first, PrefixDepth::One);
         let mut pending = BTreeMap::new();

@@ -97,6 +97,7 @@ fn a_workflow_that_fails_while_a_step_is_granted_again_ends_after_the_step() {
         fence,
         outcome: AttemptOutcome::Stopped,
         traceback: String::new(),
+        has_read_key: false,
     };
     let reply = story.advance(&mut driver, vec![handed_back], vec![]);
     assert_eq!(outcome(&reply), &AdvanceOutcome::Finished);

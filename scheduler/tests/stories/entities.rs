@@ -1,5 +1,6 @@
 //! Entities: how their requests are committed, and what happens to their rows over time.
 
+mod dead_letters;
 mod histories;
 
 use bytes::Bytes;
@@ -29,6 +30,8 @@ fn send_request(run: &str, id: &str) -> ClientCommand {
             workflow: name("account"),
             ..start(run, "null")
         })),
+        entity: None,
+        sender: None,
     })
 }
 

@@ -216,6 +216,7 @@ impl Fleet {
                     fence,
                     outcome,
                     traceback,
+                    has_read_key: false,
                 }],
             );
         } else {

@@ -390,6 +390,7 @@ fn an_answer_that_the_workflow_cannot_read_is_ignored_and_the_next_one_counts() 
         let expected = [
             "approval: waiting, expires in 50 s",
             "signal approval was left out: its function cannot read it: approved is missing",
+            "1 loss, last 0 ms ago: [UNREADABLE_SIGNAL] signal approval: its function cannot read it: approved is missing",
         ];
         assert_eq!(story.explanation(&id).evidence, expected);
 

@@ -264,6 +264,7 @@ fn a_limit_is_checked_again_if_a_waiter_gets_another_pool() {
         fence: driver.grants[0].fence,
         outcome: AttemptOutcome::Done(bytes("1")),
         traceback: String::new(),
+        has_read_key: false,
     };
     story.advance(&mut driver, vec![result], vec![]);
     assert!(story.live_run(&id).drive.is_none());

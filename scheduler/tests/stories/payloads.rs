@@ -296,6 +296,7 @@ fn an_output_whose_parts_a_fold_has_deleted_can_be_sent_again() {
             fence: story.granted_fence(),
             outcome: AttemptOutcome::Done(large("7")),
             traceback: String::new(),
+            has_read_key: false,
         },
     });
     let mut late = report.clone();

@@ -91,6 +91,8 @@ pub fn request(kind: &str, id: &str) -> SendRequest {
         input: bytes("1"),
         digest: Digest(1),
         start: None,
+        entity: None,
+        sender: None,
     }
 }
 

@@ -423,6 +423,7 @@ impl Story {
             fence,
             outcome,
             traceback: String::new(),
+            has_read_key: false,
         };
         self.send(ClientCommand::Report(Report {
             run: id.clone(),
@@ -502,6 +503,7 @@ impl Driver {
             fence: grant.fence,
             outcome,
             traceback: String::new(),
+            has_read_key: false,
         }
     }
 
@@ -592,6 +594,7 @@ pub fn request_step(run: &str, send_after: Option<Millis>) -> StepSpec {
         name: name("add"),
         send_after,
         permitted: Vec::new(),
+        only_starts: false,
     };
     StepSpec {
         request: Some(Arc::new(request)),
@@ -623,7 +626,11 @@ pub fn handle(id: &str) -> OperationKind {
 }
 
 pub fn commit(requests: Vec<HandledRequest>, state: Option<StateChange>) -> OperationKind {
-    OperationKind::Commit(Box::new(Commit { requests, state }))
+    OperationKind::Commit(Box::new(Commit {
+        requests,
+        state,
+        layout: String::new(),
+    }))
 }
 
 pub fn complete() -> OperationKind {

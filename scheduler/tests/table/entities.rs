@@ -32,6 +32,7 @@ fn settle(scene: &Scene, reply: RequestReply) -> Command {
         sender: id(),
         key: key.unwrap_or_default(),
         reply,
+        is_dead_letter: false,
     }))
 }
 
@@ -41,6 +42,15 @@ fn repair(repair: EntityRepair) -> Command {
         repair,
         reason: "because".into(),
         request: request("event"),
+    }))
+}
+
+fn change_letter(action: LetterAction) -> Command {
+    client(ClientCommand::ChangeDeadLetters(ChangeDeadLetters {
+        run: id(),
+        action,
+        ids: vec![request(FIRST)],
+        reason: String::new(),
     }))
 }
 
@@ -66,6 +76,10 @@ pub fn events() -> Vec<Event> {
         }),
         event("refuse request", |_| {
             repair(EntityRepair::RefuseRequest(request(FIRST)))
+        }),
+        event("retry dead letter", |_| change_letter(LetterAction::Retry)),
+        event("discard dead letter", |_| {
+            change_letter(LetterAction::Discard)
         }),
         event("sent, replied", |s| settle(s, reply())),
         event("sent, refused", |s| settle(s, refusal("NO"))),
@@ -95,6 +109,8 @@ fn requested() -> Scene {
             input: bytes("1"),
             digest: Digest(1),
             start: Some(Box::new(start)),
+            entity: None,
+            sender: None,
         }))
     })
 }
@@ -123,6 +139,13 @@ pub fn scenes() -> Vec<(&'static str, Scene)> {
         (
             "entity, request failed",
             handling.advanced(vec![done], vec![fail("NO")]),
+        ),
+        (
+            "entity, dead letter",
+            driving(vec![commit(
+                vec![handled(FIRST, Some(refusal("HANDLER_BUG")))],
+                None,
+            )]),
         ),
         ("entity, idle", idle.clone()),
         (

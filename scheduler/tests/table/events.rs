@@ -35,6 +35,7 @@ named!(COMMANDS, command_name(Command),
     Command::Client(ClientCommand::WithdrawRequest(_)) => "withdraw request",
     Command::Client(ClientCommand::Emit(_)) => "emit",
     Command::Client(ClientCommand::RepairEntity(_)) => "repair entity",
+    Command::Client(ClientCommand::ChangeDeadLetters(_)) => "change dead letters",
     Command::Client(ClientCommand::SettleOutgoing(_)) => "settle outgoing",
     Command::Audited(_) => "audited",
     Command::Leader(LeaderCommand::GrantLease(_)) => "grant",
@@ -128,6 +129,8 @@ pub fn events() -> Vec<Event> {
                 input: bytes("1"),
                 digest: Digest(1),
                 start: start.map(Box::new),
+                entity: None,
+                sender: None,
             }))
         }
     };
@@ -467,6 +470,7 @@ pub fn attempts() -> Vec<Event> {
                 fence: scene.lease_fence(),
                 outcome: outcome.clone(),
                 traceback: String::new(),
+                has_read_key: false,
             };
             let run = scene.live_run();
             let is_local = run.and_then(|run| Some(run.step(OperationNo(0))?.is_local()));

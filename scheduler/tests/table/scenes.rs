@@ -86,6 +86,7 @@ fn report_command(scene: &Scene, outcome: AttemptOutcome) -> Command {
         fence: scene.lease_fence(),
         outcome,
         traceback: String::new(),
+        has_read_key: false,
     };
     client(ClientCommand::Report(Report { run: id(), result }))
 }

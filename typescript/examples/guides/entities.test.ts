@@ -12,7 +12,7 @@ const toBob = { source: "account-ada", target: "account-bob", cents: 10 };
 
 async function openAccount(holdfast: TestCluster) {
   paid.clear();
-  await holdfast.serve({ workflows: [account, transfer], steps: guide });
+  await holdfast.serve({ workflows: [account, transfer, guide.collectFee], steps: guide });
   const ada = holdfast.entity(account, "account-ada");
   await ada.request(deposit, 100, { timeout: Infinity });
   return ada;
@@ -64,10 +64,11 @@ test("one fee is charged each month until the account is closed", async (t) => {
   await ada.request(subscribe);
   await holdfast.advance("75d");
   await assert.rejects(ada.request(close), { code: "NOT_SETTLED" });
-  assert.equal(await ada.request(withdraw, 90), 0);
+  assert.equal(await ada.request(withdraw, 100), 0);
   await ada.request(close);
   await holdfast.advance("60d");
   assert.deepEqual(await ada.state(), { cents: 0, plan: null });
+  assert.deepEqual([...paid.values()], [5, 5]);
 });
 
 test("version 2 continues with the balance of version 1", async (t) => {

@@ -23,6 +23,12 @@ export const notifyPayee = step("notify-payee", (bill: Bill) => {
   if (!bill.payee) throw new Fail("NO_PAYEE", "the bill names no payee");
 });
 
+export const chargeCard = step("charge-card", (cents: number, attempt) => {
+  paid.set(attempt.idempotencyKey, cents);
+});
+
+export const collectFee = workflow("collect-fee", (cx, cents: number) => cx.step(chargeCard, cents));
+
 const FEE_CENTS = 5;
 
 interface Account {
@@ -62,7 +68,7 @@ export const account = entity("account", {
 
     async chargeFee(cx, state, plan: string) {
       if (plan !== state.plan) return; // the account was closed, or has a newer plan
-      state.cents -= FEE_CENTS;
+      cx.start(collectFee, `fee-${cx.requestId}`, FEE_CENTS);
       cx.send(cx.runId, account.handlers.chargeFee, plan, { delay: "30d" });
     },
 
@@ -122,5 +128,9 @@ export const card = entity("card", {
 });
 
 if (isMain(import.meta)) {
-  await serve({ queue: "accounts", workflows: [account, transfer], steps: [wire, recall, notifyPayee] });
+  await serve({
+    queue: "accounts",
+    workflows: [account, transfer, collectFee],
+    steps: [wire, recall, notifyPayee, chargeCard],
+  });
 }

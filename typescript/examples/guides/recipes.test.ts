@@ -163,13 +163,15 @@ recipe("a bill is paid once, and one that fails halfway is recalled", accounts, 
 // entities.md: Send without waiting, and end an entity
 // entities.md: Send a request from a workflow
 recipe("a fee and a transfer are booked once", accounts, async (holdfast) => {
+  entities.paid.clear();
   const ada = holdfast.entity(entities.account, "account-ada");
   await ada.request(deposit, 100, PATIENT);
   await ada.request(subscribe, undefined, PATIENT);
   await holdfast.advance("45d");
   const toBob = { source: "account-ada", target: "account-bob", cents: 10 };
   await resultOf(holdfast.start(entities.transfer, "transfer-1", toBob));
-  assert.deepEqual([(await ada.state()).cents, await entities.balanceOf(holdfast, "bob")], [85, 10]);
+  assert.deepEqual([(await ada.state()).cents, await entities.balanceOf(holdfast, "bob")], [90, 10]);
+  assert.deepEqual([...entities.paid.values()], [5]);
 });
 
 // limits.md: Call an API with a rate limit

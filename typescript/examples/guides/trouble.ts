@@ -1,6 +1,6 @@
 // The code of docs/operate/trouble.md: one message in a chat for many runs in trouble.
 
-import { step, type TroubleNotice, troubleNotices, workflow } from "holdfast";
+import { type LossNotice, step, type TroubleNotice, troubleAndLossNotices, workflow } from "holdfast";
 
 const CONSOLE = "https://holdfast.example.com";
 
@@ -14,7 +14,7 @@ export const postMessage = step("post-message", async (text: string, attempt) =>
   if (!response.ok) throw new Error(`the chat has answered with status ${response.status}`);
 });
 
-function summarize(notices: TroubleNotice[]): string {
+function summarize(notices: (TroubleNotice | LossNotice)[]): string {
   const groups = new Map<string, { count: number; example: string }>();
   for (const { status, step, code, run_id, message } of notices) {
     const cause = [status, step, code].filter(Boolean).join(", ");
@@ -27,6 +27,6 @@ function summarize(notices: TroubleNotice[]): string {
   return [`Runs of ${name} are in trouble:`, ...lines, link].join("\n");
 }
 
-export const reportTrouble = workflow("report-trouble", { input: troubleNotices }, async (cx, notices) => {
+export const reportTrouble = workflow("report-trouble", { input: troubleAndLossNotices }, async (cx, notices) => {
   await cx.step(postMessage, summarize(notices));
 });

@@ -1,10 +1,12 @@
 // `EntityRun`: the handle with which a client sends requests to an entity, and reads its state.
 
 import type { AnyEntity } from "../definitions/entity.ts";
+import { idOf } from "../ids.ts";
 import { decodeState } from "../values/index.ts";
 import type { Connection } from "./connection.ts";
 import { ClientError } from "./errors.ts";
 import { type EntityOptions, only, startFields } from "./options.ts";
+import { type DeadLetter, readDeadLetter } from "./results/losses.ts";
 import { Run } from "./run.ts";
 
 /** The options of {@link Client.entity} for an {@link Entity}. They apply if a request begins it. */
@@ -38,10 +40,38 @@ export class EntityRun<State = unknown> extends Run {
     return decodeState(this.#entity, await this.#storedState(), "client") as State;
   }
 
+  /** Lists the refused requests that the entity keeps, in the order of their arrival. */
+  async deadLetters(): Promise<DeadLetter[]> {
+    return (await this.#ask<object[]>({ dead_letters: {} })).map(readDeadLetter);
+  }
+
+  /**
+   * Queues the dead letters with these IDs again, behind all open requests. Returns how many were still dead letters.
+   *
+   * A client may have read its refusal, and repeated the request under another ID. Retry only one of those.
+   *
+   * @throws {ClientError} The entity does not know an ID, or was terminated.
+   */
+  async retryDeadLetters(...ids: (string | number | bigint)[]): Promise<number> {
+    return await this.#ask({ retry_dead_letters: { ids: ids.map((id) => idOf("the ID of a request", id)) } });
+  }
+
+  /**
+   * Makes the refusals of the dead letters with these IDs final. Returns how many were still dead letters.
+   *
+   * @throws {ClientError} The entity does not know an ID.
+   */
+  async discardDeadLetters(...ids: (string | number | bigint)[]): Promise<number> {
+    return await this.#ask({ discard_dead_letters: { ids: ids.map((id) => idOf("the ID of a request", id)) } });
+  }
+
+  #ask<T>(call: object): Promise<T> {
+    return this.#connection.ask({ run: { id: this.id, call } });
+  }
+
   async #storedState(): Promise<string | null> {
     try {
-      return (await this.#connection.ask<{ state: string | null }>({ run: { id: this.id, call: { state: {} } } }))
-        .state;
+      return (await this.#ask<{ state: string | null }>({ state: { entity: this.#entity.name } })).state;
     } catch (error) {
       if (error instanceof ClientError && error.kind === "not_found") return null;
       throw error;

@@ -34,6 +34,7 @@ export type {
 } from "./options.ts";
 export { type ReplyOptions, type RequestOptions, type SendOptions, SentRequest } from "./requests.ts";
 export type { Intent, IntentKind, ItemOutcomes, JournalRow, Outcome } from "./results/journal.ts";
+export type { DeadLetter, DelayedRequest, Loss } from "./results/losses.ts";
 export type { RequestStatus } from "./results/requests.ts";
 export type { RepeatedEffect, RestartPreview } from "./results/restarts.ts";
 export type {

@@ -131,6 +131,8 @@ export interface RunFilter {
   attributes?: Attributes | undefined;
   /** With `true`, one of its steps has failed and is retried. */
   retrying?: boolean | undefined;
+  /** With `true`, it has dead letters, or has dropped something in the last seven days. */
+  losses?: boolean | undefined;
   /** The name of the step that is failing, or that has made the run fail. */
   step?: string | undefined;
   /** The code of its error. */
@@ -261,7 +263,8 @@ export function signalFields(signal: Signal | string, value: unknown): object {
 
 /** @internal */
 export function filterFields(filter: RunFilter, defaultLimit: number): object {
-  const { limit, status, workflow, version, parent, attributes, retrying, step, code, cause, text, ...others } = filter;
+  const { limit, status, workflow, version, parent, attributes, retrying, losses, step, code, cause, text, ...others } =
+    filter;
   const { startedAfter, startedBefore, endedAfter, endedBefore, ...rest } = others;
   refuseUnknown("a filter of runs", rest);
   if (typeof workflow !== "string" && workflow !== undefined && workflow?.kind !== "entity")
@@ -274,6 +277,7 @@ export function filterFields(filter: RunFilter, defaultLimit: number): object {
     parent,
     attributes: checkAttributes(attributes),
     retrying,
+    losses,
     step,
     code,
     cause,

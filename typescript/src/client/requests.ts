@@ -34,7 +34,7 @@ export interface RequestOptions extends SendOptions, ReplyOptions {}
 export interface NewRequest {
   name: string;
   input: Repeatable;
-  to: { run: { id: string } } | { start: object };
+  to: { run: { id: string; entity: string | undefined } } | { start: object };
 }
 
 /** One request to a run, which {@link Run.sendRequest} or {@link Run.sentRequest} returns. */

@@ -2,7 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 import { refuseInWorkflow } from "../context.ts";
-import { checkReceiver } from "../definitions/entity.ts";
+import { checkReceiver, type Handler } from "../definitions/entity.ts";
 import { checkKind, type RequestType, type Stream, type View } from "../definitions/names.ts";
 import type { Step } from "../definitions/step.ts";
 import type { AnyWorkflow } from "../definitions/workflow.ts";
@@ -354,7 +354,7 @@ export class Run<Out = unknown> extends Changes<Status> {
     return new SentRequest(this.#connection, this.id, idOf(REQUEST_ID, id ?? key ?? randomUUID()), request, {
       name: request.name,
       input: repeatable((form) => encode(`the input of request ${request.name}`, input, request.input, form)),
-      to: start ? { start } : { run: { id: this.id } },
+      to: start ? { start } : { run: { id: this.id, entity: (request as Partial<Handler>).entity } },
     });
   }
 

@@ -26,7 +26,7 @@ export interface ErrorFields {
 }
 
 /** How this program answers a call of the host. */
-export type Answer = { answer: unknown } | { error: ErrorFields };
+export type Answer = ({ answer: unknown } | { error: ErrorFields }) & { read_key?: true };
 
 /** The fields of each call of the host. */
 export interface HostCalls {
@@ -75,6 +75,8 @@ export interface Start {
   input: string;
   folded: string | null;
   is_check: boolean;
+  /** Whether the host asks which fields of the input are not read. */
+  checks_input?: boolean;
   schedule_zone: string | null;
   /** A `state` of `null` is the initial one. Without a request, the function only checks the state. */
   entity?: { state: string | null; request: { name: string; id: string } | null } | null;

@@ -45,7 +45,7 @@ export async function execute(execution: Execution): Promise<Answer> {
   if (notEmitted && "answer" in answer) answer = { error: explain(attempt, notEmitted) };
   const kind = "error" in answer ? answer.error.kind : "done";
   log.debug(OUTCOMES[kind] ?? kind);
-  return answer;
+  return attempt.hasReadKey ? { ...answer, read_key: true } : answer;
 }
 
 async function perform(execution: Execution): Promise<Answer> {

@@ -17,7 +17,16 @@ const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /** The methods of `Attempt` are arrow functions, so that they also work in `(input, { emit, signal }) => …`. */
 export class RunningAttempt implements Attempt {
-  readonly idempotencyKey: string;
+  /** It is a property of each attempt, so that `{ ...attempt }` has it. */
+  static readonly #keyProperty = {
+    enumerable: true,
+    get(this: RunningAttempt): string {
+      this.#hasReadKey = true;
+      return this.#key;
+    },
+  };
+
+  declare readonly idempotencyKey: string;
   readonly number: number;
   readonly runId: string;
   readonly step: string;
@@ -25,6 +34,8 @@ export class RunningAttempt implements Attempt {
   input: unknown;
   readonly #pipe: Pipe;
   readonly #id: number;
+  readonly #key: string;
+  #hasReadKey = false;
   readonly #fence: string;
   #leaseEndMs: number;
   #isStopped = false;
@@ -38,7 +49,8 @@ export class RunningAttempt implements Attempt {
   #hasEnded = false;
 
   constructor(pipe: Pipe, id: number, call: StepCall) {
-    this.idempotencyKey = call.key;
+    this.#key = call.key;
+    Object.defineProperty(this, "idempotencyKey", RunningAttempt.#keyProperty);
     this.number = call.number;
     this.runId = call.run;
     this.step = call.name;
@@ -47,6 +59,11 @@ export class RunningAttempt implements Attempt {
     this.#id = id;
     this.#fence = call.fence;
     this.#leaseEndMs = call.lease_end_ms;
+  }
+
+  /** Only a step with an effect needs its key. */
+  get hasReadKey(): boolean {
+    return this.#hasReadKey;
   }
 
   /** Loggers pass an attempt to `JSON.stringify`, which throws for a `bigint` among its own properties. */

@@ -106,6 +106,16 @@ export class TestCluster extends Client {
     await this.control({ on_trouble: { handler: nameOfWorkflow(handler), watched } });
   }
 
+  /**
+   * Adds dead letters and other losses to the notices, as `holdfast cluster set trouble.losses=HANDLER` does.
+   *
+   * @param handler The workflow that `onTrouble` names, or its name.
+   * @throws {ClientError} No worker has registered it, or it has another type of input.
+   */
+  async reportLosses(handler: AnyWorkflow | string): Promise<void> {
+    await this.control({ report_losses: { handler: nameOfWorkflow(handler) } });
+  }
+
   /** Returns the time of the cluster. */
   async now(): Promise<Date> {
     return new Date(await this.control<number>({ now: {} }));

@@ -3,7 +3,7 @@
 import type { AnyEntity } from "../definitions/entity.ts";
 import { unchecked } from "../guard/index.ts";
 import { describe } from "../places.ts";
-import { changedField, dropField, lacksField, type ReadState, readLike, readWithSchema } from "./fields.ts";
+import { asJson, changedField, dropField, lacksField, type ReadState, readLike, readWithSchema } from "./fields.ts";
 import { isPlainObject, kindOf } from "./kinds.ts";
 import { type Parsed, parse } from "./parse.ts";
 import { decode, encode } from "./payloads.ts";
@@ -49,6 +49,17 @@ export function encodeState(entity: AnyEntity, state: object, stored: string | n
     if (text !== stored) unchecked(() => readBack(entity, state, text));
     return text;
   });
+}
+
+/** Returns a text to compare. In the middle of a handler, the state may have a value that cannot be written. */
+export function snapshotOf(state: object): string | undefined {
+  try {
+    return unchecked(() =>
+      JSON.stringify(state, (_, value) => (typeof value === "bigint" ? `${value}n` : asJson(value))),
+    );
+  } catch {
+    return undefined;
+  }
 }
 
 function initialState({ name, settings: { state, schema } }: AnyEntity): object {

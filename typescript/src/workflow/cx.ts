@@ -99,6 +99,18 @@ export interface CxSendOptions extends DeliveryOptions {
 export interface HandlerCx extends Cx {
   /** The ID of the request that is being handled. */
   readonly requestId: string;
+
+  /**
+   * Starts a workflow together with the reply of this handler, so a handler that fails starts nothing.
+   *
+   * Nothing happens if a run with this ID and input exists, or has ended. If it has another input, the entity reports a
+   * loss. The input can have up to 256 KiB.
+   */
+  start<In, Given = never>(
+    workflow: Workflow<In, unknown, Given>,
+    id: string | number | bigint,
+    ...input: OptionalIfVoid<In | Given>
+  ): void;
 }
 
 /** The options of {@link Cx.run}. */
@@ -246,6 +258,8 @@ export interface Cx {
 
   /**
    * Starts a child run that continues without this one, and returns its ID.
+   *
+   * In a handler, use {@link HandlerCx.start}. A detached run goes on even if the request is refused afterwards.
    *
    * @throws {ChildFailed} The child run could not start.
    */

@@ -79,6 +79,9 @@ export class WorkflowFunction {
   #lastOp = 0;
   #lastPlace: string | undefined;
   #cancelReason: string | undefined;
+  #invocation: Invocation | undefined;
+  /** The state of an entity after a turn in which a function of `cx.run` could reach it. */
+  #stateAfterTurn: string | undefined;
 
   constructor(start: Start, surroundings: Surroundings) {
     this.start = start;
@@ -133,6 +136,7 @@ export class WorkflowFunction {
         this.breakWith(`${where} it waits for something that is no operation of cx; ${advice}`);
       }
       if (!this.broken) guard.endTurn(this);
+      this.#stateAfterTurn = this.closures.size > 0 ? this.#invocation?.snapshot?.() : undefined;
       this.#isInTurn = false;
       onEnd(this.#actions);
     });
@@ -149,9 +153,17 @@ export class WorkflowFunction {
     this.nowMs = now_ms;
     this.isSilent = recorded > 0 || this.start.is_check;
     if (values) this.#values = new Map(Object.entries(values).map(([name, list]) => [name, list.toReversed()]));
+    this.#warnOfChangedState();
     if ("start" in event) void this.#execute();
     else if ("cancel" in event) this.#cancel(event.cancel.reason);
     else this.#endOperation(event.ended.op, event.ended);
+  }
+
+  /** No code of a handler runs between two turns, so a change in that time comes from a step. */
+  #warnOfChangedState(): void {
+    if (this.#stateAfterTurn === undefined || this.#stateAfterTurn === this.#invocation?.snapshot?.()) return;
+    const why = "a function of cx.run has changed the state, which a replay after a crash does not repeat";
+    this.warn("change of the state", `${why}; return the value, and assign it in the handler`);
   }
 
   async #execute(): Promise<void> {
@@ -159,6 +171,8 @@ export class WorkflowFunction {
     try {
       const invocation = prepare(workflow, this.start);
       if ("end" in invocation) return this.end(invocation.end, workflow.place);
+      this.#invocation = invocation;
+      if (this.start.checks_input) this.#notify({ unread_input_fields: { fields: invocation.unreadInput() } });
       const output = await invocation.call(new ScopedCx(this, this.root));
       if (this.#mayEnd()) this.#complete(invocation, output);
     } catch (error) {
@@ -187,6 +201,11 @@ export class WorkflowFunction {
     if (!work || this.isSilent) return;
     const what = `${work.what} at ${work.at}, which may not run or finish`;
     warnOnce(`workflow ${this.start.workflow} has returned without awaiting ${what}; await it, or withdraw it`);
+    // An earlier step may only have lost a `Promise.race`.
+    for (const lost of [...this.open.values()].filter(isWork)) {
+      const isLost = lost.turn === this.turns || "request" in lost.action;
+      if (isLost) this.warn(`${lost.what} at ${lost.at}`, "the function has returned without awaiting it");
+    }
   }
 
   #fail(error: unknown): void {

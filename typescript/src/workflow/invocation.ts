@@ -4,11 +4,18 @@ import type { AnyEntity } from "../definitions/entity.ts";
 import type { AnyWorkflow } from "../definitions/workflow.ts";
 import type { Start } from "../host/protocol.ts";
 import { textOf } from "../places.ts";
+import { readWithSchema } from "../values/fields.ts";
 import { BadValue, decode, decodeInput, decodeState, encode, encodeOutput, encodeState } from "../values/index.ts";
+import { parse } from "../values/parse.ts";
 import { isReal } from "../values/schema.ts";
+import { snapshotOf } from "../values/state.ts";
 import type { Cx, HandlerCx } from "./cx.ts";
 
 export interface Invocation {
+  /** The fields of the input that its schema does not keep. */
+  unreadInput(): string[];
+  /** The state of an entity as it is now, to compare. */
+  snapshot?(): string | undefined;
   call(cx: Cx): unknown;
   /** Returns the last action of a function that has returned. */
   finish(output: unknown): object;
@@ -26,6 +33,7 @@ export function prepare(definition: AnyWorkflow | AnyEntity, start: Start): Invo
 function prepareWorkflow(workflow: AnyWorkflow, start: Start): Invocation {
   const input = decodeInput(workflow, start.input);
   return {
+    unreadInput: () => readWithSchema(parse(start.input), workflow.input).unread,
     call: (cx) => workflow.code?.(cx, input as never),
     finish: (output) => ({ complete: { output: encodeOutput(workflow, output) } }),
   };
@@ -50,6 +58,8 @@ function prepareHandler(entity: AnyEntity, start: Start): Invocation | { end: ob
   // A missing input travels as `null`. The `length` of a function does not count a parameter with a default.
   const isMissing = input === null && !isReal(handler.input) && code.length <= 2;
   return {
+    unreadInput: () => readWithSchema(parse(start.input), handler.input).unread,
+    snapshot: () => snapshotOf(state),
     call: (cx) => code.call(entity.code, cx as HandlerCx, state as never, (isMissing ? undefined : input) as never),
     finish: (output) =>
       orRefusal("REPLY_TYPE", () => {

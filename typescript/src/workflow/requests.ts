@@ -1,11 +1,12 @@
-// Checks the arguments of `cx.request` and `cx.send`, and turns them into actions for the host.
+// Checks the arguments of `cx.request`, `cx.send` and `cx.start`, and turns them into actions for the host.
 
 import { checkReceiver, type Handler } from "../definitions/entity.ts";
 import { checkKind, type RequestType } from "../definitions/names.ts";
+import type { AnyWorkflow } from "../definitions/workflow.ts";
 import { ms } from "../duration.ts";
 import { type Id, idOf, keyNameOf } from "../ids.ts";
 import { refuseUnknown } from "../options.ts";
-import { COMPARED, decode, encode } from "../values/index.ts";
+import { COMPARED, decode, encode, encodeInput } from "../values/index.ts";
 import type { CxRequestOptions, CxSendOptions, DeliveryOptions } from "./cx.ts";
 import { type Plan, stepFailure } from "./operation.ts";
 
@@ -29,6 +30,12 @@ export function planRequest<Reply>(run: Id, type: RequestType, input: unknown, o
 
 export function sendAction(run: Id, type: RequestType, input: unknown, { delay, ...delivery }: CxSendOptions): object {
   return { send: { ...fieldsOf("cx.send", run, type, input, delivery), delay_ms: ms(delay) } };
+}
+
+export function startAction(workflow: AnyWorkflow, run: Id, input: unknown): object {
+  checkKind(workflow, "workflow", "cx.start");
+  const id = idOf("the ID of the run for cx.start", run);
+  return { start: { workflow: workflow.name, id, input: encodeInput(workflow, input, COMPARED) } };
 }
 
 function fieldsOf(caller: string, run: Id, type: RequestType, input: unknown, options: DeliveryOptions) {

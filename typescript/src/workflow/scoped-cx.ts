@@ -4,7 +4,7 @@ import { randomBytes, randomUUID } from "node:crypto";
 import { checkKind, checkName, type RequestType, type Signal, type Stream, type View } from "../definitions/names.ts";
 import type { AnyStep, Step } from "../definitions/step.ts";
 import type { Undo } from "../definitions/undo.ts";
-import type { Workflow } from "../definitions/workflow.ts";
+import type { AnyWorkflow, Workflow } from "../definitions/workflow.ts";
 import { type Duration, epochMs, ms } from "../duration.ts";
 import type { StepFailed } from "../errors.ts";
 import { unchecked } from "../guard/index.ts";
@@ -44,7 +44,7 @@ import type {
 import type { WorkflowFunction } from "./function.ts";
 import { begin, checked, type Plan, refuseOuterCx } from "./operation.ts";
 import * as plans from "./plans.ts";
-import { planRequest, sendAction } from "./requests.ts";
+import { planRequest, sendAction, startAction } from "./requests.ts";
 import type { Scope } from "./scope.ts";
 
 const TIME_IN_RUN_ID = /\/((\d{4}-\d\d-\d\d)T\d\d:\d\d:\d\d(?:\.\d{3})?[+-]\d\d:\d\d)$/;
@@ -172,6 +172,14 @@ export class ScopedCx implements Cx {
     // What a handler sends is a part of its commit.
     if (owner.start.entity) owner.addAction(action, at);
     else owner.lookAhead.note(owner.request(action, at), action);
+  };
+
+  readonly start = (workflow: AnyWorkflow, run: Id, input?: unknown): void => {
+    const at = placeOfCall(this.start);
+    checked(this.#owner, at, () => {
+      if (!this.#owner.start.entity) throw new TypeError("cx.start is for handlers; a workflow uses cx.detach");
+      if (!this.#scope.withdrawn) this.#owner.addAction(startAction(workflow, run, input), at);
+    });
   };
 
   readonly endEntity = (): void => {

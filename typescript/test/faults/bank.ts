@@ -5,6 +5,16 @@ import { type Attempt, type Cx, entity, Fail, type HandlerCx, serve, step, undo,
 // Two accounts that call each other wait this long for each cent, so timeouts hit requests at all stages.
 const TIMEOUT_MS_PER_CENT = 5;
 const SEND_DELAY_MS = 100;
+const RENEW_AFTER_MS = 500;
+const DEFECT = process.env.JEPSEN_DEFECT ?? "";
+
+function has(version: number, defect: string): boolean {
+  return DEFECT === `${defect}@${version}`;
+}
+
+function passBug(version: number, place: "before" | "between" | "after"): void {
+  if (has(version, `bug-${place}`)) throw new TypeError("this version has a bug");
+}
 
 interface Payment {
   id: string;
@@ -48,7 +58,7 @@ const confirm = step("confirm", (payment: Payment) => {
 /** The versions differ in the name of the field with the balance. */
 type Account<Field extends string> = Record<Field, number> & { bookings: { payment: string; cents: number }[] };
 
-function handlersWith<Field extends string>(rules: { field: Field; limit: number; fee: number }) {
+function handlersWith<Field extends string>(version: number, rules: { field: Field; limit: number; fee: number }) {
   function book(state: Account<Field>, payment: Payment, cents: number): void {
     const balances: Record<Field, number> = state;
     balances[rules.field] += cents;
@@ -62,10 +72,38 @@ function handlersWith<Field extends string>(rules: { field: Field; limit: number
     if (state[rules.field] < 0) throw new Fail("NO_FUNDS", "the balance is too low");
   }
 
+  function reply(state: Account<Field>): number {
+    passBug(version, "after");
+    if (has(version, "state-type")) Object.assign(state, { bookings: "none" });
+    return has(version, "reply-type") ? Number.NaN : 0;
+  }
+
+  // Without a schema, a renamed field is `undefined`.
+  const centsOf = (payment: Payment): number =>
+    Reflect.get(payment, has(version, "renamed-input") ? "amount" : "cents");
+
   return {
     credit(_cx: HandlerCx, state: Account<Field>, payment: Payment): number {
-      book(state, payment, payment.cents);
-      return 0;
+      passBug(version, "before");
+      book(state, payment, centsOf(payment));
+      return reply(state);
+    },
+
+    // The cents of a standing order count its renewals.
+    renew(cx: HandlerCx, state: Account<Field>, order: Payment): number {
+      passBug(version, "before");
+      state.bookings.push({ payment: `standing-${centsOf(order)}`, cents: 0 });
+      cx.send(cx.runId, renew, { ...order, cents: centsOf(order) + 1 }, { delay: RENEW_AFTER_MS });
+      return reply(state);
+    },
+
+    async remit(cx: HandlerCx, state: Account<Field>, payment: Payment): Promise<number> {
+      passBug(version, "before");
+      charge(state, payment);
+      await cx.step(lookUp, payment.id);
+      passBug(version, "between");
+      await cx.step(sendWire, { payment: payment.id, part: 0, cents: payment.cents });
+      return reply(state);
     },
 
     debit(_cx: HandlerCx, state: Account<Field>, payment: Payment): number {
@@ -106,20 +144,26 @@ function handlersWith<Field extends string>(rules: { field: Field; limit: number
   };
 }
 
-const first = {
-  state: (): Account<"cents"> => ({ cents: 0, bookings: [] }),
-  handlers: handlersWith({ field: "cents", limit: 300, fee: 0 }),
-};
-const account = entity("account", first);
-const { credit, debit, revoke } = account.handlers;
+const oldState = (): Account<"cents"> => ({ cents: 0, bookings: [] });
+const oldHandlers = (version: number) => handlersWith(version, { field: "cents", limit: 300, fee: 0 });
+const { credit, debit, revoke, renew } = entity("account", { state: oldState, handlers: oldHandlers(1) }).handlers;
+
+function deployedHandlers(version: number) {
+  const { credit, renew, ...others } = oldHandlers(version);
+  const [creditName, renewName] = has(version, "renamed-handler") ? ["payIn", "extend"] : ["credit", "renew"];
+  return { ...others, [creditName]: credit, [renewName]: renew };
+}
+
+const account = entity("account", { state: oldState, handlers: deployedHandlers(1) });
 
 const rolledBackAccount = entity("account", {
-  ...first,
   version: 2,
+  state: oldState,
   migrate: ({ balance, ...others }) => ({ cents: balance, ...others }),
+  handlers: deployedHandlers(2),
 });
 
-const newHandlers = handlersWith({ field: "balance", limit: 350, fee: 1 });
+const newHandlers = handlersWith(3, { field: "balance", limit: 350, fee: 1 });
 const newAccount = entity("account", {
   version: 3,
   state: (): Account<"balance"> => ({ balance: 0, bookings: [] }),
@@ -127,10 +171,13 @@ const newAccount = entity("account", {
   handlers: { ...newHandlers, express: newHandlers.pay },
 });
 
-async function transfer(cx: Cx, payment: Payment): Promise<number> {
+async function transfer(version: number, cx: Cx, payment: Payment): Promise<number> {
+  passBug(version, "before");
   await cx.request(payment.account, debit, payment, { undo: credit });
+  passBug(version, "between");
   await cx.request(payment.payee, credit, payment, { undo: revoke });
   await cx.step(confirm, payment);
+  passBug(version, "after");
   return 0;
 }
 
@@ -145,10 +192,12 @@ async function payout(cx: Cx, payment: Payment): Promise<number> {
   return 0;
 }
 
-const workflows = [1, 3].flatMap((version) => [
-  workflow("transfer", { version }, transfer),
+const workflows = [1, 2, 3].flatMap((version) => [
+  workflow("transfer", { version }, (cx, payment: Payment) => transfer(version, cx, payment)),
   workflow("payout", { version }, payout),
 ]);
+
+if (DEFECT.startsWith("no-start")) throw new Error("this worker is broken on purpose");
 
 await serve({
   queue: "bank",

@@ -345,6 +345,7 @@ const FILTER: Rows<hf.RunFilter> = {
   parent: ["x", "parent:x"],
   attributes: RUN.attributes,
   retrying: [true, "retrying:true"],
+  losses: [true, "losses:true"],
   step: ["x", "step:x"],
   code: ["x", "code:x"],
   cause: ["x", "cause:x"],

@@ -2,6 +2,7 @@
 
 mod backlog;
 mod backup;
+mod bad_deploy;
 mod cost;
 mod events;
 mod failover;
@@ -130,6 +131,8 @@ enum Benchmark {
         #[arg(long)]
         handlers: bool,
     },
+    /// Sent requests per second with right code, with a bug, and after the rollback; needs --local
+    BadDeploy(bad_deploy::BadDeploy),
     /// Time from a piece of a stream to its reader, and the bytes that are stored
     Streams {
         /// Streams, each with a run and a reader
@@ -316,13 +319,9 @@ impl Benchmark {
                 let name = format!("fanout {steps} conc {conc}");
                 (name, Workload::FanOut(*steps), callers(conc))
             }
-            Self::Map { items, in_flight } => {
+            &Self::Map { items, in_flight } => {
                 let name = format!("map {items} in flight {in_flight}");
-                let workload = Workload::Map {
-                    items: *items,
-                    in_flight: *in_flight,
-                };
-                (name, workload, Pace::Callers(1))
+                (name, Workload::Map { items, in_flight }, Pace::Callers(1))
             }
             Self::Children { children } => {
                 let name = format!("children {children}");
@@ -336,6 +335,7 @@ impl Benchmark {
             | Self::Idle
             | Self::Sleepers { .. }
             | Self::Scale { .. }
+            | Self::BadDeploy(_)
             | Self::Backlog(_)
             | Self::Events(_)
             | Self::Large(_)
@@ -429,6 +429,10 @@ impl Bench {
             Benchmark::Backlog(backlog) => {
                 let (local, duration) = (required(local)?, self.duration());
                 backlog.measure(local, client, duration, self.json).await
+            }
+            Benchmark::BadDeploy(deploy) => {
+                required(local)?;
+                deploy.measure(client, self.json).await
             }
             Benchmark::Events(events) => events.measure(self, required(local)?, client).await,
             Benchmark::Idle => {

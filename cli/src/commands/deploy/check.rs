@@ -1,4 +1,6 @@
-//! `holdfast deploy check`: replays open runs with the code of a version, and lists those that do not fit.
+//! `holdfast deploy check`: lists the open runs and stored values that the code of a version does not fit.
+
+mod values;
 
 use holdfast::{Client, wire};
 
@@ -56,9 +58,11 @@ pub(crate) async fn check(
         accept: Some(accept.to_wire()),
     };
     let (mut replayed, mut runs, mut changed_prompts) = (0, Vec::new(), Vec::new());
+    let mut findings = values::Findings::default();
     let progress = Progress::spinner("Replaying open runs");
     let worker = loop {
-        let page = client.check_version(request.clone()).await?;
+        let mut page = client.check_version(request.clone()).await?;
+        findings.take_from(&mut page);
         replayed += page.replayed;
         runs.extend(page.diverging);
         changed_prompts.extend(page.changed_prompts);
@@ -76,7 +80,9 @@ pub(crate) async fn check(
             "{checked} changes a prompt in {count}, such as {first}; recorded answers stay, and only later calls use the new prompts"
         ));
     }
+    let values_fit = findings.report(&checked);
     if runs.is_empty() {
+        values_fit?;
         output::eprint(describe_fit(&checked, &request.name, replayed, &worker));
         return Ok(());
     }

@@ -21,6 +21,7 @@ const REPLAYS: u32 = 3;
 const REQUESTS_AND_STREAMS: u32 = 6;
 /// Workers can have entities since this version, which is the newest.
 const ENTITIES: u32 = 7;
+const NEWEST: u32 = 8;
 /// Messages that wait for a worker. Its stream slows the sender down.
 const QUEUED_MAX: usize = 16;
 const BEAT_MS: u64 = 1_000;
@@ -238,7 +239,7 @@ impl work_server::Work for Services {
         tokio::spawn(read(inbound, to_worker.clone(), forward));
         let welcome = wire::Welcome {
             session: 1,
-            protocol: ENTITIES.min(hello.protocol_max),
+            protocol: NEWEST.min(hello.protocol_max),
             beat_ms: BEAT_MS,
             term_ms: TERM_MS,
             ..Default::default()

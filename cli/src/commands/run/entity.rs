@@ -75,12 +75,12 @@ impl Entity {
                 request_id,
                 reason,
             } => {
-                let refused = client
-                    .run_json(&id)
-                    .refuse_request(&request_id, &reason)
-                    .await;
-                let message =
-                    format!("{id} refuses request {request_id}, after any undos of its steps");
+                let run = client.run_json(&id);
+                let lasting = lasting_steps_of(&run, &request_id).await;
+                let refused = run.refuse_request(&request_id, &reason).await;
+                let message = format!(
+                    "{id} refuses request {request_id}, after any undos of its steps{lasting}"
+                );
                 (id, refused, message)
             }
         };
@@ -90,6 +90,21 @@ impl Entity {
         output::eprint(message);
         Ok(())
     }
+}
+
+/// The end of the message about a refusal. The refusal itself reports an error.
+async fn lasting_steps_of(run: &AnyRun, request: &str) -> String {
+    let description = run.describe_without_large().await.unwrap_or_default();
+    let is_in_progress = description
+        .entity
+        .as_ref()
+        .is_some_and(|entity| entity.request_in_progress == request);
+    let steps = super::show::lasting_steps(&description).filter(|_| is_in_progress);
+    steps.map_or(String::new(), |steps| {
+        output::escaped(&format!(
+            ". These stay done, and its state does not show them: {steps}"
+        ))
+    })
 }
 
 /// Other commands take a plain word for a string. Here a file name without `@` would overwrite the state.

@@ -23,6 +23,9 @@ pub struct List {
     /// Only stuck runs: quarantined, paused, at a stalled worker, or with a full queue of requests
     #[arg(long, conflicts_with = "status")]
     stuck: bool,
+    /// Only runs that have dead letters, or have dropped something in the last 7 days
+    #[arg(long, conflicts_with = "stuck")]
+    losses: bool,
     /// Only runs started within this time, e.g. 24h, or since this date
     #[arg(long, conflicts_with = "started_after", value_parser = parse::since)]
     since: Option<Since>,
@@ -39,7 +42,7 @@ impl List {
             self.filter.status = STUCK.to_vec();
         }
         self.filter.resolve_types(client).await?;
-        let shows_errors = self.stuck || self.filter.is_about_errors();
+        let shows_errors = self.stuck || self.losses || self.filter.is_about_errors();
         let columns = HEADER.len() - usize::from(!shows_errors);
         let header = &HEADER[..columns];
         let cells = |run: &wire::RunSummary| cells(run).into_iter().take(columns).collect();
@@ -121,6 +124,9 @@ impl List {
         is_wanted: impl Fn(&wire::RunSummary) -> bool,
     ) -> Result<Vec<wire::RunSummary>, Failure> {
         let mut runs = runs.page_size(self.limit.page_size());
+        if self.losses {
+            runs = runs.with_losses();
+        }
         if let Some(since) = self.since {
             runs = runs.started_after(since.time());
         }

@@ -180,6 +180,8 @@ fn lines(run: &wire::RunDescription, payloads: bool) -> Vec<String> {
         lines.push(one_line(format!("signals  {unread} unread: {names}")));
     }
     lines.extend(run.open_requests.iter().map(open_requests));
+    lines.extend(run.delayed_requests.iter().map(delayed_request));
+    lines.extend(dead_letter_line(id, run));
     lines.extend(run.answers.iter().map(answer));
     lines.extend(run.changes.iter().map(change));
     if run.changes.len() >= CHANGES_MAX {
@@ -187,6 +189,29 @@ fn lines(run: &wire::RunDescription, payloads: bool) -> Vec<String> {
         lines.push(cut);
     }
     lines
+}
+
+fn delayed_request(request: &wire::DelayedRequest) -> String {
+    let (name, sender, target) = (
+        &request.name,
+        &request.sender_run_id,
+        &request.target_run_id,
+    );
+    one_line(format!(
+        "later  request {name} from {sender} to {target}, due {}",
+        time::date(request.due_unix_ms)
+    ))
+}
+
+/// The other losses are among the warnings.
+fn dead_letter_line(id: &str, run: &wire::RunDescription) -> Option<String> {
+    let count: u64 = run.losses.iter().map(|loss| loss.dead_letters).sum();
+    (count > 0).then(|| {
+        format!(
+            "dead letters  {count}; `holdfast dead-letter list {}` lists them",
+            shell_operand(id)
+        )
+    })
 }
 
 fn attribute_line(attribute: &wire::Attribute) -> Option<String> {
@@ -262,6 +287,11 @@ pub(super) fn ways_to_continue(run: &wire::RunDescription) -> Vec<String> {
             iter::once(repeat).chain(record).collect()
         }
     };
+    if status == Status::Quarantined && ![0, summary.version].contains(&run.current_version) {
+        let current = words::workflow(&summary.workflow, run.current_version);
+        let own = summary.version;
+        ways.insert(0, format!("it keeps v{own}; to continue with the current version: holdfast deploy move {id} {current} && {resume}"));
+    }
     match run
         .entity
         .as_ref()
@@ -274,14 +304,23 @@ pub(super) fn ways_to_continue(run: &wire::RunDescription) -> Vec<String> {
         Some(request)
             if !request.is_empty() && run.undos.iter().all(|undo| undo.state != "held") =>
         {
+            let lasting = lasting_steps(run).map_or(String::new(), |steps| {
+                format!(", which does not undo {steps}")
+            });
             ways.push(format!(
-                "to refuse its request instead: holdfast run refuse {id} {}",
+                "to refuse its request instead{lasting}: holdfast run refuse {id} {}",
                 shell_word(request)
             ));
         }
         Some(_) | None => {}
     }
     ways
+}
+
+/// What the request in progress has done that no undo takes back.
+pub(super) fn lasting_steps(run: &wire::RunDescription) -> Option<String> {
+    let steps = &run.entity.as_ref()?.lasting_steps;
+    (!steps.is_empty()).then(|| steps.join(", "))
 }
 
 /// A step or an undo that waits for a person.

@@ -3,11 +3,11 @@
 use super::{Bank, far_from_ada};
 
 /// Returns an admin key. Calls without a key still succeed.
-fn first_key(bank: &Bank) -> String {
+pub(super) fn first_key(bank: &Bank) -> String {
     bank.call("key create root --role admin --grace 1h")
 }
 
-fn create(bank: &Bank, admin: &str, what: &str) -> String {
+pub(super) fn create(bank: &Bank, admin: &str, what: &str) -> String {
     let created = bank.call_with(admin, &format!("key create {what}"));
     created.exits_with(0, &[]).stdout.trim().to_owned()
 }

@@ -5,13 +5,13 @@ use serde_json::{Value, json};
 
 use super::Bank;
 
-async fn send(method: Method, url: &str, body: Value) -> (u16, Value) {
+pub(super) async fn send(method: Method, url: &str, body: Value) -> (u16, Value) {
     let request = reqwest::Client::new().request(method, url).json(&body);
     let response = request.send().await.unwrap();
     (response.status().as_u16(), response.json().await.unwrap())
 }
 
-async fn get(url: &str) -> Value {
+pub(super) async fn get(url: &str) -> Value {
     reqwest::get(url).await.unwrap().json().await.unwrap()
 }
 

@@ -232,6 +232,7 @@ impl Batch {
         state.inner.borrow_mut().commit = Some(v1::CommitIntent {
             requests: self.requests,
             state: change,
+            layout: state.layout.take(),
         });
     }
 

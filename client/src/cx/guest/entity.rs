@@ -23,6 +23,8 @@ use crate::{
 pub(super) struct EntityStart {
     state: Option<Payload>,
     request: Option<RequestName>,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    layout: String,
 }
 
 #[derive(Serialize)]
@@ -50,6 +52,7 @@ pub(crate) fn handlers(host: &Arc<Host>, worker: u64, name: &str, version: u32) 
                 input,
                 folded: None,
                 is_check: state.wake_driver.is_none(),
+                checks_input: state.checks_value(),
                 schedule_zone: None,
                 entity: Some(Box::new(entity)),
             };
@@ -89,6 +92,7 @@ fn arguments(
     Ok((
         EntityStart {
             state: stored,
+            layout: state.layout.borrow().clone(),
             request,
         },
         input,
@@ -131,6 +135,7 @@ impl RunRequest {
             workflow: self.workflow.unwrap_or_default(),
             name: self.name,
             send_after_ms: None,
+            only_starts: false,
         };
         RequestCall::new(Rc::clone(state), target, &self.input.0)
             .with_ms(self.timeout_ms, RequestCall::timeout)

@@ -49,6 +49,9 @@ pub(super) enum Event {
         folded: Option<Payload>,
         /// A replay without a lease, which only checks the code.
         is_check: bool,
+        /// Whether the guest has to report the fields of the input that it does not read.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        checks_input: bool,
         /// The time zone that the schedule of the run has now.
         schedule_zone: Option<String>,
         /// Set for a handler, whose input is that of its request.
@@ -231,9 +234,19 @@ pub(super) enum Action {
     Request(Box<RunRequest>),
     Send(Box<RunRequest>),
     EndEntity {},
+    Start {
+        workflow: String,
+        id: String,
+        input: Payload,
+    },
+    UnreadInputFields {
+        fields: Vec<String>,
+    },
     Handled {
         reply: Payload,
         state: Payload,
+        #[serde(default)]
+        layout: String,
     },
     UnreadableState {
         why: String,

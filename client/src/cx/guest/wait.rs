@@ -54,6 +54,7 @@ impl WaitRequest {
         } else if self.ask.is_some() && shape.kinds.is_empty() {
             shape.kinds = Kind::ALL.to_vec(); // nodes would accept only yes or no
         }
+        state.note_signal_shape(&self.signal, || shape.text());
         let has_token = self.token.is_some();
         let token = self.token.or_else(|| self.ask.is_some().then(new_token));
         let wait = v1::WaitIntent {

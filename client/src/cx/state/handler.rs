@@ -29,6 +29,7 @@ impl WorkflowState {
             Some(entity) if has_handlers => {
                 let mut inner = self.inner.borrow_mut();
                 inner.journal.next_entry = entity.first_entry;
+                self.layout.replace(entity.layout.clone());
                 inner.entity = Some(entity);
             }
             Some(_) => self.misfit(
@@ -55,10 +56,11 @@ impl WorkflowState {
         });
     }
 
-    /// Forgets all that a handler has done. None of it may have been sent.
+    /// Forgets all that a handler has done, except for its warnings. None of it may have been sent.
     pub(crate) fn forget_request(&self, next_entry: u32) {
         let mut fresh = Inner {
             has_handlers: true,
+            warnings: std::mem::take(&mut self.inner.borrow_mut().warnings),
             withdraws_dropped: true,
             ..Inner::default()
         };
@@ -114,10 +116,10 @@ impl WorkflowState {
 
     pub(crate) fn refuse_input(&self, cause: String) -> Fail {
         let what = format_args!("the input of the request is of another type");
-        Fail::new(
+        self.note_input_problem(Fail::new(
             "INPUT_TYPE",
             format!("{what}: {}", self.hide_cause(what, cause)),
-        )
+        ))
     }
 
     /// Explains why a reply or the input of a request is too large, before or after the codec.

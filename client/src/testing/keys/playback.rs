@@ -169,7 +169,7 @@ impl PlaybackApp {
             let mut steps = self.steps.lock();
             steps.running.insert(fence, (call.clone(), sender));
             if cx.attempt() == 1 {
-                let (key, cause) = (cx.idempotency_key().to_owned(), steps.cause);
+                let (key, cause) = (cx.0.key.clone(), steps.cause);
                 steps.begun.push(KeyedStep { call, key, cause });
             }
             state.waiting_steps.push((fence, Arc::new(|_| false)));

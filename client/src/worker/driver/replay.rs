@@ -151,6 +151,7 @@ impl Driver {
             run,
             diverged,
             failure,
+            value: 0,
         })
     }
 

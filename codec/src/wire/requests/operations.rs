@@ -134,10 +134,14 @@ fn commit(commit: v1::CommitIntent) -> Checked<Commit> {
         }
         Some(State::Delete(_)) => Some(StateChange::Delete),
     };
+    if commit.layout.len() > bounds::LAYOUT_BYTES_MAX {
+        return Err(invalid("commit.layout", "it has more than 4 KiB"));
+    }
     let requests = commit.requests.into_iter().map(handled_request);
     Ok(Commit {
         requests: requests.collect::<Checked<_>>()?,
         state,
+        layout: commit.layout,
     })
 }
 
@@ -187,6 +191,12 @@ fn request_spec(step: &v1::StepIntent) -> Checked<Option<RequestSpec>> {
             "a request has no limits, queue or probe",
         ));
     }
+    if target.only_starts && (target.workflow.is_empty() || target.send_after_ms.is_none()) {
+        return Err(invalid(
+            "step.request",
+            "a start has a workflow, and is not awaited",
+        ));
+    }
     payload("the input of a request", step.input.clone())?;
     Ok(Some(RequestSpec {
         run: run_id(&target.run_id)?,
@@ -196,6 +206,7 @@ fn request_spec(step: &v1::StepIntent) -> Checked<Option<RequestSpec>> {
         name: name("request.name", &target.name)?,
         send_after: target.send_after_ms.map(Millis),
         permitted: Vec::new(),
+        only_starts: target.only_starts,
     }))
 }
 

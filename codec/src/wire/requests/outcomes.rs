@@ -32,6 +32,7 @@ pub(super) fn step_result(result: v1::StepResult) -> Checked<StepResult> {
         operation: OperationNo(result.entry),
         fence: Fence::from_wire(result.fence),
         traceback: truncated_to(&reported.traceback, TRACEBACK_BYTES_MAX),
+        has_read_key: reported.read_key,
         outcome: outcome(reported)?,
     })
 }

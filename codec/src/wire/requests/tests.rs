@@ -208,6 +208,7 @@ fn an_attempt_is_over_even_if_its_outcome_cannot_be_recorded() {
         let outcome = Some(v1::AttemptOutcome {
             kind: Some(kind),
             traceback: String::new(),
+            read_key: false,
         });
         let reported = report(v1::Report {
             run: "order-7".into(),

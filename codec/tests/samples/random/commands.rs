@@ -156,6 +156,9 @@ impl Choices {
             }),
             ClientCommand::Emit(_) => ClientCommand::Emit(self.emit()),
             ClientCommand::RepairEntity(_) => ClientCommand::RepairEntity(self.repair_entity()),
+            ClientCommand::ChangeDeadLetters(_) => {
+                ClientCommand::ChangeDeadLetters(self.change_dead_letters())
+            }
             ClientCommand::SettleOutgoing(_) => {
                 ClientCommand::SettleOutgoing(self.settle_outgoing())
             }
@@ -424,6 +427,7 @@ impl Choices {
                 _ => AttemptOutcome::Unsure(self.text()),
             },
             traceback: self.text(),
+            has_read_key: self.flag(),
         }
     }
 

@@ -34,6 +34,7 @@ impl Choices {
                 1 => StateChange::Patch(choices.bytes()),
                 _ => StateChange::Delete,
             }),
+            layout: self.text(),
         }))
     }
 
@@ -87,6 +88,9 @@ impl Choices {
             is_ending: self.flag(),
             next_cut: Seq(self.n32()),
             requests_since_cut: self.n32(),
+            has_used_key: self.flag(),
+            retries: self.maybe(Self::retries),
+            layout: self.text(),
         }
     }
 
@@ -112,6 +116,7 @@ impl Choices {
             name: self.name(),
             send_after: self.maybe(Self::span),
             permitted: self.list(Self::name),
+            only_starts: self.flag(),
         })
     }
 
@@ -139,6 +144,7 @@ impl Choices {
             sender: self.run_id(),
             key: self.outgoing_key(),
             reply: self.request_reply(),
+            is_dead_letter: self.flag(),
         }
     }
 

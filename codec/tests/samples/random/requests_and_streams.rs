@@ -21,6 +21,8 @@ impl Choices {
             input: self.bytes(),
             digest: Digest(self.n64()),
             start: self.maybe(Self::start).map(Box::new),
+            entity: self.maybe(Self::name),
+            sender: self.maybe(Self::sender),
         }
     }
 
@@ -66,6 +68,8 @@ impl Choices {
                 name: choices.name(),
                 received_by: choices.maybe(Self::operation_no),
                 postponed_until: choices.maybe(Self::time),
+                is_overtaken: choices.flag(),
+                source: choices.request_source(),
             }),
             next: self.n64(),
             bytes: self.n64(),
@@ -81,6 +85,7 @@ impl Choices {
             has_started_run: self.flag(),
             number: self.n64(),
             outcome: self.maybe(Self::request_outcome),
+            is_dead_letter: self.flag(),
         }
     }
 

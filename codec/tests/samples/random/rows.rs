@@ -136,6 +136,17 @@ impl Choices {
             Key::NumberedStart(..) => Key::NumberedStart(self.run_id(), self.n64()),
             Key::Notice(..) => Key::Notice(self.run_id(), self.run_id(), self.n32()),
             Key::NoticePace(_) => Key::NoticePace(self.name()),
+            Key::DeadLetter(..) => Key::DeadLetter(self.run_id(), BatchPlace(self.n64())),
+            Key::LetterSender(..) => Key::LetterSender(self.run_id(), self.run_id()),
+            Key::RetrySweep => Key::RetrySweep,
+            Key::Losses(_) => Key::Losses(self.run_id()),
+            Key::LossCounts(_) => Key::LossCounts(self.name()),
+            Key::LetterExpiry(..) => {
+                Key::LetterExpiry(self.time(), self.run_id(), BatchPlace(self.n64()))
+            }
+            Key::LossExpiry(..) => Key::LossExpiry(self.time(), self.run_id()),
+            Key::Delayed(..) => Key::Delayed(self.run_id(), self.outgoing_key()),
+            Key::UnindexedFrom => Key::UnindexedFrom,
             Key::PartitionCount => Key::PartitionCount,
             Key::Streams(_) => Key::Streams(self.run_id()),
             Key::Batch(..) => Key::Batch(
@@ -241,6 +252,9 @@ impl Choices {
             | Key::OpenQuestion(..)
             | Key::ByAttribute(..)
             | Key::ByParent(..)
+            | Key::LetterExpiry(..)
+            | Key::LossExpiry(..)
+            | Key::Delayed(..)
             | Key::LargePayload(..)
             | Key::EarlyParts(..) => Row::Mark,
             Key::Token(_) => Row::Question(Arc::new(Question {
@@ -284,6 +298,7 @@ impl Choices {
                     count: choices.n32(),
                     last: choices.time(),
                 }),
+                rolled_back_from: self.maybe(Self::n32).map(Version),
             }),
             Key::Version(..) => Row::Version(Arc::new(VersionRow {
                 name: self.name(),
@@ -336,6 +351,12 @@ impl Choices {
             Key::MergedStart(_) => Row::MergedStart(self.merged_start()),
             Key::NumberedStart(..) => Row::NumberedStart(self.run_id()),
             Key::NoticePace(_) => Row::NoticePace(self.notice_pace()),
+            Key::DeadLetter(..) => Row::DeadLetter(Arc::new(self.dead_letter())),
+            Key::LetterSender(..) => Row::LetterSender(self.letter_sender()),
+            Key::RetrySweep => Row::RetrySweep(self.retry_sweep()),
+            Key::Losses(_) => Row::Losses(Arc::new(self.losses())),
+            Key::LossCounts(_) => Row::LossCounts(Arc::new(self.loss_counts())),
+            Key::UnindexedFrom => Row::UnindexedFrom(self.outgoing_key()),
             Key::ClusterCallCount(..) | Key::KeyRound(..) | Key::PartitionCount => {
                 Row::Count(self.n32())
             }
@@ -353,6 +374,7 @@ impl Choices {
                 id: self.request(),
                 input: self.bytes(),
                 arrived: self.time(),
+                sender: self.maybe(Self::sender),
             }),
             Key::RequestNumbers(_) => Row::RequestNumbers(RequestNumbers {
                 oldest: self.n64(),
@@ -734,6 +756,7 @@ impl Choices {
             failure_rows: self.n32(),
             entity_state: self.maybe(Self::stored_state),
             merged_starts: self.n64(),
+            kept_longer: self.span(),
         }
     }
 

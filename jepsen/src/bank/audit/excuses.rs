@@ -71,7 +71,7 @@ fn has_lost_orders(books: &Books, payment: &Payment, outcome: &Outcome, loss: Lo
 /// The outside bank holds each part of the payment once or not at all.
 fn of_outside_bank(payment: &Payment) -> impl Iterator<Item = Excuse<'_>> {
     let amounts = match payment.kind {
-        PaymentKind::Pay | PaymentKind::Express => vec![0, payment.cents],
+        PaymentKind::Pay | PaymentKind::Express | PaymentKind::Remit => vec![0, payment.cents],
         PaymentKind::Payout => vec![0, payment.cents / 2, payment.cents],
         PaymentKind::Deposit
         | PaymentKind::Withdraw
@@ -90,9 +90,11 @@ fn changes_in_other_runs(payment: &Payment) -> Vec<(&str, i64)> {
     let debit = (payment.account.as_str(), -payment.cents);
     let credit = (payment.payee.as_str(), payment.cents);
     match payment.kind {
-        PaymentKind::Deposit | PaymentKind::Withdraw | PaymentKind::Pay | PaymentKind::Express => {
-            Vec::new()
-        }
+        PaymentKind::Deposit
+        | PaymentKind::Withdraw
+        | PaymentKind::Pay
+        | PaymentKind::Express
+        | PaymentKind::Remit => Vec::new(),
         // A handler that fails sends nothing, and this one fails each time.
         PaymentKind::Send if payment.declined => Vec::new(),
         PaymentKind::Call | PaymentKind::Send => vec![credit],

@@ -100,6 +100,8 @@ impl Caller<'_> {
                 input: (action == Close).to_string().into(),
                 wait_ms: WAIT_MS,
                 start: None,
+                entity: String::new(),
+                sender: None,
             };
             node.requests().send(request).await
         };

@@ -10,6 +10,9 @@ use holdfast_scheduler::{
 };
 
 pub const WORKFLOW: &str = "account";
+pub const IDS: [&str; 3] = ["ada", "bob", "eve"];
+/// The code of the mistake that handlers make after they have awaited something.
+pub const LATE_MISTAKE: &str = "STATE_TYPE";
 pub const NAMESPACE: &str = "default";
 /// What an operator adds to the balance that they have read.
 pub const CORRECTION_CENTS: i64 = 100;

@@ -230,6 +230,7 @@ fn describe_client_command(command: &ClientCommand) -> String {
         ClientCommand::WithdrawRequest(withdrawal) => {
             format!("withdraw request {} to {}", withdrawal.id, withdrawal.run)
         }
+        ClientCommand::ChangeDeadLetters(change) => format!("{change:?}"),
         ClientCommand::RepairEntity(repair) => {
             format!("repair {}: {:?}", repair.run, repair.repair)
         }

@@ -265,5 +265,6 @@ fn done(operation: OperationNo, fence: Fence) -> StepResult {
         fence,
         outcome: AttemptOutcome::Done(payload("ok")),
         traceback: String::new(),
+        has_read_key: false,
     }
 }

@@ -175,11 +175,11 @@ fn is_visible(setting: &v1::ClusterSetting, caller: &Caller) -> bool {
     let workflows = [
         WorkflowRetention::of(name).map(|own| own.workflow),
         trouble::watched_by(name),
-        (trouble::is_setting(name) && value != trouble::NONE).then_some(value),
     ];
     workflows
         .into_iter()
         .flatten()
+        .chain(trouble::receivers(value).filter(|_| trouble::is_setting(name)))
         .all(|workflow| caller.permits_workflow(workflow))
 }
 
@@ -385,6 +385,7 @@ impl ClusterApi {
             "raft.profile" if at_start::is_same(setting.value.trim(), "region") => {
                 (levels::RELEASE_0_4_0, "the profile region needs")
             }
+            trouble::LOSSES_SETTING => (levels::RELEASE_0_5_0, "notices about losses need"),
             name if trouble::is_setting(name) => {
                 (levels::RELEASE_0_4_0, "a workflow for trouble needs")
             }

@@ -1,5 +1,7 @@
 //! The routes that read and replace the state of an entity, and refuse one of its requests.
 
+mod dead_letters;
+
 use std::sync::Arc;
 
 use axum::extract::State;
@@ -23,7 +25,9 @@ use crate::api::{
 
 pub fn routes() -> OpenApiRouter<Arc<Http>> {
     let state = OpenApiRouter::new().routes(routes!(get_state, replace_state));
-    with_large_payloads(state, 1).routes(routes!(refuse_request))
+    with_large_payloads(state, 1)
+        .routes(routes!(refuse_request))
+        .merge(dead_letters::routes())
 }
 
 /// Show the state of an entity. This needs no worker.

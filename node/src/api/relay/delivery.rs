@@ -12,7 +12,7 @@ use holdfast_proto::{
 };
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
-    entry::{ClientCommand, RequestReply, RequestSpec, SettleOutgoing},
+    entry::{ClientCommand, RequestSpec, SettleOutgoing},
     ids::RequestId,
     rows::{Fault, TypedRows},
     values::outgoing::{OutgoingKey, OutgoingRequest},
@@ -25,7 +25,11 @@ use tokio::{
 use tonic::{Request, Response, Status};
 
 use crate::{
-    api::{Api, describe, requests::RequestsApi, status},
+    api::{
+        Api, describe,
+        requests::{FromRelay, RequestsApi},
+        status,
+    },
     machine::SnapshotRows,
     partitions::Partition,
 };
@@ -97,6 +101,7 @@ impl Delivery {
                 Some(outcome) => Ok(outcome),
                 None => self.call(self.send(&request.spec, message.clone())).await,
             };
+            let is_dead_letter = relay::is_dead_letter(&answer);
             let mut next = relay::after_send(&request, answer, now);
             if let Next::Withdraw(planned) = next {
                 let withdrawal = Request::new(relay::withdrawal(&message));
@@ -117,10 +122,20 @@ impl Delivery {
                 };
                 continue;
             }
-            if let Next::Settle(reply) = next
-                && self.settle(&request, reply).await.is_ok()
-            {
-                return;
+            if let Next::Settle(reply) = next {
+                let (sender, key) = (request.sender.clone(), self.key);
+                if self
+                    .settle(SettleOutgoing {
+                        sender,
+                        key,
+                        reply,
+                        is_dead_letter,
+                    })
+                    .await
+                    .is_ok()
+                {
+                    return;
+                }
             }
             sleep(pause).await;
             pause = PAUSE_MAX.min(2 * pause);
@@ -160,7 +175,9 @@ impl Delivery {
         if !spec.permitted.is_empty() {
             Box::pin(self.verify_permitted(spec)).await?;
         }
-        Requests::send(&self.requests(), Request::new(message)).await
+        let mut request = Request::new(message);
+        request.extensions_mut().insert(FromRelay);
+        Requests::send(&self.requests(), request).await
     }
 
     /// The node itself may call every run, so it checks the limits of the key with which the request was sent.
@@ -233,9 +250,8 @@ impl Delivery {
         }
     }
 
-    async fn settle(&self, request: &OutgoingRequest, reply: RequestReply) -> Result<(), Status> {
-        let (sender, key) = (request.sender.clone(), self.key);
-        let command = ClientCommand::SettleOutgoing(SettleOutgoing { sender, key, reply });
+    async fn settle(&self, outcome: SettleOutgoing) -> Result<(), Status> {
+        let command = ClientCommand::SettleOutgoing(outcome);
         let _permit = self.calls.acquire().await;
         self.api
             .propose_here(&self.partition, command)

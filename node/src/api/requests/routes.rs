@@ -106,6 +106,8 @@ async fn send_request(
             traceparent: traceparent(&headers),
             ..start
         }),
+        entity: String::new(),
+        sender: None,
     };
     let deadline = Instant::now() + preferred_wait(&headers).unwrap_or(DEFAULT_WAIT);
     match http.send_to_any_leader(&message, deadline).await {

@@ -2,7 +2,7 @@
 
 use tonic::Status;
 
-use holdfast_codec::wire::{self, history, large};
+use holdfast_codec::wire::{self, history, large, run_details};
 use holdfast_proto::{codes, v1};
 use holdfast_raft::Freshness;
 use holdfast_scheduler::{
@@ -84,20 +84,37 @@ impl RunsApi {
             lost_positions::wait_for_entry(&partition, index).await?;
         }
         let (run_id, memory) = (id.clone(), memory_for_payloads());
-        let generation = (&id, request.generation);
+        let (generation, reader) = ((&id, request.generation), Caller::current().reader());
         let read = self.read_generation(&partition, generation, freshness, move |rows, run| {
             let mut changes = audit_log::of_run(rows, &run_id, CHANGES_MAX)?;
             if request.generation > 0 && !is_current(rows, &run_id, run)? {
                 changes.clear(); // they are recorded for the ID, and not for a generation
             }
-            let run = describe_whole(rows, &run_id, run, &request, memory.as_ref())?;
-            Ok((run, changes))
+            let mut description = describe_whole(rows, &run_id, run, &request, memory.as_ref())?;
+            if let Ok(description) = &mut description {
+                run_details::add(rows, &run_id, run, &reader, description)?;
+            }
+            Ok((description, changes))
         });
         let ((run, changes), position) = read.await?;
-        let run = v1::RunDescription {
+        let mut run = v1::RunDescription {
             changes: changes.into_iter().map(audit::to_wire).collect(),
             ..run?
         };
+        for other in self
+            .0
+            .partitions
+            .all()
+            .iter()
+            .filter(|other| other.number != partition.number)
+        {
+            let added = other
+                .replica
+                .look(|rows| run_details::add_delayed(&SnapshotRows(rows), &id, &mut run));
+            if let Err(fault) = added {
+                tracing::warn!(%fault, group = other.number, "requests for later cannot be read");
+            }
+        }
         Ok(get_reply(run, position))
     }
 

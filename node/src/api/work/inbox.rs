@@ -75,6 +75,7 @@ mod tests {
             outcome: Some(v1::AttemptOutcome {
                 kind: Some(kind),
                 traceback: String::new(),
+                read_key: false,
             }),
             ..v1::Report::default()
         })

@@ -16,12 +16,14 @@ pub(super) const SAVES_VALUES: Protocol = Protocol(3);
 /// Since this protocol, workers replay journals without a lease.
 pub const REPLAYS: Protocol = SAVES_VALUES;
 /// The protocols that this node speaks.
-pub const PROTOCOLS: RangeInclusive<Protocol> = Protocol::FIRST..=Protocol::ENTITIES;
+pub const PROTOCOLS: RangeInclusive<Protocol> = Protocol::FIRST..=Protocol::STARTS_WITH_COMMIT;
 
 /// The newest protocol that both sides speak, if any. A newer protocol is used only once all nodes
 /// support it, because older nodes cannot store everything that such a worker sends.
 pub(super) fn agree_on_protocol(hello: &v1::Hello, level: FeatureLevel) -> Option<Protocol> {
-    let newest = if level >= levels::RELEASE_0_4_0 {
+    let newest = if level >= levels::RELEASE_0_5_0 {
+        Protocol::STARTS_WITH_COMMIT
+    } else if level >= levels::RELEASE_0_4_0 {
         Protocol::ENTITIES
     } else if level >= levels::RELEASE_0_3_0 {
         Protocol::REQUESTS_AND_STREAMS

@@ -1,12 +1,12 @@
 //! Open runs with their journals: as many as a worker replays at once.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use holdfast_codec::wire::{large, offers::Offers};
 use holdfast_proto::v1;
 use holdfast_scheduler::{
     ids::RunId,
-    rows::{Fault, ReadRows},
+    rows::{Fault, ReadRows, TypedRows},
     values::run::Run,
     views,
 };
@@ -23,6 +23,8 @@ pub(super) struct Batch {
     pub(super) runs: Vec<Arc<Run>>,
     /// What the worker needs to replay them.
     pub(super) drives: Vec<v1::Drive>,
+    /// What the options of the version would change, and for how many of these runs.
+    pub(super) option_effects: BTreeMap<String, u64>,
     bytes: usize,
 }
 
@@ -73,6 +75,15 @@ impl Batch {
             // A run whose function has ended stays at its version.
             if run.workflow == target.workflow && !run.is_ending() {
                 batch.add(&offers, run, target)?;
+            }
+        }
+        if let Some(spec) = rows
+            .version(&target.workflow, target.version)?
+            .and_then(|version| version.entity.clone())
+        {
+            let entities = batch.runs.iter().filter_map(|run| run.entity.as_ref());
+            for effect in entities.flat_map(|entity| entity.effects_of(&spec)) {
+                *batch.option_effects.entry(effect).or_default() += 1;
             }
         }
         Ok((batch, last.filter(|_| has_more)))

@@ -11,7 +11,11 @@ use holdfast_proto::{
     v1::{self, to_worker::Message as ToWorker},
 };
 use holdfast_raft::Freshness;
-use holdfast_scheduler::{values::run::Session, views};
+use holdfast_scheduler::{
+    ids::{Protocol, Version},
+    values::run::{Session, VersionRow},
+    views,
+};
 
 use super::Target;
 use crate::{
@@ -72,6 +76,37 @@ impl Candidate {
             session,
             stream,
         })
+    }
+
+    /// The oldest worker of the current version. If that is also the checked one, only another worker can have older code.
+    pub(super) async fn with_current_code(
+        &self,
+        api: &Api,
+        checked: Version,
+        current: &VersionRow,
+    ) -> Result<Option<Self>, Status> {
+        let read = api.read(&self.partition, Freshness::Stale, |rows| {
+            views::sessions(rows)
+        });
+        let (mut sessions, _) = read.await?;
+        let wanted = (current.name.clone(), current.version);
+        sessions.retain(|session| {
+            session.workflows.contains(&wanted)
+                && (checked != current.version || session.id != self.session.id)
+        });
+        sessions.sort_by_key(|session| session.since);
+        Ok(sessions.into_iter().find_map(|session| {
+            let stream = self.partition.streams.of(session.id)?;
+            Some(Self {
+                partition: Arc::clone(&self.partition),
+                session,
+                stream,
+            })
+        }))
+    }
+
+    pub(super) fn checks_values(&self) -> bool {
+        self.session.protocol >= Protocol::STARTS_WITH_COMMIT
     }
 
     pub(super) fn name(&self) -> String {

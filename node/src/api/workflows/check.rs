@@ -2,6 +2,9 @@
 //!
 //! A call handles a part of one partition and returns the token of the next part. Few journals are in memory at a time,
 //! and the worker replays one batch while this node reads others.
+//! The stored values of a partition follow its runs.
+
+mod values;
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,7 +15,7 @@ use tonic::{Request, Response, Status};
 
 use holdfast_proto::v1;
 use holdfast_raft::Freshness;
-use holdfast_scheduler::{ids::RunId, levels};
+use holdfast_scheduler::{ids::RunId, levels, rows::Key};
 
 use super::{Target, WorkflowsApi, batch::Batch, candidate::Candidate};
 use crate::{
@@ -35,7 +38,13 @@ impl WorkflowsApi {
         let call = Call::new(request);
         let message = &call.message;
         let target = Target::new(&message.name, message.version)?.accepting(message.accept);
-        let (first, after) = pages::replays_start(&message.page_token)?;
+        let (first, next) = if let Some((first, after)) = pages::values_start(&message.page_token)?
+        {
+            (first, NextBatch::Values(after))
+        } else {
+            let (first, after) = pages::replays_start(&message.page_token)?;
+            (first, NextBatch::After(after))
+        };
         let mut partitions = self.0.partitions_for(Hop::First)?.into_iter();
         let Some(partition) = partitions.find(|partition| partition.number >= first) else {
             let problem = format!("there is no partition {first}");
@@ -58,13 +67,14 @@ impl WorkflowsApi {
             partition,
             target,
             ends_at: Instant::now() + PAGE_TIME,
-            next: tokio::sync::Mutex::new(NextBatch::After(after)),
+            next: tokio::sync::Mutex::new(next),
             reply: Mutex::default(),
         };
         let replays = (0..BATCHES_MAX).map(|_| page.replay_batches());
         for replayed in join_all(replays).await {
             replayed?;
         }
+        Box::pin(page.check_values()).await?;
         let following = partitions.next().map(|partition| partition.number);
         Ok(Response::new(page.into_reply(following)))
     }
@@ -74,7 +84,9 @@ impl WorkflowsApi {
 enum NextBatch {
     /// After this run. `None` stands for the first run of the partition.
     After(Option<RunId>),
-    /// There is none, because all runs of the partition were read.
+    /// With the stored values after this row.
+    Values(Option<Key>),
+    /// There is none, because all of the partition was read.
     End,
 }
 
@@ -106,8 +118,27 @@ impl Page {
             reply.diverging.extend(diverging);
             reply.changed_prompts.extend(replayed.changed_prompts);
             reply.replayed += batch.runs.len() as u64;
+            for (effect, entities) in batch.option_effects {
+                match reply
+                    .option_effects
+                    .iter_mut()
+                    .find(|known| known.effect == effect)
+                {
+                    Some(known) => known.entities += entities,
+                    None => reply
+                        .option_effects
+                        .push(v1::OptionEffect { effect, entities }),
+                }
+            }
         }
         Ok(())
+    }
+
+    fn is_over(&self) -> bool {
+        let reply = self.reply.lock();
+        let listed =
+            reply.diverging.len() + reply.changed_prompts.len() + reply.unreadable_values.len();
+        listed >= LISTED_MAX || Instant::now() >= self.ends_at
     }
 
     async fn next_batch(&self) -> Result<Option<Batch>, Status> {
@@ -115,11 +146,7 @@ impl Page {
         let NextBatch::After(after) = &*next else {
             return Ok(None);
         };
-        let is_full = {
-            let reply = self.reply.lock();
-            reply.diverging.len() + reply.changed_prompts.len() >= LISTED_MAX
-        };
-        if is_full || Instant::now() >= self.ends_at {
+        if self.is_over() {
             return Ok(None);
         }
         let (partition, target, after) = (
@@ -134,7 +161,7 @@ impl Page {
                 Batch::read_next(rows, &partition, &target, after.as_ref())
             });
         let ((batch, last), position) = read.await?;
-        *next = last.map_or(NextBatch::End, |last| NextBatch::After(Some(last)));
+        *next = last.map_or(NextBatch::Values(None), |last| NextBatch::After(Some(last)));
         self.reply.lock().positions = vec![position];
         Ok(Some(batch))
     }
@@ -144,6 +171,9 @@ impl Page {
         let next_page_token = match (self.next.into_inner(), following) {
             (NextBatch::After(last), _) => {
                 pages::replays_token(self.partition.number, last.as_ref())
+            }
+            (NextBatch::Values(last), _) => {
+                pages::values_token(self.partition.number, last.as_ref())
             }
             (NextBatch::End, Some(following)) => pages::replays_token(following, None),
             (NextBatch::End, None) => String::new(),

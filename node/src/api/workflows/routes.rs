@@ -176,6 +176,10 @@ pub struct WorkflowVersion {
     open_runs: String,
     /// Number of open runs in each status.
     by_status: BTreeMap<String, String>,
+    /// Number of dead letters that it has refused.
+    dead_letters: String,
+    /// Number of its other losses, since its last day without any.
+    dropped: String,
 }
 
 /// Count open runs by status and workflow version. This is fast, because it reads only counters and the runs that are retrying.
@@ -253,6 +257,8 @@ impl Overview {
                 stranded: sum.stranded,
                 open_runs: sum.open_runs,
                 by_status: sum.by_status,
+                dead_letters: sum.dead_letters,
+                dropped: sum.dropped,
             }
         });
         Self {
@@ -286,6 +292,8 @@ fn add_version(sum: &mut v1::VersionInfo, part: v1::VersionInfo) {
     sum.version = part.version;
     sum.queue = part.queue;
     sum.open_runs += part.open_runs;
+    sum.dead_letters += part.dead_letters;
+    sum.dropped += part.dropped;
     sum.served |= part.served;
     sum.stranded |= part.stranded;
     for (status, count) in part.by_state {
@@ -350,6 +358,10 @@ pub struct ErrorKind {
     quarantined: u32,
     /// Number of these runs that have failed.
     failed: u32,
+    /// If the error is a loss, the number of requests that are kept. `step` is then the name of the request.
+    dead_letters: u32,
+    /// If the error is a loss, how often something was not kept.
+    dropped: u32,
     /// The earliest retry that waits for its time.
     #[schema(format = DateTime)]
     next_try: Option<String>,
@@ -372,6 +384,8 @@ impl From<v1::ErrorInfo> for ErrorKind {
             paused: number(error.paused),
             quarantined: number(error.quarantined),
             failed: number(error.failed),
+            dead_letters: number(error.dead_letters),
+            dropped: number(error.dropped),
             next_try: format::optional_time(error.next_try_unix_ms),
         }
     }

@@ -102,6 +102,7 @@ async fn run_with_quoted_payload(cluster: &Cluster) {
         outcome: Some(v1::AttemptOutcome {
             kind: Some(retryable),
             traceback: String::new(),
+            read_key: false,
         }),
     };
     let ignored = v1::Unreadable {

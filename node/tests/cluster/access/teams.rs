@@ -105,6 +105,7 @@ fn failed_attempt(grant: &v1::Grant) -> v1::StepResult {
         outcome: Some(v1::AttemptOutcome {
             kind: Some(retryable),
             traceback: "in zebra.py".into(),
+            read_key: false,
         }),
     }
 }

@@ -58,6 +58,8 @@ pub fn request(run: &str, name: &str, id: &str) -> v1::SendRequest {
         input: format!("{id:?}").into(),
         wait_ms: 30_000,
         start: None,
+        entity: String::new(),
+        sender: None,
     }
 }
 

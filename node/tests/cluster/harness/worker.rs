@@ -259,5 +259,6 @@ pub fn paid() -> v1::AttemptOutcome {
     v1::AttemptOutcome {
         kind: Some(kind),
         traceback: String::new(),
+        read_key: false,
     }
 }

@@ -29,6 +29,7 @@ async fn api_with_an_outage() -> (TestApi, Worker) {
             outcome: Some(v1::AttemptOutcome {
                 kind: Some(refused),
                 traceback: String::new(),
+                read_key: false,
             }),
         };
         worker

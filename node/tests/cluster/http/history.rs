@@ -27,7 +27,7 @@ pub(super) async fn a_restarted_run_shows_its_earlier_generation_with_its_failed
         fence: begun.grants[0].fence,
         outcome: Some(v1::AttemptOutcome {
             kind: Some(Outcome::Terminal(failure)),
-            traceback: String::new(),
+            ..Default::default()
         }),
     };
     worker

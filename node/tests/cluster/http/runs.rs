@@ -355,6 +355,7 @@ async fn start_failing_step(api: &TestApi, worker: &mut Worker, run: &str) {
         outcome: Some(v1::AttemptOutcome {
             kind: Some(no_connection),
             traceback: String::new(),
+            read_key: false,
         }),
     };
     let failed = advance(&drive, 2, vec![failed], vec![]);

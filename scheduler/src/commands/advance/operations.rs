@@ -51,6 +51,15 @@ pub(super) fn accept<R: Rows>(
         if !run.is_live() || must_wait {
             break;
         }
+        if let Some(reason) = entities::lasting::reason_to_hold(
+            context,
+            run,
+            operation,
+            &changes.accepted_operations,
+        )? {
+            changes.quarantine = Some(reason);
+            break;
+        }
         run.next_operation = operation.next_number();
         let recorded = recorded(operation.clone(), context.level);
         changes.accepted_operations.push(recorded);
@@ -163,7 +172,7 @@ fn open_step<R: Rows>(
     if !spec.limits.is_empty() {
         schedule_step(context, run, operation.number)?;
     }
-    Ok(outgoing::send_step(context, run, operation.number, spec))
+    outgoing::send_step(context, run, operation.number, spec)
 }
 
 /// Returns the outcome of a timer that is due already.

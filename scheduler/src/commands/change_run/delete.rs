@@ -22,7 +22,7 @@ use crate::{
         Fault, Key, KeyRange, NewestFirst, PrefixDepth, ReadRows, RetentionClass, Row, Rows,
         TypedRows,
     },
-    trouble,
+    shell, trouble,
     values::run::{FinishedRun, Run},
     views,
 };
@@ -79,10 +79,18 @@ pub fn status_of_deleted<R: Rows>(
 }
 
 fn still_open(run: &Run) -> Rejected {
+    let why = if run.entity.is_some() {
+        let id = shell::operand(run.id.as_str());
+        format!(
+            "an entity can be deleted only when it has ended; end it with `holdfast run terminate --reason deleted {id}`"
+        )
+    } else {
+        "a run can be deleted only when it and its children have ended; wait for its end, or cancel it".to_owned()
+    };
     Rejected::NotNow {
         run: run.id.clone(),
         status: run.status(),
-        why: "a run can be deleted only when it and its children have ended; wait for its end, or cancel it".to_owned(),
+        why,
     }
 }
 

@@ -2,28 +2,36 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{entity_of, versions};
+use super::{begin_idle_time, entity_of, lasting::HandlerPast, versions};
 use crate::{
     apply_context::ApplyContext,
     bounds,
     commands::{
+        dead_letters::Refusal,
         named_keys::{self, Occurrence},
         open_requests, outgoing,
     },
     entry::{Advance, Commit, HandledRequest, Operation, OperationKind, RequestReply, StateChange},
-    ids::{Digest, OperationNo, RequestId, StepKey},
+    ids::{Digest, Name, OperationNo, RequestId, StepKey},
+    levels, losses,
     reply::{End, Rejected},
     rows::{Fault, Rows, TypedRows},
     time::Millis,
     values::{
-        request::RequestInput,
+        dead_letter::is_mistake,
+        loss::Loss,
+        request::{RequestInput, RequestOutcome, RequestSource},
         run::{KeySource, Run},
+        step::truncated,
         warning::Warning,
     },
 };
 
 /// The shortest time after which a postponed request is offered again.
 const POSTPONED_MIN: Millis = Millis::from_secs(1);
+/// A request that waits longer for its handler is reported, because a deploy may have renamed that.
+const REPORTED_AFTER: Millis = Millis::from_secs(10);
+const UNKNOWN_HANDLER: &str = "UNKNOWN_HANDLER";
 
 /// Refuses operations that do not fit the kind of the run, or their place in the Advance.
 pub fn check(run: &Run, advance: &Advance) -> Result<(), Rejected> {
@@ -162,29 +170,39 @@ pub fn apply<R: Rows>(
             requests.push(request);
         }
     }
+    if commit.state.is_some() && context.level >= levels::RELEASE_0_5_0 {
+        entity_of(run).layout.clone_from(&commit.layout);
+    }
     let open = &run.open;
     run.undos
         .retain(|undo| undo.withdrawn || undo.requested || open.contains_key(&undo.operation));
     entity_of(run).last_batch = u32::try_from(commit.requests.len()).unwrap_or(u32::MAX);
     Ok(OperationKind::Commit(Box::new(Commit {
         requests,
-        state: None,
+        ..Commit::default()
     })))
 }
 
 /// Decides about a request for which the driver has no handler. Returns its refusal.
 fn refuse_or_postpone<R: Rows>(
-    context: &ApplyContext<'_, R>,
+    context: &mut ApplyContext<'_, R>,
     run: &mut Run,
     number: u64,
     request: &HandledRequest,
 ) -> Result<Option<RequestReply>, Fault> {
     let (now, name) = (context.now, &request.name);
     let latest = request.arrived.after(bounds::POSTPONED_MAX);
-    if now < latest && versions::may_get_handler(context, run, name)? {
+    let is_retry = run
+        .open_requests
+        .get(number)
+        .is_some_and(|open| open.source == RequestSource::DeadLetter);
+    if now < latest && !is_retry && versions::may_get_handler(context, run, name)? {
         let delay = Millis(now.since(request.arrived).0 / 4).max(POSTPONED_MIN);
         if let Some(open) = run.open_requests.get_mut(number) {
             open.postponed_until = Some(now.after(delay).min(latest));
+        }
+        if now.since(request.arrived) >= REPORTED_AFTER {
+            report_postponed(context, run, name)?;
         }
         return Ok(None);
     }
@@ -200,8 +218,19 @@ fn settle<R: Rows>(
     number: u64,
     request: &HandledRequest,
 ) -> Result<(), Fault> {
-    let reply = request.reply.as_ref().expect("the request has an outcome");
-    open_requests::settle(context, run, number, open_requests::outcome_of(reply))?;
+    match request.reply.as_ref().expect("the request has an outcome") {
+        RequestReply::Value(reply) => {
+            open_requests::settle(context, run, number, RequestOutcome::Replied(reply.clone()))?;
+        }
+        RequestReply::Refusal { code, message } => {
+            let mut refusal = Refusal {
+                traceback: truncated(&request.traceback),
+                ..Refusal::decided(code, message)
+            };
+            judge(context, run, number, &mut refusal)?;
+            open_requests::refuse(context, run, number, refusal)?;
+        }
+    }
     run.add_warnings(Warning::of_refusal(request).as_slice());
     let mut calls = BTreeMap::new();
     for step in &request.sends {
@@ -212,12 +241,57 @@ fn settle<R: Rows>(
             named: Some(key),
             ..KeySource::numbered(run.generation, run.next_operation)
         };
-        outgoing::send(context, run, step, source);
+        outgoing::send(context, run, step, source)?;
     }
     let entity = entity_of(run);
-    entity.idle_since = context.now;
-    entity.jumped = context.now.since(context.steady_now);
+    begin_idle_time(context, entity);
     entity.requests_since_cut += 1;
+    Ok(())
+}
+
+/// One report stands for all tries in the time that a request may wait.
+fn report_postponed<R: Rows>(
+    context: &mut ApplyContext<'_, R>,
+    run: &Run,
+    name: &Name,
+) -> Result<(), Fault> {
+    let is_report = |loss: &Loss| {
+        loss.code == UNKNOWN_HANDLER && context.now.since(loss.last) < bounds::POSTPONED_MAX
+    };
+    if context
+        .losses(&run.id)?
+        .is_some_and(|losses| losses.list.iter().any(is_report))
+    {
+        return Ok(());
+    }
+    let message = "it waits for a worker that has its handler";
+    losses::add_dropped(context, run.into(), Some(name), UNKNOWN_HANDLER, message)
+}
+
+/// Decides whether a refusal is a mistake, and finds what it leaves behind.
+fn judge<R: Rows>(
+    context: &ApplyContext<'_, R>,
+    run: &mut Run,
+    number: u64,
+    refusal: &mut Refusal,
+) -> Result<(), Fault> {
+    if run.open_requests.is_queued(number) {
+        refusal.is_mistake = is_mistake(&refusal.code);
+        refusal.refused_by = run
+            .drive
+            .map(|drive| drive.session)
+            .filter(|_| refusal.is_mistake);
+    } else if context.level >= levels::RELEASE_0_5_0 {
+        let past = HandlerPast::read(context, run)?;
+        refusal.is_mistake = past.is_own_mistake(&refusal.code);
+        refusal.lasting_steps = past.lasting_steps();
+        run.add_warnings(
+            &past
+                .detached()
+                .map(Warning::of_lasting_child)
+                .collect::<Vec<_>>(),
+        );
+    }
     Ok(())
 }
 
@@ -228,7 +302,9 @@ pub(super) fn refuse<R: Rows>(
     number: u64,
     end: &End,
 ) -> Result<(), Fault> {
-    let RequestInput { id, input, arrived } = open_requests::input_of(context, &run.id, number)?;
+    let RequestInput {
+        id, input, arrived, ..
+    } = open_requests::input_of(context, &run.id, number)?;
     let open = run
         .open_requests
         .get_mut(number)
@@ -253,7 +329,7 @@ pub(super) fn refuse<R: Rows>(
         digest: Digest(0),
         kind: OperationKind::Commit(Box::new(Commit {
             requests: vec![request],
-            state: None,
+            ..Commit::default()
         })),
     };
     run.next_operation = operation.next_number();
@@ -261,7 +337,7 @@ pub(super) fn refuse<R: Rows>(
     Ok(())
 }
 
-pub(super) fn refusal_of(end: &End) -> RequestReply {
+fn refusal_of(end: &End) -> RequestReply {
     let (code, message) = match end {
         End::Failed { code, message } => (code.clone(), message.clone()),
         End::Cancelled(reason) => ("CANCELLED".to_owned(), reason.clone()),

@@ -8,6 +8,7 @@ use crate::{
     bounds,
     commands::{
         change_run::{self, change_once},
+        dead_letters::Refusal,
         idempotency::CallIdentity,
         lost_lease::lose_driver_lease,
         open_requests, store_part,
@@ -77,6 +78,7 @@ fn replace_state<R: Rows>(
     }
     let note = format!("the state was replaced: {reason}");
     context.append_journal(&mut run, |row| row.note = Some(note));
+    entity_of(&mut run).layout.clear();
     state::change(context, &mut run, &StateChange::Whole(new.clone()))?;
     continue_repaired(context, run)
 }
@@ -96,14 +98,17 @@ fn refuse_request<R: Rows>(
     if !run.open_requests.is_queued(number) {
         return change_run::cancel_open(context, run, reason);
     }
-    let end = End::Cancelled(reason);
     if run.is_between_requests() {
-        commit::refuse(context, &mut run, number, &end)?;
+        commit::refuse(context, &mut run, number, &End::Cancelled(reason))?;
         return continue_repaired(context, run);
     }
     // The journal belongs to another request now.
-    let outcome = open_requests::outcome_of(&commit::refusal_of(&end));
-    open_requests::settle(context, &mut run, number, outcome)?;
+    open_requests::refuse(
+        context,
+        &mut run,
+        number,
+        Refusal::decided("CANCELLED", &reason),
+    )?;
     change_run::store(context, run)
 }
 

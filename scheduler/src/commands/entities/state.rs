@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::entity_of;
 use crate::{
     apply_context::ApplyContext,
-    commands::fold_journal::delete_payloads,
+    commands::{dead_letters::retries, fold_journal::delete_payloads},
     entry::StateChange,
     ids::{PayloadId, RunId},
     rows::{Fault, Key, ReadRows, Row, Rows, TypedRows},
@@ -67,7 +67,11 @@ pub fn change<R: Rows>(
         }
         StateChange::Delete => entity_of(run).is_ending = true,
     }
-    state.revision = context.next_place().0;
+    let place = context.next_place();
+    if *change == StateChange::Delete {
+        retries::end_all(run, place);
+    }
+    state.revision = place.0;
     entity_of(run).state = state;
     match replaced {
         Some(payload) => delete_payloads(context, run, &[payload].into()),

@@ -5,11 +5,14 @@
 
 use bytes::Bytes;
 
-use super::{entity_of, prepare_next, state};
+use super::{entity_of, prepare_next, restart_idle_time, state};
 use crate::{
     apply_context::ApplyContext,
     bounds,
-    commands::{ending::store_or_finish, lost_lease::lose_driver_lease, start::version_for},
+    commands::{
+        dead_letters::retries, ending::store_or_finish, lost_lease::lose_driver_lease,
+        start::version_for,
+    },
     effect::Effect,
     entry::StateChange,
     ids::{Name, RunId, Version},
@@ -34,6 +37,9 @@ pub fn take_current<R: Rows>(
     let Some(spec) = &current.entity else {
         return Ok(());
     };
+    if entity_of(run).ends_sooner_with(spec) {
+        restart_idle_time(context, run);
+    }
     entity_of(run).take_options(spec);
     if current.version == run.version {
         return Ok(());
@@ -112,12 +118,16 @@ pub fn begin_sweep<R: Rows>(
         after: None,
     });
     context.put(Key::Sweeps, Row::Sweeps(sweeps));
+    retries::begin_sweep(context, workflow)?;
     remind_leader(context)
 }
 
 /// Lets the leader propose `FireDue` if a sweep is not finished. A node that has just started does not know of it.
 pub fn remind_leader<R: Rows>(context: &mut ApplyContext<'_, R>) -> Result<(), Fault> {
-    if context.level >= levels::RELEASE_0_4_0 && context.sweeps()?.is_some() {
+    if context.sweeps()?.is_some()
+        || context.retry_sweep()?.is_some()
+        || context.unindexed_from()?.is_some()
+    {
         context.emit(Effect::Due(context.now));
     }
     Ok(())
@@ -179,7 +189,11 @@ fn next_runs<R: Rows>(
 fn sweep_run<R: Rows>(context: &mut ApplyContext<'_, R>, id: &RunId) -> Result<Reply, Fault> {
     if let Some(before) = context.run(id)?.filter(|run| run.is_between_requests()) {
         let mut run = Run::clone(&before);
-        prepare_next(context, &mut run)?;
+        if entity_of(&mut run).retries.is_some() && run.open_requests.list.is_empty() {
+            take_current(context, &mut run)?; // the sweep of dead letters wakes it, at its own pace
+        } else {
+            prepare_next(context, &mut run)?;
+        }
         if run != *before {
             store_or_finish(context, run)?;
         }

@@ -34,6 +34,8 @@ pub struct FinishedRun {
     pub ended: Timestamp,
     /// How far the group clock had jumped in total when the run ended.
     pub jumped: Millis,
+    /// By how much an entity outlasts its retention period, because it remembers IDs or has dead letters.
+    pub kept_longer: Millis,
     pub end: End,
     /// The step whose error the run has failed with. `None` also if it failed below level `RELEASE_0_2_0`.
     pub failed_step: Option<FailedStep>,
@@ -60,9 +62,9 @@ pub struct FinishedRun {
 }
 
 impl FinishedRun {
-    /// When the run ended on the steady clock, which decides when its data is deleted.
+    /// When the retention period of the run begins on the steady clock, which is usually at its end.
     pub fn ended_steadily(&self) -> Timestamp {
-        Timestamp(self.ended.0.saturating_sub(self.jumped.0))
+        Timestamp(self.ended.0.saturating_sub(self.jumped.0)).after(self.kept_longer)
     }
 
     /// The fold from which a restart can continue.

@@ -18,6 +18,8 @@ pub struct Workflow {
     pub ramp: Option<Ramp>,
     /// `None` if no run has failed since one has completed, and below level `RELEASE_0_2_0`.
     pub failures: Option<Failures>,
+    /// The highest version that has had new runs, if a person has gone back to a lower one.
+    pub rolled_back_from: Option<Version>,
 }
 
 /// The runs of a workflow that have failed or timed out since the last one has completed.

@@ -130,7 +130,12 @@ impl History {
                 RequestReply::Value(bytes("1"))
             };
             let sender = request.sender.clone();
-            let command = ClientCommand::SettleOutgoing(SettleOutgoing { sender, key, reply });
+            let command = ClientCommand::SettleOutgoing(SettleOutgoing {
+                sender,
+                key,
+                reply,
+                is_dead_letter: false,
+            });
             if self.one_in(5) {
                 self.send(command.clone());
             }
@@ -246,7 +251,7 @@ impl History {
     fn delete_entity(&mut self) {
         self.send(change_run(&self.story, RunAction::Terminate));
         for _ in 0..4 {
-            self.story.wait(86_400_000);
+            self.story.wait(31 * 86_400_000); // as long as IDs and dead letters are kept
             self.pass_time();
             self.propose(collect(&self.story));
         }

@@ -12,12 +12,14 @@ export interface RequestStatus {
   id: string;
   /** Its name. It is `null` if the request was withdrawn before it had arrived. */
   name: string | null;
-  /** Only `queued` and `received` can still change. */
+  /** Only `queued` and `received` can still change, and the refusal of a dead letter. */
   state: "queued" | "received" | "replied" | "refused" | "withdrawn" | "not_received" | "unanswered";
   /** The reply, as plain JSON. An integer that `number` cannot hold exactly is a `bigint`. */
   reply: unknown;
   /** Why the workflow has refused it. */
   refusal: Failure | null;
+  /** Whether the refused request is kept for a retry. */
+  deadLetter: boolean;
   /** How the run has ended, if that has left the request without a reply. */
   runStatus: Status | null;
   /** What the run waits for, while the request has no outcome. */

@@ -1,6 +1,7 @@
 // What a client reads about runs: lists, descriptions, failed attempts and questions.
 
 import type { Status } from "../status.ts";
+import type { DelayedRequest, Loss } from "./losses.ts";
 import { date, listOf, reader } from "./reader.ts";
 
 /** The attributes of a run or a schedule. A number that `number` cannot hold exactly is a `bigint`. */
@@ -154,6 +155,8 @@ export interface EntityDescription {
   revision: string;
   /** The ID of the request whose handler has begun an operation. */
   requestInProgress: string | null;
+  /** What that request has done that no undo takes back. */
+  lastingSteps: string[];
 }
 
 /** An undo that runs if its run does not complete. */
@@ -260,6 +263,10 @@ export interface RunDescription extends RunInfo {
   unreadSignals: string[];
   /** The requests that have no outcome yet, for at most 16 names. */
   openRequests: OpenRequests[];
+  /** What it has dropped or keeps as dead letters, the newest first. */
+  losses: Loss[];
+  /** The next 20 requests for later that it has sent, or will get. */
+  delayedRequests: DelayedRequest[];
   /** Whether {@link Run.failedAttempts} has something to show. */
   hasFailedAttempts: boolean;
   /** The generation before the last restart, if it can still be read. */
@@ -341,6 +348,8 @@ export const readRunDescription = reader<RunDescription>({
   ...runInfo,
   open: listOf(reader<OpenStep>({ due: date, itemCounts: reader<ItemCounts>({}) }, { items: "itemCounts" })),
   entity: reader<EntityDescription>({}),
+  losses: listOf(reader<Loss>({ since: date })),
+  delayedRequests: listOf(reader<DelayedRequest>({ due: date })),
   undos: listOf(reader<OwedUndo>({})),
   warnings: listOf(reader<RunWarning>({})),
   answers: listOf(reader<GivenAnswer>({ at: date })),

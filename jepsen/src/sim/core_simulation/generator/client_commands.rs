@@ -442,6 +442,7 @@ impl Generator {
                         fence,
                         outcome: self.random_outcome(),
                         traceback: String::new(),
+                        has_read_key: false,
                     },
                 })
             }

@@ -5,6 +5,7 @@
 //! The invariants know the state of a run only before and after an entry. So an entry of this part has only one command
 //! before the proposals of the leader, or only requests of callers.
 
+mod bad_deploys;
 mod handlers;
 mod operators;
 mod relay;
@@ -30,7 +31,6 @@ use super::{
 };
 
 const ROUNDS: u32 = 150;
-const ACCOUNTS: [&str; 3] = ["ada", "bob", "eve"];
 /// Only version 2 has the last one.
 const HANDLERS: [&str; 4] = ["deposit", "withdraw", "close", "bonus"];
 
@@ -38,6 +38,8 @@ const HANDLERS: [&str; 4] = ["deposit", "withdraw", "close", "bonus"];
 #[derive(Debug, Default)]
 pub(super) struct Entities {
     has_begun: bool,
+    /// How many of the requests meet a mistake of the code.
+    mistakes_percent: u64,
     /// The worker that gets most of the work.
     worker: SessionId,
     /// What the last driver of each entity has got with its lease.
@@ -69,6 +71,9 @@ impl Generator {
         }
         if self.dice.chance(20) {
             self.finish_all_runs()?;
+        }
+        if self.dice.chance(40) {
+            self.add_bad_deploys()?;
         }
         Ok(())
     }
@@ -206,7 +211,7 @@ impl Generator {
     }
 
     fn random_account(&mut self) -> RunId {
-        RunId::from_stored(ACCOUNTS[self.dice.weighted(&[4, 3, 1])])
+        RunId::from_stored(accounts::IDS[self.dice.weighted(&[4, 3, 1])])
     }
 
     fn random_handler(&mut self) -> Name {

@@ -162,6 +162,7 @@ impl Generator {
                 fence: drive.fence,
                 outcome: AttemptOutcome::Done(large_payload()),
                 traceback: String::new(),
+                has_read_key: false,
             }),
             _ if self.swarm.has_maps() => operations.push(self.invalid_map()),
             _ => {

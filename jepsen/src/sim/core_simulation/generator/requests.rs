@@ -95,6 +95,8 @@ impl Generator {
             input: payload(&id),
             digest: Digest(0),
             start: None,
+            entity: None,
+            sender: None,
         }
     }
 

@@ -54,6 +54,7 @@ impl Generator {
                         self.random_outcome()
                     },
                     traceback: String::new(),
+                    has_read_key: false,
                 });
             }
         }
@@ -292,6 +293,7 @@ impl Generator {
                 fence,
                 outcome: self.random_outcome(),
                 traceback: String::new(),
+                has_read_key: false,
             },
         })
     }

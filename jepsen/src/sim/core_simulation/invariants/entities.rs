@@ -34,6 +34,8 @@ pub(super) struct ObservedEntity {
     /// The sum of all replies and corrections.
     booked_cents: i64,
     pub(super) in_progress: Option<RequestId>,
+    /// Whether its handler has begun a step without an undo.
+    has_lasting_step: bool,
     /// The requests for which a driver has had no handler. Only these may be overtaken.
     postponed: BTreeSet<RequestId>,
     /// Whether the last commit has deleted the state.
@@ -81,6 +83,21 @@ impl InvariantChecker {
                     (OperationKind::Handle(request), _) => {
                         self.check_next_requests(id, std::slice::from_ref(request))?;
                         self.entity(id).in_progress = Some(request.id.clone());
+                        self.entity(id).has_lasting_step = false;
+                    }
+                    (OperationKind::Step(step), _)
+                        if step.undo.is_none() && step.request.is_none() =>
+                    {
+                        self.entities
+                            .entry(id.clone())
+                            .and_modify(|entity| entity.has_lasting_step = true);
+                    }
+                    (OperationKind::Fail { code, .. }, _) if code == accounts::LATE_MISTAKE => {
+                        require!(
+                            !(self.entity(id).has_lasting_step && self.inbox(id).keeps_letters),
+                            "dead letters",
+                            "entity {id} refuses a request for a mistake after a step that stays done"
+                        );
                     }
                     (OperationKind::Commit(stored), Some(sent)) => {
                         self.check_next_requests(id, &sent.requests)?;
@@ -125,7 +142,12 @@ impl InvariantChecker {
         id: &RunId,
         requests: &[HandledRequest],
     ) -> Result<(), Violation> {
-        let mut open = self.inbox(id).open_ids().into_iter();
+        let before = self.open_runs.get(id).and_then(|run| run.entity.as_ref());
+        let is_retrying = before.is_some_and(|entity| entity.is_retrying_letters());
+        let inbox = self.inbox(id);
+        let mut open = inbox.open_ids();
+        open.retain(|open| !(is_retrying && inbox.waits_for_retries(open)));
+        let mut open = open.into_iter();
         let entity = self.entity(id);
         for HandledRequest { id: request, .. } in requests {
             let oldest = open.find(|open| open == request || !entity.postponed.contains(open));

@@ -159,6 +159,7 @@ impl InvariantChecker {
             let is_being_deleted = entry.has_delete() && has_fewer_starts(before, finished);
             if is_being_deleted
                 || is_same_end(before, finished)
+                || is_entity_kept_longer(before, finished)
                 || has_dropped_undo(before, finished, entry)
             {
                 return Ok(());
@@ -637,4 +638,12 @@ fn is_same_end(before: &FinishedRun, after: &FinishedRun) -> bool {
         ..before.clone()
     };
     (before.kept_for_parent && released == *after) || warned == *after
+}
+
+fn is_entity_kept_longer(before: &FinishedRun, after: &FinishedRun) -> bool {
+    let kept = FinishedRun {
+        kept_longer: after.kept_longer,
+        ..before.clone()
+    };
+    before.entity_state.is_some() && before.kept_longer < after.kept_longer && kept == *after
 }

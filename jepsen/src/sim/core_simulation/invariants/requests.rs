@@ -10,8 +10,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_scheduler::{
     bounds,
     effect::Effect,
-    entry::{ClientCommand, EntityRepair, IfEnded, OperationKind, RunAction, SendRequest},
+    entry::{
+        ClientCommand, EntityRepair, IfEnded, OperationKind, RunAction, SendRequest, StateChange,
+    },
     ids::{FeatureLevel, RequestId, RunId},
+    levels,
     reply::{JournalRow, Outcome, Reply, Status},
     rows::{Key, Row},
     time::{Millis, Timestamp},
@@ -22,6 +25,7 @@ use holdfast_scheduler::{
 use self::inbox::Inbox;
 use super::{
     super::{
+        accounts,
         coverage::Milestone,
         violation::{Violation, require},
     },
@@ -44,6 +48,7 @@ impl InvariantChecker {
     pub(super) fn check_requests(&mut self, entry: &Observation<'_>) -> Result<(), Violation> {
         for (id, inbox) in &mut self.requests.inboxes {
             inbox.begin_entry(self.open_runs.get(id));
+            inbox.keeps_letters = keeps_letters(id, self.requests.level);
         }
         for (command, reply) in entry.client_commands() {
             match (command, reply) {
@@ -69,6 +74,9 @@ impl InvariantChecker {
         self.check_received(entry)?;
         let steady_now = Timestamp(self.now.0 - self.requests.jumped.0);
         for (id, inbox) in &mut self.requests.inboxes {
+            if inbox.keeps_letters {
+                inbox.follow_letters(id, entry, steady_now)?;
+            }
             inbox.end_entry(steady_now);
             self.reached.append(&mut inbox.reached);
             check_callers_are_woken(id, inbox, entry)?;
@@ -89,6 +97,7 @@ impl InvariantChecker {
         inbox.or_insert_with(|| {
             let mut inbox = Inbox::default();
             inbox.begin_entry(self.open_runs.get(id));
+            inbox.keeps_letters = keeps_letters(id, self.requests.level);
             inbox
         })
     }
@@ -134,7 +143,11 @@ impl InvariantChecker {
                 let description = format!("request {id} was accepted, but run {run} has not begun");
                 return Err(Violation::new("requests", description));
             };
-            inbox.arrive_after_end(send, status);
+            if inbox.keeps_letters {
+                inbox.arrive_at_stopped_entity(send, status);
+            } else {
+                inbox.arrive_after_end(send, status);
+            }
         }
         Ok(())
     }
@@ -144,6 +157,7 @@ impl InvariantChecker {
             if let (Key::Finished(id), None) = (&write.key, &write.before)
                 && let Some(inbox) = self.requests.inboxes.get_mut(id)
             {
+                inbox.leave_all_to_person();
                 inbox.end(match &write.after {
                     Some(Row::Finished(run)) => run.end.status(),
                     _ => status_of_unwritten_end(id, entry),
@@ -213,6 +227,10 @@ impl InvariantChecker {
     }
 }
 
+fn keeps_letters(id: &RunId, level: FeatureLevel) -> bool {
+    accounts::IDS.contains(&id.as_str()) && level >= levels::RELEASE_0_5_0
+}
+
 fn follow_row(inbox: &mut Inbox, row: &JournalRow, entry: &Observation<'_>) {
     for operation in &row.operations {
         match &operation.kind {
@@ -222,6 +240,12 @@ fn follow_row(inbox: &mut Inbox, row: &JournalRow, entry: &Observation<'_>) {
             OperationKind::Fold(_) => inbox.fold(),
             OperationKind::Handle(request) => inbox.handle(&request.id, operation.number),
             OperationKind::Commit(commit) => {
+                if entry
+                    .sent_commit(row, operation)
+                    .is_some_and(|sent| sent.state == Some(StateChange::Delete))
+                {
+                    inbox.leave_all_to_person();
+                }
                 for request in &commit.requests {
                     if let Some(reply) = &request.reply {
                         inbox.reply(&request.id, reply);
@@ -308,6 +332,12 @@ fn check_states(id: &RunId, inbox: &Inbox, entry: &Observation<'_>) -> Result<()
             outcome == expected,
             "requests",
             "request {request} to run {id} has the outcome {outcome:?} instead of {expected:?}"
+        );
+        require!(
+            view.is_some_and(|view| view.record.is_dead_letter)
+                == known.is_some_and(|known| known.is_dead_letter),
+            "dead letters",
+            "run {id} and the model differ in whether they keep request {request}: {known:?}"
         );
     }
     Ok(())

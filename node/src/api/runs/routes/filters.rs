@@ -29,6 +29,9 @@ macro_rules! with_filters {
             /// Only runs whose queue is full of requests that their function does not receive.
             #[serde(default)]
             queue_full: [bool],
+            /// Only runs with dead letters or other losses.
+            #[serde(default)]
+            losses: [bool],
             /// Only runs of this workflow.
             workflow: [Option<String>],
             /// Only runs of this version. Requires `workflow`.
@@ -121,6 +124,7 @@ impl Http {
             text: params.text,
             diverged: params.diverged,
             queue_full: params.queue_full,
+            losses: params.losses,
         };
         let freshness = self.freshness(params.stale, params.at_least.as_deref());
         let stale = freshness.await? == Freshness::Stale;

@@ -205,6 +205,8 @@ impl From<ReportRequest> for v1::ReportRequest {
         Self {
             lease: request.lease,
             outcome: Some(v1::AttemptOutcome {
+                read_key: true, // such a worker does not say so, and always gets the key
+
                 kind: Some(kind),
                 traceback: String::new(),
             }),

@@ -1,6 +1,6 @@
 //! The routes that change which versions new and open runs use.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use axum::extract::State;
 use serde::{Deserialize, Serialize};
@@ -8,7 +8,7 @@ use utoipa::ToSchema;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 use holdfast_proto::{
-    resources::workflows::{DivergingRun, MovedRun},
+    resources::workflows::{DivergingRun, MovedRun, UnreadableValue},
     v1,
 };
 
@@ -155,11 +155,18 @@ pub struct Checked {
     diverging: Vec<DivergingRun>,
     /// IDs of the runs that fit, but in which a call of a model has another prompt than its recorded answer.
     changed_prompts: Vec<String>,
+    /// Number of stored requests, signals and inputs that were checked for this response.
+    checked_values: String,
+    /// Number of those whose type the worker does not know.
+    unchecked_values: String,
+    unreadable_values: Vec<UnreadableValue>,
+    /// What the options of the version would change, each with the number of entities in this response that it concerns.
+    option_effects: BTreeMap<String, String>,
     /// Send it in the next request. `null` once all runs are checked.
     next_page_token: Option<String>,
 }
 
-/// Replay open runs on a connected worker that has this version, and list those that its code does not fit. Nothing changes.
+/// Replay open runs on a connected worker that has this version, and list the runs and stored values that its code does not fit. Nothing changes.
 #[utoipa::path(
     post, operation_id = "check_version", path = "/workflows/{name}/versions/{version}/check", tag = "workflows",
     params(("name" = String, Path), ("version" = u32, Path)),
@@ -187,6 +194,18 @@ async fn check(
             .map(DivergingRun::from)
             .collect(),
         changed_prompts: reply.changed_prompts,
+        checked_values: reply.checked_values.to_string(),
+        unchecked_values: reply.unchecked_values.to_string(),
+        unreadable_values: reply
+            .unreadable_values
+            .into_iter()
+            .map(Into::into)
+            .collect(),
+        option_effects: reply
+            .option_effects
+            .into_iter()
+            .map(|option| (option.effect, option.entities.to_string()))
+            .collect(),
         next_page_token: format::optional_text(reply.next_page_token),
     };
     Ok(JsonResponse::new(reply.positions, body))

@@ -88,6 +88,7 @@ impl History {
             fence,
             outcome,
             traceback: String::new(),
+            has_read_key: false,
         }
     }
 

@@ -69,6 +69,9 @@ impl Generator {
             if self.dice.chance(if run.awaits_nothing() { 20 } else { 65 }) {
                 return self.with_more_operations(run, Vec::new());
             }
+            if let Some(mistake) = self.mistake_in_progress(run) {
+                return vec![mistake];
+            }
             if self.dice.chance(35) {
                 return vec![failure()];
             }
@@ -103,6 +106,12 @@ impl Generator {
         let is_in_progress = run.request_in_progress().is_some();
         for mut request in offer.requests {
             if !is_in_progress && !handlers_of(run.version).contains(&request.name) {
+                commit.requests.push(request);
+                continue;
+            }
+            if !is_in_progress && self.makes_mistake() {
+                let (code, message) = ("HANDLER_BUG".to_owned(), "KeyError".to_owned());
+                request.reply = Some(RequestReply::Refusal { code, message });
                 commit.requests.push(request);
                 continue;
             }

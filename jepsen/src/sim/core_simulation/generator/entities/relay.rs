@@ -33,6 +33,7 @@ struct Delivery {
     key: OutgoingKey,
     request: Arc<OutgoingRequest>,
     next: Next,
+    is_dead_letter: bool,
 }
 
 impl Generator {
@@ -86,20 +87,28 @@ impl Generator {
             key,
             request,
             next: Next::Repeat,
+            is_dead_letter: false,
         })
         .collect()
     }
 
     /// Makes the calls of a delivery until it has to wait. Each kind of fault hits `fault_percent` of them.
     fn deliver(&mut self, delivery: Delivery, fault_percent: u64) -> Result<(), Violation> {
-        let Delivery { key, request, next } = delivery;
+        let Delivery {
+            key,
+            request,
+            next,
+            mut is_dead_letter,
+        } = delivery;
         let message = relay::message(NAMESPACE, &request);
         let send = run_requests::send(&message).expect("the relay sends valid requests");
         let (run, id) = (send.run.clone(), send.id.clone());
         let next = match next {
             Next::Repeat | Next::Wait => {
                 let reply = self.transmit(ClientCommand::SendRequest(send), fault_percent)?;
-                relay::after_send(&request, self.answer(reply, &run, &id), self.now)
+                let answer = self.answer(reply, &run, &id);
+                is_dead_letter = relay::is_dead_letter(&answer);
+                relay::after_send(&request, answer, self.now)
             }
             Next::Withdraw(planned) => {
                 let withdrawal = run_requests::withdraw(&relay::withdrawal(&message));
@@ -110,14 +119,24 @@ impl Generator {
             }
             Next::Settle(reply) => {
                 let sender = request.sender.clone();
-                let settle = ClientCommand::SettleOutgoing(SettleOutgoing { sender, key, reply });
+                let settle = ClientCommand::SettleOutgoing(SettleOutgoing {
+                    sender,
+                    key,
+                    reply,
+                    is_dead_letter,
+                });
                 return self.transmit(settle, fault_percent).map(drop);
             }
         };
         if matches!(next, Next::Repeat | Next::Wait) {
             return Ok(());
         }
-        let delivery = Delivery { key, request, next };
+        let delivery = Delivery {
+            key,
+            request,
+            next,
+            is_dead_letter,
+        };
         if self.dice.chance(fault_percent) {
             self.entities.relay.paused.push(delivery);
             return Ok(());

@@ -167,5 +167,6 @@ fn spec_without_start(run: RunId) -> RequestSpec {
         name: name("add"),
         send_after: None,
         permitted: Vec::new(),
+        only_starts: false,
     }
 }

@@ -36,7 +36,7 @@ impl InvariantChecker {
             "outgoing",
             "{request:?} is settled, but still has its row"
         );
-        self.check_receiver(request, reply)?;
+        self.check_receiver(request, &without_hint(reply))?;
         if request.undo_attempt.is_some() {
             self.follow_undo(&sent, reply, entry);
             return self.check_no_outcomes(entry).map(|()| None);
@@ -93,6 +93,9 @@ impl InvariantChecker {
             .known
             .get(id)
             .filter(|known| !known.may_be_sent_again());
+        if known.is_some_and(|known| known.earlier_refusals.contains(reply)) {
+            return Ok(());
+        }
         let outcome = known.and_then(|known| known.outcome.clone());
         let (is_same, milestone) = match outcome.clone() {
             Some(RequestOutcome::Replied(value)) => {
@@ -220,6 +223,15 @@ impl InvariantChecker {
 
 pub(super) fn id_of(request: &OutgoingRequest) -> RequestId {
     RequestId::from_stored(&relay::message(NAMESPACE, request).request_id)
+}
+
+/// Nodes add to the message of a dead letter.
+fn without_hint(reply: &RequestReply) -> RequestReply {
+    let mut reply = reply.clone();
+    if let RequestReply::Refusal { message, .. } = &mut reply {
+        *message = message.replace("; the request is kept as a dead letter", "");
+    }
+    reply
 }
 
 fn code_of(reply: &RequestReply) -> Option<&str> {

@@ -1,5 +1,7 @@
 //! The model of the requests to one run ID, through all of its generations.
 
+mod dead_letters;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -16,6 +18,7 @@ use holdfast_scheduler::{
     values::{request::RequestOutcome, run::Run},
 };
 
+use self::dead_letters::Origin;
 use crate::sim::core_simulation::coverage::Milestone;
 
 #[derive(Debug, Default)]
@@ -36,6 +39,9 @@ pub struct Inbox {
     /// The requests that have got an outcome in the current entry.
     pub settled: BTreeSet<RequestId>,
     pub reached: Vec<Milestone>,
+    /// Whether the run is an entity, at a level with dead letters.
+    pub keeps_letters: bool,
+    arrivals: u64,
 }
 
 #[derive(Debug)]
@@ -55,6 +61,10 @@ pub struct KnownRequest {
     pub outcome: Option<RequestOutcome>,
     /// When it got its outcome, on the steady clock.
     settled_at: Option<Timestamp>,
+    origin: Origin,
+    pub is_dead_letter: bool,
+    /// The outcomes that it has had before its retries.
+    pub earlier_refusals: Vec<RequestReply>,
 }
 
 impl KnownRequest {
@@ -90,8 +100,19 @@ impl Inbox {
                 <= factor as u64 * bounds::OPEN_REQUEST_BYTES_MAX
     }
 
+    /// Returns what was known under this ID.
+    fn note_arrival(&mut self, send: &SendRequest) -> Option<KnownRequest> {
+        self.arrivals += 1;
+        let known = KnownRequest {
+            content: Some((send.name.clone(), send.digest)),
+            origin: Origin::of(send, self.arrivals, self.keeps_letters),
+            ..KnownRequest::default()
+        };
+        self.known.insert(send.id.clone(), known)
+    }
+
     pub fn queue(&mut self, send: &SendRequest) {
-        if self.known.insert(send.id.clone(), known(send)).is_some() {
+        if self.note_arrival(send).is_some() {
             self.reached.push(Milestone::RequestSentAgain);
         }
         self.open_bytes += send.input.len() as u64;
@@ -114,7 +135,7 @@ impl Inbox {
 
     pub fn arrive_after_end(&mut self, send: &SendRequest, status: Status) {
         if !self.known.contains_key(&send.id) {
-            self.known.insert(send.id.clone(), known(send));
+            self.note_arrival(send);
             self.settle(&send.id, RequestOutcome::NotReceived(status));
         }
     }
@@ -122,7 +143,9 @@ impl Inbox {
     /// A withdrawal counts only if the request could still reach a function.
     pub fn withdraw(&mut self, id: &RequestId) {
         let known = self.known.get(id);
-        if self.is_queued(id) || known.is_none_or(KnownRequest::may_be_sent_again) {
+        if (self.is_queued(id) && !self.is_retry(id))
+            || known.is_none_or(KnownRequest::may_be_sent_again)
+        {
             self.settle(id, RequestOutcome::Withdrawn);
         }
     }
@@ -153,6 +176,7 @@ impl Inbox {
     pub fn handle(&mut self, id: &RequestId, operation: OperationNo) {
         if let Some(open) = self.open.iter_mut().find(|open| open.id == *id) {
             open.receive = Some(operation);
+            self.leave_to_person(id);
         }
     }
 
@@ -211,6 +235,7 @@ impl Inbox {
         self.open_bytes = 0;
         for open in std::mem::take(&mut self.open) {
             let outcome = match open.receive {
+                _ if self.is_kept_at_end(&open.id) => dead_letters::stopped(status),
                 Some(_) => RequestOutcome::Unanswered(status),
                 None => RequestOutcome::NotReceived(status),
             };
@@ -287,13 +312,7 @@ impl Inbox {
             RequestOutcome::UnansweredAtFold => Milestone::RequestUnansweredAtFold,
         });
         self.known.entry(id.clone()).or_default().outcome = Some(outcome);
+        self.follow_outcome(id);
         self.settled.insert(id.clone());
-    }
-}
-
-fn known(send: &SendRequest) -> KnownRequest {
-    KnownRequest {
-        content: Some((send.name.clone(), send.digest)),
-        ..KnownRequest::default()
     }
 }

@@ -1,0 +1,165 @@
+//! Finds what the handler in progress has done that no undo takes back, and holds its entity if it then makes a mistake.
+//!
+//! A refusal would keep these effects, and lose the state that records them.
+
+use std::collections::BTreeMap;
+
+use crate::{
+    apply_context::ApplyContext,
+    entry::{Certainty, Operation, OperationKind, StepResult, StepSpec},
+    ids::{OperationNo, RunId},
+    levels,
+    reply::Outcome,
+    rows::{Fault, Key, KeyRange, PrefixDepth, ReadRows, Row, Rows},
+    values::{dead_letter::is_mistake, outgoing::UNANSWERED, run::Run, step::truncated},
+};
+
+const NAMED_MAX: usize = 8;
+
+enum Lasting {
+    /// It may only have read something.
+    Step(String),
+    /// Its options say that it has an effect.
+    Effect(String),
+    Detached(RunId),
+}
+
+/// What the journal says about the request in progress.
+#[derive(Default)]
+pub struct HandlerPast {
+    lasting: BTreeMap<OperationNo, Lasting>,
+    /// The codes with which its operations have failed.
+    failures: Vec<String>,
+}
+
+impl HandlerPast {
+    pub fn read<R: ReadRows + ?Sized>(rows: &R, run: &Run) -> Result<Self, Fault> {
+        let (mut past, mut all_or_nothing) = (Self::default(), Vec::new());
+        let first = Key::Journal(run.id.clone(), run.generation, run.first_replayed_row());
+        rows.scan(
+            &KeyRange::starting_at(first, PrefixDepth::Two),
+            &mut |_, row| {
+                let Row::Journal(row) = row else { return false };
+                past.add(&row.operations);
+                all_or_nothing.extend(
+                    row.operations
+                        .iter()
+                        .filter(|one| is_all_or_nothing(one))
+                        .map(|one| one.number),
+                );
+                for (operation, outcome) in &row.outcomes {
+                    if let Outcome::Failed { code, .. } = outcome {
+                        past.failures.push(code.clone());
+                        if all_or_nothing.contains(operation) && code != UNANSWERED {
+                            past.lasting.remove(operation);
+                        }
+                    }
+                }
+                true
+            },
+        )?;
+        Ok(past)
+    }
+
+    fn add(&mut self, operations: &[Operation]) {
+        for operation in operations {
+            let lasting = match &operation.kind {
+                OperationKind::Step(step) => of_step(step),
+                OperationKind::Map(map) => of_step(&map.step),
+                OperationKind::Child(child) if child.detached => {
+                    Some(Lasting::Detached(child.run.clone()))
+                }
+                OperationKind::Child(child) => {
+                    Some(Lasting::Effect(format!("child run {}", child.run)))
+                }
+                _ => None,
+            };
+            self.lasting
+                .extend(lasting.map(|lasting| (operation.number, lasting)));
+        }
+    }
+
+    /// A handler that only passes on the failure of an operation has made no mistake, whatever the code is.
+    pub fn is_own_mistake(&self, code: &str) -> bool {
+        is_mistake(code) && !self.failures.iter().any(|failure| failure == code)
+    }
+
+    /// The first names of what stays done after a refusal.
+    pub fn lasting_steps(&self) -> Vec<String> {
+        let mut names = Vec::new();
+        for lasting in self.lasting.values() {
+            let name = match lasting {
+                Lasting::Step(name) | Lasting::Effect(name) => name.clone(),
+                Lasting::Detached(child) => format!("detached run {child}"),
+            };
+            if names.len() < NAMED_MAX && !names.contains(&name) {
+                names.push(name);
+            }
+        }
+        names
+    }
+
+    pub fn detached(&self) -> impl Iterator<Item = &RunId> {
+        self.lasting.values().filter_map(|lasting| match lasting {
+            Lasting::Detached(child) => Some(child),
+            Lasting::Step(_) | Lasting::Effect(_) => None,
+        })
+    }
+}
+
+fn of_step(step: &StepSpec) -> Option<Lasting> {
+    let has_effect = step.request.is_some()
+        || step.key_name.is_some()
+        || step.certainty != Certainty::AtLeastOnce;
+    let lasting = if has_effect {
+        Lasting::Effect
+    } else {
+        Lasting::Step
+    };
+    step.undo.is_none().then(|| lasting(step.step.to_string()))
+}
+
+/// Whether a failure of this operation means that nothing has happened.
+fn is_all_or_nothing(operation: &Operation) -> bool {
+    matches!(&operation.kind, OperationKind::Step(step) if step.request.is_some())
+        || matches!(&operation.kind, OperationKind::Child(child) if child.detached)
+}
+
+/// Call it before the attempt is finished.
+pub fn note_result<R: Rows>(context: &ApplyContext<'_, R>, run: &mut Run, result: &StepResult) {
+    if result.has_read_key
+        && context.level >= levels::RELEASE_0_5_0
+        && run.undo(result.operation).is_none()
+        && let Some(entity) = &mut run.entity
+    {
+        entity.has_used_key = true;
+    }
+}
+
+/// Why the entity has to be quarantined instead of accepting this operation. `unwritten` are those before it that the journal
+/// does not have yet.
+pub fn reason_to_hold<R: Rows>(
+    context: &ApplyContext<'_, R>,
+    run: &Run,
+    operation: &Operation,
+    unwritten: &[Operation],
+) -> Result<Option<String>, Fault> {
+    let (OperationKind::Fail { code, message }, Some(entity)) = (&operation.kind, &run.entity)
+    else {
+        return Ok(None);
+    };
+    if context.level < levels::RELEASE_0_5_0 || !is_mistake(code) {
+        return Ok(None);
+    }
+    let mut past = HandlerPast::read(context, run)?;
+    past.add(unwritten);
+    // A caller can make something too large, and must not block the entity with a query.
+    let counts_all_steps = entity.has_used_key || !code.ends_with("_TOO_LARGE");
+    let has_effect = past
+        .lasting
+        .values()
+        .any(|lasting| counts_all_steps || !matches!(lasting, Lasting::Step(_)));
+    Ok((has_effect && past.is_own_mistake(code)).then(|| {
+        truncated(&format!("its handler has made a mistake after a step that no undo takes back: [{code}] {message}"))
+    }))
+}
