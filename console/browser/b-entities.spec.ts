@@ -133,3 +133,34 @@ test('the request of a loop has the steps between its arrival and its reply', as
   await rows(page).last().click();
   await expect(steps(page)).toHaveCount(0);
 });
+
+test(
+  'a dead letter is on the first page, and is retried and discarded on that of its entity',
+  SHORT,
+  async ({ page }) => {
+    await request('kim', 'deposit', '500', '--start', 'account');
+    await request('kim', 'deposit', 'twelve', '--no-wait');
+    await page.goto(shop.api);
+    await expect(page.getByRole('link', { name: '1 dead letter', exact: true })).toBeVisible();
+    const cause = page.locator('.causes li', { hasText: 'INPUT_TYPE' });
+    await cause.getByRole('button', { name: 'Retry sends…' }).click();
+    await button(page, 'Retry').click();
+    await expect(page.getByText('Retried 0 dead letters, and left out 1 from clients.')).toBeVisible();
+    await cause.getByRole('link', { name: 'View runs' }).click();
+    await expect(page).toHaveURL(/cause=/);
+    await page.getByRole('link', { name: 'kim', exact: true }).click();
+
+    const letters = page.getByRole('table', { name: 'Dead letters' });
+    await expect(letters).toContainText(/a client.*INPUT_TYPE.*twelve/);
+    await expectGoodLooks(page, 'dead-letters');
+    await button(page, 'Retry…').click();
+    await expect(page.getByRole('dialog')).toContainText('may have sent it again');
+    await button(page, 'Retry').click();
+    await expect(page.getByText('Retried request deposit.')).toBeVisible();
+    await expect(page.locator('.journal').getByText(/INPUT_TYPE/)).toHaveCount(2);
+    await page.reload();
+    await button(page, 'Discard…').click();
+    await button(page, 'Discard').click();
+    await expect(letters).toHaveCount(0);
+  },
+);

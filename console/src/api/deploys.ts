@@ -28,6 +28,8 @@ export interface Check {
   /** The other versions that have open runs. */
   from: number[];
   replayed: number;
+  /** What the options of the version would change, and the findings that keep no run from moving. */
+  warnings: string[];
 }
 
 /**
@@ -53,18 +55,33 @@ export async function checkRuns(target: Target, others: number[], signal: AbortS
   }
   const misfits: Staying[] = [];
   let replayed = 0;
+  const warnings = new Set<string>();
   let page_token: string | null | undefined;
   do {
     const page = await change('post', '/workflows/{name}/versions/{version}/check', target, { page_token });
     for (const { run_id, error, expected, got } of page.diverging) {
       misfits.push({ id: run_id, why: error ?? `The journal has ${expected}, but the code asks for ${got}` });
     }
+    // Nodes of an older release check only journals.
+    for (const { kind, owner, name, message, also_now } of page.unreadable_values ?? []) {
+      const why = `${kind.replace('_', ' ')}${name ? ` ${name}` : ''}: ${message}`;
+      if (kind === 'schedule_input') warnings.add(`${why} (${owner})`);
+      else if (also_now) warnings.add(`${why} (also with the current code)`);
+      else misfits.push({ id: owner, why });
+    }
+    for (const effect of Object.keys(page.option_effects ?? {})) warnings.add(effect);
     replayed += Number(page.replayed);
     page_token = page.next_page_token;
   } while (page_token && !signal.aborted);
-  const unfit = new Set(misfits.map(({ id }) => id));
+  const unfit = new Map(misfits.map((misfit) => [misfit.id, misfit]));
   const from = [...new Set(runs.map((run) => run.version))];
-  return { fitting: runs.filter(({ id }) => !unfit.has(id)), misfits, from, replayed };
+  return {
+    fitting: runs.filter(({ id }) => !unfit.has(id)),
+    misfits: [...unfit.values()],
+    from,
+    replayed,
+    warnings: [...warnings],
+  };
 }
 
 /** Returns the runs that have not moved. Those that were quarantined for lack of fitting code continue with the new one. */

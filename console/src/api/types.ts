@@ -52,6 +52,7 @@ export type Approval = Answer<'get', '/waits'>['waits'][number];
 export type Overview = Answer<'get', '/overview'>;
 export type OpenStatus = keyof Overview['open_runs'];
 export type ErrorReport = Answer<'get', '/errors'>;
+export type DeadLetter = Answer<'get', '/dead-letters'>['dead_letters'][number];
 export type Limit = Answer<'get', '/limits'>['limits'][number];
 export type Schedule = Answer<'get', '/schedules/{name}'>;
 export type Worker = Answer<'get', '/workers'>['workers'][number];

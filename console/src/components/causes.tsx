@@ -5,12 +5,14 @@ import { href } from '../lib/base-path';
 import { runsOf } from '../lib/bulk';
 import type { Cause, Healed } from '../lib/causes';
 import { type Filters, runsHref } from '../lib/filters';
+import { lossesText } from '../lib/losses';
 import { capitalize, formatNumber, joined, plural } from '../lib/text';
 import { formatMoment } from '../lib/time';
 import { Affected } from './affected';
 import { Icon } from './badge';
 import { confirmForAll } from './bulk-actions';
 import { Button } from './button';
+import { RetrySends } from './dead-letters';
 import { Ago, Until } from './time';
 
 export function CauseRows({ causes: { current, healed, isComplete } }: { causes: Causes }) {
@@ -74,6 +76,7 @@ function BrokenRow({ cause, isComplete }: { cause: Cause; isComplete: boolean })
         <a data-row href={runsHref({ cause: cause.cause })}>
           View runs
         </a>
+        {cause.dead_letters > 0 && permits('operator', cause.workflow) && <RetrySends cause={cause.cause} />}
         {retrying > 0 && offer('retry', { activity: 'retrying' })}
         {retrying > 0 && offer('pause', { activity: 'retrying' })}
         {!retrying && paused > 0 && offer('resume', { status: 'paused' })}
@@ -108,7 +111,9 @@ function CauseName({ cause: { step, code, message } }: { cause: Cause }) {
 }
 
 /** `retrying` if that is true of all runs of a cause, and otherwise `(6 retrying · 2 failed)`. */
-export function statesOf({ count, retrying, paused, quarantined, failed }: Omit<Cause, 'cause'>): string {
+export function statesOf(cause: Omit<Cause, 'cause'>): string {
+  if (lossesText(cause)) return `with ${lossesText(cause)}`;
+  const { count, retrying, paused, quarantined, failed } = cause;
   const undoing = count - retrying - paused - quarantined - failed;
   const states = Object.entries({ retrying, paused, quarantined, undoing, failed });
   const only = states.find(([, runs]) => runs === count);

@@ -14,12 +14,15 @@ const REMEMBERED_FOR_MS = 10 * 60_000;
 /** So many runs of a cause are followed. They are looked for among four times as many. */
 const FOLLOWED_MAX = 500;
 
-/** Causes that are retried come first, then those with stuck runs. Otherwise the order stays: most runs first. */
+/** Causes that are retried come first, then those with stuck runs or dead letters. Otherwise the order stays: most runs first. */
 export function currentCauses({ errors }: ErrorReport, nowMs: number): Cause[] {
   const isRecent = (last: string) => nowMs - Date.parse(last) < RECENT_MINUTES * 60_000;
-  const urgency = ({ retrying, open }: Cause) => (retrying ? 2 : Math.sign(open));
+  const urgency = ({ retrying, open, dead_letters }: Cause) => (retrying ? 2 : open || dead_letters ? 1 : 0);
   return errors
-    .filter((error): error is Cause => !!error.cause && (error.open > 0 || isRecent(error.last)))
+    .filter(
+      (error): error is Cause =>
+        !!error.cause && (error.open > 0 || error.dead_letters > 0 || isRecent(error.last)),
+    )
     .sort((a, b) => urgency(b) - urgency(a));
 }
 

@@ -37,6 +37,7 @@ import { href } from '../lib/base-path';
 import { RECENT_MINUTES } from '../lib/causes';
 import { replicationLag } from '../lib/cluster-summary';
 import { type Filters, queryOf, runsHref } from '../lib/filters';
+import { lossesText } from '../lib/losses';
 import { isOverdue, scheduleHref } from '../lib/schedules';
 import { OPEN_STATUSES, type ShownStatus, statusStyle } from '../lib/status';
 import { formatNumber, plural, sum, toNumber } from '../lib/text';
@@ -201,6 +202,9 @@ function Summary({ overview, causes }: { overview: Overview; causes: Causes | un
       toNumber(open_runs),
     ),
   );
+  const letters = sum(overview.workflows.map(({ dead_letters }) => toNumber(dead_letters)));
+  const dropped = sum(overview.workflows.map(({ dropped }) => toNumber(dropped)));
+  const losses = lossesText({ dead_letters: letters, dropped });
   const problems = [
     retrying.count > 0 && [
       runsHref({ activity: 'retrying' }),
@@ -211,6 +215,7 @@ function Summary({ overview, causes }: { overview: Overview; causes: Causes | un
       `${countOf(failed)} failed in the last ${RECENT_MINUTES} minutes`,
     ],
     unserved > 0 && [href('/workers'), `${plural(unserved, 'has', 'have')} no worker`],
+    !!losses && [href('/errors'), losses],
     !!summary && [href('/waits'), summary],
     !!warnings?.length && [href('/cluster'), `The cluster has ${plural(warnings.length, 'warning')}`],
   ].filter((problem) => problem !== false);

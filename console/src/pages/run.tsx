@@ -31,8 +31,10 @@ import { lanesOf, markersOf } from '../lib/timeline';
 import { undoneEntries } from '../lib/undone';
 import { versionOf } from '../lib/versions';
 import { Actions } from '../run/actions';
+import { DelayedRequests } from '../run/delayed-requests';
 import { ExportDialog } from '../run/export';
 import { JournalSection } from '../run/journal';
+import { Losses } from '../run/losses';
 import { OpenRequests } from '../run/open-requests';
 import { Payloads } from '../run/payloads';
 import { Pending } from '../run/pending';
@@ -133,6 +135,7 @@ function RunDetails({ run, place, allEvents }: { run: Run; place: RunPlace; allE
       {approvals.map((approval) => (
         <ApprovalCard key={approval.signal} approval={approval} />
       ))}
+      {isCurrent && <Losses run={run} />}
       {isCurrent && <Streams run={run} />}
       {refusal && <p class="error">Could not load the journal: {refusal}</p>}
       {rows && (rows.length > 0 || !refusal) ? (
@@ -165,6 +168,7 @@ function RunDetails({ run, place, allEvents }: { run: Run; place: RunPlace; allE
               <div>
                 <Pending run={run} />
                 <OpenRequests run={run} />
+                <DelayedRequests run={run} />
                 <Undos run={run} context={context} />
                 <Warnings run={run} />
                 <Payloads run={run} hasViews={isCurrent} />

@@ -29,7 +29,8 @@ export function RequestActions(props: Props) {
   );
 }
 
-function RefuseDialog({ run: { id }, request: { id: key, name } }: Props) {
+function RefuseDialog({ run: { id, entity }, request: { id: key, name } }: Props) {
+  const lasting = entity?.request_in_progress === key && entity.lasting_steps?.join(', ');
   const refuse = (form: FormData) =>
     perform(
       `refuse ${name}`,
@@ -43,6 +44,7 @@ function RefuseDialog({ run: { id }, request: { id: key, name } }: Props) {
         The undos of its steps run, and its caller gets the code CANCELLED. The entity keeps its state, and
         goes on with the next request.
       </p>
+      {lasting && <p class="warning">These stay done, and its state will not show them: {lasting}</p>}
       <TextField name="reason" label="Reason" hint="Optional. The caller gets it as the message." />
     </Dialog>
   );

@@ -78,6 +78,11 @@ function Mover({ workflow, version }: { workflow: Workflow; version: number }) {
       <div class="prose" role="status">
         {error && <p class="error">{capitalize(error)}</p>}
         {result && <h3>{result}</h3>}
+        {check?.warnings.map((warning) => (
+          <p key={warning} class="warning">
+            {capitalize(warning)}
+          </p>
+        ))}
         {check && !check.fitting.length && (
           <h3>
             Replayed {plural(check.replayed, 'run')}. None of another version can move to v{version}.

@@ -5,9 +5,11 @@ import { useRead } from '../api/use-read';
 import { Loaded } from '../components/loaded';
 import { Section } from '../components/section';
 import { type Column, Table } from '../components/table';
+import { href, pathWith } from '../lib/base-path';
 import { type Filters, runsHref } from '../lib/filters';
+import { lossesText } from '../lib/losses';
 import { OPEN_STATUSES } from '../lib/status';
-import { formatNumber, sum } from '../lib/text';
+import { formatNumber, sum, toNumber } from '../lib/text';
 import { newRunsOf } from '../lib/versions';
 import { VersionStatus } from '../pages/workflows';
 
@@ -73,6 +75,7 @@ export function Versions({ workflow }: { workflow: Workflow }) {
                 return isExact(all) && rate >= 0 ? `${Number((rate * 100).toFixed(1))}%` : '–';
               },
             },
+            ...(workflow.versions.some(lossesOf) ? [lossesColumn(name)] : []),
           ];
           return (
             <Table
@@ -86,6 +89,18 @@ export function Versions({ workflow }: { workflow: Workflow }) {
       </Loaded>
     </Section>
   );
+}
+
+function lossesOf({ dead_letters, dropped }: Version): string {
+  return lossesText({ dead_letters: toNumber(dead_letters), dropped: toNumber(dropped) });
+}
+
+function lossesColumn(workflow: string): Column<Version> {
+  const errors = href(pathWith('/errors', { workflow }));
+  return {
+    name: 'Losses',
+    cell: (version) => (lossesOf(version) ? <a href={errors}>{lossesOf(version)}</a> : '–'),
+  };
 }
 
 type Version = Workflow['versions'][number];
