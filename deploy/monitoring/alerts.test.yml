@@ -41,6 +41,8 @@ tests:
       - { series: 'holdfast_runs_paused{group="1", reason="system", instance="n1"}', values: "0x240" }
       - { series: 'holdfast_runs_paused{group="1", reason="person", instance="n1"}', values: "4x240" }
       - { series: 'holdfast_runs_quarantined{group="1", instance="n1"}', values: "0x240" }
+      - { series: 'holdfast_dead_letters{group="1", instance="n1", workflow="account"}', values: "0x240" }
+      - { series: 'holdfast_dropped_recently{group="1", instance="n1", workflow="account"}', values: "0x240" }
       - { series: 'holdfast_runs_without_wake_source{group="1", instance="n1"}', values: "0x240" }
       - { series: 'holdfast_timer_lateness_seconds_bucket{instance="n1", le="0.05"}', values: "0+10x240" }
       - { series: 'holdfast_timer_lateness_seconds_bucket{instance="n1", le="+Inf"}', values: "0+10x240" }
@@ -90,6 +92,8 @@ tests:
       - { series: 'holdfast_runs_without_workflow{group="2", workflow="shipmnet", nearest="shipment", instance="n1"}', values: "1x240" }
       - { series: 'holdfast_runs_paused{group="2", reason="system", instance="n1"}', values: "1x240" }
       - { series: 'holdfast_runs_quarantined{group="2", instance="n1"}', values: "1x240" }
+      - { series: 'holdfast_dead_letters{group="2", instance="n1", workflow="account"}', values: "1x240" }
+      - { series: 'holdfast_dropped_recently{group="2", instance="n1", workflow="account"}', values: "1x240" }
       - { series: 'holdfast_runs_without_wake_source{group="2", instance="n1"}', values: "1x240" }
       - { series: 'holdfast_timer_lateness_seconds_bucket{instance="n1", le="5"}', values: "0x240" }
       - { series: 'holdfast_timer_lateness_seconds_bucket{instance="n1", le="10"}', values: "0+10x240" }
@@ -122,6 +126,8 @@ tests:
           - { labels: '{alertname="HoldfastWorkflowMissing"}', value: 1 }
           - { labels: '{alertname="HoldfastRunsPaused"}', value: 1 }
           - { labels: '{alertname="HoldfastRunsQuarantined"}', value: 1 }
+          - { labels: '{alertname="HoldfastDeadLetters"}', value: 1 }
+          - { labels: '{alertname="HoldfastWorkDropped"}', value: 1 }
           - { labels: '{alertname="HoldfastRunsWithoutWakeSource"}', value: 1 }
           - { labels: '{alertname="HoldfastTimersLate"}', value: 1 }
       # The alert fires exactly after ten seconds without a leader.

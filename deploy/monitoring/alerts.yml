@@ -199,6 +199,16 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} runs are quarantined: they crashed their workers, or their code does not fit their journal"
+      - alert: HoldfastDeadLetters
+        expr: sum by (workflow) (holdfast_dead_letters) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Entities of {{ $labels.workflow }} have refused {{ $value }} requests, and keep them as dead letters"
+      - alert: HoldfastWorkDropped
+        expr: sum by (workflow) (holdfast_dropped_recently) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Runs of {{ $labels.workflow }} have dropped requests, signals or other work, last within a day"
       - alert: HoldfastStepFails
         expr: |
           sum by (step) (increase(holdfast_step_attempts_total{outcome="retried"}[10m])) > 0
