@@ -45,6 +45,7 @@ pub const INVARIANTS: &[&str] = &[
     "trouble",
     "entities",
     "money",
+    "dead letters",
     "outgoing",
     "keys",
     "savepoint",

@@ -2,9 +2,12 @@
 
 use holdfast_scheduler::{
     entry::{ChangeDeadLetters, ClientCommand, LetterAction, OperationKind},
-    ids::BatchPlace,
+    ids::{BatchPlace, RunId},
     rows::TypedRows,
-    values::{request::SenderCall, run::Run},
+    values::{
+        request::{Sender, SenderCall},
+        run::Run,
+    },
     views,
 };
 
@@ -17,12 +20,13 @@ impl Generator {
             self.apply_client_command(ClientCommand::Detach(self.entities.worker))?;
             for _ in 0..40 {
                 self.keep_worker()?;
-                match self.dice.weighted(&[8, 50, 25, 10, 4, 3]) {
+                match self.dice.weighted(&[8, 50, 15, 5, 4, 15, 3]) {
                     0 => self.add_entry()?,
                     1 => self.work()?,
                     2 => self.relay_with_faults()?,
                     3 => self.call()?,
                     4 => self.operate()?,
+                    5 => self.send_from_other_partition()?,
                     _ => self.change_dead_letter()?,
                 }
             }
@@ -46,6 +50,18 @@ impl Generator {
             code: accounts::LATE_MISTAKE.to_owned(),
             message: "the balance is no number".to_owned(),
         })
+    }
+
+    /// One sender with many sends lets them overtake each other.
+    fn send_from_other_partition(&mut self) -> Result<(), Violation> {
+        let (account, handler) = (self.random_account(), self.random_handler());
+        let mut request = self.request_to_account(&account, handler);
+        request.sender = Some(Sender {
+            run: RunId::from_stored("payroll"),
+            call: SenderCall::Send,
+        });
+        self.apply_client_command(ClientCommand::SendRequest(request))
+            .map(drop)
     }
 
     fn change_dead_letter(&mut self) -> Result<(), Violation> {
