@@ -87,6 +87,6 @@ mod tests {
 
     #[test]
     fn a_worker_without_a_common_protocol_gets_none() {
-        assert_eq!(agreed_protocol(8, 9, levels::NEWEST), None);
+        assert_eq!(agreed_protocol(9, 10, levels::NEWEST), None);
     }
 }
