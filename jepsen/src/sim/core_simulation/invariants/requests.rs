@@ -139,7 +139,8 @@ impl InvariantChecker {
             inbox.queue(send);
         } else {
             let if_ended = send.start.as_ref().map(|start| start.if_ended);
-            let Some(status) = ended.filter(|_| if_ended != Some(IfEnded::NewGeneration)) else {
+            let may_stay_ended = inbox.keeps_letters || if_ended != Some(IfEnded::NewGeneration);
+            let Some(status) = ended.filter(|_| may_stay_ended) else {
                 let description = format!("request {id} was accepted, but run {run} has not begun");
                 return Err(Violation::new("requests", description));
             };
