@@ -167,7 +167,7 @@ fn idle_time_begins_at_the_deploy_that_adds_the_option_and_again_after_a_pause()
     story.wait(DAY_MS);
     story.send(change_run(&story, RunAction::Resume));
     let mut driver = story.drive(&ada(), worker);
-    story.advance(&mut driver, vec![], vec![]);
+    story.advance(&mut driver, vec![], vec![commit(vec![], None)]);
     story.wait(59_000).fire_timers();
     assert_eq!(stored_state(&story), "a");
     story.wait(1_000).fire_timers();

@@ -251,9 +251,14 @@ impl History {
     fn delete_entity(&mut self) {
         self.send(change_run(&self.story, RunAction::Terminate));
         for _ in 0..4 {
-            self.story.wait(31 * 86_400_000); // as long as IDs and dead letters are kept
+            self.story.wait(86_400_000);
             self.pass_time();
             self.propose(collect(&self.story));
+        }
+        // Dead letters and IDs keep it for 30 days. The ledger does not know that outcomes expire then.
+        for _ in 0..4 {
+            self.story.wait(31 * 86_400_000);
+            self.story.propose(collect(&self.story));
         }
         assert_eq!(keys_of_ada(&self.story), Vec::<String>::new());
     }
