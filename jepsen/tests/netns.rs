@@ -93,6 +93,19 @@ async fn receive(stream: &mut TcpStream) -> u8 {
     received.unwrap().unwrap()
 }
 
+async fn verify_transfer(test: &TestNetwork) {
+    let (mut near, mut far) = TestNetwork::connect(&test.n1, &test.n2).await;
+    let sent: Vec<u8> = (0..200_000_u32).map(|n| n.to_le_bytes()[0]).collect();
+    let mut received = Vec::new();
+    let sending = async {
+        near.write_all(&sent).await.unwrap();
+        near.shutdown().await.unwrap();
+    };
+    let transfer = async { tokio::join!(sending, far.read_to_end(&mut received)).1 };
+    timeout(TIMEOUT, transfer).await.unwrap().unwrap();
+    assert_eq!(received, sent);
+}
+
 async fn receives_nothing(stream: &mut TcpStream) {
     assert!(timeout(SILENCE, stream.read_u8()).await.is_err());
 }
@@ -189,19 +202,13 @@ fn lost_and_duplicated_packets_do_not_change_what_arrives() {
         let links = [link("n1", "n2")];
         for fault in [LinkFault::Lose { percent: 20 }, LinkFault::Duplicate] {
             test.network.set_fault(&links, fault).await.unwrap();
-            let (mut near, mut far) = TestNetwork::connect(&test.n1, &test.n2).await;
-            let sent: Vec<u8> = (0..200_000_u32).map(|n| n.to_le_bytes()[0]).collect();
-            let mut received = Vec::new();
-            let transfer = async {
-                let sending = async {
-                    near.write_all(&sent).await.unwrap();
-                    near.shutdown().await.unwrap();
-                };
-                let receiving = far.read_to_end(&mut received);
-                tokio::join!(sending, receiving).1.unwrap();
-            };
-            timeout(TIMEOUT, transfer).await.unwrap();
-            assert_eq!(received, sent);
+            // The kernel sends one transfer in about 15 large packets, which may all escape a random loss.
+            for _ in 0..20 {
+                verify_transfer(&test).await;
+                if test.network.hits(&links).await > 0 {
+                    break;
+                }
+            }
             assert!(test.network.hits(&links).await > 0, "{fault:?}");
             test.network.clear(&links).await.unwrap();
         }
