@@ -20,6 +20,7 @@ use crate::{
     values::{
         capacity::Capacity,
         ready_work::ReadyWork,
+        request::RequestSource,
         run::{LiveLease, Run},
         run_order::QueuePlace,
         step::{AttemptState, Attempts},
@@ -58,6 +59,8 @@ pub struct MemoryIndexes {
     /// The runs that wait for a worker whose code fits their journal (`Run::refused_by`).
     pub diverged: BTreeSet<RunId>,
     pub limited_steps: LimitedSteps,
+    /// The dead letters that are queued again at entities which have a worker, or wait for one.
+    pub retried_letters: usize,
 }
 
 /// What counts against the capacity of a worker.
@@ -162,6 +165,8 @@ impl MemoryIndexes {
         self.update_suspects(old, new);
         self.update_diverged(old, new);
         self.limited_steps.update(old, new);
+        self.retried_letters += new.map_or(0, retried_letters);
+        self.retried_letters -= old.map_or(0, retried_letters);
     }
 
     /// The position of a step in the queue of a limit, from 1. `None` if it does not wait there, or
@@ -420,6 +425,19 @@ fn stop_waiting_driver(old: &Run, new: Option<&Run>) -> Option<Effect> {
         fence: drive.fence,
         why: "the run was changed while it waited for room",
     })
+}
+
+fn retried_letters(run: &Run) -> usize {
+    let has_retries = run
+        .entity
+        .as_ref()
+        .is_some_and(|entity| entity.retries.is_some());
+    if !has_retries || (run.drive.is_none() && run.ready_since.is_none()) {
+        return 0;
+    }
+    let open = run.open_requests.list.iter();
+    open.filter(|request| request.source == RequestSource::DeadLetter)
+        .count()
 }
 
 /// A run may have a thousand steps that wait for room.

@@ -84,8 +84,7 @@ pub(crate) async fn move_runs(
     } else {
         format!("Moved {moved} to {target}")
     });
-    if refused < runs.len() && matches!(super::has_handlers(client, &name, version).await, Ok(true))
-    {
+    if refused < runs.len() && entities_would_leave(client, &name, version).await {
         output::eprint(format!(
             "An entity takes the default version before each request. Set it with: holdfast deploy set {target}"
         ));
@@ -121,4 +120,14 @@ fn print(format: Format, runs: &[wire::MovedRun]) {
     output::print_resources::<MovedRun, _>(format, &header, &listed, |run| {
         vec![run.run_id.clone(), run.detail.clone()]
     });
+}
+
+/// Whether this version of an entity is not its default one. The hint is not worth an error.
+async fn entities_would_leave(client: &Client, name: &str, version: u32) -> bool {
+    let reply = client.list_workflows(wire::ListWorkflowsRequest {}).await;
+    let workflows = reply.unwrap_or_default().workflows.into_iter();
+    workflows
+        .filter(|known| known.name == name && known.current != version)
+        .flat_map(|workflow| workflow.versions)
+        .any(|known| known.version == version && known.entity)
 }

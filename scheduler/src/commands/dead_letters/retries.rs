@@ -26,9 +26,11 @@ use crate::{
 
 /// The sweep pauses while this much work waits for workers, so that new requests do not queue behind all of its entities.
 const READY_MAX: usize = 128;
+/// It also pauses while this many retries are unfinished, because a few entities can have thousands.
+const UNFINISHED_MAX: usize = 256;
 const PAUSE: Millis = Millis(25);
 /// It continues after this time in any case, because the backlog may be that of other workers.
-const PAUSES_MAX: Millis = Millis(500);
+const PAUSES_MAX: Millis = Millis(1_000);
 
 fn retries_of(run: &Run) -> Option<&Retries> {
     run.entity.as_ref()?.retries.as_ref()
@@ -197,7 +199,9 @@ fn advance_sweep<R: Rows>(context: &mut ApplyContext<'_, R>) -> Result<Vec<RunId
     let Some(mut sweep) = context.retry_sweep()? else {
         return Ok(entities);
     };
-    let is_busy = context.indexes().ready.work().len() >= READY_MAX;
+    let indexes = context.indexes();
+    let is_busy =
+        indexes.ready.work().len() >= READY_MAX || indexes.retried_letters >= UNFINISHED_MAX;
     if is_busy && context.now < sweep.advanced.after(PAUSES_MAX) {
         context.emit(Effect::Due(context.now.after(PAUSE)));
         return Ok(entities);
