@@ -7,9 +7,11 @@ use std::collections::BTreeMap;
 use super::Demand;
 use crate::{entry::Work, ids::RunId, values::capacity::Capacity};
 
-/// For each of its places, a worker drives at most this many runs of one priority. Those without a place wait for their
+/// For each of its places, a worker takes this many runs of one priority. Those without a place wait for their
 /// next turn on this worker, where no other one can help them.
 const RUNS_PER_PLACE: u32 = 2;
+/// It may take one more after this many steps for each of its runs. Long runs would otherwise keep further tenants out.
+const ROUNDS_BEFORE_FURTHER_RUN: u32 = 4;
 
 #[derive(Debug)]
 pub(super) struct WorkerLoad {
@@ -24,6 +26,7 @@ pub(super) struct WorkerLoad {
     /// The sums over `runs`.
     places: u32,
     drives: u32,
+    attempts_since_last_run: u32,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -58,6 +61,7 @@ impl WorkerLoad {
             runs: BTreeMap::new(),
             places: 0,
             drives: 0,
+            attempts_since_last_run: 0,
         }
     }
 
@@ -79,9 +83,15 @@ impl WorkerLoad {
     pub(super) fn has_enough_runs(&self) -> bool {
         let places = self.capacity.share.places.max(1);
         self.drives + self.proposed >= places.saturating_mul(RUNS_PER_PLACE)
+            && self.attempts_since_last_run / ROUNDS_BEFORE_FURTHER_RUN
+                < self.drives + self.proposed
     }
 
     pub(super) fn add_lease(&mut self, work: &Work) {
+        self.attempts_since_last_run = match work {
+            Work::Run(_) => 0,
+            Work::Step(..) | Work::Undo(..) => self.attempts_since_last_run.saturating_add(1),
+        };
         self.change(work, |run| *run.leases_like(work) += 1);
     }
 

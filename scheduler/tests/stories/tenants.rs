@@ -94,3 +94,15 @@ fn the_turns_of_many_tenants_do_not_bring_their_runs_to_one_worker() {
     let later = fleet.worker(4);
     assert_eq!(fleet.attempts_at(later), 4);
 }
+
+#[test]
+fn the_long_runs_of_two_tenants_do_not_keep_a_third_one_from_its_turn() {
+    for long in [in_sequence, in_parallel] {
+        let mut fleet = Fleet::new();
+        fleet.worker(1);
+        fleet.start_for_tenant("a", long(30));
+        fleet.start_for_tenant("b", long(30));
+        fleet.start_for_tenant("c", in_sequence(1));
+        assert_eq!(fleet.finish(11), "a b a b a b a b a c b");
+    }
+}
