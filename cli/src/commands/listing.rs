@@ -39,6 +39,9 @@ pub struct Filter {
     /// Only runs with this attribute, e.g. customer=ada (repeatable)
     #[arg(long, value_parser = parse::attribute)]
     attr: Vec<NamedAttribute>,
+    /// Only runs of this tenant
+    #[arg(long, hide_short_help = true, value_parser = NonEmptyStringValueParser::new())]
+    tenant: Option<String>,
     /// Only the children of this run
     #[arg(long, hide_short_help = true, value_name = "RUN", value_parser = NonEmptyStringValueParser::new())]
     parent: Option<String>,
@@ -85,9 +88,10 @@ type AddFilter<T> = fn(Runs, T) -> Runs;
 impl Filter {
     /// The flags with a text as their value.
     fn texts(&self) -> impl Iterator<Item = (&str, &str, AddFilter<&str>)> {
-        let flags: [(_, _, AddFilter<&str>); 7] = [
+        let flags: [(_, _, AddFilter<&str>); 8] = [
             ("activity", &self.activity, |runs, _| runs.retrying()),
             ("workflow", &self.workflow, Runs::workflow),
+            ("tenant", &self.tenant, Runs::tenant),
             ("parent", &self.parent, Runs::parent),
             ("step", &self.step, Runs::step),
             ("code", &self.code, Runs::code),

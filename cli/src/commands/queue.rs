@@ -1,6 +1,6 @@
 //! `holdfast queue`: lists queues with the work that waits in them.
 
-use std::collections::BTreeMap;
+use std::{cmp::Reverse, collections::BTreeMap};
 
 use holdfast::wire;
 use holdfast_proto::resources::workers;
@@ -40,6 +40,12 @@ impl Queue {
             "CAPACITY",
         ];
         output::print_rows_as(globals.output, &header, &queues, to_json, cells);
+        if globals.output == Format::Table {
+            queues
+                .iter()
+                .filter_map(largest_tenants)
+                .for_each(output::eprint);
+        }
         Ok(())
     }
 }
@@ -50,6 +56,9 @@ fn join_partitions(parts: Vec<wire::QueueInfo>) -> Vec<wire::QueueInfo> {
     for part in parts {
         let join = |queue: &mut wire::QueueInfo| {
             queue.depth += part.depth;
+            queue
+                .largest_tenants
+                .extend_from_slice(&part.largest_tenants);
             queue.local_steps += part.local_steps;
             queue.steps_at_limits += part.steps_at_limits;
             let in_use = queue.places_in_use.zip(part.places_in_use);
@@ -69,6 +78,22 @@ fn join_partitions(parts: Vec<wire::QueueInfo>) -> Vec<wire::QueueInfo> {
             .or_insert(part);
     }
     queues.into_values().collect()
+}
+
+fn largest_tenants(queue: &wire::QueueInfo) -> Option<String> {
+    let mut depths: BTreeMap<&str, u64> = BTreeMap::new();
+    for part in &queue.largest_tenants {
+        *depths.entry(&part.tenant).or_default() += part.depth;
+    }
+    let mut depths = Vec::from_iter(depths);
+    depths.sort_by_key(|(_, depth)| Reverse(*depth));
+    let shown = depths
+        .iter()
+        .take(5)
+        .map(|(tenant, depth)| format!("{tenant} ({depth})"));
+    let shown = shown.collect::<Vec<_>>().join(", ");
+    (!shown.is_empty())
+        .then(|| output::one_line(format!("Largest tenants in {}: {shown}", queue.name)))
 }
 
 fn capacity(queue: &wire::QueueInfo) -> String {

@@ -139,6 +139,11 @@ impl Runs {
         self.with_filter(|filter| filter.losses = true)
     }
 
+    /// Lists only runs of this [tenant](crate::Start::tenant).
+    pub fn tenant(self, tenant: &str) -> Self {
+        self.with_filter(|filter| filter.tenant = Some(tenant.to_owned()))
+    }
+
     /// Lists only runs in which this step or undo fails now, or that have failed because of it.
     pub fn step(self, name: &str) -> Self {
         self.with_filter(|filter| filter.step = Some(name.to_owned()))

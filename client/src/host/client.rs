@@ -248,6 +248,8 @@ pub(super) struct Filter {
     retrying: bool,
     #[serde(default)]
     losses: bool,
+    #[serde(default, deserialize_with = "holdfast_proto::json::optional_id")]
+    tenant: Option<String>,
     step: Option<String>,
     code: Option<String>,
     cause: Option<String>,
@@ -511,6 +513,7 @@ impl Filter {
         runs.with(self.workflow.as_deref(), Runs::workflow)
             .with(self.version, Runs::version)
             .with(self.parent.as_deref(), Runs::parent)
+            .with(self.tenant.as_deref(), Runs::tenant)
             .with_if(self.retrying, Runs::retrying)
             .with_if(self.losses, Runs::with_losses)
             .with(self.step.as_deref(), Runs::step)

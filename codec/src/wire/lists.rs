@@ -3,7 +3,7 @@
 use holdfast_proto::{names, v1};
 use holdfast_scheduler::{
     error_report::{ErrorGroup, ErrorKind, Subject},
-    ids::{Name, RunId, Version},
+    ids::{Name, RunId, Tenant, Version},
     reply::Status,
     rows::StatusClass,
     time::Timestamp,
@@ -13,7 +13,7 @@ use holdfast_scheduler::{
 
 use super::{
     attributes, name,
-    requests::{Checked, invalid},
+    requests::{Checked, invalid, name_from_data},
     status_to_wire,
 };
 use crate::rows::status_from_number;
@@ -39,6 +39,7 @@ pub fn filter(request: &v1::ListRequest) -> Checked<Filter> {
         diverged,
         queue_full,
         losses,
+        tenant,
     } = request.filter.clone().unwrap_or_default();
     statuses.extend(Some(request.status).filter(|status| *status != 0));
     if request.version != 0 && request.workflow.is_empty() {
@@ -50,12 +51,18 @@ pub fn filter(request: &v1::ListRequest) -> Checked<Filter> {
         .map(|id| RunId::new(&names::normalize(id)))
         .transpose();
     let cause = cause.map(|key| key.trim().parse()).transpose();
+    let tenant = tenant
+        .as_deref()
+        .map(|tenant| name_from_data("tenant", "a tenant", tenant));
     Ok(Filter {
         statuses: statuses.into_iter().map(status).collect::<Checked<_>>()?,
         workflow: workflow.map(|text| name("workflow", text)).transpose()?,
         version: (request.version != 0).then_some(Version(request.version)),
         attributes: attributes(request.attributes.clone())?,
         parent: parent.map_err(|problem| invalid("parent", problem))?,
+        tenant: tenant
+            .transpose()?
+            .map(|tenant| Tenant::from_stored(&tenant)),
         started: time_range(
             "started_before",
             started_after_unix_ms,

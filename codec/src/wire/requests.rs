@@ -65,7 +65,11 @@ fn valid<'a, T, E: Display>(
 }
 
 /// The normal form of a name that may come from data.
-fn name_from_data<'a>(field: &'static str, what: &str, text: &'a str) -> Checked<Cow<'a, str>> {
+pub(super) fn name_from_data<'a>(
+    field: &'static str,
+    what: &str,
+    text: &'a str,
+) -> Checked<Cow<'a, str>> {
     valid(field, text, |text| names::parse(what, text))
 }
 

@@ -62,6 +62,7 @@ use holdfast_scheduler::{
     views,
 };
 
+pub(crate) use self::workers::queues::QueueDetail;
 use crate::{
     backup::jobs::Backups,
     clock_rate::ClockRate,

@@ -3,7 +3,7 @@
 //! Sessions and queues come from rows. Leases come from the indexes in memory, and heartbeats and waiting work from
 //! the leader task.
 
-mod queues;
+pub(super) mod queues;
 pub(super) mod routes;
 
 use std::{
@@ -188,7 +188,11 @@ impl QueuesApi {
                     let forwarded = self.0.forwarder.call(&leader, group, call);
                     forwarded.await?.into_inner()
                 }
-                None => self.0.queues(&partition, freshness).await?,
+                None => {
+                    self.0
+                        .queues(&partition, freshness, queues::QueueDetail::LargestTenants)
+                        .await?
+                }
             };
             reply.positions.extend(part.positions);
             reply.queues.extend(part.queues);

@@ -11,7 +11,7 @@ use metrics::gauge;
 
 use super::KnownLabels;
 use crate::{
-    api::Api,
+    api::{Api, QueueDetail},
     labels::name_label,
     partitions::{FIRST_PARTITION, Partition},
 };
@@ -20,7 +20,10 @@ pub(super) async fn update(api: &Api, partition: &Partition, labels: &KnownLabel
     let (mut queues, mut leases) = (Vec::new(), LeaseCounts::default());
     let is_leader = partition.is_led_here();
     if is_leader {
-        let Ok(reply) = api.queues(partition, Freshness::Stale).await else {
+        let Ok(reply) = api
+            .queues(partition, Freshness::Stale, QueueDetail::Totals)
+            .await
+        else {
             return; // This node has lost the leadership. The next refresh shows zero.
         };
         (queues, leases) = (reply.queues, LeaseCounts::of(partition));

@@ -163,6 +163,25 @@ pub struct Queue {
     /// Places that this partition uses, and its attempts at workers without a capacity. `null` if its leader has a release
     /// before 0.4.0.
     places_in_use: Option<String>,
+    /// The tenants with the most waiting work, at most five, and the largest first.
+    largest_tenants: Vec<TenantDepth>,
+}
+
+/// The part of a queue that belongs to one tenant.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct TenantDepth {
+    tenant: String,
+    /// Its runs and steps that wait for a worker.
+    depth: String,
+}
+
+impl From<v1::TenantDepth> for TenantDepth {
+    fn from(v1::TenantDepth { tenant, depth }: v1::TenantDepth) -> Self {
+        Self {
+            tenant,
+            depth: depth.to_string(),
+        }
+    }
 }
 
 impl From<v1::QueueInfo> for Queue {
@@ -179,6 +198,7 @@ impl From<v1::QueueInfo> for Queue {
             capacity: queue.capacity.to_string(),
             workers_without_capacity: queue.workers_without_capacity,
             places_in_use: queue.places_in_use.map(|places| places.to_string()),
+            largest_tenants: queue.largest_tenants.into_iter().map(Into::into).collect(),
         }
     }
 }

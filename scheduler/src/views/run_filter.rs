@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{RunError, Summary, errors, losses, run};
 use crate::{
-    ids::{Name, RunId, Version},
+    ids::{Name, RunId, Tenant, Version},
     reply::Status,
     rows::{Fault, ReadRows},
     time::Timestamp,
@@ -21,6 +21,7 @@ pub struct Filter {
     pub attributes: Vec<(Name, Attribute)>,
     /// Only the children of this run.
     pub parent: Option<RunId>,
+    pub tenant: Option<Tenant>,
     pub started: TimeRange,
     pub ended: TimeRange,
     pub error: ErrorFilter,
@@ -132,6 +133,7 @@ impl Filter {
             && (run.has_full_queue || !self.has_full_queue)
             && self.attributes.iter().all(has_attribute)
             && (self.parent.is_none() || self.parent.as_ref() == parent)
+            && (self.tenant.is_none() || self.tenant == run.order.tenant)
             && self.started.contains(run.started)
             && (!self.ended.is_set() || run.ended.is_some_and(|at| self.ended.contains(at)))
     }

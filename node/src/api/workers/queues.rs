@@ -1,6 +1,6 @@
 //! Adds up what waits in each queue of a partition, and what its workers have in use.
 
-use std::collections::BTreeMap;
+use std::{cmp::Reverse, collections::BTreeMap};
 
 use tonic::Status;
 
@@ -11,7 +11,7 @@ use holdfast_scheduler::{
     effect::Needs,
     ids::{Name, SessionId, Version},
     leader::QueueOverview,
-    memory_indexes::Places,
+    memory_indexes::{Places, ReadyIndex},
     values::run::Session,
     views::{self, WorkflowView},
 };
@@ -19,12 +19,22 @@ use holdfast_scheduler::{
 use super::leader_view;
 use crate::{api::Api, partitions::Partition};
 
+const TENANTS_SHOWN: usize = 5;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum QueueDetail {
+    Totals,
+    /// Its cost grows with the number of tenants that wait.
+    LargestTenants,
+}
+
 impl Api {
     /// The queues of a partition, with the work that waits in each and the workers that serve it.
     pub(crate) async fn queues(
         &self,
         partition: &Partition,
         freshness: Freshness,
+        detail: QueueDetail,
     ) -> Result<v1::ListQueuesReply, Status> {
         let read = self.read(partition, freshness, |rows| {
             Ok((views::sessions(rows)?, views::workflows(rows)?))
@@ -46,6 +56,9 @@ impl Api {
             if let Some(queue) = queues.entry_for(needs) {
                 queue.steps_at_limits += count;
             }
+        }
+        if detail == QueueDetail::LargestTenants {
+            queues.add_tenants(&indexes.ready);
         }
         drop(indexes);
         for waiting in &leader_view.queues {
@@ -106,6 +119,31 @@ impl QueueInfos {
             0 => waiting.oldest.0,
             oldest => oldest.min(waiting.oldest.0),
         };
+    }
+
+    fn add_tenants(&mut self, ready: &ReadyIndex) {
+        let mut depths: BTreeMap<String, BTreeMap<&str, u64>> = BTreeMap::new();
+        for (needs, classes) in ready.classes() {
+            let Some(queue) = self.entry_for(needs) else {
+                continue;
+            };
+            let tenants = depths.entry(queue.name.clone()).or_default();
+            for (class, count) in classes {
+                if let Some(tenant) = &class.tenant {
+                    *tenants.entry(tenant.as_str()).or_default() += u64::from(*count);
+                }
+            }
+        }
+        for queue in self.by_name.values_mut() {
+            let mut tenants = Vec::from_iter(depths.remove(&queue.name).unwrap_or_default());
+            tenants.sort_by_key(|(_, depth)| Reverse(*depth));
+            for (tenant, depth) in tenants.into_iter().take(TENANTS_SHOWN) {
+                let tenant = tenant.to_owned();
+                queue
+                    .largest_tenants
+                    .push(v1::TenantDepth { tenant, depth });
+            }
+        }
     }
 
     /// `None` for a workflow that no worker has registered.

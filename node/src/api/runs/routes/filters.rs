@@ -42,6 +42,8 @@ macro_rules! with_filters {
             attribute: [Vec<String>],
             /// Only the children of this run.
             parent: [Option<String>],
+            /// Only runs of this tenant.
+            tenant: [Option<String>],
             /// Only runs in which this step or undo fails now, or that have failed because of it.
             step: [Option<String>],
             /// Only runs that have failed with this error code, or that undo their steps before they do.
@@ -125,6 +127,7 @@ impl Http {
             diverged: params.diverged,
             queue_full: params.queue_full,
             losses: params.losses,
+            tenant: params.tenant,
         };
         let freshness = self.freshness(params.stale, params.at_least.as_deref());
         let stale = freshness.await? == Freshness::Stale;
