@@ -14,7 +14,7 @@ use crate::{
         Change, Event, EventPosition, Events, Ring,
         changes::{Ending, PreviousState, Purpose},
     },
-    labels::{MetricHandles, limit_label, name_label},
+    labels::{MetricHandles, limit_family, name_label},
     partitions::{Partition, Partitions},
     stop::continues_after,
 };
@@ -175,7 +175,7 @@ impl EventCounters {
                 self.timer_lateness.record(lateness);
             }
             Change::LimitClosed { limit, .. } => {
-                counter!("holdfast_limit_throttled_total", "limit" => limit_label(limit))
+                counter!("holdfast_limit_throttled_total", "limit" => name_label("limit", limit_family(limit)))
                     .increment(1);
             }
             Change::Status { .. }

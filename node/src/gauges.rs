@@ -3,6 +3,7 @@
 //! They slow down no command. Only the leader of a partition shows numbers that come from its rows. The other nodes
 //! show zero, so a sum over the nodes is right.
 
+mod named;
 mod queues;
 mod schedules;
 
@@ -22,6 +23,8 @@ use holdfast_scheduler::{
 use metrics::{counter, gauge};
 use parking_lot::Mutex;
 
+pub(crate) use self::named::NAMED_GAUGES;
+use self::named::{Labels, NamedGauges};
 use crate::{
     api::{
         Api,
@@ -31,7 +34,7 @@ use crate::{
         },
     },
     backup::schedule::LastBackup,
-    labels::{limit_label, name_label},
+    labels::{gauge_label, limit_family},
     machine::{Engine, SnapshotRows},
     partitions::{FIRST_PARTITION, Partition},
 };
@@ -56,7 +59,8 @@ const OPEN_STATUSES: [Status; 7] = [
     Status::Undoing,
 ];
 
-pub(crate) async fn refresh(api: &Api, labels: &KnownLabels) {
+pub(crate) async fn refresh(api: &Api) {
+    let labels = &NAMED_GAUGES;
     update_databases(&api.groups);
     drop(tokio::time::timeout(READ_TIMEOUT, update_backup_age(api)).await);
     update_api_keys(api);
@@ -71,42 +75,6 @@ pub(crate) async fn refresh(api: &Api, labels: &KnownLabels) {
             update_limits(api, &partition, labels).await;
         };
         drop(tokio::time::timeout(READ_TIMEOUT, rows).await);
-    }
-}
-
-/// The labels of a gauge, without its group.
-type Labels = Vec<(&'static str, String)>;
-
-/// The labels that each gauge has had. A label that no longer occurs is set to zero, and does not keep its last value.
-#[derive(Default)]
-pub struct KnownLabels(Mutex<BTreeMap<(&'static str, u32), BTreeSet<Labels>>>);
-
-impl KnownLabels {
-    /// Sets a gauge for each value of a label, and to zero for all other values that the label has had.
-    fn set(
-        &self,
-        (metric, label): (&'static str, &'static str),
-        group: u32,
-        values: BTreeMap<String, f64>,
-    ) {
-        let values = values.into_iter();
-        let values: BTreeMap<Labels, f64> = values
-            .map(|(name, value)| (vec![(label, name)], value))
-            .collect();
-        self.set_all(metric, group, &values);
-    }
-
-    /// Does the same for a gauge with several labels.
-    fn set_all(&self, metric: &'static str, group: u32, values: &BTreeMap<Labels, f64>) {
-        let mut known = self.0.lock();
-        let known = known.entry((metric, group)).or_default();
-        known.extend(values.keys().cloned());
-        for labels in &*known {
-            let value = values.get(labels).copied().unwrap_or_default();
-            let mut labels = labels.clone();
-            labels.insert(0, ("group", group.to_string()));
-            gauge!(metric, &labels).set(value);
-        }
     }
 }
 
@@ -169,7 +137,7 @@ fn expires_soon(key: &ApiKey, now: Timestamp) -> bool {
 }
 
 #[expect(clippy::cast_precision_loss, reason = "gauges")]
-fn update_consensus(partition: &Partition, labels: &KnownLabels) {
+fn update_consensus(partition: &Partition, labels: &NamedGauges) {
     let replica = &partition.replica;
     let status = replica.status();
     let group = partition.number.to_string();
@@ -234,7 +202,7 @@ fn update_lags(
     last_log: u64,
     epoch: Option<u64>,
     replication: &BTreeMap<NodeId, Option<u64>>,
-    labels: &KnownLabels,
+    labels: &NamedGauges,
 ) {
     let lags = replication
         .iter()
@@ -265,7 +233,7 @@ fn count_rows<R: ReadRows + ?Sized>(rows: &R) -> Result<RowCounts, Fault> {
 }
 
 #[expect(clippy::cast_precision_loss, reason = "gauges")]
-async fn update_runs(partition: &Partition, labels: &KnownLabels) {
+async fn update_runs(partition: &Partition, labels: &NamedGauges) {
     let mut counts = RowCounts::default();
     if partition.is_led_here() {
         let replica = &partition.replica;
@@ -299,13 +267,13 @@ async fn update_runs(partition: &Partition, labels: &KnownLabels) {
 
 /// Updates the numbers of child runs that wait for a workflow which no worker has registered.
 #[expect(clippy::cast_precision_loss, reason = "a gauge")]
-fn update_missing(group: u32, missing: &[MissingWorkflow], labels: &KnownLabels) {
+fn update_missing(group: u32, missing: &[MissingWorkflow], labels: &NamedGauges) {
     let mut waiting: BTreeMap<Labels, f64> = BTreeMap::new();
     for workflow in missing {
         let nearest = workflow.nearest.as_deref().unwrap_or_default();
         let of_workflow = vec![
-            ("workflow", name_label("workflow", workflow.name.as_str())),
-            ("nearest", name_label("workflow", nearest)),
+            ("workflow", workflow.name.to_string()),
+            ("nearest", nearest.to_owned()),
         ];
         let open: u64 = workflow.open.values().sum();
         *waiting.entry(of_workflow).or_default() += open as f64;
@@ -315,18 +283,21 @@ fn update_missing(group: u32, missing: &[MissingWorkflow], labels: &KnownLabels)
 
 /// Updates the numbers of open runs without a worker. `versions` says of each one whether a worker serves it.
 #[expect(clippy::cast_precision_loss, reason = "a gauge")]
-fn update_stranded(group: u32, versions: &[(VersionRow, bool)], labels: &KnownLabels) {
+fn update_stranded(group: u32, versions: &[(VersionRow, bool)], labels: &NamedGauges) {
     let mut stranded: BTreeMap<Labels, f64> = BTreeMap::new();
     for (version, is_served) in versions {
-        let of_version = vec![
-            ("workflow", name_label("workflow", version.name.as_str())),
-            ("version", version.version.0.to_string()),
-        ];
         let open = if *is_served {
             0
         } else {
             views::WorkflowView::open_runs(version)
         };
+        let of_version = vec![
+            (
+                "workflow",
+                gauge_label("workflow", version.name.as_str(), open),
+            ),
+            ("version", version.version.0.to_string()),
+        ];
         *stranded.entry(of_version).or_default() += open as f64;
     }
     labels.set_all("holdfast_runs_stranded", group, &stranded);
@@ -334,15 +305,16 @@ fn update_stranded(group: u32, versions: &[(VersionRow, bool)], labels: &KnownLa
 
 /// Updates the gauges about limits. All keys of a limit such as `stripe:*` count together.
 #[expect(clippy::cast_precision_loss, reason = "gauges")]
-async fn update_limits(api: &Api, partition: &Partition, labels: &KnownLabels) {
+async fn update_limits(api: &Api, partition: &Partition, labels: &NamedGauges) {
     let mut waiting: BTreeMap<String, f64> = BTreeMap::new();
     let mut closed: BTreeMap<String, f64> = BTreeMap::new();
     if let Some(now) = partition.clock.now() {
         let count = |limits: Vec<LimitView>| {
             for limit in limits {
-                let label = limit_label(&limit.name);
                 let closed_until = limit.limit.closed_until;
                 let is_closed = closed_until.is_some_and(|until| now < until);
+                let activity = limit.waiting as u64 + u64::from(is_closed);
+                let label = gauge_label("limit", limit_family(&limit.name), activity);
                 *waiting.entry(label.clone()).or_default() += limit.waiting as f64;
                 *closed.entry(label).or_default() += f64::from(u8::from(is_closed));
             }
@@ -369,13 +341,13 @@ mod tests {
     use crate::api::access::caller::tests::api_key;
 
     /// Updates gauges twice. Returns what `/metrics` has after each time.
-    fn pages(first: impl FnOnce(&KnownLabels), second: impl FnOnce(&KnownLabels)) -> [String; 2] {
+    fn pages(first: impl FnOnce(&NamedGauges), second: impl FnOnce(&NamedGauges)) -> [String; 2] {
         let recorder = PrometheusBuilder::new().build_recorder();
-        let labels = KnownLabels::default();
+        let labels = NamedGauges::default();
         metrics::with_local_recorder(&recorder, || first(&labels));
-        let page = recorder.handle().render();
+        let page = recorder.handle().render() + &labels.render();
         metrics::with_local_recorder(&recorder, || second(&labels));
-        [page, recorder.handle().render()]
+        [page, recorder.handle().render() + &labels.render()]
     }
 
     #[test]

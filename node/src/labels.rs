@@ -10,7 +10,8 @@ use parking_lot::{Mutex, RwLock};
 use holdfast_scheduler::ids::LimitName;
 
 /// The most values of a label. Each value costs memory here and in Prometheus.
-const LABEL_VALUES_MAX: usize = 200;
+pub const LABEL_VALUES_MAX: usize = 200;
+pub const OTHER: &str = "other";
 /// The most handles of a metric. They are only references, and many of them can belong to the value `other`.
 const HANDLES_MAX: usize = 10_000;
 
@@ -21,11 +22,20 @@ pub fn name_label(label: &'static str, name: &str) -> String {
     let values = all_values.entry(label).or_default();
     if !values.contains(name) {
         if values.len() >= LABEL_VALUES_MAX {
-            return "other".to_owned();
+            return OTHER.to_owned();
         }
         values.insert(name.to_owned());
     }
     name.to_owned()
+}
+
+/// As [`name_label`], for a gauge. A name with any activity keeps its own series, because alerts and autoscalers look for it.
+pub fn gauge_label(label: &'static str, name: &str, activity: u64) -> String {
+    if activity > 0 {
+        name.to_owned()
+    } else {
+        name_label(label, name)
+    }
 }
 
 /// The handles of a metric, by what their labels are made from. To find a handle here is much faster than to make it.
@@ -58,9 +68,9 @@ impl<K: Ord, M: Clone> MetricHandles<K, M> {
 
 /// A limit as the value of a label. The part after the first colon is a key, such as a customer. There can be any
 /// number of keys, so it is left out.
-pub fn limit_label(limit: &LimitName) -> String {
+pub fn limit_family(limit: &LimitName) -> &str {
     let name = limit.as_str();
-    name_label("limit", name.split(':').next().unwrap_or(name))
+    name.split(':').next().unwrap_or(name)
 }
 
 #[cfg(test)]

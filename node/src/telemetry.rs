@@ -165,7 +165,7 @@ fn install() -> Option<PrometheusHandle> {
 }
 
 /// Registers the help texts that `/metrics` shows.
-fn describe() {
+pub(crate) fn describe() {
     for metric in catalogue::SECTIONS.iter().flat_map(|(_, metrics)| *metrics) {
         let (name, help) = (metric.name, metric.help());
         match metric.kind {
@@ -286,6 +286,7 @@ pub fn render_metrics() -> String {
     process::refresh();
     metrics::counter!("holdfast_log_lines_dropped_total").absolute(stderr::dropped_lines());
     metrics().map(|handle| handle.render()).unwrap_or_default()
+        + &crate::gauges::NAMED_GAUGES.render()
 }
 
 /// Answers `/readyz`. With `?leader=true` only a leader is ready. `?verbose` also lists the checks that passed.

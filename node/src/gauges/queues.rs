@@ -9,14 +9,14 @@ use holdfast_raft::Freshness;
 use holdfast_scheduler::time::Timestamp;
 use metrics::gauge;
 
-use super::KnownLabels;
+use super::NamedGauges;
 use crate::{
     api::{Api, QueueDetail},
-    labels::name_label,
+    labels::gauge_label,
     partitions::{FIRST_PARTITION, Partition},
 };
 
-pub(super) async fn update(api: &Api, partition: &Partition, labels: &KnownLabels) {
+pub(super) async fn update(api: &Api, partition: &Partition, labels: &NamedGauges) {
     let (mut queues, mut leases) = (Vec::new(), LeaseCounts::default());
     let is_leader = partition.is_led_here();
     if is_leader {
@@ -42,12 +42,18 @@ pub(super) async fn update(api: &Api, partition: &Partition, labels: &KnownLabel
     }
 }
 
-fn update_counts(group: u32, queues: &[QueueInfo], labels: &KnownLabels) {
+/// All gauges of a queue have the same label, because autoscalers add them up.
+fn label_of(queue: &QueueInfo) -> String {
+    let activity = queue.depth + queue.steps_at_limits + u64::from(queue.workers);
+    gauge_label("queue", &queue.name, activity)
+}
+
+fn update_counts(group: u32, queues: &[QueueInfo], labels: &NamedGauges) {
     let set = |metric: &'static str, count: fn(&QueueInfo) -> u64| {
         // Very many queues share a label.
         let mut sums: BTreeMap<String, f64> = BTreeMap::new();
         for queue in queues {
-            *sums.entry(name_label("queue", &queue.name)).or_default() += count(queue) as f64;
+            *sums.entry(label_of(queue)).or_default() += count(queue) as f64;
         }
         labels.set((metric, "queue"), group, sums);
     };
@@ -64,7 +70,7 @@ fn update_counts(group: u32, queues: &[QueueInfo], labels: &KnownLabels) {
     }
 }
 
-fn update_ages(partition: &Partition, queues: &[QueueInfo], labels: &KnownLabels) {
+fn update_ages(partition: &Partition, queues: &[QueueInfo], labels: &NamedGauges) {
     let now = partition.clock.now().unwrap_or_default();
     let mut ages: BTreeMap<String, f64> = BTreeMap::new();
     for queue in queues {
@@ -72,7 +78,7 @@ fn update_ages(partition: &Partition, queues: &[QueueInfo], labels: &KnownLabels
             0 => 0.0,
             since => now.since(Timestamp(since)).0 as f64 / 1000.0,
         };
-        let oldest = ages.entry(name_label("queue", &queue.name)).or_default();
+        let oldest = ages.entry(label_of(queue)).or_default();
         *oldest = oldest.max(age);
     }
     labels.set(
@@ -101,5 +107,28 @@ impl LeaseCounts {
             drives: all as u64 - steps,
             steps,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_queue_shows_its_demand_after_hundreds_of_others_have_had_theirs() {
+        let (gauges, mut queues) = (NamedGauges::default(), Vec::new());
+        for number in 0..300 {
+            queues.push(QueueInfo {
+                name: format!("q{number}"),
+                depth: 7,
+                ..QueueInfo::default()
+            });
+            update_counts(1, &queues, &gauges);
+            queues[number].depth = 0;
+        }
+        let page = gauges.render();
+        assert!(page.contains(r#"holdfast_queue_depth{group="1",queue="q299"} 7"#));
+        assert!(page.contains(r#"holdfast_queue_places_in_use{group="1",queue="q299"} 0"#));
+        assert!(!page.contains("q298"), "the number of series is bounded");
     }
 }

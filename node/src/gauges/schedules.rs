@@ -10,9 +10,9 @@ use holdfast_scheduler::{
     views,
 };
 
-use super::KnownLabels;
+use super::NamedGauges;
 use crate::{
-    labels::name_label, machine::SnapshotRows, partitions::Partition, schedule_times::Overdue,
+    labels::gauge_label, machine::SnapshotRows, partitions::Partition, schedule_times::Overdue,
 };
 
 /// The values by label. Of names that share a label, the worst one counts, and their losses add up.
@@ -24,7 +24,7 @@ struct Values {
     dropped: BTreeMap<String, f64>,
 }
 
-pub(super) async fn update(partition: &Partition, labels: &KnownLabels) {
+pub(super) async fn update(partition: &Partition, labels: &NamedGauges) {
     let mut values = Values::default();
     if let Some(now) = partition.clock.now() {
         let replica = &partition.replica;
@@ -61,15 +61,13 @@ pub(super) async fn update(partition: &Partition, labels: &KnownLabels) {
 fn read<R: ReadRows + ?Sized>(rows: &R, now: Timestamp) -> Result<Values, Fault> {
     let mut values = Values::default();
     for schedule in schedules::all(rows)? {
-        // A label has a limited number of values, so schedules that were never overdue take none.
         if let Some(overdue) = Overdue::find(rows, &schedule, now)? {
-            let label = name_label("schedule", schedule.name().as_str());
+            let label = schedule.name().to_string();
             let worst = values.overdue_secs.entry(label).or_default();
             *worst = worst.max(now.since(overdue.since).0 as f64 / 1000.0);
         }
     }
     for workflow in views::workflows(rows)? {
-        let label = name_label("workflow", workflow.name.as_str());
         let losses = &workflow.losses;
         let letters: u64 = losses.letters.iter().map(|letters| letters.count).sum();
         let dropped: u64 = losses
@@ -77,6 +75,8 @@ fn read<R: ReadRows + ?Sized>(rows: &R, now: Timestamp) -> Result<Values, Fault>
             .iter()
             .map(|by| losses.recently_dropped(by.version, now))
             .sum();
+        let activity = letters + dropped + u64::from(workflow.failures_in_a_row);
+        let label = gauge_label("workflow", workflow.name.as_str(), activity);
         *values.dead_letters.entry(label.clone()).or_default() += letters as f64;
         *values.dropped.entry(label.clone()).or_default() += dropped as f64;
         let worst = values.failures.entry(label).or_default();

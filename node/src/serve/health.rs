@@ -25,7 +25,8 @@ const UNREACHABLE_COUNTS_FOR: Duration = Duration::from_mins(1);
 pub struct Health {
     api: Arc<Api>,
     /// The lock is held during a refresh, so that those which hang do not pile up.
-    labels: Arc<Mutex<gauges::KnownLabels>>,
+    /// Held while the gauges are refreshed.
+    refreshing: Arc<Mutex<()>>,
     /// The runtime of the API, on which rows are read.
     readers: Handle,
 }
@@ -34,7 +35,7 @@ impl Health {
     pub fn new(api: Arc<Api>) -> Self {
         Self {
             api,
-            labels: Arc::default(),
+            refreshing: Arc::default(),
             readers: Handle::current(),
         }
     }
@@ -101,12 +102,15 @@ impl Probes for Health {
     fn refresh(&self) -> BoxFuture<'_, ()> {
         slow_nodes::update_gauges(&self.api);
         let refreshing = async {
-            let (api, labels) = (
+            let (api, turn) = (
                 Arc::clone(&self.api),
-                Arc::clone(&self.labels).lock_owned().await,
+                Arc::clone(&self.refreshing).lock_owned().await,
             );
             self.readers
-                .spawn(async move { gauges::refresh(&api, &labels).await })
+                .spawn(async move {
+                    gauges::refresh(&api).await;
+                    drop(turn);
+                })
                 .await
         };
         timeout(REFRESH_WITHIN, refreshing).map(drop).boxed()

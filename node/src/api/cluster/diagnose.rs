@@ -105,7 +105,7 @@ impl ClusterApi {
     }
 
     async fn own_diagnosis(&self) -> v1::DiagnoseReply {
-        gauges::refresh(&self.0, &gauges::KnownLabels::default()).await;
+        gauges::refresh(&self.0).await;
         let diagnostics = &self.0.diagnostics;
         v1::DiagnoseReply {
             node: self.0.groups.this().id.0,
