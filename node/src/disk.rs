@@ -116,12 +116,16 @@ impl Disk {
                 .set(f64::from(u8::from(is_below)));
             if is_below && !was_below {
                 tracing::error!(
-                    level,
+                    mark = level,
                     free_percent = percent,
-                    "the disk is nearly full; free space or add nodes"
+                    "the disk is nearly full; enlarge it, or delete finished runs sooner, as with `holdfast cluster set retention.completed=1d`"
                 );
             } else if was_below && !is_below {
-                tracing::info!(level, free_percent = percent, "the disk has space again");
+                tracing::info!(
+                    mark = level,
+                    free_percent = percent,
+                    "the disk has space again"
+                );
             }
         }
     }

@@ -3,7 +3,7 @@
 use std::{
     fs::OpenOptions,
     io::Write,
-    net::Ipv6Addr,
+    net::{IpAddr, Ipv6Addr},
     os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
     time::Duration,
@@ -14,7 +14,7 @@ use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, date_time_ymd,
 };
-use x509_parser::pem::parse_x509_pem;
+use x509_parser::{extensions::GeneralName, pem::parse_x509_pem};
 
 use crate::output::{self, Exit, Failure};
 
@@ -37,15 +37,18 @@ pub enum Cert {
     },
     /// Create certificates for nodes and clients: NAME.pem and NAME.key
     #[command(
-        after_help = "Examples:\n  holdfast cert issue 10.0.0.1 10.0.0.2 10.0.0.3\n  holdfast cert issue n1,10.0.0.1 --client ada"
+        after_help = "Examples:\n  holdfast cert issue 10.0.0.1 10.0.0.2 10.0.0.3\n  holdfast cert issue n1,10.0.0.1 --client ada\n  holdfast cert issue --like old/n1.pem old/ada.pem"
     )]
     Issue {
         /// Address of a node, as others call it; several names of one node are separated by commas
-        #[arg(required_unless_present = "client")]
+        #[arg(required_unless_present_any = ["client", "like"])]
         names: Vec<String>,
         /// Name of a client that gets a certificate (repeatable)
         #[arg(long, value_name = "NAME")]
         client: Vec<String>,
+        /// Earlier certificates to renew, with all of their names
+        #[arg(long, value_name = "FILE", num_args = 1..)]
+        like: Vec<PathBuf>,
         #[command(flatten)]
         folder: Folder,
         /// How long the certificates are valid
@@ -62,9 +65,9 @@ pub struct Folder {
 }
 
 /// Who a certificate is for.
-struct Subject<'a> {
+struct Subject {
     /// The first name is also that of the files.
-    names: Vec<&'a str>,
+    names: Vec<String>,
     is_node: bool,
 }
 
@@ -89,18 +92,25 @@ impl Cert {
             Self::Issue {
                 names,
                 client,
+                like,
                 folder,
                 days,
             } => {
                 let nodes = names.iter().map(|names| Subject {
-                    names: names.split(',').map(str::trim).collect(),
+                    names: names
+                        .split(',')
+                        .map(|name| name.trim().to_owned())
+                        .collect(),
                     is_node: true,
                 });
-                let clients = client.iter().map(|name| Subject {
+                let clients = client.into_iter().map(|name| Subject {
                     names: vec![name],
                     is_node: false,
                 });
-                let subjects: Vec<Subject<'_>> = nodes.chain(clients).collect();
+                let mut subjects: Vec<Subject> = nodes.chain(clients).collect();
+                for file in like {
+                    subjects.push(Subject::read(&file)?);
+                }
                 for [certificate, key] in issue(&folder.dir, &subjects, days)? {
                     output::eprint(format!(
                         "Created {} and {}",
@@ -141,13 +151,13 @@ fn create_ca(folder: &Path, days: u32) -> Result<Files, Failure> {
     Ok(files)
 }
 
-fn issue(folder: &Path, subjects: &[Subject<'_>], days: u32) -> Result<Vec<Files>, Failure> {
+fn issue(folder: &Path, subjects: &[Subject], days: u32) -> Result<Vec<Files>, Failure> {
     for subject in subjects {
         subject.verify()?;
     }
     let all_files = subjects
         .iter()
-        .map(|subject| files(folder, subject.names[0]));
+        .map(|subject| files(folder, &subject.names[0]));
     let all_files: Vec<Files> = all_files.collect();
     let is_repeated = |at: usize| all_files[..at].contains(&all_files[at]);
     if let Some(at) = (0..subjects.len()).find(|at| is_repeated(*at)) {
@@ -168,7 +178,7 @@ fn issue(folder: &Path, subjects: &[Subject<'_>], days: u32) -> Result<Vec<Files
         } else {
             &[]
         };
-        let mut params = params(names, subject.names[0], expires)?;
+        let mut params = params(names, &subject.names[0], expires)?;
         params.use_authority_key_identifier_extension = true;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
@@ -180,15 +190,56 @@ fn issue(folder: &Path, subjects: &[Subject<'_>], days: u32) -> Result<Vec<Files
         let certificate = params.signed_by(&key, &ca.issuer);
         let certificate = certificate.map_err(Failure::error)?;
         write_files(files, &certificate.pem(), &key)?;
+        subject.warn_of_dropped_names(folder);
     }
     Ok(all_files)
 }
 
-impl Subject<'_> {
+impl Subject {
+    fn read(path: &Path) -> Result<Self, Failure> {
+        let failure = |why: &str| Failure::error(format!("{}: {why}", path.display()));
+        let file = std::fs::read(path).map_err(|cause| failure(&cause.to_string()))?;
+        Self::parse(&file).ok_or_else(|| {
+            failure("this is no certificate of `holdfast cert issue`; name a file such as n1.pem")
+        })
+    }
+
+    fn parse(file: &[u8]) -> Option<Self> {
+        let (_, pem) = parse_x509_pem(file).ok()?;
+        let certificate = pem.parse_x509().ok().filter(|parsed| !parsed.is_ca())?;
+        let Some(hosts) = certificate.subject_alternative_name().ok()? else {
+            let name = certificate.subject().iter_common_name().next()?;
+            return Some(Self {
+                names: vec![name.as_str().ok()?.to_owned()],
+                is_node: false,
+            });
+        };
+        let names: Option<Vec<String>> = hosts.value.general_names.iter().map(host_name).collect();
+        Some(Self {
+            names: names.filter(|names| !names.is_empty())?,
+            is_node: true,
+        })
+    }
+
+    /// The manual moves earlier certificates to the folder `old`.
+    fn warn_of_dropped_names(&self, folder: &Path) {
+        let [earlier, _] = files(&folder.join("old"), &self.names[0]);
+        let Ok(Self { mut names, .. }) = Self::read(&earlier) else {
+            return;
+        };
+        names.retain(|name| !self.names.contains(name));
+        if !names.is_empty() {
+            let (earlier, names) = (earlier.display(), names.join(", "));
+            output::eprint(format!(
+                "Warning: {earlier} is also valid for {names}, but the new certificate is not. To keep all names, use --like {earlier}"
+            ));
+        }
+    }
+
     /// Checks the names, of which the first one becomes the name of files.
     fn verify(&self) -> Result<(), Failure> {
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || ".-_:*@".contains(c);
-        let is_valid = |name: &&str| {
+        let is_valid = |name: &str| {
             name.starts_with(|c: char| c.is_ascii_alphanumeric() || "*:".contains(c))
                 && name.chars().all(is_allowed)
                 // With a port, the certificate would be valid for no address.
@@ -203,6 +254,18 @@ impl Subject<'_> {
                 "invalid name {invalid:?}; use a host name or an IP address without a port, such as n1.example.com or 10.0.0.1"
             ))),
         }
+    }
+}
+
+fn host_name(name: &GeneralName<'_>) -> Option<String> {
+    match *name {
+        GeneralName::DNSName(host) => Some(host.to_owned()),
+        GeneralName::IPAddress(bytes) => {
+            let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
+            let address = v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from));
+            Some(address.ok()?.to_string())
+        }
+        _ => None,
     }
 }
 
@@ -237,8 +300,11 @@ fn date(time: Timestamp) -> Date {
 }
 
 /// The parameters that all certificates have in common.
-fn params(names: &[&str], common_name: &str, expires: Date) -> Result<CertificateParams, Failure> {
-    let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
+fn params(
+    names: &[String],
+    common_name: &str,
+    expires: Date,
+) -> Result<CertificateParams, Failure> {
     let mut params = CertificateParams::new(names).map_err(Failure::error)?;
     params
         .distinguished_name
@@ -336,9 +402,9 @@ mod tests {
             let file = std::fs::read_to_string(certificate).unwrap();
             expiry(&file).unwrap()
         };
-        let issue = |name, days| {
+        let issue = |name: &str, days| {
             let subject = Subject {
-                names: vec![name],
+                names: vec![name.to_owned()],
                 is_node: true,
             };
             issue(folder.path(), &[subject], days)
