@@ -44,7 +44,7 @@ message! {
         11 => revoked,
     }
     GroupRole { 1 => group, 2 => role, 3 => workflows, 4 => payloads }
-    SignIn { 1 => id, 2 => person, 3 => groups, 4 => began, 5 => expires }
+    SignIn { 1 => id, 2 => person, 3 => groups, 4 => began, 5 => expires, 6 => display_name }
     ChangePeople { _ => change, 6 => request }
 }
 

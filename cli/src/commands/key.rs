@@ -98,15 +98,38 @@ impl Key {
             Self::Create(key) => create(&client, key, globals.output).await,
             Self::List => list(&client, globals.output).await,
             Self::Revoke { name } => {
+                // The revoked key may be that of this client.
+                let known = client.list_api_keys(wire::ListKeysRequest {}).await?;
                 let request = wire::RevokeKeyRequest {
                     name: name.clone(),
                     request_id: Client::request_id(),
                 };
                 client.revoke_api_key(request).await?;
                 output::eprint(format!("Revoked key {name}"));
+                report_keys_made_by(&name, &known.keys);
                 Ok(())
             }
         }
+    }
+}
+
+/// Names the valid keys that a key or a person has created, also through other keys.
+pub(super) fn report_keys_made_by(maker: &str, keys: &[wire::KeyInfo]) {
+    let (mut makers, mut others, mut valid) = (vec![maker], Vec::from_iter(keys), Vec::new());
+    let now = time::to_unix_ms(std::time::SystemTime::now());
+    while let Some(next) = makers.pop() {
+        for key in others.extract_if(.., |key| key.created_by == next && key.name != maker) {
+            makers.push(&key.name);
+            if key.revoked_unix_ms == 0 && !(1..=now).contains(&key.expires_unix_ms) {
+                valid.push(key.name.as_str());
+            }
+        }
+    }
+    if !valid.is_empty() {
+        let valid = valid.join(", ");
+        output::eprint(format!(
+            "These keys come from {maker}, and stay valid until you revoke them: {valid}"
+        ));
     }
 }
 

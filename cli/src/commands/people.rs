@@ -6,7 +6,7 @@ use holdfast::{
 };
 use holdfast_proto::resources::access::{GroupRole, PersonSession};
 
-use super::key::{role_in_words, trimmed};
+use super::key::{report_keys_made_by, role_in_words, trimmed};
 use crate::{
     output::{self, Failure, Format},
     settings::Globals,
@@ -109,7 +109,10 @@ impl People {
             Self::SignOut {
                 person: Some(person),
                 ..
-            } => (format!("Signed out {person}"), Change::SignOut(person)),
+            } => {
+                report_keys_of(&client, &person).await?;
+                (format!("Signed out {person}"), Change::SignOut(person))
+            }
             Self::SignOut { person: None, .. } => (
                 "Signed out all people".to_owned(),
                 Change::SignOutAll(wire::Empty {}),
@@ -123,6 +126,22 @@ impl People {
         output::eprint(done);
         Ok(())
     }
+}
+
+/// The keys that a person has created outlive the sessions.
+async fn report_keys_of(client: &Client, typed: &str) -> Result<(), Failure> {
+    let typed = typed.trim().trim_start_matches("person=");
+    let people = client.list_people(wire::ListPeopleRequest {}).await?;
+    let mut sessions = people.sessions.iter();
+    let found = sessions.find(|session| {
+        [&session.person, session.display_name()]
+            .iter()
+            .any(|name| name.eq_ignore_ascii_case(typed))
+    });
+    let person = found.map_or(typed, |session| &session.person);
+    let known = client.list_api_keys(wire::ListKeysRequest {}).await?;
+    report_keys_made_by(&format!("person={person}"), &known.keys);
+    Ok(())
 }
 
 fn cells(group: &wire::GroupRole) -> [String; 3] {
@@ -149,13 +168,14 @@ async fn list_groups(client: &Client, format: Format) -> Result<(), Failure> {
 
 async fn list_sessions(client: &Client, format: Format) -> Result<(), Failure> {
     let reply = client.list_people(wire::ListPeopleRequest {}).await?;
-    let header = ["PERSON", "GROUPS", "SIGNED IN", "ENDS"];
+    let header = ["PERSON", "GROUPS", "SIGNED IN", "ENDS", "NAME"];
     output::print_resources::<PersonSession, _>(format, &header, &reply.sessions, |session| {
         vec![
             session.person.clone(),
             session.groups.join(", "),
             time::display(session.began_unix_ms),
             time::display(session.expires_unix_ms),
+            session.display_name.as_deref().unwrap_or("-").to_owned(),
         ]
     });
     Ok(())

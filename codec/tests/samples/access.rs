@@ -177,6 +177,7 @@ fn group_role() -> GroupRole {
 
 fn sign_in() -> SignIn {
     SignIn {
+        display_name: None,
         id: KeyHash([7; 32]),
         person: "mia@example.com".into(),
         groups: vec![group_role().group],

@@ -106,10 +106,16 @@ impl PeopleApi {
         let call = Call::new(request);
         let id = <[u8; 32]>::try_from(&call.message.id[..]).map(KeyHash);
         let id = id.map_err(|_| status::invalid("id", "must have 32 bytes"))?;
+        let partition = self.0.partition_of_people().await?;
+        let upgraded = self
+            .0
+            .verify_level(&partition, levels::RELEASE_0_5_0, "names for display need")
+            .await;
         let change = match call.message.session.clone() {
             Some(session) => PeopleChange::SignIn(SignIn {
                 id,
                 person: session.person,
+                display_name: session.display_name.filter(|_| upgraded.is_ok()),
                 groups: session.groups,
                 began: Timestamp(session.began_unix_ms),
                 expires: Timestamp(session.expires_unix_ms),
@@ -180,6 +186,7 @@ fn describe_role(role: GroupRole) -> v1::GroupRole {
 fn describe_session(sign_in: SignIn) -> v1::PersonSession {
     v1::PersonSession {
         person: sign_in.person,
+        display_name: sign_in.display_name,
         groups: sign_in.groups,
         began_unix_ms: sign_in.began.0,
         expires_unix_ms: sign_in.expires.0,

@@ -73,6 +73,7 @@ pub struct SignIn {
 pub struct ProviderInfo {
     label: String,
     /// A browser signs in by opening this. The parameter `return_to` names a page of the console, such as `/waits`.
+    /// With `choose_account`, the provider asks which account to use.
     url: String,
     /// Set if the cluster can be used without signing in.
     problem: Option<String>,
@@ -111,12 +112,22 @@ impl SignIn {
             .map_err(|_| Failure::Unreachable(format!("no answer within {PROVIDER_WAIT_MAX:?}")))?
     }
 
-    async fn begin(&self, api: &Api, return_to: &str) -> Result<Response, Failure> {
+    async fn begin(
+        &self,
+        api: &Api,
+        return_to: &str,
+        parameters: &Parameters,
+    ) -> Result<Response, Failure> {
         let keys = current_keys(api).await?;
         api.partition_of_people().await?;
         let provider = self.ask(Box::pin(Provider::discover(self))).await?;
         let attempt = Attempt::new(return_to, api.access.keyring.now());
-        let mut response = redirect(&provider.authorization_url(&attempt));
+        let mut url = provider.authorization_url(&attempt);
+        if parameters.contains_key("choose_account") {
+            url.query_pairs_mut()
+                .append_pair("prompt", provider.prompt_for_account());
+        }
+        let mut response = redirect(&url);
         attempt.store(&keys.node_secret, &self.address(), &mut response);
         Ok(response)
     }
@@ -146,6 +157,7 @@ impl SignIn {
         let lifetime = Millis(millis(self.settings.session));
         let stored = v1::PersonSession {
             person: identity.name.clone(),
+            display_name: identity.display_name.clone(),
             groups: identity.groups_with_role(&keys.people)?,
             began_unix_ms: now.0,
             expires_unix_ms: now.after(lifetime).0,
@@ -235,7 +247,7 @@ async fn begin(
     {
         return Ok(redirect(&sign_in.url(return_to)));
     }
-    let begun = sign_in.begin(&http.api, return_to).await;
+    let begun = sign_in.begin(&http.api, return_to, &parameters).await;
     Ok(begun.unwrap_or_else(|failure| sign_in.fail(&failure, return_to)))
 }
 

@@ -117,6 +117,8 @@ impl From<v1::GroupRole> for GroupRole {
 #[derive(Debug, Serialize, ToSchema)]
 pub struct PersonSession {
     person: String,
+    /// What people know this person by, if `person` is no e-mail address. It is not verified.
+    display_name: Option<String>,
     /// Those groups of the person that had a role when the session began.
     groups: Vec<String>,
     #[schema(format = DateTime)]
@@ -129,6 +131,7 @@ impl From<v1::PersonSession> for PersonSession {
     fn from(session: v1::PersonSession) -> Self {
         Self {
             person: session.person,
+            display_name: session.display_name,
             groups: session.groups,
             began: format::time(session.began_unix_ms),
             expires: format::time(session.expires_unix_ms),

@@ -40,6 +40,8 @@ pub struct SignIn {
     /// A random value, which takes the place of the hash of a key in signed tokens.
     pub id: KeyHash,
     pub person: String,
+    /// Such as an e-mail address, if `person` is an ID. Nodes propose it from level `RELEASE_0_5_0` on.
+    pub display_name: Option<String>,
     /// Those groups of the person that had a role at the beginning.
     pub groups: Vec<String>,
     pub began: Timestamp,
@@ -159,8 +161,14 @@ impl People {
     /// A misspelled name is refused, because the person would stay signed in.
     fn end_sessions(&mut self, person: &str) -> Result<(), Rejected> {
         let before = self.sign_ins.len();
+        let is_named = |name: &String| name.eq_ignore_ascii_case(person);
+        let named = self.sign_ins.iter().filter(|sign_in| {
+            is_named(&sign_in.person) || sign_in.display_name.as_ref().is_some_and(is_named)
+        });
+        // Another session of the same person may have an earlier address, or none.
+        let people: Vec<String> = named.map(|sign_in| sign_in.person.clone()).collect();
         self.sign_ins
-            .retain(|sign_in| !sign_in.person.eq_ignore_ascii_case(person));
+            .retain(|sign_in| !people.contains(&sign_in.person));
         if self.sign_ins.len() == before {
             return Err(Rejected::Invalid(format!(
                 "{person} is not signed in; see `holdfast people list`"

@@ -15,6 +15,7 @@ fn sign_in(number: usize, person: &str) -> PeopleChange {
     let mut id = [0; 32];
     id[..8].copy_from_slice(&(number as u64).to_be_bytes());
     PeopleChange::SignIn(SignIn {
+        display_name: None,
         id: KeyHash(id),
         person: person.to_owned(),
         groups: Vec::new(),

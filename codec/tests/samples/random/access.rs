@@ -72,6 +72,7 @@ impl Choices {
 
     fn sign_in(&mut self) -> SignIn {
         SignIn {
+            display_name: self.maybe(|choices| choices.name().to_string()),
             id: KeyHash(self.secret()),
             person: self.text(),
             groups: self.list(Self::text),

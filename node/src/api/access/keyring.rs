@@ -294,6 +294,15 @@ impl Keyring {
         known.list.as_ref()?.of_people.get(&key.hash).cloned()
     }
 
+    pub(super) fn display_name(&self, key: &ApiKey) -> Option<String> {
+        let known = self.known.borrow();
+        let mut sign_ins = known.list.as_ref()?.keys.as_ref()?.people.sign_ins.iter();
+        sign_ins
+            .find(|sign_in| sign_in.id == key.hash)?
+            .display_name
+            .clone()
+    }
+
     fn verified(&self, key: &Arc<ApiKey>) -> Result<Arc<ApiKey>, Status> {
         if key.revoked.is_some() {
             return Err(refusals::revoked_key(&key.name));

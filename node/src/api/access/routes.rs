@@ -63,6 +63,8 @@ pub struct Session {
     key: String,
     /// The person who has signed in through the identity provider.
     person: Option<String>,
+    /// What people know this person by, if `person` is no e-mail address. It is not verified.
+    display_name: Option<String>,
     /// The strongest role comes first. For a run, the first one that has its workflow applies.
     grants: Vec<SessionGrant>,
     role: Role,
@@ -94,6 +96,7 @@ impl Http {
             token: token.to_owned(),
             key: key.name.to_string(),
             person: person::named_by(&key.name).map(str::to_owned),
+            display_name: self.api.access.keyring.display_name(key),
             grants: grants.collect(),
             role: role_to_wire(key.role).into(),
             payloads: key.sees_payloads(),

@@ -13,6 +13,8 @@ const NAME_BYTES_MAX: usize = ANSWERED_BY_BYTES_MAX - person::PREFIX.len();
 
 pub struct Identity {
     pub name: String,
+    /// Set if the name is no e-mail address. It is not verified, so it grants nothing.
+    pub display_name: Option<String>,
     groups: BTreeSet<String>,
 }
 
@@ -46,7 +48,13 @@ impl Identity {
                 claim: claim.clone(),
             });
         }
-        Ok(Self { name, groups })
+        let display_name =
+            display_name(sources).filter(|shown| *shown != name && !name.contains('@'));
+        Ok(Self {
+            name,
+            display_name,
+            groups,
+        })
     }
 
     /// Only these are stored, because a person may have hundreds of groups.
@@ -62,6 +70,16 @@ impl Identity {
         }
         Ok(with_role)
     }
+}
+
+fn display_name(sources: &[&Value]) -> Option<String> {
+    let claims = ["email", "preferred_username", "upn", "name"].into_iter();
+    let mut names = claims.flat_map(|claim| {
+        sources
+            .iter()
+            .filter_map(move |source| source[claim].as_str())
+    });
+    names.find(|name| is_usable(name)).map(str::to_owned)
 }
 
 /// A name with invisible parts would look like that of another person, and an admin could not type it to end its sessions.

@@ -36,6 +36,14 @@ pub enum Failure {
         "the answer of the identity provider cannot be used ({0}); check sign_in.issuer and the provider"
     )]
     Unusable(String),
+    #[error(
+        "a firewall, a proxy or the identity provider blocks this node ({0}); an operator has to allow its requests"
+    )]
+    Blocked(String),
+    #[error(
+        "{missing}. The userinfo of the provider may have this, but the node cannot read it ({why})"
+    )]
+    Userinfo { missing: String, why: String },
     #[error("the identity provider has refused the sign-in ({0}); try again, or ask its admin")]
     Refused(String),
     #[error(
@@ -81,6 +89,14 @@ pub enum Failure {
 }
 
 impl Failure {
+    /// What has happened to a request, without the advice.
+    pub fn into_cause(self) -> String {
+        if let Self::Unreachable(cause) | Self::Unusable(cause) | Self::Blocked(cause) = self {
+            return cause;
+        }
+        self.to_string()
+    }
+
     /// Logs the cause, and passes it to the console.
     pub fn report(&self, address: &PublicAddress, response: &mut Response) {
         static LOG: ProblemLog = ProblemLog::new();

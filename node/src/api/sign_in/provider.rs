@@ -3,10 +3,12 @@
 //! Each sign-in reads the metadata, the public keys and the client secret again. People sign in rarely, and so all of
 //! them can be replaced at any time.
 
+use std::time::Duration;
+
 use oauth2::{
-    AuthType, AuthUrl, AuthorizationCode, ClientId, ClientSecret, CsrfToken, ExtraTokenFields,
-    PkceCodeChallenge, RedirectUrl, RequestTokenError, Scope, StandardRevocableToken,
-    StandardTokenResponse, TokenResponse, TokenUrl,
+    AccessToken, AuthType, AuthUrl, AuthorizationCode, ClientId, ClientSecret, CsrfToken,
+    PkceCodeChallenge, RedirectUrl, RefreshToken, RequestTokenError, Scope, StandardRevocableToken,
+    TokenResponse, TokenUrl,
     basic::{
         BasicErrorResponse, BasicRevocationErrorResponse, BasicTokenIntrospectionResponse,
         BasicTokenType,
@@ -23,14 +25,40 @@ use super::{
 };
 use crate::settings::sign_in::{SignInSettings, Url};
 
+/// Shorter than the wait for the whole sign-in, so that its error says why the userinfo was needed.
+const USERINFO_WAIT_MAX: Duration = Duration::from_secs(7);
+
+/// Only the fields that are used. Providers write the others in several ways, such as `expires_in` as a string.
 #[derive(Debug, Serialize, Deserialize)]
-struct WithIdToken {
+struct Tokens {
+    access_token: AccessToken,
     id_token: String,
 }
 
-impl ExtraTokenFields for WithIdToken {}
+impl TokenResponse for Tokens {
+    type TokenType = BasicTokenType;
 
-type Tokens = StandardTokenResponse<WithIdToken, BasicTokenType>;
+    fn access_token(&self) -> &AccessToken {
+        &self.access_token
+    }
+
+    fn token_type(&self) -> &BasicTokenType {
+        &BasicTokenType::Bearer
+    }
+
+    fn expires_in(&self) -> Option<Duration> {
+        None
+    }
+
+    fn refresh_token(&self) -> Option<&RefreshToken> {
+        None
+    }
+
+    fn scopes(&self) -> Option<&Vec<Scope>> {
+        None
+    }
+}
+
 type Client = oauth2::Client<
     BasicErrorResponse,
     Tokens,
@@ -48,6 +76,7 @@ struct Metadata {
     userinfo_endpoint: Option<String>,
     #[serde(default)]
     token_endpoint_auth_methods_supported: Vec<String>,
+    prompt_values_supported: Option<Vec<String>>,
 }
 
 pub struct Provider {
@@ -95,6 +124,14 @@ impl Provider {
         url
     }
 
+    /// The `prompt` with which the provider asks for an account, although the browser is signed in there.
+    pub fn prompt_for_account(&self) -> &'static str {
+        match &self.metadata.prompt_values_supported {
+            Some(prompts) if !prompts.iter().any(|prompt| prompt == "select_account") => "login",
+            Some(_) | None => "select_account",
+        }
+    }
+
     /// Finds out who has signed in. `answer` has the parameters with which the provider has sent the browser back.
     pub async fn identify(
         &self,
@@ -108,13 +145,21 @@ impl Provider {
             client_id: &self.settings.client_id,
             nonce: &attempt.nonce,
         };
-        let claims = id_token::verify(&tokens.extra_fields().id_token, &keys, &expected)?;
+        let claims = id_token::verify(&tokens.id_token, &keys, &expected)?;
         let identity = Identity::read(&[&claims], &self.settings);
         let userinfo = self.metadata.userinfo_endpoint.as_ref();
-        let Some(url) = userinfo.filter(|_| identity.is_err()) else {
+        let (Some(url), Err(missing)) = (userinfo, &identity) else {
             return identity;
         };
-        let further: Value = self.transport.get(url, Some(tokens.access_token())).await?;
+        let failed = |why: String| Failure::Userinfo {
+            missing: missing.to_string(),
+            why,
+        };
+        let asking = self.transport.get(url, Some(tokens.access_token()));
+        let further: Value = tokio::time::timeout(USERINFO_WAIT_MAX, asking)
+            .await
+            .map_err(|_| failed(format!("{url}: no answer")))?
+            .map_err(|failure| failed(failure.into_cause()))?;
         if further["sub"] != claims["sub"] {
             return Err(Failure::Unusable(
                 "its userinfo is about another person".to_owned(),

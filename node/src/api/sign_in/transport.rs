@@ -2,14 +2,14 @@
 
 use std::{
     error::Error,
-    iter,
+    io, iter,
     path::{Path, PathBuf},
     sync::OnceLock,
 };
 
 use axum::{
     body::{Body, to_bytes},
-    http::{Request, header},
+    http::{Request, StatusCode, header},
 };
 use futures::future::BoxFuture;
 use hyper_rustls::HttpsConnectorBuilder;
@@ -20,8 +20,9 @@ use hyper_util::{
     },
     rt::TokioExecutor,
 };
-use oauth2::{AccessToken, AsyncHttpClient, HttpRequest, HttpResponse};
+use oauth2::{AccessToken, AsyncHttpClient, HttpRequest, HttpResponse, basic::BasicErrorResponse};
 use serde::de::DeserializeOwned;
+use tokio_rustls::rustls;
 
 use holdfast_proto::tls::{ClientTls, TlsError};
 
@@ -75,11 +76,21 @@ impl Transport {
         let (head, body) = response
             .map_err(|error| no_answer(&url, &error))?
             .into_parts();
-        if head.status.is_server_error() {
+        if head.status.is_server_error() || head.status == StatusCode::TOO_MANY_REQUESTS {
             return Err(Failure::Unreachable(format!("{url}: {}", head.status)));
         }
         let body = to_bytes(Body::new(body), RESPONSE_BYTES_MAX).await;
         let body = body.map_err(|error| no_answer(&url, &error))?;
+        if !head.status.is_success() && serde_json::from_slice::<BasicErrorResponse>(&body).is_err()
+        {
+            let answer = format!("{url}: {}", head.status);
+            return Err(match head.status {
+                StatusCode::FORBIDDEN | StatusCode::PROXY_AUTHENTICATION_REQUIRED => {
+                    Failure::Blocked(answer)
+                }
+                _ => Failure::Unusable(answer),
+            });
+        }
         Ok(HttpResponse::from_parts(head, body.to_vec()))
     }
 
@@ -145,6 +156,20 @@ fn trust(ca: Option<&Path>) -> Result<ClientTls, TlsError> {
 }
 
 fn no_answer(url: &str, error: &(dyn Error + 'static)) -> Failure {
-    let causes = iter::successors(Some(error), |&error| error.source());
-    Failure::Unreachable(format!("{url}: {}", causes.last().unwrap_or(error)))
+    // `source` skips the error that an `io::Error` wraps.
+    let causes = iter::successors(Some(error), |&error| {
+        match error.downcast_ref::<io::Error>() {
+            Some(error) => error
+                .get_ref()
+                .map(|wrapped| wrapped as &(dyn Error + 'static)),
+            None => error.source(),
+        }
+    });
+    let cause = causes.last().unwrap_or(error);
+    if let Some(rustls::Error::InvalidCertificate(why)) = cause.downcast_ref() {
+        return Failure::Settings(format!(
+            "this node does not accept the certificate of {url} ({why}); the CA of a company belongs in sign_in.ca"
+        ));
+    }
+    Failure::Unreachable(format!("{url}: {cause}"))
 }

@@ -333,3 +333,53 @@ fn incomplete_or_unsafe_settings_prevent_a_start_and_a_misplaced_secret_is_not_s
         "{misplaced}"
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_firewall_and_an_unknown_ca_are_named_as_the_cause() {
+    let company = Company::new().await;
+    for path in ["/token", "/keys", "/userinfo"] {
+        company.provider.behaviour().blocked = path;
+        company
+            .assert_refused(json!({ "groups": null }), &format!("{path}: 403 Forbidden"))
+            .await;
+    }
+    company
+        .assert_refused(json!({ "groups": null }), "none in the claim groups")
+        .await;
+    company.sign_in(json!({})).await;
+
+    let other = rcgen::generate_simple_self_signed(["other".to_owned()]).unwrap();
+    fs::write(
+        company.provider.folder.path().join("ca.pem"),
+        other.cert.pem(),
+    )
+    .unwrap();
+    company
+        .assert_failed(&company.begin("").await, "belongs in sign_in.ca")
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_person_with_an_opaque_id_is_shown_and_signed_out_by_their_address() {
+    let company = Company::without_keys(|node| node.set("sign_in.name_claim", "oid")).await;
+    company.protect().await;
+    let earlier = company
+        .sign_in(json!({ "oid": "7f3a", "email": null }))
+        .await;
+    let token = company.sign_in(json!({ "oid": "7f3a" })).await;
+    let people = company.read(&admin(), "/people").await;
+    assert_eq!(people["sessions"][1]["display_name"], "zoë@example.com");
+    company
+        .call(
+            0,
+            &admin(),
+            "POST /people/sign-out",
+            json!({ "person": "Zoë@example.com" }),
+        )
+        .await;
+    company.wait_for(&token, "/runs", 401).await;
+    company.wait_for(&earlier, "/runs", 401).await;
+
+    let choosing = company.come_back("/api/sign-in?choose_account", "").await;
+    assert!(header(&choosing, "location").contains("prompt=select_account"));
+}

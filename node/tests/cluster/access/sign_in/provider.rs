@@ -62,6 +62,8 @@ pub struct Behaviour {
     pub wants_secret_in_body: bool,
     /// If it is set, requests are counted here and never answered.
     pub hanging: Option<usize>,
+    /// A firewall answers instead of the provider at this path.
+    pub blocked: &'static str,
     /// The PKCE challenge and the claims for each code.
     codes: HashMap<String, (String, Value)>,
 }
@@ -93,6 +95,7 @@ impl Provider {
             userinfo: json!({ "sub": "17" }),
             wants_secret_in_body: false,
             hanging: None,
+            blocked: "",
             codes: HashMap::new(),
         }));
         let router = Router::new()
@@ -212,6 +215,9 @@ async fn answer(
     if hangs {
         std::future::pending::<()>().await;
     }
+    if behaviour.lock().blocked == uri.path() {
+        return Err((StatusCode::FORBIDDEN, Json(json!("Access denied"))));
+    }
     let answer = behaviour.lock().answer(uri.path(), &headers, &body);
     let refusal =
         |error: &str| json!({ "error": error, "error_description": format!("not with {SECRET}") });
@@ -251,7 +257,9 @@ impl Behaviour {
                     encode(sha256(&[request["code_verifier"].as_bytes()]))
                 );
                 let token = self.sign(&claims);
-                Ok(json!({ "access_token": "access", "token_type": "Bearer", "id_token": token }))
+                Ok(
+                    json!({ "access_token": "access", "token_type": "Bearer", "expires_in": "3599", "id_token": token }),
+                )
             }
             _ => Err("invalid_client"),
         }
