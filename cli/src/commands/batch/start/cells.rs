@@ -147,7 +147,7 @@ impl Converter {
 
     /// Returns a cell as JSON. An error continues a sentence that begins with the cell.
     pub(super) fn convert(&self, cell: &str) -> Result<String, String> {
-        if matches!(self.cell_type, CellType::Text | CellType::Decimal) {
+        if self.is_text() || (self.cell_type == CellType::Decimal && !numbers::is_number(cell)) {
             verify_intact(cell)?;
         }
         let value = self.json(cell)?;
@@ -177,7 +177,10 @@ impl Converter {
             CellType::Seconds => formats::seconds(cell, self.decimal),
             CellType::Uuid => formats::uuid(cell).map(|uuid| text(&uuid)),
             CellType::Json => match json::value(cell) {
-                Ok(value) => Ok(without_white_space(value.get())),
+                Ok(value) => Ok(written_json::with_integers(
+                    &without_white_space(value.get()),
+                    &self.shape,
+                )),
                 Err(why) => Err(format!("has to be JSON, such as [\"a\",\"b\"], but {why}")),
             },
         }
@@ -234,7 +237,7 @@ pub(super) fn verify_intact(cell: &str) -> Result<(), String> {
     let why = if FORMULA_ERRORS.contains(&cell) {
         "is the error of a formula; correct it in the spreadsheet"
     } else if numbers::is_rounded(cell) {
-        "is a number that a spreadsheet has rounded; format the column as text, and enter it again"
+        numbers::ROUNDED
     } else if cell.contains(char::REPLACEMENT_CHARACTER) {
         "has lost a character in a wrong encoding; enter it again"
     } else {

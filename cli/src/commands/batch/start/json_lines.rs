@@ -1,4 +1,4 @@
-//! Builds a run from each line of a file of JSON Lines, whose values stay exactly as they are written.
+//! Builds a run from each line of a file of JSON Lines, whose values keep their types and digits.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -17,6 +17,7 @@ use super::{
     cells::CellType,
     numbers::is_digits,
     plan::{self, Plan, Refusal, Row, quoted},
+    written_json,
 };
 use crate::json::without_white_space;
 
@@ -109,7 +110,7 @@ fn row(line: usize, content: &str, layout: &Layout, shape: &Shape) -> Result<Row
     let tenant = object.tenant(layout).map_err(refused)?;
     Ok(Row {
         line,
-        input: without_white_space(&input),
+        input: written_json::with_integers(&without_white_space(&input), shape),
         id,
         attributes,
         tenant,

@@ -3,6 +3,8 @@
 /// Separators of thousands that are never a decimal mark.
 const GROUP_MARKS: [char; 6] = [' ', '\u{a0}', '\u{202f}', '\u{2009}', '\'', '’'];
 
+pub(super) const ROUNDED: &str =
+    "is a number that a spreadsheet has rounded; format the column as text, and enter it again";
 const NOT_A_NUMBER: &str = "is not a number; write only its digits, without a unit, such as 1234.5";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -43,6 +45,7 @@ pub(super) fn number(cell: &str, mark: Option<DecimalMark>) -> Result<String, St
         read(cell, DecimalMark::Comma),
     );
     match (mark, point, comma) {
+(_, None, None) if looks_negative(cell) => Err("is not a number; if it is negative, write only a minus and its digits, such as -1234.5".to_owned()),
         (_, None, None) => Err(NOT_A_NUMBER.to_owned()),
         (Some(DecimalMark::Point), Some(number), _)
         | (Some(DecimalMark::Comma), _, Some(number))
@@ -61,6 +64,7 @@ pub(super) fn number(cell: &str, mark: Option<DecimalMark>) -> Result<String, St
 /// As [`number`], for a whole number. Zeros behind the decimal mark are dropped.
 pub(super) fn integer(cell: &str, mark: Option<DecimalMark>) -> Result<String, String> {
     let number = number(cell, mark)?;
+    let number = without_exponent(&number).unwrap_or(number);
     if number.contains('e') {
         return Err(
             "may have lost digits; format the column as a number without an exponent".to_owned(),
@@ -76,12 +80,34 @@ pub(super) fn integer(cell: &str, mark: Option<DecimalMark>) -> Result<String, S
 /// As [`number`], for a type that takes the digits as a string. A plain number stays as it is written.
 pub(super) fn decimal(cell: &str, mark: Option<DecimalMark>) -> Result<String, String> {
     let number = number(cell, mark)?;
+    let number = without_exponent(&number).unwrap_or(number);
+    if is_rounded(cell) && number.contains('e') {
+        return Err(ROUNDED.to_owned());
+    }
     let has_only_more_zeros = cell.strip_suffix(&number).is_some_and(is_digits);
     Ok(if has_only_more_zeros {
         cell.to_owned()
     } else {
         number
     })
+}
+
+/// Accountants write `(5.25)`, `5.25-` and `5.25 CR`.
+fn looks_negative(cell: &str) -> bool {
+    let has_sign =
+        cell.contains(['(', '-', '−', '–']) || cell.ends_with("CR") || cell.ends_with("DR");
+    has_sign && cell.contains(|character: char| character.is_ascii_digit())
+}
+
+/// Turns `1.990e1` into `19.90`. `None` unless all digits before the decimal point are written.
+fn without_exponent(number: &str) -> Option<String> {
+    let (mantissa, exponent) = number.split_once('e')?;
+    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    let (moved, fraction) = fraction.split_at_checked(exponent.parse().ok()?)?;
+    read(
+        format!("{whole}{moved}.{fraction}").trim_end_matches('.'),
+        DecimalMark::Point,
+    )
 }
 
 /// Whether a cell is another number with each decimal mark, such as `1.300`.
@@ -182,7 +208,7 @@ mod tests {
     #[test]
     fn anything_else_is_not_a_number() {
         for cell in [
-            "12 €", "5%", "(5)", "1,23,4", "1 2", "NaN", "-", "1.", "e5", "1.2.3",
+            "12 €", "5%", "1,23,4", "1 2", "NaN", "-", "1.", "e5", "1.2.3",
         ] {
             assert_eq!(number(cell, None), Err(NOT_A_NUMBER.to_owned()), "{cell}");
         }

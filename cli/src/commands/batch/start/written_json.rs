@@ -34,6 +34,35 @@ pub(super) fn verify(json: &str, shape: &Shape, mark: Option<DecimalMark>) -> Re
     verify_scalar(json, shape, mark).map_err(|why| format!("{} {why}", shortened(json)))
 }
 
+/// Turns `3.0` into `3` where only an integer fits. pandas writes all numbers of a column with gaps in this way.
+pub(super) fn with_integers(json: &str, shape: &Shape) -> String {
+    let mut parts: Vec<(&str, &Shape)> = Vec::new();
+    if let Ok(fields) = serde_json::from_str::<BTreeMap<String, &RawValue>>(json) {
+        let known = fields
+            .into_iter()
+            .filter_map(|(name, field)| Some((field.get(), shape.properties.get(&name)?)));
+        parts.extend(known);
+    } else if let (Ok(items), Some(shape)) = (
+        serde_json::from_str::<Vec<&RawValue>>(json),
+        shape.items.as_deref(),
+    ) {
+        parts.extend(items.into_iter().map(|item| (item.get(), shape)));
+    } else if shape.kinds.contains(&Kind::Integer) && !shape.kinds.contains(&Kind::Number) {
+        return numbers::integer(json, Some(DecimalMark::Point))
+            .unwrap_or_else(|_| json.to_owned());
+    }
+    // The parts are slices of `json`, so all other bytes and the order of the fields stay.
+    parts.sort_by_key(|(part, _)| part.as_ptr());
+    let (mut written, mut end) = (String::new(), 0);
+    for (part, shape) in parts {
+        let start = part.as_ptr().addr() - json.as_ptr().addr();
+        written += &json[end..start];
+        written += &with_integers(part, shape);
+        end = start + part.len();
+    }
+    written + &json[end..]
+}
+
 /// A shape that only misses the required fields of this one.
 pub(super) fn required_fields(shape: &Shape) -> Shape {
     let properties = shape.properties.iter();
