@@ -234,7 +234,9 @@ pub fn prompt(question: impl Display) {
 }
 
 /// Escapes control characters in a text from a program or a node, so that it cannot break a line or control the terminal.
+/// The details of a failure are left out.
 pub fn escaped(text: &str) -> String {
+    let text = holdfast_proto::details::for_people(text);
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
         if c.is_control() || is_line_or_direction_mark(c) {

@@ -268,6 +268,9 @@ pub enum StepError {
     /// Created by the SDK alone: the step has succeeded, but its output cannot be recorded.
     #[doc(hidden)]
     Unrecorded(Unrecorded),
+    /// Created by the SDK alone: only a person can decide whether the step has to run.
+    #[doc(hidden)]
+    Unsure(String),
 }
 
 /// An output that cannot be written as JSON, or would lose information.
@@ -337,6 +340,7 @@ impl Display for StepError {
         f.write_str(match self {
             Self::Retryable { message, .. }
             | Self::Terminal { message, .. }
+            | Self::Unsure(message)
             | Self::Throttled { message, .. } => message,
             Self::NotYet { .. } => "not yet",
             Self::Stopped => "the attempt was stopped",

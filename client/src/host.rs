@@ -46,6 +46,7 @@ use crate::{
     notice,
     testing::TestCluster,
     time::millis,
+    worker::memory::FREE_IN_GUEST_BYTES,
 };
 use error::{Answer, CallError, Kind, answer};
 use pipe::Pipe;
@@ -107,6 +108,9 @@ enum Call {
     Connect(Connect),
     Serve(worker::Spec),
     Leave {},
+    Heap {
+        free_bytes: u64,
+    },
     /// The guest does not wait for the answer to this call any more.
     Abandon {
         id: u64,
@@ -261,6 +265,10 @@ impl Host {
             Call::Serve(spec) => self.serve(spec).await,
             Call::Leave {} => {
                 self.leaving.cancel();
+                answer(())
+            }
+            Call::Heap { free_bytes } => {
+                FREE_IN_GUEST_BYTES.store(free_bytes, std::sync::atomic::Ordering::Relaxed);
                 answer(())
             }
             Call::Abandon { id } => {

@@ -85,7 +85,10 @@ fn print_in_test(line: &str) {
 
 fn one_line(text: &str) -> String {
     let printable = |c: char| if c.is_control() { ' ' } else { c };
-    text.chars().map(printable).collect()
+    holdfast_proto::details::for_people(text)
+        .chars()
+        .map(printable)
+        .collect()
 }
 
 pub(crate) fn connected(address: &str, forwarded_by: Option<u64>, worker: &v1::Hello) {
@@ -315,17 +318,39 @@ pub(crate) fn advance_sent(advance: &v1::Advance) {
     }
     if let Some(panic) = &advance.panicked {
         let error = &panic.message;
-        if has_subscriber() {
+        if advance.has_had_effect {
+            quarantined(run, error);
+        } else if has_subscriber() {
             tracing::error!(
                 run,
                 error,
                 "run failed; quarantined after 3 failures in a row"
             );
         } else {
-            print(format_args!(
-                "run {run} failed, and is quarantined after 3 failures in a row: {error}"
-            ));
+            print_at(
+                Level::ERROR,
+                format_args!(
+                    "run {run} failed, and is quarantined after 3 failures in a row: {error}"
+                ),
+            );
         }
+    }
+}
+
+/// Announces something on which a person has to act.
+pub(crate) fn error(text: &str) {
+    if has_subscriber() {
+        tracing::error!("{text}");
+    } else {
+        print_at(Level::ERROR, format_args!("{text}"));
+    }
+}
+
+pub(crate) fn paused(run: &str, reason: &str) {
+    if has_subscriber() {
+        tracing::error!(run, reason, "run paused");
+    } else {
+        print_at(Level::ERROR, format_args!("run {run} is paused: {reason}"));
     }
 }
 
@@ -334,7 +359,10 @@ pub(crate) fn quarantined(run: &str, reason: &str) {
     if has_subscriber() {
         tracing::error!(run, reason, "run quarantined");
     } else {
-        print(format_args!("run {run} is quarantined: {reason}"));
+        print_at(
+            Level::ERROR,
+            format_args!("run {run} is quarantined: {reason}"),
+        );
     }
 }
 

@@ -215,6 +215,7 @@ impl Outcome {
                 name: self.request,
                 request_id: self.request_id,
                 input: bytes_of(self.input),
+                traceparent: String::new(),
             }),
             "fired" => Kind::Fired(v1::Empty {}),
             "timed_out" => Kind::TimedOut(v1::Empty {}),

@@ -40,7 +40,7 @@ message! {
     StoredState { 1 => revision, 2 => parts }
     Sweep { 1 => workflow, 2 => version, 3 => after }
     NamedKey { 1 => name, 2 => round }
-    OutgoingRequest { 1 => sender, 2 => spec, 3 => input, 4 => source, 5 => undo_attempt, 6 => withdraw_at, 7 => tenant }
+    OutgoingRequest { 1 => sender, 2 => spec, 3 => input, 4 => source, 5 => undo_attempt, 6 => withdraw_at, 7 => tenant, 8 => parent }
 }
 
 message! {

@@ -7,10 +7,7 @@ mod named;
 mod queues;
 mod schedules;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 
 use holdfast_raft::{Freshness, Groups, NodeId, Progress, Verdict};
 use holdfast_scheduler::{
@@ -21,7 +18,6 @@ use holdfast_scheduler::{
     views::{self, LimitView, MissingWorkflow},
 };
 use metrics::{counter, gauge};
-use parking_lot::Mutex;
 
 pub(crate) use self::named::NAMED_GAUGES;
 use self::named::{Labels, NamedGauges};
@@ -313,7 +309,7 @@ async fn update_limits(api: &Api, partition: &Partition, labels: &NamedGauges) {
             for limit in limits {
                 let closed_until = limit.limit.closed_until;
                 let is_closed = closed_until.is_some_and(|until| now < until);
-                let activity = limit.waiting as u64 + u64::from(is_closed);
+                let activity = limit.waiting + u64::from(is_closed);
                 let label = gauge_label("limit", limit_family(&limit.name), activity);
                 *waiting.entry(label.clone()).or_default() += limit.waiting as f64;
                 *closed.entry(label).or_default() += f64::from(u8::from(is_closed));

@@ -25,6 +25,7 @@ impl EarlierTerm {
 }
 
 /// The process ID of a worker without a stream.
+#[cfg(not(holdfast_sim))]
 pub(crate) fn process_id(unique: &str, lease_ms: u64) -> String {
     format!("{unique}{LEASE_MARK}{lease_ms}")
 }

@@ -44,7 +44,7 @@ pub(crate) async fn follow(
     events: Arc<Events>,
     mut stop: watch::Receiver<bool>,
 ) {
-    let Some(spans) = Spans::from_env("holdfast") else {
+    let Some(spans) = Spans::from_env("holdfast", |problem| tracing::error!("{problem}")) else {
         return;
     };
     let mut readers: BTreeMap<u32, LeaderEvents> = BTreeMap::new();
@@ -117,6 +117,7 @@ fn ended_run<R: ReadRows + ?Sized>(
     let origin = TraceOrigin {
         generation: generation.0,
         parent: run.parent.map(|parent| SpanContext::from_bytes(parent.0)),
+        is_in_handler: false,
     };
     let span = RunSpan {
         run: id.to_string(),

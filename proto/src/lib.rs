@@ -41,6 +41,7 @@ pub mod api_key;
 pub mod blanks;
 pub mod codes;
 pub mod collected;
+pub mod details;
 pub mod error_texts;
 pub mod flag;
 pub mod folder;

@@ -8,6 +8,7 @@ pub mod cluster;
 pub mod cluster_warnings;
 pub mod dead_letters;
 pub mod entities;
+mod failure;
 pub mod format;
 pub mod journal;
 pub mod limits;

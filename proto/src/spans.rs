@@ -3,7 +3,11 @@
 //! Spans never contain inputs, outputs or error texts. If the span that started a run is not
 //! sampled, the run sends no spans.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::{
+    fmt::Display,
+    sync::atomic::{AtomicBool, Ordering},
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
 
 use opentelemetry::{
     InstrumentationScope, KeyValue,
@@ -12,6 +16,7 @@ use opentelemetry::{
 use opentelemetry_otlp::SpanExporter;
 use opentelemetry_sdk::{
     Resource,
+    error::OTelSdkResult,
     trace::{BatchConfig, BatchSpanProcessor, SpanData, SpanEvents, SpanLinks, SpanProcessor},
 };
 
@@ -55,16 +60,18 @@ pub struct RunSpan {
 pub struct Spans(BatchSpanProcessor);
 
 impl Spans {
-    /// Returns nothing if no collector is configured. If the configuration is invalid, it also logs
-    /// an error. It must be called on a Tokio runtime. The service is named `service` unless the
+    /// Returns nothing if no collector is configured. If the configuration is invalid, it also calls
+    /// `report`, as it does when exports begin to fail.
+    ///
+    /// It must be called on a Tokio runtime. The service is named `service` unless the
     /// environment has another name.
-    pub fn from_env(service: &str) -> Option<Self> {
+    pub fn from_env(service: &str, report: fn(&str)) -> Option<Self> {
         let is_set = |name: &&str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
         ENDPOINT_VARIABLES.iter().find(|name| is_set(name))?;
         let exporter = match SpanExporter::builder().with_tonic().build() {
             Ok(exporter) => exporter,
             Err(cause) => {
-                tracing::error!(%cause, "cannot send traces; check the OTEL_EXPORTER_OTLP_ variables (only OTLP over gRPC is supported)");
+                report(&problem(&cause));
                 return None;
             }
         };
@@ -76,6 +83,11 @@ impl Spans {
         if !is_set(&SERVICE_NAME_VARIABLE) && !has_service_name {
             resource = resource.with_service_name(service.to_owned());
         }
+        let exporter = ReportingExporter {
+            exporter,
+            report,
+            is_failing: AtomicBool::new(false),
+        };
         let mut processor = BatchSpanProcessor::new(exporter, BatchConfig::default());
         processor.set_resource(&resource.build());
         Some(Self(processor))
@@ -98,7 +110,7 @@ impl Spans {
         self.send(Span {
             trace: attempt.trace,
             id: attempt.trace.attempt_span(attempt.grant.fence),
-            parent: attempt.trace.run_span,
+            parent: attempt.trace.enclosing_span,
             name: attempt.step,
             began: attempt.began,
             ended: SystemTime::now(),
@@ -172,6 +184,39 @@ impl Spans {
             tracing::warn!(%cause, "the last spans could not be sent");
         }
     }
+}
+
+/// The library reports its errors only to `tracing`, which Python and TypeScript programs do not see.
+#[derive(Debug)]
+struct ReportingExporter {
+    exporter: SpanExporter,
+    report: fn(&str),
+    is_failing: AtomicBool,
+}
+
+impl opentelemetry_sdk::trace::SpanExporter for ReportingExporter {
+    async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
+        let result = self.exporter.export(batch).await;
+        let was_failing = self.is_failing.swap(result.is_err(), Ordering::Relaxed);
+        if let (Err(cause), false) = (&result, was_failing) {
+            (self.report)(&problem(cause));
+        }
+        result
+    }
+
+    fn shutdown_with_timeout(&self, timeout: Duration) -> OTelSdkResult {
+        self.exporter.shutdown_with_timeout(timeout)
+    }
+
+    fn set_resource(&mut self, resource: &Resource) {
+        self.exporter.set_resource(resource);
+    }
+}
+
+fn problem(cause: &impl Display) -> String {
+    format!(
+        "cannot send traces: {cause}; only OTLP over gRPC is supported, so check the OTEL_EXPORTER_OTLP_ variables: the usual port is 4317, whereas 4318 is for HTTP"
+    )
 }
 
 struct Span<'a> {

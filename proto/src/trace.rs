@@ -83,8 +83,10 @@ fn hex_number(text: &str, digits: usize) -> Option<u128> {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct TraceOrigin {
     pub generation: u32,
-    /// The span that started the run.
+    /// The span that started the run, or that sent the request of a handler.
     pub parent: Option<SpanContext>,
+    /// A handler has no span of its own, so its attempts are children of the caller's span.
+    pub is_in_handler: bool,
 }
 
 impl TraceOrigin {
@@ -93,6 +95,14 @@ impl TraceOrigin {
         Self {
             generation,
             parent: SpanContext::parse(traceparent),
+            is_in_handler: false,
+        }
+    }
+
+    pub fn of_attempt(execute: &crate::v1::Execute) -> Self {
+        Self {
+            is_in_handler: execute.in_handler,
+            ..Self::new(execute.generation, &execute.traceparent)
         }
     }
 
@@ -103,9 +113,12 @@ impl TraceOrigin {
             None => XxHash3_128::oneshot(text.as_bytes()),
         };
         text.push_str(":root");
+        let run_span = half(XxHash3_128::oneshot(text.as_bytes()));
+        let caller = self.parent.filter(|_| self.is_in_handler);
         Trace {
             id,
-            run_span: half(XxHash3_128::oneshot(text.as_bytes())),
+            run_span,
+            enclosing_span: caller.map_or(run_span, SpanContext::span),
             parent: self.parent,
         }
     }
@@ -117,6 +130,8 @@ impl TraceOrigin {
 pub struct Trace {
     pub id: u128,
     pub run_span: u64,
+    /// The parent of attempts and of child runs.
+    pub enclosing_span: u64,
     /// The span that started the run.
     pub parent: Option<SpanContext>,
 }
@@ -135,8 +150,11 @@ impl Trace {
     }
 
     /// Returns the header for requests that are made within this span. `is_traced` says whether
-    /// this process sends spans.
+    /// this process sends spans. If it does not, it passes the header of the caller on.
     pub fn traceparent(self, span: u64, is_traced: bool) -> String {
+        if let Some(caller) = self.parent.filter(|_| !is_traced) {
+            return caller.to_string();
+        }
         let context = SpanContext {
             trace: self.id,
             span,

@@ -361,10 +361,11 @@ pub struct SendRequest {
     pub digest: Digest,
     /// Starts the run if it is not open. It has the same run, no signal and no idempotency key.
     pub start: Option<Box<Start>>,
-    /// `None` for a client. Earlier releases ignore this field and the next one.
+    /// `None` for a client. Earlier releases ignore this field and the following ones.
     pub sender: Option<Sender>,
     /// The kind of entity whose handler the caller means, if there is no start that says so.
     pub entity: Option<Name>,
+    pub parent: Option<ParentSpan>,
 }
 
 /// Takes a request back, unless the function has received it.

@@ -380,7 +380,7 @@ fn explain_waiting<R: ReadRows + ?Sized>(
     now: Timestamp,
 ) -> Result<String, Fault> {
     if run.is_between_requests() {
-        return Ok(requests::idle_entity(run, now));
+        return requests::idle_entity(rows, run, now);
     }
     if let Some((_, key)) = run.sent_requests().next() {
         return sent::explain(rows, queues, run, key, now);
@@ -683,7 +683,7 @@ fn with_reason(text: String, reason: &str) -> String {
     if reason.trim().is_empty() {
         text
     } else {
-        format!("{text}: {reason}")
+        format!("{text}: {}", crate::details::for_people(reason))
     }
 }
 

@@ -144,7 +144,10 @@ pub const RELEASE_0_4_0: FeatureLevel = FeatureLevel(7);
 /// - a new idle timeout and a resume let the idle time of an entity begin again;
 /// - an entity that has ended is kept as long as it remembers IDs or has dead letters;
 /// - an entity refuses requests that are meant for another kind of entity;
-/// - a workflow remembers the version from which it was rolled back.
+/// - a workflow remembers the version from which it was rolled back;
+/// - requests to entities keep the span of their caller;
+/// - a function that has had an effect outside of a step is quarantined at once;
+/// - notices leave out the details of a failure.
 pub const RELEASE_0_5_0: FeatureLevel = FeatureLevel(8);
 /// The newest level that this release supports.
 pub const NEWEST: FeatureLevel = RELEASE_0_5_0;

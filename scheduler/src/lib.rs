@@ -19,6 +19,8 @@ pub mod bounds;
 pub mod collected;
 pub mod command_table;
 pub mod commands;
+#[path = "../../proto/src/details.rs"]
+pub mod details;
 pub mod edit_distance;
 pub mod effect;
 pub mod entry;

@@ -123,7 +123,7 @@ pub fn report<R: Rows>(
             && let Some(handler) = handler_of(context, &before.workflow)?
         {
             context.with_savepoint(|context| {
-                let notice = notice::json(&troubled, context.now).into();
+                let notice = notice::json(&troubled, context.now, context.level).into();
                 let subject = Subject {
                     id: &before.id,
                     workflow: &before.workflow,

@@ -117,6 +117,10 @@ fn worker_process() {
         let worker = match worker_kind().as_str() {
             "payer" => worker.workflow(PAY, pay).workflow(SPREAD, spread),
             "function" => worker.workflow(Workflow::new("account").version(2), spread),
+            "texts" => {
+                let deposit = async |_: &mut Account, _: Cx, _: String| Ok(());
+                worker.entity(ACCOUNT.version(2).on(ACCOUNT.handler("deposit"), deposit))
+            }
             "renamed" => {
                 let count = async |state: &mut Renamed, _: Cx, (): ()| Ok(state.amounts.len());
                 worker.entity(RENAMED.on(RENAMED.handler("count"), count))

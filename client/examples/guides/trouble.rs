@@ -23,7 +23,10 @@ async fn report_trouble(cx: Cx, notices: Vec<TroubleNotice>) -> Result<(), Fail>
         lines.push(format!("- {count} {cause}; for example {run}: {message}"));
     }
     lines.push(format!("{CONSOLE}/runs?workflow={workflow}"));
-    Ok(cx.step(POST_MESSAGE, lines.join("\n")).await?)
+    // Slack would read <!channel> in an ID as a mention.
+    let text = lines.join("\n").replace('&', "&amp;");
+    let text = text.replace('<', "&lt;").replace('>', "&gt;");
+    Ok(cx.step(POST_MESSAGE, text).await?)
 }
 
 async fn post_message(_: StepCx, _text: String) -> StepResult<()> {

@@ -140,6 +140,14 @@ impl<O> OutgoingRequest<O> {
         self
     }
 
+    /// Lets the handler of an entity join the caller's trace. See [`Start::traceparent`](crate::Start::traceparent).
+    pub fn traceparent(mut self, header: &str) -> Self {
+        if let Ok(request) = &mut self.request {
+            header.clone_into(&mut request.traceparent);
+        }
+        self
+    }
+
     /// Lets another kind of entity refuse the request.
     #[cfg(feature = "host")]
     pub(crate) fn for_entity(mut self, entity: String) -> Self {

@@ -249,12 +249,11 @@ impl Function {
         };
         let answer = poll_fn(poll_answer).await;
         let requests = answer.unwrap_or_else(|broken| {
-            state
-                .inner
-                .borrow_mut()
-                .guest
-                .get_or_insert_default()
-                .traceback = broken.traceback;
+            let mut inner = state.inner.borrow_mut();
+            let guest = inner.guest.get_or_insert_default();
+            guest.traceback = broken.traceback;
+            guest.has_had_effect = broken.has_had_effect;
+            drop(inner);
             break_with(broken.message)
         });
         let requests = state.convert(|| serde_json::from_str(requests.get()));

@@ -98,6 +98,8 @@ pub(crate) struct GuestState {
     pub(super) first_misfit: Option<String>,
     /// The stack of the error with which the guest has answered a turn.
     pub(super) traceback: String,
+    /// Whether the function is broken because of I/O that the guest could not prevent.
+    pub(crate) has_had_effect: bool,
 }
 
 /// A race that the function has begun.
@@ -116,7 +118,7 @@ pub(crate) struct Inner {
     pub(crate) has_handlers: bool,
     /// Its state and its requests, until its function has taken them.
     pub(super) entity: Option<v1::EntityDrive>,
-    pub(super) handler: Option<handler::HandlerState>,
+    pub(crate) handler: Option<handler::HandlerState>,
     /// What the function of an entity has ended with.
     pub(crate) commit: Option<v1::CommitIntent>,
     /// The number of the last operation with each name. The first one is 0.

@@ -2,6 +2,7 @@
 //!
 //! There they reach every place that the message reaches, also through nodes and programs of earlier releases.
 
+use holdfast_proto::details::{self, BEGIN, END};
 use serde::{
     Serialize,
     de::{DeserializeOwned, IgnoredAny},
@@ -10,9 +11,6 @@ use serde::{
 use super::{ChildFailed, Fail, StepError, StepFailed};
 use crate::{RequestError, digest, marks, notice};
 
-/// Nodes cut a message at its first quotation mark for people who may not see payloads, which hides the details too.
-const BEGIN: &str = "\n{\"holdfast.details\":";
-const END: &str = "}";
 const BYTES_MAX: usize = 1024;
 
 impl Fail {
@@ -117,8 +115,7 @@ fn left_out(text: &str, why: &str) -> String {
 pub(crate) fn split(message: &str) -> (&str, Option<&str>) {
     let is_valid =
         |json: &str| json.len() <= BYTES_MAX && serde_json::from_str::<IgnoredAny>(json).is_ok();
-    let rest = message.strip_suffix(END);
-    match rest.and_then(|rest| rest.rsplit_once(BEGIN)) {
+    match details::split(message) {
         Some((text, json)) if is_valid(json) => (text, Some(json)),
         _ => (message, None),
     }

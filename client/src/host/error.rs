@@ -35,6 +35,7 @@ pub(super) enum Kind {
     Crashed,
     Unreadable,
     Unrecorded,
+    Unsure,
     Stopped,
     // Why a call of a client or a test has failed.
     Refused,
@@ -75,6 +76,8 @@ pub(crate) struct CallError {
     limit: Box<str>,
     #[serde(skip_serializing)]
     pub(crate) traceback: String,
+    #[serde(skip_serializing)]
+    pub(crate) has_had_effect: bool,
     #[serde(flatten, skip_deserializing)]
     request: Option<Box<RequestFields>>,
 }
@@ -130,6 +133,7 @@ impl CallError {
                 after: after.unwrap_or_default(),
                 message,
             },
+            Kind::Unsure => StepError::Unsure(message),
             Kind::Stopped => StepError::Stopped,
             Kind::Unrecorded => StepError::Unrecorded(Unrecorded {
                 output: None,

@@ -82,6 +82,7 @@ pub(super) fn prepare(export: &mut Export) -> Result<Option<v1::EntityDrive>, Ex
             name: request.name.clone(),
             request_id: request.id.clone(),
             input: bytes_of(request.input.clone()),
+            traceparent: String::new(),
         });
         export.journal = rows.split_off(first);
     }

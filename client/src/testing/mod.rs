@@ -253,11 +253,14 @@ impl TestCluster {
     /// No worker has registered the step. Call [`spawn`](Self::spawn) first.
     #[track_caller]
     pub fn crash_worker_after<I, O>(&self, step: Step<I, O>) {
-        self.crash_worker_after_name(step.name());
+        self.node
+            .faults
+            .change(step.name(), |faults| faults.crashes += 1);
     }
 
-    #[track_caller]
-    pub(crate) fn crash_worker_after_name(&self, step: &str) {
+    /// As [`crash_worker_after`](Self::crash_worker_after), also for a step of `cx.run`. The name cannot be checked.
+    pub fn crash_worker_after_name(&self, step: &str) {
+        self.node.faults.add_steps([step].into_iter());
         self.node.faults.change(step, |faults| faults.crashes += 1);
     }
 

@@ -173,9 +173,13 @@ impl Node {
         if workers.is_over {
             return;
         }
-        let started = blueprint.start(process.clone(), caller, clock_of(&node), |step, create| {
-            with_faults(&node, &process, step, create)
-        });
+        let id = process.clone();
+        let started = blueprint.start(
+            process.clone(),
+            caller,
+            clock_of(&node),
+            move |step, create| with_faults(&node, &id, step, create),
+        );
         workers.running.insert(process, (blueprint, started));
     }
 

@@ -73,7 +73,7 @@ impl Assignment {
 
     pub(super) fn by_node(partition: u32, execute: v1::Execute, body: StepBody) -> Self {
         Self {
-            trace_origin: TraceOrigin::new(execute.generation, &execute.traceparent),
+            trace_origin: TraceOrigin::of_attempt(&execute),
             read_output: read_output_of(execute.purpose()),
             #[cfg(feature = "host")]
             usage: Usage::of(&execute),

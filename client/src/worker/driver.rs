@@ -31,8 +31,10 @@ use std::{
 use bytes::Bytes;
 use holdfast_proto::{
     spans::RunSpan,
+    trace::TraceOrigin,
     v1::{self, attempt_outcome, intent},
 };
+use prost::Message;
 
 pub(crate) use function::WorkflowFuture;
 pub(crate) use outbox::Outbox;
@@ -102,6 +104,8 @@ pub(crate) struct Driver {
     /// The intent that ends the run, once the function has returned.
     ending: Option<intent::Kind>,
     span: RunSpan,
+    /// Whether the worker exports spans.
+    pub(crate) is_traced: bool,
     fence: u64,
     /// The number of the last Advance.
     last_advance: u32,
@@ -109,6 +113,8 @@ pub(crate) struct Driver {
     last_seen_delivery: u32,
     /// The number of journal rows that the function has seen.
     rows_seen: u32,
+    /// The size of all that the function has got and requested, which it may still have in memory.
+    journal_bytes: usize,
     /// The same when the last Advance was made.
     rows_before_advance: u32,
     /// Whether the function is still getting the events of the journal.
@@ -147,10 +153,12 @@ impl Driver {
             function: Some(WorkflowFunction::new(future)),
             ending: None,
             span: RunSpan::default(),
+            is_traced: false,
             fence: 0,
             last_advance: 0,
             last_seen_delivery: 0,
             rows_seen: 0,
+            journal_bytes: 0,
             rows_before_advance: 0,
             is_replaying: false,
             shown_results: None,
@@ -270,6 +278,22 @@ impl Driver {
         self.rows_seen
     }
 
+    pub(crate) fn journal_bytes(&self) -> u64 {
+        self.journal_bytes as u64
+    }
+
+    /// Of the attempts and child runs that begin now.
+    pub(crate) fn trace_origin(&self) -> TraceOrigin {
+        match &self.state.inner.borrow().handler {
+            Some(handler) => TraceOrigin {
+                parent: handler.caller_span,
+                is_in_handler: true,
+                ..self.span.origin
+            },
+            None => self.span.origin,
+        }
+    }
+
     pub(crate) fn has_recorded_results(&self) -> bool {
         self.outbox.has_recorded_results()
     }
@@ -282,6 +306,7 @@ impl Driver {
     /// Starts or continues the run under a new lease.
     pub(crate) fn drive(&mut self, mut drive: v1::Drive) -> Actions {
         let grants = std::mem::take(&mut drive.grants);
+        self.journal_bytes += drive.encoded_len();
         self.replay(drive);
         self.continue_with(grants)
     }
@@ -336,6 +361,7 @@ impl Driver {
                 self.must_report = true;
                 return;
             }
+            self.journal_bytes += row.encoded_len();
             self.rows_seen = self.rows_seen.max(row.seq.saturating_add(1));
             let events = EventBatch::new(row.outcomes, row.items, row.cancel);
             self.deliveries.push_back((row.delivery, events));
@@ -412,6 +438,7 @@ impl Driver {
     /// Counts the journal rows up to the answer to an Advance: the deliveries that it had not seen, and a row of its
     /// own if it had results or intents.
     fn count_rows(&mut self, sent: &v1::Advance, deliveries: usize) {
+        self.journal_bytes += sent.encoded_len();
         let mut results = sent.results.iter();
         let has_output = results.any(|result| output_of(result).is_some() && !self.is_item(result));
         let has_ending = sent

@@ -5,7 +5,6 @@
 //! the journals.
 
 use std::{
-    collections::BTreeMap,
     mem,
     panic::{AssertUnwindSafe, catch_unwind},
     rc::Rc,
@@ -31,6 +30,7 @@ use super::{
     registry::Registry,
     stream_message::StreamMessage,
     stuck::end_after_panic,
+    suspended_runs::SuspendedRuns,
     undecodable,
 };
 use crate::{
@@ -39,10 +39,6 @@ use crate::{
     notice::{self, LastingProblem},
     protocol::Protocols,
 };
-
-/// The number of suspended functions that a worker keeps, so that they need no replay. The ones that were suspended
-/// first are dropped.
-const SUSPENDED_MAX: usize = 1_000;
 
 /// Starts the driver thread. The receiver is notified when the last driver thread has ended.
 pub(super) fn start(
@@ -136,42 +132,6 @@ impl Shared {
     }
 }
 
-/// Suspended runs, with the order in which they were suspended.
-#[derive(Default)]
-struct SuspendedRuns {
-    drivers: ByRun<(u64, Box<Driver>)>,
-    order: BTreeMap<u64, RunKey>,
-    last: u64,
-}
-
-impl SuspendedRuns {
-    /// Returns the run whose function had to make room, with the fence under which it was driven last.
-    fn insert(&mut self, key: RunKey, driver: Box<Driver>) -> Option<(RunKey, u64)> {
-        self.remove(&key);
-        self.last += 1;
-        self.order.insert(self.last, key.clone());
-        self.drivers.insert(key, (self.last, driver));
-        if self.drivers.len() <= SUSPENDED_MAX {
-            return None;
-        }
-        let (_, oldest) = self.order.pop_first()?;
-        let (_, dropped) = self.drivers.remove(&oldest)?;
-        Some((oldest, dropped.fence()))
-    }
-
-    /// Removes a run that was driven last under this fence.
-    fn remove_under(&mut self, key: &RunKey, fence: u64) -> Option<Box<Driver>> {
-        let (_, driver) = self.drivers.get(key)?;
-        (driver.fence() == fence).then(|| self.remove(key))?
-    }
-
-    fn remove(&mut self, key: &RunKey) -> Option<Box<Driver>> {
-        let (place, driver) = self.drivers.remove(key)?;
-        self.order.remove(&place);
-        Some(driver)
-    }
-}
-
 /// Starts a thread for workflow functions. Their panics are caught one by one, so any other panic ends the process.
 fn start_thread(run: impl FnOnce() + Send + 'static) {
     let run = move || {
@@ -255,8 +215,7 @@ impl DriverThread {
                     self.send_advance(&key, advance);
                 }
             }
-            self.metrics
-                .set(self.driven.len(), self.suspended.drivers.len());
+            self.metrics.set(self.driven.len(), self.suspended.len());
             // Thousands of runs may be driven, and this thread gets several messages for each of them.
             let is_awaited = !self.flushes.is_empty();
             let mut driven = self.driven.values();
@@ -419,6 +378,7 @@ impl DriverThread {
         driver.set_protocol(self.shared.protocols.of(partition));
         driver.leave(*self.shared.left_steps.lock());
         driver.share_slots(&self.shared.free_slots);
+        driver.is_traced = self.shared.spans.is_some();
         // The outbox has to be shared first, because the function may block this thread.
         let outbox = driver.outbox();
         self.shared.outboxes.lock().insert(key.clone(), outbox);
@@ -569,7 +529,8 @@ impl DriverThread {
         let fence = driver.fence();
         for (grant, body) in actions.start {
             driver.mark_executing(grant.fence);
-            let trace_origin = driver.span().origin;
+            let trace_origin = driver.trace_origin();
+            let body = self.shared.registry.with_faults(body);
             let assignment = Assignment::by_driver(key.clone(), trace_origin, grant, body);
             self.shared.executor.start(assignment);
         }
@@ -578,7 +539,8 @@ impl DriverThread {
             DriverState::Suspended => {
                 if let Some(driver) = self.remove(&key) {
                     let partition = key.partition;
-                    if let Some((dropped, last_fence)) = self.suspended.insert(key, driver) {
+                    self.suspended.insert(key, driver);
+                    while let Some((dropped, last_fence)) = self.suspended.make_room() {
                         let forgotten = ToNode::Forgotten(last_fence);
                         self.shared.nodes.send(dropped.partition, forgotten);
                     }

@@ -700,6 +700,7 @@ fn outcome_of(
             message,
         }),
         Err(StepError::Stopped) => Kind::Stopped(v1::Empty {}),
+        Err(StepError::Unsure(message)) => unrecorded("OUTCOME_UNKNOWN", message, protocol),
         Err(StepError::Unrecorded(Unrecorded { output, why })) => match output {
             Some(output) if protocol < protocol::TOLERATES_BAD_VALUES => read_output(output),
             _ => {

@@ -2,7 +2,13 @@
 //!
 //! Both count all of their processes, and so also the guest of a host. Caches that Linux can reclaim count as available.
 
-use std::path::Path;
+use std::{
+    path::Path,
+    sync::atomic::{AtomicU64, Ordering},
+};
+
+/// What the heap of the guest can still take, if it has a limit of its own, as in Node.js.
+pub(crate) static FREE_IN_GUEST_BYTES: AtomicU64 = AtomicU64::new(UNLIMITED);
 
 /// Version 1 of cgroups shows a number above this one if there is no limit.
 const UNLIMITED: u64 = 1 << 62;
@@ -35,9 +41,12 @@ const VERSIONS: [Version; 2] = [
 
 type ReadFile<'a> = &'a dyn Fn(&Path) -> Option<String>;
 
-/// Returns `None` on other systems than Linux.
+/// Returns `None` on other systems than Linux, unless the guest has a limit.
 pub(super) fn available_bytes() -> Option<u64> {
-    available_in(&|path| std::fs::read_to_string(path).ok())
+    let in_guest =
+        Some(FREE_IN_GUEST_BYTES.load(Ordering::Relaxed)).filter(|bytes| *bytes < UNLIMITED);
+    let in_system = available_in(&|path| std::fs::read_to_string(path).ok());
+    in_guest.into_iter().chain(in_system).min()
 }
 
 fn available_in(read: ReadFile<'_>) -> Option<u64> {

@@ -15,7 +15,7 @@ mod intake;
 pub(crate) mod lease;
 mod lease_watchdog;
 mod limit;
-mod memory;
+pub(crate) mod memory;
 mod messages;
 mod metrics;
 mod missing_steps;
@@ -30,6 +30,7 @@ mod signal_shapes;
 mod stream;
 mod stream_message;
 mod stuck;
+mod suspended_runs;
 #[cfg(feature = "testing")]
 pub(crate) mod test_process;
 #[cfg(feature = "testing")]

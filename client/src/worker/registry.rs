@@ -32,6 +32,8 @@ const STEP_OUTPUTS_BYTES_MAX: usize = 512 * 1024;
 
 /// Creates the body of a step for an input.
 pub(crate) type CreateStepBody = Arc<dyn Fn(Bytes) -> StepBody + Send + Sync>;
+/// Lets a test change how the step with this name is executed.
+pub(crate) type WrapStep = Box<dyn Fn(&str, &CreateStepBody) -> CreateStepBody + Send + Sync>;
 const DEFAULT_SLOTS: u32 = 64;
 
 /// Calls a workflow function with its state and input.
@@ -57,6 +59,7 @@ pub(super) struct Registry {
     pub(super) step_outputs: HashMap<String, String>,
     /// The number of runs that the worker accepts from each partition at once. Without it, `Intake` decides.
     pub(super) fixed_credit: Option<u64>,
+    wrap_inline: Option<WrapStep>,
     pub(super) limits: Vec<v1::NamedLimit>,
     pub(super) name: String,
     /// The SDK of the program in another language that executes the functions, such as `python/0.2.0`.
@@ -89,6 +92,7 @@ impl Registry {
             steps: HashMap::new(),
             step_outputs: HashMap::new(),
             fixed_credit: None,
+            wrap_inline: None,
             limits: Vec::new(),
             name: name_of_process(queue, std::process::id()),
             guest: None,
@@ -104,14 +108,22 @@ impl Registry {
         }
     }
 
+    /// Gives an inline step the faults of a test, which registered steps have already.
+    pub(super) fn with_faults(&self, body: StepBody) -> StepBody {
+        let is_inline = |_: &&WrapStep| !self.steps.contains_key(&*body.step);
+        let Some(wrap) = self.wrap_inline.as_ref().filter(is_inline) else {
+            return body;
+        };
+        let original = body.clone();
+        let create: CreateStepBody = Arc::new(move |_| original.clone());
+        let mut wrapped = wrap(&body.step, &create)(Bytes::new());
+        wrapped.caller = body.caller;
+        wrapped
+    }
+
     /// The same registrations for another process. `wrap` may change how it executes its steps.
     #[cfg(feature = "testing")]
-    pub(super) fn for_process(
-        &self,
-        process: String,
-        clock: Clock,
-        wrap: impl Fn(&str, &CreateStepBody) -> CreateStepBody,
-    ) -> Self {
+    pub(super) fn for_process(&self, process: String, clock: Clock, wrap: WrapStep) -> Self {
         let steps = self.steps.iter();
         Self {
             queue: self.queue.clone(),
@@ -122,6 +134,7 @@ impl Registry {
                 .map(|(name, create)| (name.clone(), wrap(name, create)))
                 .collect(),
             step_outputs: self.step_outputs.clone(),
+            wrap_inline: Some(wrap),
             // Virtual time would pass while runs wait for a gradual intake.
             fixed_credit: self.fixed_credit.or(Some(super::intake::RUNS_MAX)),
             limits: self.limits.clone(),

@@ -158,7 +158,7 @@ impl RunningWorker {
         let registry = Arc::new(settings.registry);
         let unattached = (1..=partitions).collect();
         registry.unattached.send_replace(Some(unattached));
-        let spans = Spans::from_env(&registry.queue).map(Arc::new);
+        let spans = Spans::from_env(&registry.queue, crate::notice::error).map(Arc::new);
         let free_slots = Arc::new(AtomicI64::new(i64::from(registry.slots())));
         let lease_times = LeaseTimes::new(partitions);
         let (nodes, inboxes) = NodeSender::new(partitions);

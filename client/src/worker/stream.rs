@@ -488,6 +488,7 @@ impl PartitionStream {
             }
             ToWorker::Refused(refusal) => notice::refused(&refusal),
             ToWorker::Quarantined(held) => notice::quarantined(&held.run, &held.reason),
+            ToWorker::Paused(held) => notice::paused(&held.run, &held.reason),
             ToWorker::Replay(replay) => self.replay(replay),
             ToWorker::Drain(drain) => {
                 self.registry.limit_drain(drain.grace_ms);

@@ -57,7 +57,7 @@ impl Blueprint {
         process: String,
         caller: Caller,
         clock: Clock,
-        wrap: impl Fn(&str, &CreateStepBody) -> CreateStepBody,
+        wrap: impl Fn(&str, &CreateStepBody) -> CreateStepBody + Send + Sync + 'static,
     ) -> Process {
         let runtime = Builder::new_multi_thread()
             .worker_threads(STEP_THREADS)
@@ -67,7 +67,7 @@ impl Blueprint {
             .expect("a runtime can be built");
         let settings = Settings {
             caller,
-            registry: self.registry.for_process(process, clock, wrap),
+            registry: self.registry.for_process(process, clock, Box::new(wrap)),
             app: self.app.clone(),
             grace: Duration::ZERO,
             // The process is that of the test, which has to continue.

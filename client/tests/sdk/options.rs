@@ -250,6 +250,7 @@ async fn check_runs(checked: &mut Checked, node: &Node) {
         id("x") => r#"signal_id: "x""#,
     }
     table! { checked, OutgoingRequest, last(&script.sends, with!(run().request(ADD, ())).await);
+        traceparent("x") => r#"traceparent: "x""#,
         id("x") => r#"request_id: "x""#,
     }
     table! { checked, EntityHandle, last(&script.sends, with!(client.entity(COUNTER, "c")).request(COUNT, ()).await);
@@ -269,6 +270,7 @@ async fn check_lists(checked: &mut Checked, node: &Node) {
         retrying() => "retrying: true",
         queue_full() => "queue_full: true",
         with_losses() => "losses: true",
+        tenant("x") => r#"tenant: Some("x")"#,
         step("x") => r#"step: Some("x")"#,
         code("x") => r#"code: Some("x")"#,
         cause("x") => r#"cause: Some("x")"#,

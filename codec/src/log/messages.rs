@@ -112,7 +112,7 @@ message! {
     }
     Warning { 1 => left_out, 2 => reason }
     Signal { 1 => run, 2 => name, 3 => id, 4 => payload }
-    SendRequest { 1 => run, 2 => name, 3 => id, 4 => input, 5 => digest, 6 => start, 7 => sender, 8 => entity }
+    SendRequest { 1 => run, 2 => name, 3 => id, 4 => input, 5 => digest, 6 => start, 7 => sender, 8 => entity, 9 => parent }
     WithdrawRequest { 1 => run, 2 => id }
     AnswerWait { 1 => run, 2 => token, 3 => by, 4 => payload, _ => kind }
     ChangeRun { 1 => run, 2 => reason, 3 => request }
@@ -163,6 +163,7 @@ message! {
         90 => warnings,
         120 => receives,
         121 => upgrades,
+        180 => has_had_effect,
     }
     StepKey { 1 => scope, 2 => name, 3 => occurrence }
     StepResult { 1 => operation, 2 => fence, 3 => outcome, 4 => traceback, 5 => has_read_key }

@@ -14,7 +14,7 @@ use crate::{
 };
 
 message! {
-    OpenRequest { 1 => number, 2 => name, 3 => received_by, 100 => postponed_until, 101 => source, 102 => is_overtaken }
+    OpenRequest { 1 => number, 2 => name, 3 => received_by, 100 => postponed_until, 101 => source, 102 => is_overtaken, 103 => parent }
     RequestRecord {
         1 => name,
         2 => digest,

@@ -50,6 +50,7 @@ pub(super) fn drive<'r, R: ReadRows + ?Sized>(
             name: open.name.to_string(),
             request_id: request.id.to_string(),
             input: request.input,
+            traceparent: super::traceparent(open.parent),
         });
         if bytes >= INPUT_BYTES_MAX {
             break;

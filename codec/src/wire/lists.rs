@@ -1,6 +1,6 @@
 //! Translates the filters of lists of runs, and what lists and counts say.
 
-use holdfast_proto::{names, v1};
+use holdfast_proto::{details, names, v1};
 use holdfast_scheduler::{
     error_report::{ErrorGroup, ErrorKind, Subject},
     ids::{Name, RunId, Tenant, Version},
@@ -115,7 +115,10 @@ pub(super) fn run_error(error: &RunError) -> v1::RunError {
     v1::RunError {
         step: error.step.as_ref().map(Name::to_string).unwrap_or_default(),
         code: error.code.clone().unwrap_or_default(),
-        message: truncated_to(&error.message, LISTED_MESSAGE_BYTES_MAX),
+        message: truncated_to(
+            &details::for_people(&error.message),
+            LISTED_MESSAGE_BYTES_MAX,
+        ),
         cause: error.cause.to_string(),
         since_unix_ms: error.first.0,
         dead_letters: error.dead_letters,
@@ -129,7 +132,7 @@ pub fn error_group((kind, errors): (ErrorKind, ErrorGroup)) -> v1::ErrorInfo {
         workflow: kind.workflow.to_string(),
         step: kind.step.as_ref().map(Name::to_string).unwrap_or_default(),
         code: errors.code.unwrap_or_default(),
-        message: errors.message,
+        message: details::for_people(&errors.message).into_owned(),
         count: errors.count,
         open: errors.open,
         first_unix_ms: errors.first.0,

@@ -543,7 +543,8 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
             progress: step.attempts.progress.clone().unwrap_or_default(),
             saved: step.attempts.saved_value().cloned().unwrap_or_default(),
             generation: run.generation.0,
-            traceparent: wire::traceparent(run.parent),
+            traceparent: wire::traceparent(run.caller_span()),
+            in_handler: run.entity.is_some(),
             ..v1::Execute::default()
         })
     }
@@ -577,7 +578,8 @@ impl<R: ReadRows + ?Sized> Offers<'_, R> {
             saved: attempts.saved_value().cloned().unwrap_or_default(),
             saved_by_step: undo.saved_by_step.clone().unwrap_or_default(),
             generation: run.generation.0,
-            traceparent: wire::traceparent(run.parent),
+            traceparent: wire::traceparent(run.caller_span()),
+            in_handler: run.entity.is_some(),
             ..v1::Execute::default()
         })
     }

@@ -63,6 +63,7 @@ pub fn message(namespace: &str, request: &OutgoingRequest) -> v1::SendRequest {
         input,
         wait_ms: 0,
         entity: String::new(),
+        traceparent: super::traceparent(request.parent),
         sender: Some(v1::RequestSender {
             run_id: request.sender.to_string(),
             waits: spec.send_after.is_none(),
@@ -232,6 +233,7 @@ mod tests {
             undo_attempt: None,
             withdraw_at: Some(Timestamp(1)),
             tenant: None,
+            parent: None,
         };
         let failed = |code| {
             Err(CallFailed {

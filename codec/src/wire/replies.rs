@@ -192,6 +192,7 @@ fn outcome_to_wire((operation, outcome): &(OperationNo, Outcome), payloads: bool
             name: name.to_string(),
             request_id: id.to_string(),
             input: payload_if(payloads, input),
+            traceparent: String::new(),
         }),
         Outcome::Failed {
             code,

@@ -475,6 +475,7 @@ pub fn advance(advance: v1::Advance) -> Checked<Advance> {
         operations,
         free_slots: advance.free_slots,
         failure,
+        has_had_effect: advance.has_had_effect,
         // A node refuses what is newer than the protocol of the stream, whatever the message says.
         protocol: Protocol(advance.protocol).max(needed.unwrap_or(Protocol::FIRST)),
         unreadable: advance

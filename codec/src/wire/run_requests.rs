@@ -2,10 +2,10 @@
 
 use twox_hash::XxHash3_64;
 
-use holdfast_proto::{json, v1};
+use holdfast_proto::{json, trace::SpanContext, v1};
 use holdfast_scheduler::{
     entry::{SendRequest, Start, WithdrawRequest},
-    ids::{Digest, RequestId, RunId},
+    ids::{Digest, ParentSpan, RequestId, RunId},
     rows::{Fault, ReadRows, TypedRows},
     values::{
         dead_letter::is_mistake,
@@ -26,12 +26,15 @@ pub fn send(request: &v1::SendRequest) -> Checked<SendRequest> {
     // Programs in two languages write the same value in different ways.
     let digest = json::exact_digest(&input).unwrap_or_else(|| XxHash3_64::oneshot(&input));
     let start = request.start.as_ref();
+    let parent = SpanContext::parse(&request.traceparent)
+        .or_else(|| SpanContext::parse(&start?.traceparent));
     Ok(SendRequest {
         run: run_id(&request.run_id)?,
         name: name("name", &request.name)?,
         id: request_id(&request.request_id)?,
         input,
         digest: Digest(digest),
+        parent: parent.map(|parent| ParentSpan(parent.to_bytes())),
         start: start.map(|start| start_of(request, start)).transpose()?,
         sender: request.sender.as_ref().map(sender).transpose()?,
         entity: (!request.entity.is_empty())

@@ -107,10 +107,10 @@ pub fn assignment(execute: v1::Execute) -> v1::Assignment {
         operation: OperationNo(execute.entry),
         fence: Fence::from_wire(execute.fence),
     };
-    let origin = TraceOrigin::new(execute.generation, &execute.traceparent);
+    let origin = TraceOrigin::of_attempt(&execute);
     let trace = origin.trace(&execute.run);
     // The attempt has no span of its own. Whether that of the run is written is known only if a span started it.
-    let traceparent = trace.traceparent(trace.run_span, trace.parent.is_some());
+    let traceparent = trace.traceparent(trace.enclosing_span, trace.parent.is_some());
     v1::Assignment {
         lease: lease.to_string(),
         run_id: execute.run,

@@ -55,6 +55,7 @@ impl StoredValue {
                     name: name.to_string(),
                     request_id: "deploy-check".to_owned(),
                     input: std::mem::replace(&mut drive.input, Bytes::from_static(b"null")),
+                    traceparent: String::new(),
                 };
                 drive.entity = Some(v1::EntityDrive {
                     requests: vec![request],

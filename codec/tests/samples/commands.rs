@@ -159,6 +159,7 @@ pub fn advance(
         more: false,
         receives: Vec::new(),
         upgrades: false,
+        has_had_effect: false,
     })
 }
 

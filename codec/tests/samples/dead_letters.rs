@@ -39,6 +39,7 @@ pub fn commands() -> Vec<Command> {
                 call,
             }),
             entity: Some(name("account")),
+            parent: None,
         })
     };
     let change = |action| {

@@ -191,6 +191,7 @@ pub fn commands_of_loops() -> Vec<Command> {
         more: false,
         receives: vec![(OperationNo(4), vec![name("add"), name("remove")])],
         upgrades: true,
+        has_had_effect: false,
     });
     let others = [advance, restart(RestartPoint::EarlierFailure)];
     moves

@@ -288,6 +288,7 @@ pub fn rows_of_a_sender() -> [(Key, Row); 3] {
         undo_attempt: Some(1),
         withdraw_at: Some(AT),
         tenant: None,
+        parent: None,
     };
     [
         (Key::Run(run()), Row::Run(Arc::new(sender))),

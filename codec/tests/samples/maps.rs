@@ -86,6 +86,7 @@ fn command(kind: OperationKind) -> Command {
         more: false,
         receives: Vec::new(),
         upgrades: false,
+        has_had_effect: false,
     }))
 }
 

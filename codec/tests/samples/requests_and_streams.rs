@@ -55,6 +55,7 @@ pub fn commands() -> Vec<Command> {
         start: Some(Box::new(start)),
         entity: None,
         sender: None,
+        parent: None,
     };
     let withdrawal = WithdrawRequest {
         run: run(),
@@ -83,6 +84,7 @@ pub fn commands() -> Vec<Command> {
         more: false,
         receives: Vec::new(),
         upgrades: false,
+        has_had_effect: false,
     };
     let commands = [
         ClientCommand::SendRequest(send),

@@ -58,10 +58,16 @@ impl RequestsApi {
         if call.hop == Hop::First && !is_from_relay {
             call.message.sender = None;
         }
-        if let Some(start) = &mut call.message.start
-            && start.traceparent.is_empty()
-        {
-            start.traceparent = traceparent;
+        match &mut call.message.start {
+            Some(start) if !start.traceparent.is_empty() => {}
+            start => {
+                if call.message.traceparent.is_empty() {
+                    call.message.traceparent = traceparent;
+                }
+                if let Some(start) = start {
+                    start.traceparent.clone_from(&call.message.traceparent);
+                }
+            }
         }
         let send = run_requests::send(&call.message).map_err(status::bad_request)?;
         let (hop, deadline) = (call.hop, deadline(call.message.wait_ms));

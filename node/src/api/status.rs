@@ -24,6 +24,7 @@ use crate::{disk::LowSpace, problem_log::ProblemLog};
 const DOMAIN: &str = "holdfast";
 /// The metadata key of the run that a refusal is about.
 pub const RUN_ID: &str = "run_id";
+pub const TAKEN_BY: &str = "taken_by";
 /// The metadata key of the leader's API address.
 const LEADER: &str = "leader";
 /// This metadata key is present if a change may or may not have been made.
@@ -149,11 +150,12 @@ pub fn forgotten(id: &RunId, status: RunStatus) -> Status {
 
 /// There is no run with this ID, because another one has taken its start.
 pub fn start_was_taken(id: &RunId, run: &RunId) -> Status {
-    let message = wire::history::taken_by(id, run);
+    let mut ids = metadata(RUN_ID, id.as_str());
+    ids.extend(metadata(TAKEN_BY, run.as_str()));
     build(
         codes::NOT_FOUND,
-        message,
-        metadata(RUN_ID, id.as_str()),
+        wire::history::taken_by(id, run),
+        ids,
         None,
     )
 }

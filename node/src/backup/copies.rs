@@ -243,6 +243,7 @@ impl Original {
             warnings: Vec::new(),
             receives: Vec::new(),
             upgrades: false,
+            has_had_effect: false,
         }
     }
 }

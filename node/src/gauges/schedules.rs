@@ -75,7 +75,7 @@ fn read<R: ReadRows + ?Sized>(rows: &R, now: Timestamp) -> Result<Values, Fault>
             .iter()
             .map(|by| losses.recently_dropped(by.version, now))
             .sum();
-        let activity = letters + dropped + u64::from(workflow.failures_in_a_row);
+        let activity = letters + dropped + u64::from(workflow.failures_in_a_row(now));
         let label = gauge_label("workflow", workflow.name.as_str(), activity);
         *values.dead_letters.entry(label.clone()).or_default() += letters as f64;
         *values.dropped.entry(label.clone()).or_default() += dropped as f64;

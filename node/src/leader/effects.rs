@@ -6,6 +6,7 @@ use holdfast_proto::v1::{self, to_worker::Message};
 use holdfast_raft::{Freshness, failpoints, state::EffectBatch};
 use holdfast_scheduler::{
     effect::{Effect, EndedRun},
+    explain,
     ids::RunId,
     leader::{Input, LeaderView},
     reply::Status,
@@ -61,8 +62,10 @@ impl LeaderTask {
                 }
                 Effect::RunChanged { run, status, ended } => {
                     self.run_changed(run, *status, ended.as_ref());
-                    if *status == Status::Quarantined && self.core.epoch().is_some() {
-                        self.announce_quarantine(run.clone()).await;
+                    if matches!(status, Status::Quarantined | Status::Paused)
+                        && self.core.epoch().is_some()
+                    {
+                        self.announce_hold(run.clone()).await;
                     }
                 }
                 Effect::MissedCancel(run) => self.note_missed_cancel(run),
@@ -97,36 +100,46 @@ impl LeaderTask {
         }
     }
 
-    /// Notifies the workers that serve a run that it was quarantined because workers died while they had it. If the run
-    /// was quarantined for another reason, the worker that reported the reason has announced it.
-    async fn announce_quarantine(&self, run: RunId) {
+    /// Notifies the workers of a run that it waits for a person. If its code is the cause, the worker has announced that itself.
+    async fn announce_hold(&self, run: RunId) {
         let found = self.read_rows(move |rows| {
             let Some(run) = rows.run(&run)? else {
                 return Ok(None);
             };
-            let Mode::Quarantined { evidence, .. } = &run.mode else {
-                return Ok(None);
+            let id = run.id.to_string();
+            let (notice, workers_max) = match &run.mode {
+                Mode::Quarantined { evidence, .. } if !run.suspects.is_empty() => {
+                    let reason = evidence.clone();
+                    (
+                        Message::Quarantined(v1::Quarantined { run: id, reason }),
+                        usize::MAX,
+                    )
+                }
+                Mode::Paused {
+                    reason,
+                    by_system: true,
+                    ..
+                } => {
+                    let reason = explain::pause_reason(&run, reason);
+                    (Message::Paused(v1::Paused { run: id, reason }), 1)
+                }
+                _ => return Ok(None),
             };
-            if run.suspects.is_empty() {
-                return Ok(None);
-            }
             let version = (run.workflow.clone(), run.version);
             let mut sessions = views::sessions(rows)?;
             sessions.retain(|session| session.workflows.contains(&version));
-            let notice = v1::Quarantined {
-                run: run.id.to_string(),
-                reason: evidence.clone(),
-            };
+            // The newest worker is the least likely one to have gone.
+            sessions.reverse();
+            sessions.truncate(workers_max);
             Ok(Some((notice, sessions)))
         });
         let Some(Some((notice, sessions))) = found.await else {
             return;
         };
         for session in sessions {
-            let message = Message::Quarantined(notice.clone());
             self.partition
                 .streams
-                .send(session.id, Outgoing::Message(message));
+                .send(session.id, Outgoing::Message(notice.clone()));
         }
     }
 

@@ -99,7 +99,7 @@ impl From<v1::RunError> for Loss {
         Self {
             request: format::optional_text(loss.step),
             code: loss.code,
-            message: loss.message,
+            message: crate::details::for_people(&loss.message).into_owned(),
             cause: loss.cause,
             since: format::time(loss.since_unix_ms),
             dead_letters: u32::try_from(loss.dead_letters).unwrap_or(u32::MAX),

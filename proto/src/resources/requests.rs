@@ -3,7 +3,12 @@
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::{format, payload::Payload, runs::Status};
+use super::{
+    failure::{details_of, text_of},
+    format,
+    payload::Payload,
+    runs::Status,
+};
 use crate::v1;
 
 /// A request to a run.
@@ -52,6 +57,13 @@ pub struct Refusal {
     /// Code from the workflow, or `INPUT_TYPE` if it cannot read the input.
     pub code: String,
     pub message: String,
+    /// The message without its last line, which has the details. Left out if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    text: Option<String>,
+    /// The value that the code has given the failure, for programs. Left out if there is none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Value>)]
+    details: Option<Payload>,
 }
 
 /// The requests with one name that have no outcome yet.
@@ -131,7 +143,12 @@ impl From<v1::RequestState> for RequestState {
 
 impl From<v1::Failure> for Refusal {
     fn from(v1::Failure { code, message }: v1::Failure) -> Self {
-        Self { code, message }
+        Self {
+            code,
+            text: text_of(&message),
+            details: details_of(&message),
+            message,
+        }
     }
 }
 

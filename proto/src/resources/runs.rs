@@ -8,6 +8,7 @@ use super::{
     attributes::{self, Attributes},
     dead_letters::{DelayedRequest, Loss},
     entities::Entity,
+    failure::{details_of, text_of},
     format,
     payload::Payload,
     requests::OpenRequests,
@@ -247,6 +248,8 @@ impl From<v1::RunDescription> for Run {
             output_bytes: run.output_bytes,
             failure: run.failure.map(|failure| Failure {
                 code: failure.code,
+                text: text_of(&failure.message),
+                details: details_of(&failure.message),
                 message: failure.message,
             }),
             reason: format::optional_text(run.reason),
@@ -315,6 +318,13 @@ pub struct Failure {
     /// Code from the workflow, or a code of Holdfast.
     code: String,
     message: String,
+    /// The message without its last line, which has the details. Left out if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    text: Option<String>,
+    /// The value that the code has given the failure, for programs. Left out if there is none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Value>)]
+    details: Option<Payload>,
 }
 
 /// An open step, timer or wait.
@@ -489,6 +499,13 @@ pub struct FailedAttempt {
     /// Code of a terminal error, or `RETRYABLE`, `THROTTLED`, `PANICKED`, `UNSURE`, `TIMED_OUT` or `LOST`.
     code: String,
     message: String,
+    /// The message without its last line, which has the details. Left out if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    text: Option<String>,
+    /// The value that the code has given the failure, for programs. Left out if there is none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Value>)]
+    details: Option<Payload>,
     /// Where the attempt has failed, as its language prints it. Only the newest 100 attempts have one, and viewers who may not see payloads get none.
     traceback: Option<String>,
 }
@@ -507,6 +524,8 @@ impl From<v1::FailedAttempt> for FailedAttempt {
             wait_ms: attempt.wait_ms,
             worker: format::optional_text(attempt.worker),
             code: attempt.code,
+            text: text_of(&attempt.message),
+            details: details_of(&attempt.message),
             message: attempt.message,
             traceback: format::optional_text(attempt.traceback),
         }

@@ -181,6 +181,7 @@ fn advance(driver: &Driver) -> Advance {
         more: false,
         receives: Vec::new(),
         upgrades: false,
+        has_had_effect: false,
     }
 }
 

@@ -246,7 +246,7 @@ fn record_changes<R: Rows>(
         rename_receives(context, run, &advance.receives)?;
     }
     if let Some(failure) = &advance.failure {
-        record_workflow_failure(context, run, failure)?;
+        record_workflow_failure(context, run, failure, advance)?;
     }
     if let Some(reason) = &changes.quarantine {
         run.quarantine(reason.clone());
@@ -366,6 +366,7 @@ fn record_workflow_failure<R: Rows>(
     context: &mut ApplyContext<'_, R>,
     run: &mut Run,
     failure: &WorkflowFailure,
+    advance: &Advance,
 ) -> Result<(), Fault> {
     match failure {
         WorkflowFailure::Diverged { got, .. } if run.is_between_requests() => {
@@ -381,6 +382,14 @@ fn record_workflow_failure<R: Rows>(
                 "replay diverged at {key}: the journal has {expected}, the code asked for {got}"
             );
             diverged_runs::record_refusal(context, run, evidence)?;
+        }
+        WorkflowFailure::Panicked(text)
+            if advance.has_had_effect && context.level >= levels::RELEASE_0_5_0 =>
+        {
+            run.quarantine(format!(
+                "its function may have had an effect outside of a step: {}",
+                truncated(text)
+            ));
         }
         WorkflowFailure::Panicked(text) => {
             run.panics += 1;

@@ -19,7 +19,7 @@ use crate::{
     },
     effect::Effect,
     entry::{AttemptOutcome, OperationKind, RequestReply, RequestSpec, SettleOutgoing, StepSpec},
-    ids::OperationNo,
+    ids::{OperationNo, ParentSpan},
     journal::Delivery,
     levels,
     losses::{self, Owner},
@@ -52,7 +52,13 @@ pub fn send_step<R: Rows>(
             attempts: 0,
         }));
     }
-    let key = send(context, run, spec, run.key_source(operation))?;
+    let key = send(
+        context,
+        run,
+        spec,
+        run.key_source(operation),
+        run.caller_span(),
+    )?;
     if !is_awaited {
         run.open.remove(&operation);
         return Ok(Some(Outcome::Done(Bytes::from_static(b"null"))));
@@ -70,6 +76,7 @@ pub fn send<R: Rows>(
     run: &Run,
     step: &StepSpec,
     source: KeySource,
+    parent: Option<ParentSpan>,
 ) -> Result<Option<OutgoingKey>, Fault> {
     let Some(spec) = step.request.clone() else {
         return Ok(None);
@@ -83,6 +90,8 @@ pub fn send<R: Rows>(
         source,
         undo_attempt: None,
         withdraw_at: step.timeout.map(|timeout| due.after(timeout)),
+        // A request that sends itself again each month would stay in one trace for years.
+        parent: parent.filter(|_| due == context.now && context.level >= levels::RELEASE_0_5_0),
         tenant: run.order.tenant.clone(),
     };
     let ticket = context.next_ticket();
@@ -155,6 +164,9 @@ pub fn send_undo<R: Rows>(
         source,
         undo_attempt: Some(attempts.count),
         withdraw_at: None,
+        parent: run
+            .caller_span()
+            .filter(|_| context.level >= levels::RELEASE_0_5_0),
         tenant: run.order.tenant.clone(),
     };
     store(context, key, request);

@@ -281,7 +281,9 @@ fn queue<R: Rows>(
 ) -> Result<(), Fault> {
     let mut input = input_of(context, request);
     input.sender.take_if(|_| run.entity.is_none());
-    open_requests::add(context, &mut run, input, record);
+    let is_traced = run.entity.is_some() && context.level >= levels::RELEASE_0_5_0;
+    open_requests::add(context, &mut run, input, record).parent =
+        request.parent.filter(|_| is_traced);
     let outcomes = open_requests::serve_receives(context, &mut run)?;
     if !outcomes.is_empty() {
         context.deliver(&mut run, Delivery::outcomes(outcomes));

@@ -66,6 +66,8 @@ pub struct Advance {
     pub free_slots: u32,
     /// Set if the workflow code cannot continue on this worker.
     pub failure: Option<WorkflowFailure>,
+    /// Whether the function has panicked after an effect outside of a step, which another try would repeat.
+    pub has_had_effect: bool,
     /// The protocol that a worker needs to replay the journal after this Advance.
     pub protocol: Protocol,
     /// Waits whose signal or answer the workflow cannot read, each with the reason.

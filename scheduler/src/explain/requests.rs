@@ -1,10 +1,16 @@
 //! Describes the requests that a run waits for, and those that have no outcome yet.
 
+use std::sync::Arc;
+
 use crate::{
     ids::Name,
+    rows::{Fault, ReadRows, TypedRows},
     shell,
     time::{Timestamp, format_span},
-    values::run::Run,
+    values::{
+        request::{RequestOutcome, RequestRecord},
+        run::Run,
+    },
     views,
 };
 
@@ -35,25 +41,61 @@ pub(super) fn full_queue(run: &Run) -> Option<String> {
 }
 
 /// For an entity that has nothing to do.
-pub(super) fn idle_entity(run: &Run, now: Timestamp) -> String {
+pub(super) fn idle_entity<R: ReadRows + ?Sized>(
+    rows: &R,
+    run: &Run,
+    now: Timestamp,
+) -> Result<String, Fault> {
     if run
         .entity
         .as_ref()
         .is_some_and(|entity| entity.is_retrying_letters())
     {
-        return "retrying its dead letters".to_owned();
+        return Ok("retrying its dead letters".to_owned());
     }
     if let Some(postponed) = run.open_requests.list.first() {
         let (workflow, version, name) = (&run.workflow, run.version, &postponed.name);
-        return format!(
+        return Ok(format!(
             "waiting for a deploy: a worker of {workflow}@v{version} has no handler {name}"
-        );
+        ));
     }
-    match run.entity_due() {
-        Some(due) => format!(
-            "waiting for a request · ends in {}",
-            format_span(due.since(now))
-        ),
-        None => "waiting for a request".to_owned(),
+    let idle_since = run
+        .entity
+        .as_ref()
+        .map_or(run.started, |entity| entity.idle_since);
+    let mut parts = vec![format!("idle for {}", format_span(now.since(idle_since)))];
+    let losses = views::losses(rows, &run.id, &views::Reader::default())?;
+    match losses.iter().map(|loss| loss.dead_letters).sum::<u64>() {
+        0 => parts.extend(last_request(rows, run)?.as_deref().and_then(outcome_of)),
+        1 => parts.push("has a dead letter".to_owned()),
+        letters => parts.push(format!("has {letters} dead letters")),
+    }
+    parts.extend(
+        run.entity_due()
+            .map(|due| format!("ends in {}", format_span(due.since(now)))),
+    );
+    Ok(parts.join(" · "))
+}
+
+fn last_request<R: ReadRows + ?Sized>(
+    rows: &R,
+    run: &Run,
+) -> Result<Option<Arc<RequestRecord>>, Fault> {
+    let numbers = rows.request_numbers(&run.id)?.unwrap_or_default();
+    match rows.settled_request(&run.id, numbers.next.saturating_sub(1))? {
+        Some(last) => rows.request(&run.id, &last.id),
+        None => Ok(None),
+    }
+}
+
+fn outcome_of(request: &RequestRecord) -> Option<String> {
+    let name = request.name.as_ref()?;
+    match request.outcome.as_ref()? {
+        RequestOutcome::Replied(_) => Some(format!("replied to {name}")),
+        RequestOutcome::Refused { code, .. } => Some(format!("refused {name} [{code}]")),
+        RequestOutcome::Withdrawn
+        | RequestOutcome::NotReceived(_)
+        | RequestOutcome::Unanswered(_)
+        | RequestOutcome::UnansweredAtFold => None,
     }
 }

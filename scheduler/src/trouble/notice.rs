@@ -6,7 +6,9 @@
 use std::fmt::Write;
 
 use crate::{
-    ids::Name,
+    details,
+    ids::{FeatureLevel, Name},
+    levels,
     reply::End,
     time::Timestamp,
     values::{
@@ -20,10 +22,14 @@ use crate::{
 
 const MESSAGE_BYTES_MAX: usize = 300;
 
-pub(super) fn json(run: &AnyRun, now: Timestamp) -> String {
+pub(super) fn json(run: &AnyRun, now: Timestamp, level: FeatureLevel) -> String {
     let summary = run.summary();
     let status = summary.status.to_string().replace(' ', "_");
-    write_notice(&summary, &status, &Cause::of(run), now)
+    let mut cause = Cause::of(run);
+    if level >= levels::RELEASE_0_5_0 {
+        cause.message = details::for_people(&cause.message).into_owned();
+    }
+    write_notice(&summary, &status, &cause, now)
 }
 
 pub(super) fn of_loss(run: &Summary, loss: &Loss) -> String {
@@ -35,7 +41,7 @@ pub(super) fn of_loss(run: &Summary, loss: &Loss) -> String {
     let cause = Cause {
         step: loss.request.clone(),
         code: Some(loss.code.clone()),
-        message: loss.message.clone(),
+        message: details::for_people(&loss.message).into_owned(),
     };
     write_notice(
         &Summary {

@@ -3,7 +3,7 @@
 use crate::{
     bounds,
     entry::EntitySpec,
-    ids::{Name, OperationNo, Protocol, RunId, Seq, Version},
+    ids::{Name, OperationNo, ParentSpan, Protocol, RunId, Seq, Version},
     time::{Millis, Timestamp, format_span},
     values::{
         dead_letter::Retries,
@@ -115,6 +115,15 @@ impl Run {
         self.entity.as_ref()?;
         let mut open = self.open_requests.list.iter();
         open.find(|request| !request.is_queued())
+    }
+
+    /// The span for which the run works now. An entity has another one for each request.
+    pub fn caller_span(&self) -> Option<ParentSpan> {
+        if self.entity.is_some() {
+            self.request_in_progress()?.parent
+        } else {
+            self.parent
+        }
     }
 
     /// Whether this is an entity that has nothing but its state and its queue.

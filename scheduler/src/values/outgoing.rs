@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::{
     entry::RequestSpec,
-    ids::{RunId, Tenant, Ticket},
+    ids::{ParentSpan, RunId, Tenant, Ticket},
     time::Timestamp,
     values::run::KeySource,
 };
@@ -39,4 +39,6 @@ pub struct OutgoingRequest {
     pub withdraw_at: Option<Timestamp>,
     /// The tenant of the sender, which an entity gets if this request creates it.
     pub tenant: Option<Tenant>,
+    /// The span for which the sender works.
+    pub parent: Option<ParentSpan>,
 }

@@ -4,7 +4,10 @@ use bytes::Bytes;
 
 use crate::{
     bounds,
-    ids::{BatchPlace, Digest, Generation, Name, OperationNo, RequestId, RunId, StreamPosition},
+    ids::{
+        BatchPlace, Digest, Generation, Name, OperationNo, ParentSpan, RequestId, RunId,
+        StreamPosition,
+    },
     reply::Status,
     time::{Millis, Timestamp},
 };
@@ -89,6 +92,8 @@ pub struct OpenRequest {
     pub source: RequestSource,
     /// Whether it may be out of order, so that only a person may retry it.
     pub is_overtaken: bool,
+    /// The span of the caller, recorded like `source`.
+    pub parent: Option<ParentSpan>,
 }
 
 /// How a request has got into the queue of an entity. Other runs do not record this, nor do levels below `RELEASE_0_5_0`.
@@ -134,6 +139,7 @@ impl OpenRequests {
             postponed_until: None,
             source: RequestSource::Client,
             is_overtaken: false,
+            parent: None,
         });
         self.list.last_mut().expect("it has just been added")
     }

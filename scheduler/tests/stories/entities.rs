@@ -32,6 +32,7 @@ fn send_request(run: &str, id: &str) -> ClientCommand {
         })),
         entity: None,
         sender: None,
+        parent: None,
     })
 }
 

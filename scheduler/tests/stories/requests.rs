@@ -93,6 +93,7 @@ pub fn request(kind: &str, id: &str) -> SendRequest {
         start: None,
         entity: None,
         sender: None,
+        parent: None,
     }
 }
 

@@ -487,6 +487,7 @@ impl Driver {
             more: false,
             receives: Vec::new(),
             upgrades: false,
+            has_had_effect: false,
         }
     }
 

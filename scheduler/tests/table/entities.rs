@@ -111,6 +111,7 @@ fn requested() -> Scene {
             start: Some(Box::new(start)),
             entity: None,
             sender: None,
+            parent: None,
         }))
     })
 }

@@ -131,6 +131,7 @@ pub fn events() -> Vec<Event> {
                 start: start.map(Box::new),
                 entity: None,
                 sender: None,
+                parent: None,
             }))
         }
     };

@@ -270,6 +270,20 @@ pub(super) fn ways_to_continue(run: &wire::RunDescription) -> Vec<String> {
     let mut ways = match stuck(run).as_slice() {
         [] if status == Status::Quarantined => vec![format!("once the cause is fixed: {resume}")],
         [] => vec![format!("to continue it: {resume}")],
+        all if all.iter().any(|stuck| stuck.is_done) => {
+            let done = all
+                .iter()
+                .filter(|stuck| stuck.is_done)
+                .take(STUCK_SHOWN_MAX);
+            done.map(|stuck| {
+                format!(
+                    "{} has had its effect, which a resume would repeat; to record its result: {}",
+                    stuck.label,
+                    complete(stuck)
+                )
+            })
+            .collect()
+        }
         [only] => vec![
             format!("to repeat {} once the cause is fixed: {resume}", only.label),
             format!("to record its result instead: {}", complete(only)),
@@ -328,6 +342,8 @@ struct Stuck {
     label: String,
     /// The arguments of `holdfast step complete` after the run.
     arguments: String,
+    /// Whether only its output is missing.
+    is_done: bool,
 }
 
 /// The number selects a step if another open one has the same name.
@@ -341,18 +357,23 @@ fn stuck(run: &wire::RunDescription) -> Vec<Stuck> {
             return Stuck {
                 label: name.clone(),
                 arguments: format!("{}{output}", shell_word(name)),
+                is_done: false,
             };
         }
         Stuck {
             label: format!("{name} (#{entry})"),
             arguments: format!("'#{entry}'{output}"),
+            is_done: false,
         }
     };
     let steps = run.open.iter().filter_map(|open| {
         let item = open.items.as_ref().map(|items| items.stuck_entry);
         let entry = item.unwrap_or(open.entry);
         let is_stuck = open.state == "held" || item.is_some_and(|item| item > 0);
-        is_stuck.then(|| describe(&open.name, entry, " JSON"))
+        is_stuck.then(|| Stuck {
+            is_done: open.last_error.contains("the step is done, but"),
+            ..describe(&open.name, entry, " JSON")
+        })
     });
     let undos = run.undos.iter().filter(|undo| undo.state == "held");
     let undos = undos.map(|undo| describe(&undo.undo, undo.entry, ""));

@@ -138,3 +138,16 @@ async fn keys_see_and_change_only_their_dead_letters_and_a_delete_removes_them()
     bank.call("run delete ada --yes");
     assert!(!bank.call(list).contains("click"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_check_of_a_version_names_the_queued_requests_that_it_would_refuse() {
+    let mut bank = Bank::open(1).await;
+    bank.add_version_2("texts").await;
+    bank.call("deploy check account@v2");
+    bank.call("run pause ada");
+    bank.call("run request ada deposit 5 --no-wait");
+    bank.call("run request ada hold 5 --no-wait");
+    bank.test
+        .call("deploy check account@v2")
+        .exits_with(8, &["deposit", "INPUT_TYPE", "hold", "NO_HANDLER"]);
+}

@@ -1,7 +1,7 @@
 //! What the state of a function has besides while it is the handler of an entity.
 
 use bytes::Bytes;
-use holdfast_proto::v1;
+use holdfast_proto::{trace::SpanContext, v1};
 
 use super::{Inner, WorkflowState};
 use crate::{
@@ -16,6 +16,7 @@ const CHECKED_WITH_CODEC_MIN: usize = VALUE_BYTES_MAX / 8;
 #[derive(Default)]
 pub(crate) struct HandlerState {
     pub(crate) request_id: String,
+    pub(crate) caller_span: Option<SpanContext>,
     /// They leave with the commit, and are not in the journal before.
     pub(crate) sends: Vec<v1::StepIntent>,
     pub(crate) ends_entity: bool,
@@ -75,11 +76,11 @@ impl WorkflowState {
             let mut inner = self.inner.borrow_mut();
             inner.withdraws_dropped = true;
             inner.journal.request = Some(request_id.clone());
-            inner
-                .handler
-                .insert(HandlerState::default())
-                .request_id
-                .clone_from(&request_id);
+            inner.handler = Some(HandlerState {
+                request_id: request_id.clone(),
+                caller_span: SpanContext::parse(&request.traceparent),
+                ..HandlerState::default()
+            });
         }
         let handle = v1::HandledRequest {
             request_id,

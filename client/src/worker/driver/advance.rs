@@ -91,6 +91,13 @@ impl Driver {
     ) -> v1::Advance {
         let (diverged, panicked) = Self::report_failure(failure);
         let upgrades = self.state.inner.borrow().upgrades;
+        let has_had_effect = self
+            .state
+            .inner
+            .borrow()
+            .guest
+            .as_ref()
+            .is_some_and(|guest| guest.has_had_effect);
         v1::Advance {
             run: self.state.run.clone(),
             fence: self.fence,
@@ -100,6 +107,7 @@ impl Driver {
             free_slots: self.free_slots(),
             diverged,
             panicked,
+            has_had_effect,
             protocol: if upgrades {
                 protocol::ENTITIES
             } else {
@@ -276,8 +284,8 @@ impl Driver {
     fn trace_children(&self, intents: &mut [v1::Intent]) {
         for intent in intents {
             if let Some(intent::Kind::Child(child)) = &mut intent.kind {
-                let trace = self.span.origin.trace(&self.state.run);
-                child.traceparent = trace.traceparent(trace.run_span, true);
+                let trace = self.trace_origin().trace(&self.state.run);
+                child.traceparent = trace.traceparent(trace.enclosing_span, self.is_traced);
             }
         }
     }

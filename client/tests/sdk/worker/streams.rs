@@ -165,6 +165,7 @@ async fn deliver(stream: &mut WorkStream, advance: &wire::Advance, text: &str) -
         name: "echo".to_owned(),
         request_id: format!("request-{}", advance.number),
         input: inverted(&format!("\"{text}\"")),
+        traceparent: String::new(),
     };
     let outcome = wire::Outcome {
         entry: advance.intents.last().unwrap().entry,

@@ -387,6 +387,7 @@ impl Choices {
             more: self.flag(),
             receives: self.list(|choices| (OperationNo(choices.n32()), choices.list(Self::name))),
             upgrades: self.flag(),
+            has_had_effect: self.flag(),
         }
     }
 

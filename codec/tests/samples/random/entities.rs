@@ -136,6 +136,7 @@ impl Choices {
             undo_attempt: self.maybe(Self::n32),
             withdraw_at: self.maybe(Self::time),
             tenant: self.order().tenant,
+            parent: self.maybe(Self::parent),
         }
     }
 

@@ -23,6 +23,7 @@ impl Choices {
             start: self.maybe(Self::start).map(Box::new),
             entity: self.maybe(Self::name),
             sender: self.maybe(Self::sender),
+            parent: self.maybe(Self::parent),
         }
     }
 
@@ -70,6 +71,7 @@ impl Choices {
                 postponed_until: choices.maybe(Self::time),
                 is_overtaken: choices.flag(),
                 source: choices.request_source(),
+                parent: choices.maybe(Self::parent),
             }),
             next: self.n64(),
             bytes: self.n64(),

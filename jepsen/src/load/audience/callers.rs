@@ -102,6 +102,7 @@ impl Caller<'_> {
                 start: None,
                 entity: String::new(),
                 sender: None,
+                traceparent: String::new(),
             };
             node.requests().send(request).await
         };

@@ -210,6 +210,7 @@ impl Generator {
                 more: false,
                 receives: Vec::new(),
                 upgrades: false,
+                has_had_effect: false,
             }))?;
         }
         for (work, lease) in run.leases() {

@@ -95,6 +95,12 @@ fn require_all_fields(schema: &mut Schema) {
     let parts = match schema {
         Schema::Object(object) => {
             object.required = object.properties.keys().cloned().collect();
+            // Failures without details keep the form that released programs compare.
+            if object.properties.contains_key("message") {
+                object
+                    .required
+                    .retain(|field| field != "text" && field != "details");
+            }
             return;
         }
         Schema::AllOf(all) => &mut all.items,

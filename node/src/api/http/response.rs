@@ -108,6 +108,8 @@ pub struct ProblemBody {
     pub outcome: Option<String>,
     /// The run that the error is about.
     pub run_id: Option<String>,
+    /// The run that has taken the start with this ID, by a rule for overlaps.
+    pub taken_by: Option<String>,
     /// The request to that run, if the error is about its outcome.
     #[schema(value_type = Option<RequestStatus>)]
     request: Option<Box<RawValue>>,
@@ -148,6 +150,7 @@ impl Problem {
             retry_after: None,
             outcome: None,
             run_id: None,
+            taken_by: None,
             request: None,
             errors: Vec::new(),
             retry: None,
@@ -248,6 +251,7 @@ impl From<tonic::Status> for Problem {
         }
         if let Some(info) = info {
             problem.0.run_id = info.metadata.get(status::RUN_ID).cloned();
+            problem.0.taken_by = info.metadata.get(status::TAKEN_BY).cloned();
             problem.0.outcome = info.metadata.get(status::OUTCOME).cloned();
         }
         let problem = problem.with_field_name("run_id", "id");

@@ -74,7 +74,7 @@ pub struct SendRequest {
         ("id" = String, Path), ("name" = String, Path),
         ("Idempotency-Key" = Option<String>, Header, description = "The ID of the request. A repeat sends nothing, and gets the same outcome. Defaults to a new UUID."),
         ("Prefer" = Option<String>, Header, description = "`wait=5` waits up to 5 seconds for the outcome. The default is 20 seconds, and the maximum 30."),
-        ("traceparent" = Option<String>, Header, description = "The caller's span (W3C Trace Context). A run that the request starts becomes part of its trace."),
+        ("traceparent" = Option<String>, Header, description = "The caller's span (W3C Trace Context). The handler of an entity, and a run that the request starts, join its trace."),
     ),
     request_body = SendRequest,
     responses(
@@ -102,10 +102,8 @@ async fn send_request(
         request_id: key.value,
         input: request.input.into_bytes(),
         wait_ms: 0,
-        start: start.map(|start| v1::StartRequest {
-            traceparent: traceparent(&headers),
-            ..start
-        }),
+        start,
+        traceparent: traceparent(&headers),
         entity: String::new(),
         sender: None,
     };
@@ -290,7 +288,13 @@ fn outcome_response(request: v1::RequestStatus) -> Response {
         }
         RequestState::Refused => {
             let why = request.refusal.as_ref();
-            let why = why.map(|why| format!("{}: {}", why.code, why.message));
+            let why = why.map(|why| {
+                format!(
+                    "{}: {}",
+                    why.code,
+                    holdfast_proto::details::for_people(&why.message)
+                )
+            });
             let detail = format!(
                 "run {run_id} has refused request {id}: {}",
                 why.unwrap_or_default()

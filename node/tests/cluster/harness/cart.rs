@@ -60,6 +60,7 @@ pub fn request(run: &str, name: &str, id: &str) -> v1::SendRequest {
         start: None,
         entity: String::new(),
         sender: None,
+        traceparent: String::new(),
     }
 }
 

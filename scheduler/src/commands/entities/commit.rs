@@ -218,6 +218,7 @@ fn settle<R: Rows>(
     number: u64,
     request: &HandledRequest,
 ) -> Result<(), Fault> {
+    let parent = run.open_requests.get(number).and_then(|open| open.parent);
     match request.reply.as_ref().expect("the request has an outcome") {
         RequestReply::Value(reply) => {
             open_requests::settle(context, run, number, RequestOutcome::Replied(reply.clone()))?;
@@ -241,7 +242,7 @@ fn settle<R: Rows>(
             named: Some(key),
             ..KeySource::numbered(run.generation, run.next_operation)
         };
-        outgoing::send(context, run, step, source)?;
+        outgoing::send(context, run, step, source, parent)?;
     }
     let entity = entity_of(run);
     begin_idle_time(context, entity);

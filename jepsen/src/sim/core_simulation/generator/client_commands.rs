@@ -433,6 +433,7 @@ impl Generator {
                 more: false,
                 receives: Vec::new(),
                 upgrades: false,
+                has_had_effect: false,
             }),
             Work::Step(run, operation) | Work::Undo(run, operation) => {
                 ClientCommand::Report(Report {

@@ -135,6 +135,7 @@ impl Generator {
             more: false,
             receives: Vec::new(),
             upgrades: false,
+            has_had_effect: false,
         };
         let mut operations = Vec::new();
         match self.dice.below(8) {

@@ -97,6 +97,7 @@ impl Generator {
             start: None,
             entity: None,
             sender: None,
+            parent: None,
         }
     }
 

@@ -97,6 +97,7 @@ impl Generator {
             more: number.0 % 16 == 5,
             receives: Vec::new(),
             upgrades: false,
+            has_had_effect: false,
         })
     }
 

@@ -227,12 +227,12 @@ fn during_a_ramp_a_row_has_to_fit_both_versions() {
 
 #[test]
 fn an_exponent_with_all_digits_and_a_whole_number_with_a_point_are_read() {
-    let integer = r#"{"type":"integer"}"#;
+    let integer = r#"{"type":["integer"]}"#;
     converts(DECIMAL, "1.990E+01", "", r#""19.90""#);
     converts(DECIMAL, "-1,25E+00", "", r#""-1.25""#);
     converts(integer, "1.20E+01", "", "12");
     converts(integer, "3.0", "", "3");
-    let list = with_field(&format!(r#"{{"type":"array","items":{integer}}}"#));
+    let list = with_field(&format!(r#"{{"type":["array"],"items":{integer}}}"#));
     assert_eq!(
         outcome(&list, r#"{"id":"a","w":1.0,"v":[3.0,-20.00]}"#, ""),
         r#"a {"w":1.0,"v":[3,-20]}"#
