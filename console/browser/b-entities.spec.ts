@@ -164,3 +164,22 @@ test(
     await expect(letters).toHaveCount(0);
   },
 );
+
+test('a list shows the last request of each entity, and a failed attempt has its own colour', async ({
+  page,
+}) => {
+  await openAccount(page, 'cleo');
+  await request('cleo', 'pay', 'dan', '--no-wait');
+  shop.cue('dan', 'fail');
+  await expect(page.locator('.lane .period.failed')).toHaveCount(1);
+  shop.cue('dan', 'return');
+  await page.goto(`${shop.api}/runs?text=cleo`);
+  await expect(page.locator('.detail')).toContainText(/Idle for .* · replied to pay/);
+});
+
+test('the ID of a merged start leads to the run that has taken it', async ({ page }) => {
+  for (const id of ['k~first', 'k~second'])
+    await shop.holdfast('run', 'start', 'story', '"k"', '--id', id, '--serial-key', 'k', '--overlap', 'skip');
+  await page.goto(`${shop.api}/runs?text=k~second`);
+  await expect(page.getByText('was merged into')).toContainText('k~first');
+});

@@ -9,7 +9,7 @@ test.describe.configure({ timeout: 90_000 });
 
 /** A partition refuses the start until the worker has connected to it. */
 const startBook = (id: string, pages: number) =>
-  expect(() => call(shop.api, '/runs', { workflow: 'book', id, input: pages })).toPass();
+  expect(() => call(shop.api, '/runs', { workflow: 'book', id, input: pages, tenant: 'acme' })).toPass();
 
 test('queues and workers show what waits, what is in progress, and each capacity once', async ({ page }) => {
   const rowsOf = (name: string) => page.getByRole('table', { name }).locator('tbody tr');
@@ -19,10 +19,28 @@ test('queues and workers show what waits, what is in progress, and each capacity
   await page.goto(`${shop.api}/workers`);
   await expect(rowsOf('Workers')).toHaveText([/4 attempts/]);
   for (const id of ['a', 'b', 'c', 'd', 'e']) await startBook(id, 3);
-  await expect(queue).toHaveText(['books', /^11\s*6 for their own worker$/, /\d/, '0', '1', '4', '4']);
+  await expect(queue).toHaveText([
+    /^books\s*Full\s*11 of tenant acme$/,
+    /^11\s*6 for their own worker$/,
+    /\d/,
+    '0',
+    '1',
+    '4',
+    '4',
+  ]);
 
   await shop.startBookWorker();
   await expect(rowsOf('Workers')).toHaveText([/4 attempts/, /15 attempts.*not set/]);
-  await expect(queue).toHaveText(['books', /^6\s*6 for/, /\d/, '0', '2', '19', '4, and 1 worker without']);
+  await expect(queue).toHaveText([
+    /^books\s*6 of/,
+    /^6\s*6 for/,
+    /\d/,
+    '0',
+    '2',
+    '19',
+    '4, and 1 worker without',
+  ]);
   await expectGoodLooks(page, 'backlog');
+  await page.getByRole('link', { name: 'tenant acme' }).click();
+  await expect(page.locator('.runs-head')).toContainText('6 runs');
 });

@@ -32,6 +32,8 @@ export class ApiError extends Error {
     readonly isRetryable: boolean,
     /** The request to a run, if its outcome is the reason for the error. */
     readonly request?: RequestStatus,
+    /** The run that has taken the start with the requested ID. */
+    readonly takenBy?: string | null,
   ) {
     super(message);
   }
@@ -120,6 +122,7 @@ interface Problem {
   code?: string;
   detail?: string;
   retryable?: boolean;
+  taken_by?: string | null;
   request?: RequestStatus;
 }
 
@@ -174,9 +177,15 @@ export async function exchange<T>(
   answeredBy.value = response.headers.get('x-holdfast-node') ?? answeredBy.value;
   if (response.ok) return { body: body as T, headers: response.headers };
   // A proxy may answer with JSON of its own.
-  const { code, detail, retryable, request: status } = body as Problem;
+  const { code, detail, retryable, request: status, taken_by } = body as Problem;
   endIfRefused(code, token, detail);
-  throw new ApiError(code ?? `HTTP ${response.status}`, detail ?? response.statusText, !!retryable, status);
+  throw new ApiError(
+    code ?? `HTTP ${response.status}`,
+    detail ?? response.statusText,
+    !!retryable,
+    status,
+    taken_by,
+  );
 }
 
 /** `crypto.randomUUID` is missing on pages that were loaded over plain HTTP from another machine. */

@@ -2249,6 +2249,8 @@ export interface components {
             attempt: number;
             /** @description Code of a terminal error, or `RETRYABLE`, `THROTTLED`, `PANICKED`, `UNSURE`, `TIMED_OUT` or `LOST`. */
             code: string;
+            /** @description The value that the code has given the failure, for programs. Left out if there is none. */
+            details?: unknown;
             /** Format: u-int64 */
             duration_ms: number;
             /** Format: date-time */
@@ -2265,6 +2267,8 @@ export interface components {
             name: string;
             /** Format: date-time */
             started: string;
+            /** @description The message without its last line, which has the details. Left out if there are none. */
+            text?: string | null;
             /** @description Where the attempt has failed, as its language prints it. Only the newest 100 attempts have one, and viewers who may not see payloads get none. */
             traceback: string | null;
             /**
@@ -2284,7 +2288,11 @@ export interface components {
         Failure: {
             /** @description Code from the workflow, or a code of Holdfast. */
             code: string;
+            /** @description The value that the code has given the failure, for programs. Left out if there is none. */
+            details?: unknown;
             message: string;
+            /** @description The message without its last line, which has the details. Left out if there are none. */
+            text?: string | null;
         };
         /** @description An invalid field of a request. */
         FieldFault: {
@@ -2961,6 +2969,8 @@ export interface components {
         PersonSession: {
             /** Format: date-time */
             began: string;
+            /** @description What people know this person by, if `person` is no e-mail address. It is not verified. */
+            display_name: string | null;
             /** Format: date-time */
             expires: string;
             /** @description Those groups of the person that had a role when the session began. */
@@ -2991,6 +3001,8 @@ export interface components {
              * @description HTTP status.
              */
             status: number;
+            /** @description The run that has taken the start with this ID, by a rule for overlaps. */
+            taken_by: string | null;
             /** @description Name of the error code. */
             title: string;
             /** @description Page about the error code. */
@@ -3001,7 +3013,10 @@ export interface components {
             label: string;
             /** @description Set if the cluster can be used without signing in. */
             problem: string | null;
-            /** @description A browser signs in by opening this. The parameter `return_to` names a page of the console, such as `/waits`. */
+            /**
+             * @description A browser signs in by opening this. The parameter `return_to` names a page of the console, such as `/waits`.
+             *     With `choose_account`, the provider asks which account to use.
+             */
             url: string;
         };
         /**
@@ -3015,6 +3030,8 @@ export interface components {
             capacity: string;
             /** @description Runs and steps that wait for a worker. */
             depth: string;
+            /** @description The tenants with the most waiting work, at most five, and the largest first. */
+            largest_tenants: components["schemas"]["TenantDepth"][];
             /** @description The part of `depth` that waits for room at the worker of its run. More workers do not help these steps. */
             local_steps: string;
             name: string;
@@ -3076,7 +3093,11 @@ export interface components {
         Refusal: {
             /** @description Code from the workflow, or `INPUT_TYPE` if it cannot read the input. */
             code: string;
+            /** @description The value that the code has given the failure, for programs. Left out if there is none. */
+            details?: unknown;
             message: string;
+            /** @description The message without its last line, which has the details. Left out if there are none. */
+            text?: string | null;
         };
         /** @description Why a request is refused. */
         RefuseRequest: {
@@ -3685,6 +3706,8 @@ export interface components {
         };
         /** @description A session of the console. */
         Session: {
+            /** @description What people know this person by, if `person` is no e-mail address. It is not verified. */
+            display_name: string | null;
             /** @description The strongest role comes first. For a run, the first one that has its workflow applies. */
             grants: components["schemas"]["SessionGrant"][];
             /** @description Name of the API key, or `person=` and the name of the person. */
@@ -3991,6 +4014,12 @@ export interface components {
         Streams: {
             /** @description Sorted by name. */
             streams: components["schemas"]["StreamInfo"][];
+        };
+        /** @description The part of a queue that belongs to one tenant. */
+        TenantDepth: {
+            /** @description Its runs and steps that wait for a worker. */
+            depth: string;
+            tenant: string;
         };
         /** @description Why a run is terminated. */
         TerminateRequest: {
@@ -5441,6 +5470,8 @@ export interface operations {
                 attribute?: string[];
                 /** @description Only the children of this run. */
                 parent?: string;
+                /** @description Only runs of this tenant. */
+                tenant?: string;
                 /** @description Only runs in which this step or undo fails now, or that have failed because of it. */
                 step?: string;
                 /** @description Only runs that have failed with this error code, or that undo their steps before they do. */
@@ -5545,6 +5576,8 @@ export interface operations {
                 attribute?: string[];
                 /** @description Only the children of this run. */
                 parent?: string;
+                /** @description Only runs of this tenant. */
+                tenant?: string;
                 /** @description Only runs in which this step or undo fails now, or that have failed because of it. */
                 step?: string;
                 /** @description Only runs that have failed with this error code, or that undo their steps before they do. */
@@ -6138,7 +6171,7 @@ export interface operations {
                 "Idempotency-Key"?: string | null;
                 /** @description `wait=5` waits up to 5 seconds for the outcome. The default is 20 seconds, and the maximum 30. */
                 Prefer?: string | null;
-                /** @description The caller's span (W3C Trace Context). A run that the request starts becomes part of its trace. */
+                /** @description The caller's span (W3C Trace Context). The handler of an entity, and a run that the request starts, join its trace. */
                 traceparent?: string | null;
             };
             path: {

@@ -20,6 +20,7 @@ export interface Session extends Omit<Grant, 'workflows'> {
   key: string;
   /** The person whom the provider has verified. */
   person?: string | null;
+  display_name?: string | null;
   /** The strongest one comes first. */
   grants?: Grant[];
 }

@@ -36,10 +36,13 @@ export function watchRoles() {
 }
 
 /** Leaves for the provider, from which the user returns to this page. */
-export function signInAt({ url }: Provider) {
+export function signInAt({ url }: Provider, { choosesAccount = false } = {}) {
   // The fragment may have the input of a run, which no server should get.
   if (location.hash) sessionStorage.setItem(LEFT_ADDRESS, location.href);
-  location.assign(`${url}?return_to=${encodeURIComponent(pathOf(location.pathname) + location.search)}`);
+  const choice = choosesAccount ? 'choose_account&' : '';
+  location.assign(
+    `${url}?${choice}return_to=${encodeURIComponent(pathOf(location.pathname) + location.search)}`,
+  );
 }
 
 /** Gives the address the fragment back that it had before `signInAt`. */

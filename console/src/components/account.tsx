@@ -9,7 +9,8 @@ import { perform } from './notice';
 export function Account() {
   const { session, provider } = sessionState.value;
   if (!session) return null;
-  const { person, key, role, grants } = session;
+  const { key, role, grants } = session;
+  const person = session.display_name ?? session.person;
   const result = person && provider ? `Signed out of Holdfast, but not of ${provider.label}.` : 'Signed out.';
   return (
     <p class="account">

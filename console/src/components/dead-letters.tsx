@@ -4,7 +4,7 @@ import { change } from '../api/client';
 import { permits } from '../api/session';
 import type { DeadLetter } from '../api/types';
 import { useRead } from '../api/use-read';
-import { formatNumber, plural } from '../lib/text';
+import { formatNumber, plural, withoutDetails } from '../lib/text';
 import { Dialog, DialogButton } from './dialog';
 import { TextField, textOf } from './fields';
 import { Loaded } from './loaded';
@@ -34,7 +34,7 @@ const COLUMNS: Column<DeadLetter>[] = [
     cell: ({ version, code, message, lasting_steps, automatic_retry }) => (
       <>
         <p class="detail">
-          v{version} <code>{code}</code> {message}
+          v{version} <code>{code}</code> {withoutDetails(message)}
         </p>
         {lasting_steps.length > 0 && <p>Not undone: {lasting_steps.join(', ')}</p>}
         {automatic_retry && <p class="faint">It is retried when the code changes.</p>}

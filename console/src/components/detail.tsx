@@ -5,7 +5,7 @@ import { permits } from '../api/session';
 import type { Run } from '../api/types';
 import type { Reading } from '../api/use-read';
 import { href } from '../lib/base-path';
-import { attributeFilter, runsHref } from '../lib/filters';
+import { attributeFilter, runHref, runsHref } from '../lib/filters';
 import { Loaded } from './loaded';
 import { PageHeader } from './page-header';
 
@@ -32,7 +32,8 @@ export function DetailPage<T>({ id, title = id, name = id, reading, list, childr
   if (isMissing && !(props.isKept && data)) {
     return (
       <PageHeader name={name} title={id}>
-        {error.message}. {props.alternative}
+        {error.message}.{' '}
+        {error.takenBy ? <a href={runHref(error.takenBy)}>Open that run</a> : props.alternative}
       </PageHeader>
     );
   }
@@ -76,7 +77,7 @@ export function CommonFacts({ of }: { of: Pick<Run, 'serial_key' | 'priority' | 
     <>
       {of.serial_key && <span>serial key {of.serial_key}</span>}
       {of.priority !== 0 && <span>priority {of.priority}</span>}
-      {of.tenant && <span>tenant {of.tenant}</span>}
+      {of.tenant && <a href={runsHref({ tenant: of.tenant })}>tenant {of.tenant}</a>}
       {Object.entries(of.attributes).map(([name, value]) => (
         <a key={name} class="filter" href={runsHref({ attribute: attributeFilter(name, value) })}>
           {name} <strong>{String(value)}</strong>

@@ -99,7 +99,7 @@ export function NameField() {
   if (session?.person) {
     return (
       <p class="field hint">
-        You are signed in as {session.person}. This is stored with the run.
+        You are signed in as {session.display_name ?? session.person}. This is stored with the run.
         <input type="hidden" name="by" value={session.key} />
       </p>
     );

@@ -28,7 +28,8 @@ export function attemptRows(failed: FailedAttempt[], lane: Lane | undefined): At
 }
 
 /** An error that is simply retried has no code of its own. */
-export function errorOf({ code, message }: AttemptRow): string {
+export function errorOf({ code, ...row }: AttemptRow): string {
+  const message = row.text ?? row.message;
   return code === 'RETRYABLE' ? (message ?? '') : [code, message].filter(Boolean).join(': ');
 }
 

@@ -14,6 +14,7 @@ export interface Filters {
   diverged?: true;
   workflow?: string;
   version?: number;
+  tenant?: string;
   step?: string;
   code?: string;
   /** The key of a row of causes. */
@@ -40,6 +41,7 @@ const NAMES: FilterName[] = [
   'diverged',
   'workflow',
   'version',
+  'tenant',
   'step',
   'code',
   'cause',

@@ -2,7 +2,7 @@
 import type { HandledRequest, Intent, JournalRow, Outcome, RequestTarget, Run } from '../api/types';
 import { attributeFilter } from './filters';
 import type { IconName, Look, Tone } from './status';
-import { capitalize, formatNumber, joined, listOf, plural } from './text';
+import { capitalize, failureText, formatNumber, joined, listOf, plural } from './text';
 import { formatApiDuration, formatMoment } from './time';
 import { undoNote, undoneSteps } from './undone';
 
@@ -240,7 +240,7 @@ function outcomeLine(outcome: Outcome, row: JournalRow, context: JournalContext)
     case 'failed': {
       const answer = answerIn(row, context);
       if (answer) return line('failed', decisionText(answer, row));
-      const error = `${outcome.code}: ${outcome.message}`;
+      const error = failureText(outcome);
       return line('failed', `${name} failed`, joined([plural(outcome.attempts, 'attempt'), error]));
     }
     case 'request':
@@ -335,14 +335,14 @@ function intentLine(
       return line(
         'failed',
         intent.scope.startsWith('@') ? 'Handler failed' : 'Workflow failed',
-        `${intent.code}: ${intent.message}`,
+        failureText(intent),
       );
   }
 }
 
 function replyLine(request: string, refusal: HandledRequest['refusal'], reply: unknown): JournalLine {
   if (!refusal) return line('succeeded', `Replied to ${request}`, '', reply);
-  return line('failed', `Refused ${request}`, `${refusal.code}: ${refusal.message}`);
+  return line('failed', `Refused ${request}`, failureText(refusal));
 }
 
 function handledLines({ name, refusal, reply, sends }: HandledRequest): JournalLine[] {

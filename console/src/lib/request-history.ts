@@ -1,5 +1,6 @@
 /** The requests in the journal of an entity or a loop, each with its outcome and its operations. */
 import type { HandledRequest, JournalRow, RequestStatus, RequestTarget, Run } from '../api/types';
+import { failureText } from './text';
 import type { Lane } from './timeline';
 
 export interface ListedRequest {
@@ -70,7 +71,7 @@ function requestsOfEntity(rows: JournalRow[], lanes: Lane[], { ended }: Run): Li
         to: isOver ? row.at : ended,
         inputRow: row.seq,
         outcomeRow: isOver ? row.seq : undefined,
-        reason: refusal && `${refusal.code}: ${refusal.message}`,
+        reason: refusal && failureText(refusal),
         lanes: byScope.get(`@${id}`) ?? [],
         sends: sends.flatMap(({ target }) => target ?? []),
       });

@@ -42,7 +42,7 @@ export function statusText({ state, refusal, run_status }: RequestStatus): strin
     case 'replied':
       return 'The workflow has replied.';
     case 'refused':
-      return `${refusal?.code}: ${refusal?.message}`;
+      return `${refusal?.code}: ${refusal?.text ?? refusal?.message}`;
     case 'withdrawn':
       return 'The request was not handled, and never will be.';
     case 'not_received':

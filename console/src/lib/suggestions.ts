@@ -13,7 +13,7 @@ export interface Suggestion {
 export interface Known {
   versions?: Pick<Overview['workflows'][number], 'name' | 'version'>[];
   errors?: Pick<ErrorReport['errors'][number], 'step' | 'code'>[];
-  runs?: Pick<RunSummary, 'attributes'>[];
+  runs?: (Pick<RunSummary, 'attributes'> & { tenant?: string | null })[];
 }
 
 const TIME_RANGE: Suggestion = { label: 'started or ended in a time range…', filters: [] };
@@ -50,6 +50,10 @@ function candidatesByKind({ versions = [], errors = [], runs = [] }: Known): Sug
       'attribute',
       attributes.map(([name, value]) => attributeFilter(name, value)),
     ),
+    each(
+      'tenant',
+      runs.map(({ tenant = null }) => tenant),
+    ),
     each('started_after', ages),
     each('ended_after', ages),
     [TIME_RANGE],
@@ -78,7 +82,7 @@ export function suggestionsFor(typed: string, known: Known, active: Filters): Su
 /** `step charge-card` is also a filter if no suggestion knows the step. */
 function asTyped(text: string): Suggestion[] {
   const [, name, value = ''] =
-    /^(workflow|step|code|(?:started|ended) (?:after|before)) +(.+)/.exec(text) ?? [];
+    /^(workflow|tenant|step|code|(?:started|ended) (?:after|before)) +(.+)/.exec(text) ?? [];
   const search = suggest(parseSearch(text));
   return name ? [suggest([name.replace(' ', '_') as Filter[0], value]), search] : [search];
 }

@@ -44,3 +44,12 @@ export function formatSize(bytes: string | number): string {
   );
   return `${Number((toNumber(bytes) / 1024 ** power).toFixed(1))} ${SIZE_UNITS[power]}`;
 }
+
+/** The message of a failure, without the last line in which it has its details as JSON. */
+export function withoutDetails(message: string): string {
+  return message.replace(/\n\{("holdfast\.details":.*|…)$/, '');
+}
+
+export function failureText({ code, message }: { code: string; message: string }): string {
+  return `${code}: ${withoutDetails(message)}`;
+}

@@ -22,6 +22,7 @@ import {
 import { requestStyle } from './requests';
 import { scheduleOf } from './schedules';
 import { type BadgeStyle, STUCK_STATUSES, statusStyle } from './status';
+import { failureText } from './text';
 import { undoneEntries } from './undone';
 
 /** The state of a period whose attempts are not remembered. */
@@ -91,6 +92,12 @@ export interface Marker {
   at: number;
   kind: 'leader' | 'note' | 'cancel';
   text: string;
+}
+
+/** Whether this is an attempt after which its step had to wait or to begin again. A poll is no failure. */
+export function hasFailed(period: Period, { periods }: Lane): boolean {
+  const next = periods[periods.indexOf(period) + 1];
+  return period.state === 'leased' && !!next && next.state !== 'polling';
 }
 
 export function periodLabel(state: string): string {
@@ -301,7 +308,7 @@ function endLane(lane: Lane | undefined, outcome: Outcome, row: JournalRow) {
   if (outcome.kind === 'failed') {
     lane.attempts = outcome.attempts;
     lane.isRefused = lane.kind === 'child' && outcome.attempts === 0;
-    lane.error = `${outcome.code}: ${outcome.message}`;
+    lane.error = failureText(outcome);
   }
 }
 
@@ -323,7 +330,7 @@ function addReply(
   if (!lane?.request || lane.request.reply) return;
   lane.request.reply = { row: row.seq, entry };
   lane.to = Date.parse(row.at);
-  lane.error = refusal && `${refusal.code}: ${refusal.message}`;
+  lane.error = refusal && failureText(refusal);
   for (const period of lane.periods) period.to ??= lane.to;
 }
 

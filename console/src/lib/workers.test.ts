@@ -5,6 +5,7 @@ import { capacityOfQueue, joinQueues } from './workers';
 const QUEUE: Queue = {
   partition: 1,
   name: 'books',
+  largest_tenants: [],
   depth: '5',
   local_steps: '2',
   steps_at_limits: '1',

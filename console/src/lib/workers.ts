@@ -3,6 +3,8 @@
 import type { Queue, Worker } from '../api/types';
 import { formatNumber, plural, toNumber } from './text';
 
+const TENANTS_SHOWN = 5;
+
 /** One entry for each process, with the worst status and the oldest heartbeat of its sessions. */
 export function joinWorkers(sessions: Worker[]): Worker[] {
   return joinBy(sessions, 'process', (a, b) => ({
@@ -16,17 +18,38 @@ export function joinWorkers(sessions: Worker[]): Worker[] {
   }));
 }
 
-/** One entry for each queue. Its workers and their capacity count once. */
+/** One entry for each queue, first those in which work waits. Its workers and their capacity count once. */
 export function joinQueues(parts: Queue[]): Queue[] {
   const add = (a: string, b: string) => String(toNumber(a) + toNumber(b));
   return joinBy(parts, 'name', (a, b) => ({
     ...(b.workers > a.workers ? b : a),
     depth: add(a.depth, b.depth),
+    largest_tenants: [a, b].flatMap((part) => part.largest_tenants ?? []),
     local_steps: add(a.local_steps, b.local_steps),
     steps_at_limits: add(a.steps_at_limits, b.steps_at_limits),
     places_in_use: a.places_in_use && b.places_in_use ? add(a.places_in_use, b.places_in_use) : null,
     oldest_ready: earlier(a.oldest_ready, b.oldest_ready),
-  }));
+  })).sort((a, b) => Number(b.depth !== '0') - Number(a.depth !== '0'));
+}
+
+/** Nodes of earlier releases report none. */
+export function largestTenants({ largest_tenants = [] }: Queue): { tenant: string; depth: number }[] {
+  const parts = largest_tenants.map(({ tenant, depth }) => ({ tenant, depth: toNumber(depth) }));
+  const tenants = joinBy(parts, 'tenant', (a, b) => ({ ...a, depth: a.depth + b.depth }));
+  return tenants.sort((a, b) => b.depth - a.depth).slice(0, TENANTS_SHOWN);
+}
+
+/** Whether work waits because all workers of the queue are at their capacity. */
+export function isFull({
+  depth,
+  capacity,
+  places_in_use,
+  workers,
+  workers_without_capacity,
+}: Queue): boolean {
+  const hasNoRoom =
+    !workers_without_capacity && !!places_in_use && toNumber(places_in_use) >= toNumber(capacity);
+  return workers > 0 && hasNoRoom && toNumber(depth) > 0;
 }
 
 /** Slots bound all attempts of a worker only if it has no runs of its own. */

@@ -26,7 +26,7 @@ import { requestsOf } from '../lib/request-history';
 import { placeFrom, placeHref, type RunPlace } from '../lib/run-link';
 import { scheduleHref, scheduleOf } from '../lib/schedules';
 import { isEnded, shownStatus, statusStyle } from '../lib/status';
-import { capitalize, joined, plural } from '../lib/text';
+import { capitalize, failureText, joined, plural } from '../lib/text';
 import { lanesOf, markersOf } from '../lib/timeline';
 import { undoneEntries } from '../lib/undone';
 import { versionOf } from '../lib/versions';
@@ -99,7 +99,7 @@ function RunById({ id, generation, step }: RunPlace) {
 
 /** Nodes explain only the current generation. */
 function endOf({ generation, status, failure, reason }: Run): string {
-  const why = failure ? `${failure.code}: ${failure.message}` : reason;
+  const why = failure ? failureText(failure) : reason;
   return joined([`generation ${generation} ${statusStyle(status).label}`, why]);
 }
 

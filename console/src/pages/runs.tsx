@@ -1,6 +1,7 @@
 /** The list of runs: stuck ones first, then the newest. The page's address contains the filters. */
 
 import { useRef, useState } from 'preact/hooks';
+import { ApiError } from '../api/client';
 import { readRuns, refreshFor } from '../api/run-pages';
 import { permits } from '../api/session';
 import { type Reading, useRead } from '../api/use-read';
@@ -11,6 +12,7 @@ import { FilterBar } from '../components/filter-bar';
 import { Empty, Loaded } from '../components/loaded';
 import { PageHeader } from '../components/page-header';
 import { type Listed, RunList } from '../components/run-list';
+import { RunLink } from '../components/run-table';
 import { useFilters } from '../components/search';
 import { formatCount, StatusCounts, useCounts } from '../components/status-counts';
 import { Views } from '../components/views';
@@ -115,6 +117,13 @@ function useRuns(filters: Filters | null, size: number) {
 }
 
 function NoRuns({ filters }: { filters: Filters }) {
+  const { error } = useRead(filters.text ? '/runs/{id}' : null, { id: filters.text ?? '' });
+  if (error instanceof ApiError && error.takenBy)
+    return (
+      <Empty>
+        The start with this ID was merged into <RunLink id={error.takenBy} />.
+      </Empty>
+    );
   if (!eachFilter(filters).length) return <Empty>No runs yet.</Empty>;
   return (
     <Empty>

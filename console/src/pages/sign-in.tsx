@@ -58,6 +58,9 @@ export function SignInPage() {
             <Button class="primary provider" onClick={() => signInAt(provider)}>
               Sign in with {provider.label}
             </Button>
+            <Button class="quiet" onClick={() => signInAt(provider, { choosesAccount: true })}>
+              Use another account
+            </Button>
             <p class="faint or">or</p>
           </>
         )}

@@ -15,14 +15,34 @@ import { Section } from '../components/section';
 import { type Column, Table } from '../components/table';
 import { Ago, Duration } from '../components/time';
 import { OrUnknown } from '../components/unknown';
+import { runsHref } from '../lib/filters';
 import { formatNumber, listOf, plural, sum, toNumber } from '../lib/text';
-import { capacityOfQueue, capacityOfWorker, joinQueues, joinWorkers } from '../lib/workers';
+import {
+  capacityOfQueue,
+  capacityOfWorker,
+  isFull,
+  joinQueues,
+  joinWorkers,
+  largestTenants,
+} from '../lib/workers';
 
 const INTERVAL_MS = 3_000;
 const WORK_LABELS = { run: 'running workflow code of', step: 'running a step of', undo: 'undoing a step of' };
 
 const QUEUE_COLUMNS: Column<Queue>[] = [
-  { name: 'Queue', cell: (queue) => queue.name },
+  {
+    name: 'Queue',
+    cell: (queue) => (
+      <>
+        {queue.name} {isFull(queue) && <Badge icon="alert" tone="retrying" label="Full" />}
+        {largestTenants(queue).map(({ tenant, depth }) => (
+          <p key={tenant} class="faint">
+            {formatNumber(depth)} of <a href={runsHref({ tenant })}>tenant {tenant}</a>
+          </p>
+        ))}
+      </>
+    ),
+  },
   {
     name: 'Waiting',
     kind: 'number',

@@ -16,7 +16,15 @@ import { placeHref, type RunPlace } from '../lib/run-link';
 import { formatNumber, joined, plural } from '../lib/text';
 import { formatDuration } from '../lib/time';
 import { type AxisSection, labelRows, positionOf, tickLabels, ticksOf, timeAxis } from '../lib/time-axis';
-import { type Lane, laneOfRun, laneStatus, type Marker, type Period, periodLabel } from '../lib/timeline';
+import {
+  hasFailed,
+  type Lane,
+  laneOfRun,
+  laneStatus,
+  type Marker,
+  type Period,
+  periodLabel,
+} from '../lib/timeline';
 
 const LANES_MAX = 40;
 const TICKS_MAX = 6;
@@ -153,8 +161,10 @@ function colourOf(lane: Lane): string {
 function Legend({ lanes }: { lanes: Lane[] }) {
   const samples = new Map<string, { state: string; lane: Lane }>();
   for (const lane of lanes) {
-    for (const { state } of lane.periods) {
-      samples.set((lane.to !== null && ENDED_LABELS[state]) || periodLabel(state), { state, lane });
+    for (const period of lane.periods) {
+      const { state } = period;
+      if (hasFailed(period, lane)) samples.set('failed attempt', { state: 'leased failed', lane });
+      else samples.set((lane.to !== null && ENDED_LABELS[state]) || periodLabel(state), { state, lane });
     }
   }
   return (
@@ -223,7 +233,7 @@ function LaneRow({ lane, axis, end, place, depth }: LaneProps) {
           return (
             <span
               key={`${period.from}${period.state}`}
-              class={`period ${period.state}`}
+              class={`period ${period.state} ${hasFailed(period, lane) ? 'failed' : ''}`}
               style={{
                 left: percent(left),
                 width: percent(position(period.to) - left),
