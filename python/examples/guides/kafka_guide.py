@@ -20,6 +20,9 @@ def start_run(client: hf.Client, message: Message) -> None:
         client.start(welcome, run_id, Signup.model_validate_json(value))
     except ValidationError:
         client.start(review, f"review-{run_id}", Review(reason="unreadable message", data=b64encode(value).decode()))
+    except hf.ClientError as error:
+        if error.kind != hf.ErrorKind.ID_CONFLICT:  # an earlier version of this code has started its run
+            raise
 
 
 def consume_one(client: hf.Client, consumer: Consumer) -> None:

@@ -90,3 +90,10 @@ def test_an_unreadable_message_is_kept_and_does_not_block_its_partition(holdfast
         run = holdfast.run(f"review-signups:2:{offset}", workflows.review)
         run.signal(workflows.HANDLED, True)
         assert b64decode(run.result()) == (value or b"")
+
+
+def test_a_message_that_has_started_its_run_with_another_input_is_passed(holdfast: Cluster, broker: Broker) -> None:
+    holdfast.start(workflows.welcome, "signups:2:0", workflows.Signup(email="older@example.com"))
+    broker.send(ADA)
+    broker.consume(holdfast, 1)
+    assert broker.committed() == 1

@@ -79,3 +79,9 @@ def test_a_refused_message_is_posted_again_and_the_error_hides_the_url(holdfast:
     [report] = holdfast.runs(workflow="report-trouble")
     [attempt] = holdfast.run(report.id).failed_attempts()
     assert "status 503" in attempt.message and "s3cret" not in str(attempt)
+
+
+def test_an_id_cannot_mention_anyone(chat: Chat) -> None:
+    assert trouble_guide.post_message.function
+    trouble_guide.post_message.function("<!channel> & co")
+    assert chat.messages == ["&lt;!channel&gt; &amp; co"]

@@ -70,11 +70,11 @@ def test_a_push_that_is_repeated_with_another_body_starts_one_run(holdfast: Clus
     assert run_ids(holdfast) == ["github-d1"]
 
 
-def test_a_payment_that_is_repeated_with_another_body_counts_once(holdfast: Cluster, web: TestClient) -> None:
+def test_a_payment_that_is_repeated_in_another_event_counts_once(holdfast: Cluster, web: TestClient) -> None:
     run = holdfast.start(workflows.purchase, "purchase-7", "7")
     assert pay(web, pending_webhooks=2) == 204
     assert run.result() == "order 7, paid by pi_1"
-    assert pay(web, pending_webhooks=1) == 204
+    assert [pay(web, pending_webhooks=1), pay(web, id="evt_2")] == [204, 204]
     assert run_ids(holdfast) == ["purchase-7"]
 
 
@@ -87,11 +87,11 @@ def test_a_payment_after_the_end_of_its_run_goes_to_a_person_once(holdfast: Clus
     holdfast.start(workflows.purchase, "purchase-7", "7")
     holdfast.advance(timedelta(days=8))
     assert [pay(web), pay(web)] == [204, 204]
-    assert run_ids(holdfast) == ["purchase-7", "review-evt_1"]
+    assert run_ids(holdfast) == ["purchase-7", "review-pi_1"]
     holdfast.advance()
     assert len(holdfast.waits()) == 1
-    holdfast.run("review-evt_1").signal(workflows.HANDLED, True)
-    assert holdfast.run("review-evt_1").result() == "pi_1"
+    holdfast.run("review-pi_1").signal(workflows.HANDLED, True)
+    assert holdfast.run("review-pi_1").result() == "pi_1"
 
 
 def test_the_answer_is_503_while_the_cluster_is_unreachable(web: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,5 +1,6 @@
 """The code of docs/operate/trouble.md: a workflow that posts a message when runs are in trouble."""
 
+import html
 import os
 from collections import defaultdict
 from urllib.parse import quote
@@ -13,6 +14,7 @@ CONSOLE = "https://holdfast.example.com"
 
 @hf.step(name="post-message")
 def post_message(text: str) -> None:
+    text = html.escape(text, quote=False)  # Slack would read <!channel> in an ID as a mention
     response = httpx.post(os.environ["CHAT_WEBHOOK_URL"], json={"text": text}, timeout=30)
     if not response.is_success:  # raise_for_status() would put the secret URL in the error
         raise ConnectionError(f"the chat has answered with status {response.status_code}")

@@ -56,8 +56,8 @@ async def on_stripe(request: Request) -> None:
         return
     order = payment.metadata["order"]
     try:
-        await client.start(purchase, f"purchase-{order}", order, signal=(PAID, payment.id), signal_id=event.id)
+        await client.start(purchase, f"purchase-{order}", order, signal=(PAID, payment.id), signal_id=payment.id)
     except hf.ClientError as error:
         if error.code != RUN_ENDED:
             raise
-        await client.start(review, f"review-{event.id}", Review(reason="late payment", data=payment.id))
+        await client.start(review, f"review-{payment.id}", Review(reason="late payment", data=payment.id))

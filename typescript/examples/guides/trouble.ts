@@ -5,10 +5,12 @@ import { type LossNotice, step, type TroubleNotice, troubleAndLossNotices, workf
 const CONSOLE = "https://holdfast.example.com";
 
 export const postMessage = step("post-message", async (text: string, attempt) => {
+  // Slack would read <!channel> in an ID as a mention.
+  const escaped = text.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll(">", "&gt;");
   const response = await fetch(process.env.CHAT_WEBHOOK_URL ?? "", {
     method: "POST",
     headers: { "Content-Type": "application/json" },
-    body: JSON.stringify({ text }),
+    body: JSON.stringify({ text: escaped }),
     signal: attempt.signal,
   });
   if (!response.ok) throw new Error(`the chat has answered with status ${response.status}`);

@@ -88,11 +88,11 @@ test("a payment after the end of its run goes to a person once", async (t) => {
   await holdfast.start(purchase, "purchase-7", "7");
   await holdfast.advance("8d");
   assert.deepEqual([await pay(), await pay()], [204, 204]);
-  assert.deepEqual(await runIds(holdfast), ["purchase-7", "review-evt_1"]);
+  assert.deepEqual(await runIds(holdfast), ["purchase-7", "review-pi_1"]);
   await holdfast.advance();
   assert.equal((await holdfast.waits()).length, 1);
-  await holdfast.run("review-evt_1").signal(handled, true);
-  assert.equal(await holdfast.run("review-evt_1").result(), "pi_1");
+  await holdfast.run("review-pi_1").signal(handled, true);
+  assert.equal(await holdfast.run("review-pi_1").result(), "pi_1");
 });
 
 test("the answer is 500 while the cluster is unreachable", async (t) => {

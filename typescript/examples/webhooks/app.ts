@@ -45,10 +45,10 @@ async function onStripe(client: Client, secret: string, request: Request): Promi
   const { order } = payment.metadata;
   if (!order) return 204;
   try {
-    await client.start(purchase, `purchase-${order}`, order, { withSignal: [paid, payment.id], signalId: event.id });
+    await client.start(purchase, `purchase-${order}`, order, { withSignal: [paid, payment.id], signalId: payment.id });
   } catch (error) {
     if (!(error instanceof ClientError && error.code === RUN_ENDED)) throw error;
-    await client.start(review, `review-${event.id}`, { reason: "late payment", data: payment.id });
+    await client.start(review, `review-${payment.id}`, { reason: "late payment", data: payment.id });
   }
   return 204;
 }

@@ -8,7 +8,7 @@ import type { Client } from "holdfast";
 import kafkajs, { type Consumer, Kafka } from "kafkajs";
 import { consume } from "./consumer.ts";
 import { clientWithoutCluster, runIds, serveWorkflows } from "./test-support.ts";
-import { handled } from "./workflows.ts";
+import { handled, welcome } from "./workflows.ts";
 
 const ADA = Buffer.from('{"email": "ada@example.com"}');
 const PARTITION = 2;
@@ -35,12 +35,11 @@ function newConsumer(kafka: Kafka, groupId = "welcome"): Consumer {
 
 /** Consumes until this offset is committed, or throws the error with which the consumer crashes. */
 async function consumeUntil(client: Client, consumer: Consumer, offset: string): Promise<void> {
-  const { promise, resolve, reject } = Promise.withResolvers<void>();
-  consumer.on(consumer.events.CRASH, ({ payload }) => reject(payload.error));
+  const { promise, resolve } = Promise.withResolvers<void>();
   consumer.on(consumer.events.COMMIT_OFFSETS, ({ payload }) => {
     if (String(payload.topics[0]?.partitions[0]?.offset) === offset) resolve();
   });
-  await Promise.all([promise, consume(client, consumer)]).finally(() => consumer.disconnect());
+  await Promise.race([promise, consume(client, consumer)]).finally(() => consumer.disconnect());
 }
 
 async function committed(kafka: Kafka, groupId = "welcome"): Promise<string | undefined> {
@@ -66,6 +65,26 @@ suite("the consumer", { concurrency: true, timeout: 120_000 }, () => {
     assert.deepEqual(await runIds(holdfast), ["signups:2:0", "signups:2:1"]);
     assert.ok((await holdfast.runs()).every((run) => run.generation === 1));
     assert.equal(await committed(kafka, "restarted"), "2");
+  });
+
+  test("goes on if a message has started its run with another input", async (t) => {
+    const holdfast = await serveWorkflows(t);
+    await holdfast.start(welcome, "signups:2:0", { email: "older@example.com" });
+    await consumeUntil(holdfast, newConsumer(await brokerWith(t, [ADA, ADA])), "2");
+    assert.deepEqual(await runIds(holdfast), ["signups:2:0", "signups:2:1"]);
+  });
+
+  test("throws at a batch whose compression kafkajs cannot read", async (t) => {
+    const { CompressionCodecs: codecs, CompressionTypes: types } = kafkajs;
+    const kafka = await brokerWith(t, [ADA]);
+    const missing = codecs[types.LZ4];
+    codecs[types.LZ4] = () => ({ compress: ({ buffer }: { buffer: Buffer }) => buffer });
+    const producer = kafka.producer();
+    await producer.connect();
+    await producer.send({ topic: "signups", compression: types.LZ4, messages: [{ value: ADA, partition: PARTITION }] });
+    await producer.disconnect();
+    codecs[types.LZ4] = missing;
+    await assert.rejects(consumeUntil(await serveWorkflows(t), kafka.consumer({ groupId: "welcome" }), "2"), /LZ4/);
   });
 
   test("commits no offset while the cluster is unreachable", async (t) => {

@@ -13,8 +13,5 @@ createApp(client, { github, stripe }).listen(Number(PORT ?? 8000), "127.0.0.1");
 
 if (KAFKA_BROKERS) {
   const consumer = new Kafka({ brokers: KAFKA_BROKERS.split(",") }).consumer({ groupId: "welcome" });
-  consumer.on(consumer.events.CRASH, ({ payload }) => {
-    if (!payload.restart) process.exit(1);
-  });
   await consume(client, consumer);
 }
