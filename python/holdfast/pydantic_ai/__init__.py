@@ -8,7 +8,7 @@ from ._library import checking_library
 with checking_library():
     from ._capability import HoldfastDurability
     from ._history import Answer, History
-    from ._scope import current_attempt, durable
+    from ._scope import current_attempt, current_cx, durable
     from ._waits import AskForApproval
 
-__all__ = ["Answer", "AskForApproval", "History", "HoldfastDurability", "current_attempt", "durable"]
+__all__ = ["Answer", "AskForApproval", "History", "HoldfastDurability", "current_attempt", "current_cx", "durable"]

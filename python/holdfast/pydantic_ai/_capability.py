@@ -1,6 +1,6 @@
 """`HoldfastDurability`: connects the interface that Pydantic AI has for engines with `Cx`."""
 
-from collections.abc import AsyncIterable, Callable, Mapping
+from collections.abc import AsyncIterable, Callable, Collection, Mapping
 from contextlib import suppress
 from datetime import datetime
 from typing import Any
@@ -42,6 +42,8 @@ class HoldfastDurability(BaseDurabilityCapability[AgentDepsT]):
         tool_steps: The options of all other steps.
         by_tool: Options for single tools, by their names. They are added to `tool_steps`. A tool that is
             `at_most_once` has one attempt, unless it has a `retry` here.
+        workflow_tools: The names of async tools that are workflow code instead of steps. Such a tool does no I/O, and
+            uses `current_cx()`, for example to send a request to an entity.
         idempotency_header: The HTTP header in which each request to a model gets the idempotency key of its step.
         models: Further models that a run may choose by these names.
         event_stream_handler: Gets the events of the agent, inside of steps.
@@ -76,6 +78,7 @@ class HoldfastDurability(BaseDurabilityCapability[AgentDepsT]):
         model_steps: StepOptions | None = None,
         tool_steps: StepOptions | None = None,
         by_tool: Mapping[str, StepOptions] | None = None,
+        workflow_tools: Collection[str] = (),
         idempotency_header: str | None = None,
         models: Mapping[str, Model] | None = None,
         event_stream_handler: EventStreamHandler[AgentDepsT] | None = None,
@@ -89,6 +92,7 @@ class HoldfastDurability(BaseDurabilityCapability[AgentDepsT]):
             model=model_steps or {},
             tools=tool_steps or {},
             by_tool=by_tool or {},
+            workflow_tools=frozenset(workflow_tools),
             idempotency_header=idempotency_header,
         )
 

@@ -1,13 +1,14 @@
 """`History`: the messages of a conversation as a value that Holdfast can record."""
 
 import asyncio
+import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any, Generic, Self
 
 from pydantic_ai import UserContent, capture_run_messages
 from pydantic_ai.agent import AbstractAgent
-from pydantic_ai.messages import ModelMessage, ModelMessagesTypeAdapter
+from pydantic_ai.messages import ModelMessage, ModelMessagesTypeAdapter, ModelRequest, UserPromptPart
 
 from .. import _guard
 from .._context import warn_once
@@ -16,11 +17,13 @@ from .._errors import Fail
 from .._inputs import T
 from ._escaping import escape, unescape
 from ._scope import durable
-from ._shortening import shortened
+from ._shortening import newer_half, shortened
 from ._turn import Turn
 
 # The state of an entity has at most 2 MiB, and needs room for other fields.
 _BYTES_MAX = 1536 * 1024
+# The codes with which a provider refuses what the messages contain.
+_REFUSED_CONTENT = re.compile(r"MODEL_(CONTEXT_WINDOW.*|REQUEST_REJECTED_ERROR|.*_(400|413|422))")
 
 
 @dataclass
@@ -73,6 +76,9 @@ class History:
         It returns a failure instead of raising it, because an entity discards its state if a handler raises. After a
         failure or a lost race, the turn stays if it has called a tool, so that the model knows what has happened.
 
+        If the provider refuses the messages, it asks again without the older half of them, until none is left. They
+        are forgotten only if that helps.
+
         Args:
             cx: The `Cx` of the handler or the workflow function.
             agent: An agent with the capability `HoldfastDurability`.
@@ -82,21 +88,31 @@ class History:
         """
         if not 0 <= bytes_max <= _BYTES_MAX:
             raise ValueError(f"bytes_max is {bytes_max}, but a state only has room for 0 to {_BYTES_MAX}")
-        turn = Turn()
-        options["capabilities"] = [*(options.get("capabilities") or ()), turn]
-        try:
-            with durable(cx), capture_run_messages() as messages:
-                result = await agent.run(question, message_history=self.messages(), **options)
-        except (Fail, asyncio.CancelledError) as error:
-            if turn.called_tools:
-                _warn_if_cancelled(cx, turn.called_tools)
-                with _guard.unwatched():
-                    self._keep(turn.closed(messages), bytes_max)
-            if isinstance(error, Fail):
-                return Answer(failure=error.code, message=error.message)
-            raise
-        self._keep(result.all_messages(), bytes_max)
-        return Answer(result.output)
+        capabilities = options.pop("capabilities", None) or ()
+        earlier = self
+        while True:
+            turn = Turn()
+            try:
+                with durable(cx), capture_run_messages() as messages:
+                    _verify_question(question)
+                    result = await agent.run(
+                        question, message_history=earlier.messages(), capabilities=[*capabilities, turn], **options
+                    )
+            except (Fail, asyncio.CancelledError) as error:
+                if turn.called_tools:
+                    _warn_if_cancelled(cx, turn.called_tools)
+                    with _guard.unwatched():
+                        self._keep(turn.closed(messages), bytes_max)
+                if not isinstance(error, Fail):
+                    raise
+                may_help = earlier._plain and not turn.called_tools and _REFUSED_CONTENT.fullmatch(error.code)
+                if not (may_help and cx.patched("holdfast.shorter-history")):
+                    return Answer(failure=error.code, message=error.message)
+                warn_once("chat %s asks again with a shorter history after %s", cx.run_id, error.code)
+                earlier = self.from_json(newer_half(earlier._plain))
+            else:
+                self._keep(result.all_messages(), bytes_max)
+                return Answer(result.output)
 
     def _keep(self, messages: list[ModelMessage], bytes_max: int) -> None:
         with _guard.unwatched():
@@ -117,6 +133,14 @@ class History:
         history = cls()
         history._plain = plain
         return history
+
+
+def _verify_question(question: str | Sequence[UserContent]) -> None:
+    """A question that no history can store is a mistake of its user, which must not quarantine the chat."""
+    try:
+        History([ModelRequest([UserPromptPart(question)])]).messages()
+    except ValueError as cause:
+        raise Fail("PROMPT_INVALID", str(cause)) from cause
 
 
 def _warn_if_cancelled(cx: Cx, tools: list[str]) -> None:

@@ -6,6 +6,7 @@ from contextvars import ContextVar
 
 from pydantic_ai._utils import disable_threads
 from pydantic_ai.durable_exec import replay_scope
+from pydantic_ai.exceptions import UserError
 
 from .. import _context
 from .._attempt import Attempt
@@ -55,6 +56,12 @@ def is_in_workflow() -> bool:
 
 
 def current_cx() -> Cx:
+    """Returns the `Cx` of the agent's workflow, in a tool that the option `workflow_tools` names.
+
+    Raises:
+        UserError: The caller is not workflow code.
+    """
     function = _context.this_thread.function
-    assert function, "only a workflow function has a cx"
+    if not function:
+        raise UserError("only workflow code has a cx; name this tool in HoldfastDurability(workflow_tools=[…])")
     return _cx.get() or function.refuse("an agent outside of `durable`", "run it inside `with durable(cx):`")

@@ -22,6 +22,7 @@ class Settings:
     tools: StepOptions
     by_tool: Mapping[str, StepOptions]
     idempotency_header: str | None
+    workflow_tools: frozenset[str]
 
     def __post_init__(self) -> None:
         for options in [self.model, self.tools, *self.by_tool.values()]:

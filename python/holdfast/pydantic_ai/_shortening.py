@@ -23,10 +23,19 @@ def shortened(messages: list[Message], bytes_max: int) -> list[Message]:
     while turns and (size := _size(turns[-1])) <= room:
         kept = turns.pop() + kept
         room -= size
-    if turns:
-        prompts = [part for part in messages[0]["parts"] if part["part_kind"] == "system-prompt"]
-        kept[0]["parts"] = prompts + kept[0]["parts"]
-    return kept
+    return _with_prompts_of(messages[0], kept) if turns else kept
+
+
+def newer_half(messages: list[Message]) -> list[Message]:
+    """Of a single turn nothing is left, and the agent adds its system prompts again."""
+    turns = _turns_of(messages)
+    kept = [message for turn in turns[(len(turns) + 1) // 2 :] for message in turn]
+    return _with_prompts_of(messages[0], kept) if kept else []
+
+
+def _with_prompts_of(first: Message, kept: list[Message]) -> list[Message]:
+    prompts = [part for part in first["parts"] if part["part_kind"] == "system-prompt"]
+    return [{**kept[0], "parts": prompts + kept[0]["parts"]}, *kept[1:]]
 
 
 def _turns_of(messages: list[Message]) -> list[list[Message]]:

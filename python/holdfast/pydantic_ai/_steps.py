@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from contextvars import ContextVar
 from copy import deepcopy
 from dataclasses import replace
-from typing import Any
+from typing import Any, Literal
 
 from pydantic_ai import ModelSettings, RunContext, RunUsage
 from pydantic_ai import durable_exec as ai
@@ -63,7 +63,9 @@ class Steps(ai.DurableOperationBackend[StepOptions]):
     def bind(self, operation: Operation) -> "_Step":
         return _Step(self._agent, self._settings, operation)
 
-    def config_for_tool(self, operation: Operation, *, tool: object, tool_name: str) -> StepOptions:
+    def config_for_tool(self, operation: Operation, *, tool: object, tool_name: str) -> StepOptions | Literal[False]:
+        if self._settings.workflow_tools & {tool_name, name_for_model.get()}:
+            return False
         return self._settings.of_tool(tool_name, name_for_model.get())
 
     def registrations(self) -> Sequence[Callable[..., object]]:

@@ -3,7 +3,7 @@
 import { type FinishReason, generateText, type ModelMessage, type Output, type ToolSet, type UserContent } from "ai";
 import { Cancelled, type Cx, Fail, log } from "../index.ts";
 import { durable, type Settings } from "./durable.ts";
-import { addTurn, type History, messagesOf } from "./history.ts";
+import { addTurn, type History, messagesOf, newerHalf } from "./history.ts";
 import type { Agent } from "./options.ts";
 import { calledTools, closeTurn } from "./turn.ts";
 
@@ -12,6 +12,8 @@ const HISTORY_BYTES = 512 * 1024;
 const HISTORY_BYTES_MAX = 1536 * 1024;
 /** A `ToolLoopAgent` has the same default. */
 const MODEL_CALLS = 20;
+/** The codes of failures that follow from what the messages contain. */
+const REFUSED_CONTENT = /^(MODEL_REFUSED(_400|_413|_422)?|DOWNLOAD_REFUSED|PROMPT_INVALID)$/;
 
 /** How a question of {@link ask} has ended. A handler can return it as its reply. */
 export interface Answer<T = string> {
@@ -36,6 +38,9 @@ export type AskOptions<Tools extends ToolSet = ToolSet, T = unknown> = Omit<
  *
  * It returns a failure instead of throwing it, because a handler that throws loses its new state. So the history keeps
  * the tool calls that were finished before the failure. A failed turn without any leaves the history as it was.
+ *
+ * If the provider refuses the messages, it asks again without the older half of them, until none is left. They are
+ * forgotten only if that helps.
  *
  * @param history Is changed in place.
  * @param options `question` is a text, or a list of texts and files. Beyond `bytesMax`, 512 KiB by default, the
@@ -72,30 +77,45 @@ export async function ask(cx: Cx, agent: Agent, history: History, options: AskOp
     responses.push(...step.response.messages);
     return (others.onStepEnd ?? others.onStepFinish)?.(step);
   };
-  const keepTurn = () => addTurn(history, [asked, ...closeTurn(responses)], bytesMax);
+  let earlier = history;
+  function keepTurn(): void {
+    if (earlier !== history) history.splice(0, history.length, ...earlier);
+    addTurn(history, [asked, ...closeTurn(responses)], bytesMax);
+  }
   async function generate(settings: Settings): Promise<Answer<unknown>> {
-    const own = { ...settings, messages: [...messagesOf(history), asked] };
+    const own = { ...settings, messages: [...messagesOf(earlier), asked] };
     const replaced = [...Object.keys(own), "prompt"].find((option) => option in others);
     if (replaced) throw new TypeError(`ask has no option ${replaced}, which follows from its other arguments`);
     const result = await generateText({ ...others, ...own, stopWhen, onStepEnd });
     const output = others.output ? result.output : result.text;
     return { output, finishReason: result.finishReason, failure: null, message: "" };
   }
+  function shortenAfter(error: unknown): boolean {
+    if (!(error instanceof Fail && REFUSED_CONTENT.test(error.code)) || responses.length > 0) return false;
+    const shorter = newerHalf(earlier);
+    if (!shorter || !cx.patched("holdfast.shorter-history")) return false;
+    log.warn(`chat ${cx.runId} asks again with a shorter history after ${error.code}`);
+    earlier = shorter;
+    return true;
+  }
 
-  try {
-    const answer = await durable(cx, agent, generate);
-    keepTurn();
-    return answer;
-  } catch (error) {
-    // Other turns are not kept, because a question that the provider refuses would make all later ones fail.
-    const tools = calledTools(responses);
-    if (tools.length > 0) keepTurn();
-    if (error instanceof Fail)
-      return { output: null, finishReason: "error", failure: error.code, message: error.message };
-    if (tools.length > 0 && error instanceof Cancelled) {
-      log.warn(`chat ${cx.runId} forgets a cancelled turn that has called ${tools.join(", ")}`);
+  for (;;) {
+    try {
+      const answer = await durable(cx, agent, generate);
+      keepTurn();
+      return answer;
+    } catch (error) {
+      if (shortenAfter(error)) continue;
+      // Other turns are not kept, because a question that the provider refuses would make all later ones fail.
+      const tools = calledTools(responses);
+      if (tools.length > 0) keepTurn();
+      if (error instanceof Fail)
+        return { output: null, finishReason: "error", failure: error.code, message: error.message };
+      if (tools.length > 0 && error instanceof Cancelled) {
+        log.warn(`chat ${cx.runId} forgets a cancelled turn that has called ${tools.join(", ")}`);
+      }
+      throw error;
     }
-    throw error;
   }
 }
 

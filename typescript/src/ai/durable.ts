@@ -15,6 +15,7 @@ import { approvalsAsWaits } from "./approvals.ts";
 import { downloadsAsSteps } from "./downloads.ts";
 import { askInStep } from "./model.ts";
 import { type Agent, checkAgent } from "./options.ts";
+import { countTokensOnce } from "./telemetry.ts";
 import { toolsAsSteps } from "./tools.ts";
 import { watchForUse } from "./warnings.ts";
 
@@ -41,7 +42,8 @@ const ERRORS_OF_REPLIES = [NoObjectGeneratedError, NoOutputGeneratedError, ToolC
  * @param generate Calls the AI SDK with the settings. It must not add the option `timeout`, which starts a real timer.
  * @throws {StepFailed} The provider has refused a call, with a code such as `MODEL_REFUSED_401`, or has kept sending
  *   incomplete answers, with the code `MODEL_INCOMPLETE`.
- * @throws {Fail} The reply of the model is not what was asked for. The code is `MODEL_OUTPUT_INVALID`.
+ * @throws {Fail} The reply of the model is not what was asked for. The code is `MODEL_OUTPUT_INVALID`. For a broken
+ *   file in the prompt, it is `PROMPT_INVALID`.
  * @throws {TypeError} An option is wrong, or names a tool that the agent does not have.
  * @example
  * ```ts
@@ -72,13 +74,21 @@ export async function durable<Tools extends ToolSet, Result>(
     cx.abortSignal.throwIfAborted();
     return result;
   } catch (error) {
+    if (isOfPrompt(error)) throw new Fail("PROMPT_INVALID", error.message, { cause: error });
     if (!ERRORS_OF_REPLIES.some((type) => type.isInstance(error))) throw error;
     throw new Fail("MODEL_OUTPUT_INVALID", (error as Error).message, { cause: error });
   }
 }
 
+/** A broken file is a mistake of the user who has sent it. `atob` throws the last of these errors. */
+function isOfPrompt(error: unknown): error is Error {
+  const names = ["AI_InvalidDataContentError", "AI_InvalidPromptError", "InvalidCharacterError"];
+  return names.includes((error as Error | undefined)?.name ?? "");
+}
+
 function settingsOf(cx: Cx, agent: Agent, refuseStream: () => Promise<never>): Settings {
   checkAgent(agent);
+  countTokensOnce();
   const usedTools = new Set<string>();
   const model = wrapLanguageModel({
     model: agent.model,

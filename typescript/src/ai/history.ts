@@ -40,6 +40,14 @@ export function addTurn(history: History, turn: ModelMessage[], bytesMax: number
   history.splice(0, cut, ...history.slice(0, cut).filter(({ role }) => role === "system"));
 }
 
+/** Returns the system messages and the newer half of the turns, or `undefined` if there is no turn. */
+export function newerHalf(history: History): History | undefined {
+  const turns = [...history.keys()].filter((position) => history[position]?.role === "user");
+  const cut = turns[Math.ceil(turns.length / 2)] ?? history.length;
+  const kept = history.filter(({ role }, position) => role === "system" || position >= cut);
+  return kept.length < history.length ? kept : undefined;
+}
+
 /** Replaces the large parts of a turn, and keeps which tools were called. */
 function shortened(turn: ModelMessage[], bytesMax: number): ModelMessage[] {
   const count = turn.flatMap(({ content }): unknown => content).length;

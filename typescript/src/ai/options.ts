@@ -31,6 +31,8 @@ export interface Agent<Tools extends ToolSet = ToolSet> {
    * its `retry` here says so.
    */
   byTool?: { [Name in keyof NoInfer<Tools>]?: AgentStepOptions } | undefined;
+  /** Tools that are workflow code instead of steps. They do no I/O, and may use `cx`, for example to call an entity. */
+  workflowTools?: readonly string[] | undefined;
   /** For each tool that needs approval, a function that returns the question, or `undefined` if this call needs none. */
   approvals?: { [Name in keyof NoInfer<Tools>]?: (input: InferToolInput<Tools[Name]>) => string | undefined };
   /** After this time without an answer, the call is denied. By default the run waits forever. */
@@ -40,7 +42,7 @@ export interface Agent<Tools extends ToolSet = ToolSet> {
 /** Throws or warns for an option that would have no effect. `cx` checks the options of steps and waits. */
 export function checkAgent(agent: Agent): void {
   const { name, model, tools = {}, tokens, toolSteps, byTool = {}, approvals = {}, approvalTimeout, ...others } = agent;
-  const { idempotencyHeader: _header, modelSteps: _steps, ...unknown } = others;
+  const { idempotencyHeader: _header, modelSteps: _steps, workflowTools = [], ...unknown } = others;
   if (typeof name !== "string" || !name) throw new TypeError("an agent needs a name, which begins those of its steps");
   for (const option in unknown) {
     throw new TypeError(`agent ${name} has no option ${option}; if generateText has it, pass it there`);
@@ -52,8 +54,9 @@ export function checkAgent(agent: Agent): void {
     throw new TypeError(`the option tokens of agent ${name} needs a stream, such as stream("tokens")`);
   }
   const executable = Object.keys(tools).filter((tool) => tools[tool]?.execute);
-  checkToolNames(`the option byTool of agent ${name}`, byTool, executable);
-  checkToolNames(`the option approvals of agent ${name}`, approvals, Object.keys(tools));
+  checkToolNames(`the option byTool of agent ${name}`, Object.keys(byTool), executable);
+  checkToolNames(`the option workflowTools of agent ${name}`, workflowTools, executable);
+  checkToolNames(`the option approvals of agent ${name}`, Object.keys(approvals), Object.keys(tools));
 
   for (const tool of Object.keys(tools).filter((tool) => tools[tool]?.needsApproval && !approvals[tool])) {
     warnOnce(
@@ -71,8 +74,8 @@ export function checkAgent(agent: Agent): void {
   }
 }
 
-function checkToolNames(option: string, byName: object, known: string[]): void {
-  const unknown = Object.keys(byName).find((name) => !known.includes(name));
+function checkToolNames(option: string, names: readonly string[], known: string[]): void {
+  const unknown = names.find((name) => !known.includes(name));
   if (unknown === undefined) return;
   throw new TypeError(`${option} names ${unknown}, but can only apply to these tools: ${known.join(", ") || "none"}`);
 }

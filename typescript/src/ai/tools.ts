@@ -20,7 +20,7 @@ interface FinishedCall {
 export function toolsAsSteps(cx: Cx, agent: Agent): ToolSet {
   // The provider or the caller of the agent executes a tool that has no function.
   return mapValues(agent.tools ?? {}, (tool, name) =>
-    tool.execute ? toolAsStep(cx, agent, name, tool as Tool) : tool,
+    tool.execute && !agent.workflowTools?.includes(name) ? toolAsStep(cx, agent, name, tool as Tool) : tool,
   );
 }
 
