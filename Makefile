@@ -73,7 +73,8 @@ fix: ## formats the code and applies lints
 
 ## Everything
 ci_parts = check-format check-typescript check-dependencies check-workflows test test-second-tier test-budgets test-newest-node \
-  test-namespaces test-nginx test-openapi test-manifests test-wheels test-console-short test-guest-faults test-bank faults test-releases
+  test-databases test-namespaces test-nginx test-openapi test-manifests test-wheels \
+  test-console-short test-guest-faults test-bank faults test-releases
 ci_background_parts = last-release check-rust check-python sim-ci
 ci: ## runs the demo, and everything else that CI runs
 	@scripts/ci '$(ci_parts)' '$(ci_background_parts)'
@@ -271,6 +272,10 @@ test-namespaces: ## tests what needs namespaces: packet rules of the tests under
 	$(ready)
 	cargo test --workspace --all-features --test netns -- --include-ignored --test-threads=1
 	cargo test --workspace --all-features --test program -- --ignored first_process --test-threads=1
+test-databases: ## tests steps that write to PostgreSQL and SQLite, in Python and TypeScript (Node.js 20.19; PostgreSQL or micromamba)
+	@scripts/setup /proc $(python_with_venv)
+	$(ready)
+	scripts/test/databases
 test-nginx: ## tests deploy/nginx with workers and clients that reach nothing but nginx (root, Node.js 20.19; LENGTH=long adds the long tests)
 	@scripts/setup /proc $(python_with_venv) ip:iproute2 iptables curl
 	$(ready)

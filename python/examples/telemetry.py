@@ -1,6 +1,5 @@
 """A span of OpenTelemetry and a scope of Sentry around each attempt. docs/workflows/logging.md explains it."""
 
-import logging
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -9,11 +8,11 @@ from opentelemetry import propagate, trace
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import BatchSpanProcessor, ConsoleSpanExporter
 from opentelemetry.sdk.trace.sampling import ALWAYS_ON
-from sentry_sdk.integrations.logging import LoggingIntegration
+from sentry_sdk.types import Event, Hint
 
 import holdfast as hf
 
-# The parent of an attempt counts as sampled only if the worker exports spans too.
+# A run without a caller's trace counts as sampled only if the worker exports spans too.
 SAMPLER = ALWAYS_ON
 tracer = trace.get_tracer("shop")
 
@@ -26,9 +25,14 @@ def observe(attempt: hf.Attempt) -> Iterator[None]:
         yield
 
 
+def without_early_attempts(event: Event, hint: Hint) -> Event | None:
+    record = hint.get("log_record")
+    return None if record and record.name == "holdfast" and record.holdfast_attempt in (1, 2) else event
+
+
 @hf.step
 def ask_supplier(product: str, attempt: hf.Attempt) -> int:
-    if attempt.number == 1:
+    if attempt.number <= 3:
         raise ConnectionError("the supplier does not answer")
     return 120
 
@@ -44,5 +48,5 @@ if __name__ == "__main__":
     provider = TracerProvider(sampler=SAMPLER)
     provider.add_span_processor(BatchSpanProcessor(ConsoleSpanExporter()))
     trace.set_tracer_provider(provider)
-    sentry_sdk.init(integrations=[LoggingIntegration(event_level=logging.ERROR)])  # reads SENTRY_DSN
+    sentry_sdk.init(before_send=without_early_attempts)  # reads SENTRY_DSN
     hf.serve(quote, ask_supplier, queue="quotes", around_attempt=observe)

@@ -11,6 +11,9 @@ from ._client import Batch, Client, Entity, Run, Schedule
 from ._connection import Codec
 from ._context import is_replaying
 from ._cx import Cx, Mark, Op, OpenWait
+from ._database.once import once
+from ._database.prune import prune_steps
+from ._database.table import STEPS_TABLE_SQL
 from ._entities import EntityOptions, Handler, entity, handler
 from ._errors import (
     Cancelled,
@@ -103,6 +106,7 @@ from ._worker import Worker, serve
 from ._workflows import Workflow, workflow
 
 __all__ = [
+    "STEPS_TABLE_SQL",
     "AsyncBatch",
     "AsyncClient",
     "AsyncEntity",
@@ -214,6 +218,8 @@ __all__ = [
     "entity",
     "handler",
     "is_replaying",
+    "once",
+    "prune_steps",
     "serve",
     "step",
     "workflow",

@@ -12,10 +12,11 @@ from typing import Any
 from ._django import DjangoConnections
 from ._emitter import PIECE_BYTES_MAX, Emitter
 from ._errors import Fail, Stopped
+from ._helpers import Helpers
 from ._inputs import T
 from ._names import Stream
 from ._pipe import Pipe
-from ._threads import Helpers, pause
+from ._threads import pause
 from ._time import Duration, seconds
 from ._values import OWN_CLASS, BadValue, Converter, converter_for, decode, send
 
@@ -46,6 +47,9 @@ class Attempt:
         self.is_shutting_down: bool = False
         self._key: str = fields["key"]
         self._has_read_key = False
+        self._input: str = fields["input"]
+        self._is_undo = fields.get("role") == "undo"
+        self._has_saved = False
         self._pipe = pipe
         self._call = call
         self._lease_end_ms: int = fields["lease_end_ms"]
@@ -276,6 +280,7 @@ class Attempt:
         return send(what, value, OWN_CLASS, has_codec=self._pipe.has_codec)
 
     def _saving(self, value: object) -> dict[str, Any]:
+        self._has_saved = True
         try:
             return {"save": {"value": self._send("saved", value)}}
         except BadValue as cause:  # a retry would begin the same work again

@@ -161,7 +161,7 @@ class Client:
         id: Id,
         item: T,
         *,
-        serial_key: str,
+        serial_key: Id,
         max_items: int,
         max_wait: Duration,
         traceparent: str | None = None,
@@ -203,7 +203,7 @@ class Client:
             "workflow": workflow.name,
             "id": id_text(id),
             "input": self._connection.send(f"the item for workflow {workflow.name}", item, workflow._item),
-            "serial_key": serial_key,
+            "serial_key": id_text(serial_key, "a serial_key"),
             "overlap": collect_for_host(max_items, max_wait),
             "if_ended": "return_result",
             "traceparent": traceparent,
@@ -265,7 +265,7 @@ class Client:
             input: Only for a workflow: its input, of up to 256 KiB. It is ignored while the run is open.
             if_ended: Only for a workflow: what happens if the run has ended, as for `Client.start`. By default it
                 starts again. If it does not, the request raises `RequestNotReceived`, or `ClientError` with "reject".
-            traceparent: The header `traceparent` of the call that causes the start. A new run joins its trace.
+            traceparent: The header `traceparent` of the caller. Handlers and a new run join its trace.
             **options: See `StartOptions`.
 
         Raises:

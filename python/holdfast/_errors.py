@@ -277,6 +277,10 @@ class HostError(RuntimeError):
     """The program `holdfast-host` is missing, belongs to another release, or has ended."""
 
 
+class Unsure(Exception):
+    """Pauses the run, because only a person can decide whether its step or undo has to run."""
+
+
 class Dropped(BaseException):
     """Unwinds a workflow function that cannot continue, or that this worker does not need any more."""
 

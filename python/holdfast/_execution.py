@@ -15,14 +15,14 @@ from typing import Any
 
 from ._attempt import Attempt
 from ._context import current_attempt, log
-from ._errors import Fail, NotYet, Stopped, Throttled, TryAgain, leaves_of
+from ._errors import Fail, NotYet, Stopped, Throttled, TryAgain, Unsure, leaves_of
 from ._failures import fields_of
 from ._inputs import Found, Undo
 from ._pipe import Frame, error_frame
 from ._places import describe, place_of, place_of_code, place_of_coroutine, text_of, traceback_of
 from ._signature import Signature, is_async
 from ._steps import Step
-from ._threads import threads
+from ._threads import retire_thread, threads
 from ._time import Duration, ms
 from ._values import BadValue, converter_for, decode, dumps, send
 from ._variables import inherit_variables
@@ -44,7 +44,6 @@ class Execution:
         self,
         attempt: Attempt,
         step: Step[Any, Any],
-        input: str,
         *,
         caller: contextvars.Context | None,
         hook: AttemptHook | None,
@@ -62,7 +61,6 @@ class Execution:
         self._step = step
         self._function = step.function
         self._signature: Signature = step._signature
-        self._input = input
         self._caller = caller
         self._hook = hook
         self._replacement = replacement
@@ -84,7 +82,7 @@ class Execution:
 
     def place(self) -> str:
         """Where the attempt is now."""
-        threads_at_work = list(self.attempt._helpers.running)
+        threads_at_work = list(self.attempt._helpers.threads)
         if not threads_at_work and self._coroutine and not getattr(self._coroutine, "cr_running", False):
             return place_of_coroutine(self._coroutine)
         frame = sys._current_frames().get(threads_at_work[0] if threads_at_work else self._thread)
@@ -100,8 +98,10 @@ class Execution:
                     if error is not None:
                         raise error
         except BaseException as error:
-            return self._end(error=error)
-        self._end(output)
+            self._end(error=error)
+        else:
+            return self._end(output)
+        retire_thread()
 
     async def _run_in_task(self) -> None:
         try:
@@ -142,7 +142,7 @@ class Execution:
             inherit_variables(self._caller)
         current_attempt.set(self.attempt)
         self.attempt.check()
-        self.attempt.inputs = self._read_inputs(self._input)
+        self.attempt.inputs = self._read_inputs(self.attempt._input)
         failure = None
         with self._hook(self.attempt) if self._hook else nullcontext():
             try:
@@ -198,14 +198,17 @@ class Execution:
         kind = answer["error"]["kind"] if "error" in answer else "done"
         log.debug("%s", _OUTCOMES.get(kind, kind))
         after_last_piece = partial(self.attempt._emitter.close, partial(self._answer, answer))
-        self.attempt._helpers.after_last(after_last_piece)
+        # A step that polls, or has saved the ID of a job, means its process to go on.
+        if error is not None and kind != "not_yet" and not self.attempt._has_saved:
+            self.attempt._helpers.kill_processes()
+        self.attempt._helpers.after_last(after_last_piece, has_failed=error is not None)
 
     def _answer(self, answer: Frame) -> None:
         self.attempt._has_ended = True
         self._on_end()
         if self.attempt._has_read_key:
             answer["read_key"] = True
-        is_job = self.loop is None and self._thread == threading.get_ident()
+        is_job = "answer" in answer and self.loop is None and self._thread == threading.get_ident()
         self.attempt._pipe.answer_directly(self.attempt._call, answer, may_wait=is_job)
 
     def _write_output(self, output: object) -> Frame:
@@ -219,6 +222,8 @@ class Execution:
         leaves = leaves_of(error)
         if self._has_followed_stop(leaves):
             return error_frame("stopped", "")
+        if isinstance(error, Unsure):
+            return error_frame("unsure", str(error))
         if isinstance(error, _UnreadableInput):
             return error_frame("unreadable", str(error))
         # The message of a cause may have a value that a codec has to hide.

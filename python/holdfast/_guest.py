@@ -134,7 +134,6 @@ class Guest:
         executions[call] = execution = Execution(
             Attempt(self.pipe, call, fields),
             step,
-            fields["input"],
             caller=caller,
             hook=registry.hook,
             replacement=self.find_replacement(step.name),

@@ -228,7 +228,7 @@ class StartOptions(TypedDict, total=False):
 
     timeout: Duration
     attributes: Attributes
-    serial_key: str
+    serial_key: Id
     priority: int
     tenant: Id | None
 
@@ -265,7 +265,7 @@ class ScheduleChanges(TypedDict, total=False):
     jitter: Duration | None
     timeout: Duration | None
     attributes: Attributes | None
-    serial_key: str | None
+    serial_key: Id | None
     priority: int | None
     tenant: Id | None
 
@@ -278,6 +278,7 @@ class RunFilter(TypedDict, total=False):
         workflow: The name of its workflow.
         version: The version of its workflow.
         parent: The ID of the run that has started it.
+        tenant: Its tenant.
         attributes: Attributes that it has.
         retrying: With True, one of its steps has failed and is retried.
         losses: With True, it has dead letters, or has dropped something in the last seven days.
@@ -294,7 +295,8 @@ class RunFilter(TypedDict, total=False):
     status: str | Sequence[str]
     workflow: str
     version: int
-    parent: str
+    parent: Id
+    tenant: Id
     attributes: Attributes
     retrying: bool
     losses: bool
@@ -331,7 +333,7 @@ def required(what: str, value: T) -> T:
 
 
 def limits_of(limit: str | Sequence[str]) -> list[str]:
-    return [limit] if isinstance(limit, str) else list(limit)
+    return [id_text(name, "a limit") for name in ([limit] if isinstance(limit, Id) else limit)]
 
 
 def _bounded(maximum: object) -> object:
@@ -353,8 +355,8 @@ def options_for_host(options: Mapping[str, Any]) -> dict[str, Any]:
             raise ValueError("key_name is empty; take it from your data, such as the number of a bill")
         elif name in ("id", "key_name") and value is not None:
             request[name] = id_text(value)
-        elif name == "tenant" and value is not None:
-            request[name] = id_text(value, "a tenant")
+        elif name in ("tenant", "serial_key", "queue") and value is not None:
+            request[name] = id_text(value, f"a {name}")
         elif isinstance(value, Retry):
             request[name] = value._request()
         elif isinstance(value, Mapping):
@@ -365,9 +367,13 @@ def options_for_host(options: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def filter_for_host(limit: int, filters: RunFilter) -> dict[str, Any]:
-    request = {name: ms(value) if isinstance(value, datetime) else value for name, value in filters.items()}
+    request: dict[str, Any] = {
+        name: ms(value) if isinstance(value, datetime) else value for name, value in filters.items()
+    }
     if isinstance(request.get("status"), str):
         request["status"] = [request["status"]]
+    for name in request.keys() & {"tenant", "parent", "code", "text"}:
+        request[name] = id_text(request[name], f"the filter {name}")
     return {**request, "limit": _bounded(limit)}
 
 

@@ -38,7 +38,9 @@ CALM_AFTER_READS = 20
 Frame = dict[str, Any]
 Handler = Callable[[Any, dict[str, Any]], None]
 """Gets the id and the fields of a call of the host, on the thread that reads. It must not wait."""
-GuestErrorKind = Literal["retry", "not_yet", "throttled", "fail", "crashed", "unreadable", "unrecorded", "stopped"]
+GuestErrorKind = Literal[
+    "retry", "not_yet", "throttled", "fail", "crashed", "unreadable", "unrecorded", "unsure", "stopped"
+]
 
 _pipes: "weakref.WeakSet[Pipe]" = weakref.WeakSet()
 

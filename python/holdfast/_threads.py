@@ -8,15 +8,16 @@ import os
 import threading
 from collections import deque
 from collections.abc import Callable
-from concurrent.futures import Executor, Future, ThreadPoolExecutor
+from concurrent.futures import Future
 from contextlib import suppress
-from functools import cache, cached_property, partial
-from typing import Any
+from functools import cache, cached_property
+from typing import NoReturn
 
-from ._context import current_attempt
 from ._django import close_connections_of_thread
 from ._errors import Dropped
+from ._helpers import count_helpers_of_attempts
 from ._inputs import T
+from ._thread_locals import collect_after
 
 _IDLE_THREAD_ENDS_S = 60
 
@@ -24,6 +25,12 @@ _IDLE_THREAD_ENDS_S = 60
 def pause(seconds: float) -> None:
     """Tests of programs replace `time.sleep`."""
     threading.Event().wait(seconds)
+
+
+def retire_thread() -> NoReturn:
+    """Ends a job together with its thread, whose thread-local values must not reach the next job."""
+    collect_after(threading.current_thread().join)
+    raise Dropped
 
 
 class Threads:
@@ -60,7 +67,7 @@ class Threads:
     def _work(self) -> None:
         woken = threading.Lock()
         woken.acquire()
-        with suppress(Dropped):  # the watchdog has given up on this thread
+        with suppress(Dropped):  # the watchdog has given up on this thread, or an attempt has failed in it
             self._take_jobs()
             while self._wait_for_jobs(woken):
                 self._take_jobs()
@@ -100,7 +107,7 @@ class Threads:
     def loop(self) -> asyncio.AbstractEventLoop:
         """The event loop of async steps, unless a worker has that of the program."""
         loop = asyncio.new_event_loop()
-        count_threads_of_attempts(loop)
+        count_helpers_of_attempts(loop)
         threading.Thread(target=loop.run_forever, name="holdfast", daemon=True).start()
         return loop
 
@@ -127,53 +134,3 @@ async def in_thread(call: Callable[[], T]) -> T:
 
     threads().submit(job)
     return await asyncio.wrap_future(result)
-
-
-class Helpers:
-    """The threads that work for one attempt. Cancelling a task does not stop a thread that it waits for."""
-
-    def __init__(self) -> None:
-        self._lock = threading.Lock()
-        self._is_closed = False
-        self._on_end: Callable[[], None] | None = None
-        self.running: set[int] = set()
-
-    def run(self, call: Callable[..., T], *arguments: Any) -> T:
-        with self._lock:
-            if self._is_closed and not self.running:
-                is_counted = False  # a task has outlived its attempt
-            else:
-                is_counted = True
-                self.running.add(threading.get_ident())
-        try:
-            return call(*arguments)
-        finally:
-            with self._lock:
-                self.running.discard(threading.get_ident())
-                on_end = self._on_end if is_counted and not self.running else None
-            if on_end:
-                on_end()
-
-    def after_last(self, on_end: Callable[[], None]) -> None:
-        """Calls the function now, or on the thread that ends last."""
-        with self._lock:
-            self._is_closed = True
-            if self.running:
-                self._on_end = on_end
-                return
-        on_end()
-
-
-def count_threads_of_attempts(loop: asyncio.AbstractEventLoop) -> None:
-    """Lets `asyncio.to_thread` and `run_in_executor` in a step count as a part of its attempt. Other calls stay."""
-    if "run_in_executor" in vars(loop):
-        return
-    run_in_executor = loop.run_in_executor
-
-    def run_for_attempt(executor: Executor | None, func: Callable[..., Any], *args: Any) -> asyncio.Future[Any]:
-        attempt = current_attempt.get()
-        if attempt is not None and isinstance(executor, ThreadPoolExecutor | None):
-            func = partial(attempt._helpers.run, attempt._django.run_in, executor, func)
-        return run_in_executor(executor, func, *args)
-
-    vars(loop)["run_in_executor"] = run_for_attempt

@@ -23,6 +23,7 @@ from ._execution import Execution
 from ._function import Function
 from ._pipe import Frame, Pipe, error_frame
 from ._places import place_of
+from ._processes import kill_children
 from ._thread_clock import ThreadClock, processor_time_s
 from ._threads import pause
 
@@ -234,4 +235,7 @@ def _end_process(why: str) -> NoReturn:
     """Nothing else ends a thread. The supervisor of the program starts it again."""
     _write_log(partial(log.critical, "this worker ends, because %s", why), LAST_WORDS_WITHIN_S)
     _write_log(logging.shutdown, LAST_WORDS_WITHIN_S)
-    os._exit(EXIT_CODE)
+    try:
+        kill_children()
+    finally:
+        os._exit(EXIT_CODE)

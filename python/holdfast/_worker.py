@@ -16,11 +16,12 @@ from ._client import Client
 from ._context import log
 from ._errors import ClientError, ErrorKind, HostError
 from ._guest import Guest
+from ._helpers import count_helpers_of_attempts
 from ._older_code import note_start, note_stop
 from ._places import place_of
 from ._registry import Code, Registry, WorkerOptions
 from ._signature import is_async
-from ._threads import count_threads_of_attempts, in_thread, pause
+from ._threads import in_thread, pause
 
 REGISTERED_WITHIN_S = 5
 RESTART_AFTER_S = 0.5
@@ -133,7 +134,7 @@ class Worker:
 
     async def __aenter__(self) -> Self:
         loop = asyncio.get_running_loop()
-        count_threads_of_attempts(loop)
+        count_helpers_of_attempts(loop)
         await in_thread(self._wait_for_earlier_stop)
         self._launch(loop, place_of())
         try:

@@ -50,6 +50,7 @@ class Cluster(Client):
         self._guest = Guest(self._host, is_strict=True)
         self._guest.find_replacement = self._find_replacement
         self._mocks = Mocks()
+        self._unseen_names: set[str] = set()
         self._errors = defaultdict[str, list[BaseException]](list)
         self._test({"create": {}})
 
@@ -170,13 +171,15 @@ class Cluster(Client):
         """
         self._test({"fail_after": {"step": self._registered(step)}})
 
-    def crash_worker_after(self, step: Step[Any, Any]) -> None:
+    def crash_worker_after(self, step: Step[Any, Any] | str) -> None:
         """Kills the worker after the next attempt of a step that succeeds, before its result is recorded.
 
         Args:
-            step: A step that a worker of this cluster has.
+            step: A step that a worker of this cluster has, or the name of a function of `cx.run` or of a tool's step.
         """
-        self._test({"crash_after": {"step": self._registered(step)}})
+        if isinstance(step, str):
+            self._unseen_names.add(step)
+        self._test({"crash_after": {"step": step if isinstance(step, str) else self._registered(step)}})
 
     def check_keys(self, *, ignore: Iterable[Step[Any, Any] | str] = ()) -> int:
         """Checks that steps keep their idempotency keys if a restore loses their work. Call it at the end of a test.
@@ -203,6 +206,8 @@ class Cluster(Client):
             AssertionError: An assertion has failed in a mock.
         """
         super().close()
+        for name in sorted(self._unseen_names):
+            warn_once("the test has named a step %s, but no attempt has had this name", name)
         close_connections_of_tests()
         self._mocks.raise_failed_assertion()
 
@@ -212,6 +217,7 @@ class Cluster(Client):
         return step.name
 
     def _find_replacement(self, name: str) -> Callable[..., Any] | None:
+        self._unseen_names.discard(name)
         if not self._errors[name]:
             return self._mocks.get(name)
         error = self._errors[name].pop(0)

@@ -214,3 +214,14 @@ def test_a_state_that_the_code_cannot_read(operator: Operator) -> None:
         assert "cnets" in operator.follow(advice, "to repair its state")
         operator.follow(advice, "to repair its state.*then", replacement('{"cents":90}'))
         assert (waiting.result(PATIENCE_S), effects) == (80, ["wire", "wire"])
+
+
+def test_a_worker_does_not_advise_the_version_that_was_rolled_back(
+    operator: Operator, caplog: pytest.LogCaptureFixture
+) -> None:
+    versions = operator.account(), operator.account(2)
+    with operator.serving(*versions):
+        caplog.clear()
+    with operator.serving(*versions):
+        until(lambda: "@v2 was rolled back" in caplog.text)
+    assert "deploy set" not in caplog.text

@@ -183,7 +183,12 @@ def test_each_attempt_is_a_span_in_the_trace_of_its_run_and_sentry_gets_its_exce
 
     # Of the default integrations, only this one matters here. The others would change this process for later tests.
     integrations = [LoggingIntegration(event_level=logging.ERROR)]
-    sentry = sentry_sdk.Client(transport=Collector(), default_integrations=False, integrations=integrations)
+    sentry = sentry_sdk.Client(
+        transport=Collector(),
+        default_integrations=False,
+        integrations=integrations,
+        before_send=telemetry.without_early_attempts,
+    )
     sentry_sdk.get_global_scope().set_client(sentry)
     try:
         holdfast.serve(telemetry, around_attempt=telemetry.observe)
@@ -194,7 +199,7 @@ def test_each_attempt_is_a_span_in_the_trace_of_its_run_and_sentry_gets_its_exce
     finished = spans.get_finished_spans()
     assert [(span.name, span.status.is_ok) for span in finished] == [
         ("quote requested", True),
-        ("ask_supplier", False),
+        *[("ask_supplier", False)] * 3,
         ("ask_supplier", True),
     ]
     assert finished[1].context.trace_id == finished[2].context.trace_id

@@ -60,6 +60,7 @@ TOPICS = [
         "[Effects and undo](../workflows/effects.md) explains idempotency keys, undos and probes.",
         "Attempt Undo Probe Found",
     ),
+    Topic("Databases", "The guide is [Databases](../workflows/databases.md).", "once prune_steps STEPS_TABLE_SQL"),
     Topic(
         "Workers",
         "The guide is [Run workers](../workflows/workers.md).",
@@ -147,7 +148,7 @@ def assignments(body: list[ast.stmt]) -> Iterator[tuple[str, ast.expr, str]]:
 
 
 # `_values` has one public name, and many private ones that would hide others.
-SOURCES = [*sorted(PACKAGE.glob("*.py")), PACKAGE / "_values/errors.py"]
+SOURCES = [*sorted(PACKAGE.glob("*.py")), PACKAGE / "_values/errors.py", *sorted(PACKAGE.glob("_database/*.py"))]
 MODULES = [ast.parse(path.read_text(encoding="utf-8")).body for path in SOURCES]
 CLASSES = {node.name: node for body in MODULES for node in body if isinstance(node, ast.ClassDef)}
 FUNCTIONS = {node.name: node for body in MODULES for node in body if isinstance(node, Function)}

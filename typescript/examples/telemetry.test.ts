@@ -37,7 +37,7 @@ test("each attempt is a span in the trace of its run, and Sentry gets its error"
     finished.map(({ name, status }) => [name, status.code]),
     [
       ["quote requested", SpanStatusCode.UNSET],
-      ["ask-supplier", SpanStatusCode.ERROR],
+      ...Array(3).fill(["ask-supplier", SpanStatusCode.ERROR]),
       ["ask-supplier", SpanStatusCode.UNSET],
     ],
   );

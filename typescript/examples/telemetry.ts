@@ -34,12 +34,13 @@ export const observe: AttemptHook = async (attempt, next) => {
 };
 
 export const logToSentry: Logger = ({ level, message, fields, ...origin }) => {
-  if (level === "error") Sentry.captureException(fields.error ?? new Error(message));
+  const mayHeal = origin.attempt !== undefined && origin.attempt < 3;
+  if (level === "error" && !mayHeal) Sentry.captureException(fields.error ?? new Error(message));
   if (level !== "debug") console[level](message, { ...origin, ...fields });
 };
 
 export const askSupplier = step("ask-supplier", (_product: string, attempt) => {
-  if (attempt.number === 1) throw new Error("the supplier does not answer");
+  if (attempt.number <= 3) throw new Error("the supplier does not answer");
   return 120;
 });
 
@@ -49,7 +50,7 @@ export const quote = workflow("quote", async (cx, product: string) => {
 });
 
 export function startTracing(processor: SpanProcessor): BasicTracerProvider {
-  // The parent of an attempt counts as sampled only if the worker exports spans too.
+  // A run without a caller's trace counts as sampled only if the worker exports spans too.
   const provider = new BasicTracerProvider({ sampler: new AlwaysOnSampler(), spanProcessors: [processor] });
   trace.setGlobalTracerProvider(provider);
   context.setGlobalContextManager(new AsyncLocalStorageContextManager());

@@ -235,3 +235,14 @@ export class HostError extends Error {
     brand(HostError, "HostError");
   }
 }
+
+/**
+ * Pauses the run, because only a person can decide whether its step or undo has to run.
+ *
+ * @internal
+ */
+export class Unsure extends Error {
+  static {
+    brand(Unsure, "Unsure");
+  }
+}

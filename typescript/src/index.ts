@@ -8,6 +8,10 @@
  */
 
 export * from "./client/index.ts";
+export { type Database, fromDrizzle, fromKysely } from "./database/libraries.ts";
+export { once } from "./database/once.ts";
+export { pruneSteps } from "./database/prune.ts";
+export { STEPS_TABLE_SQL } from "./database/table.ts";
 export {
   type AnyEntity,
   type Entity,

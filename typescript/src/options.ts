@@ -1,6 +1,7 @@
 // The options of steps, maps, child runs and waits, and their format for the host.
 
 import { type Duration, ms } from "./duration.ts";
+import { idOf, optionalIdOf } from "./ids.ts";
 import { warnOnce } from "./log.ts";
 
 /** The largest count that the host reads. */
@@ -206,9 +207,9 @@ export function stepFields(options: StepOptions): object {
   return {
     retry: retryFields(retry),
     timeout_ms: ms(timeout),
-    limits: typeof limit === "string" ? [limit] : limit,
+    limits: limit === undefined ? undefined : [limit ?? []].flat().map((name) => idOf("limit", name)),
     heartbeat_ms: ms(heartbeat),
-    queue,
+    queue: optionalIdOf("queue", queue),
     movable: movable || undefined,
     at_most_once: atMostOnce || undefined,
   };

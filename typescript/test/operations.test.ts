@@ -565,7 +565,7 @@ describe("mistakes in calls", { concurrency: true }, () => {
     [/onGiveUp is stop/, "stop", (cx) => cx.step(echo, 1, { retry: { onGiveUp: wrong("stop") } })],
     [/factor is NaN/, "factor", (cx) => cx.step(echo, 1, { retry: { factor: Number.NaN } })],
     [/maxAttempts is 1.5/, "1.5", (cx) => cx.step(echo, 1, { retry: { maxAttempts: 1.5 } })],
-    [/expected a string/, "queue: wrong", (cx) => cx.step(echo, 1, { queue: wrong(7) })],
+    [/queue has to be a string/, "queue: wrong", (cx) => cx.step(echo, 1, { queue: wrong(true) })],
     [/expected a string/, "ask: wrong", (cx) => cx.wait(signal("a", z.boolean()), { ask: wrong(7) })],
     [/cx.step needs what step/, "cx.step(wrong", (cx) => cx.step(wrong<typeof echo>(() => {}))],
     [/cannot have the option heartbeat/, "cx.map", (cx) => cx.map(echo, [1], wrong({ heartbeat: 5 }))],

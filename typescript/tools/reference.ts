@@ -17,6 +17,7 @@ const TOPICS: [title: string, files: RegExp][] = [
   ["Define workflows and steps", /^definitions\//],
   ["In a workflow", /^workflow\//],
   ["In a step", /^step\//],
+  ["Databases", /^database\//],
   ["Workers", /^worker\//],
   ["Clients", /^client\/(?!.*(errors|results))/],
   ["Options", /^(options|duration)$/],

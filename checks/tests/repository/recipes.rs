@@ -32,6 +32,8 @@ const SECTIONS_WITHOUT_SUCH_A_TEST: &[&str] = &[
     "schedules.md: Create a schedule",
     // Its claim is about shutdowns, with which the tests of that page try it.
     "stop-workers.md: Hand a long step over",
+    // It needs a database, with which `make test-databases` tries it under faults.
+    "databases.md: Commit once",
     // The page itself shows its tests under faults.
     "test.md: Write a test",
 ];

@@ -21,6 +21,7 @@ const PAGES_ABOUT_LIBRARIES: [&str; 6] = [
     "mcp.md",
     "nextjs.md",
     "django.md",
+    "databases.md",
     "webhooks.md",
 ];
 

@@ -2,16 +2,17 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
-from concurrent.futures import Executor, Future
+from concurrent.futures import Future
 from contextlib import asynccontextmanager
 from typing import Any
 
 from pydantic_ai import Agent
 
-from .._threads import threads
+from .._helpers import UncountedExecutor
+from .._threads import retire_thread, threads
 
 
-class _ThreadsOfAttempt(Executor):
+class _ThreadsOfAttempt(UncountedExecutor):
     def __init__(self) -> None:
         self.calls: list[Future[Any]] = []
 
@@ -24,6 +25,7 @@ class _ThreadsOfAttempt(Executor):
                     call.set_result(function(*args, **kwargs))
                 except BaseException as error:
                     call.set_exception(error)
+                    retire_thread()
 
         threads().submit(job)
         self.calls.append(call)

@@ -1,20 +1,32 @@
 """A chat keeps what its tools have done, and writes each turn once."""
 
 import re
+from dataclasses import dataclass
 from typing import Any
 
 import httpx
 import pytest
-from pydantic_ai import Agent, ModelHTTPError, ModelRequest, ModelResponse, TextPart, Tool, ToolReturnPart, UsageLimits
+from pydantic_ai import (
+    Agent,
+    BinaryContent,
+    ImageUrl,
+    ModelHTTPError,
+    ModelRequest,
+    ModelResponse,
+    TextPart,
+    Tool,
+    ToolReturnPart,
+    UsageLimits,
+)
 from pydantic_ai.messages import repair_messages
 from pydantic_ai.models.function import FunctionModel
 
 import holdfast as hf
-from holdfast.pydantic_ai import Answer, AskForApproval, HoldfastDurability, current_attempt
+from holdfast.pydantic_ai import Answer, AskForApproval, History, HoldfastDurability, current_attempt, current_cx
 from holdfast.testing import Cluster, crash_everywhere
 from real_models import NIGHTLY
 from scripted import STOP, Chat, Scripted, agent_of, call, chat_of
-from support import Node, until, warnings_in
+from support import Node, output_of, until, warnings_in
 
 
 def refund() -> str:
@@ -160,3 +172,51 @@ def test_the_second_half_of_a_chat_writes_about_as_many_bytes_as_the_first(node:
             halves.append(bytes_written(node) - before)
     print(f"bytes written by each half: {halves}")
     assert 2200 * turns < halves[1] < 1.8 * halves[0]  # whole states would make it more than twice as many
+
+
+def test_a_history_that_the_provider_refuses_is_shortened_but_not_for_a_refused_question(holdfast: Cluster) -> None:
+    def respond(messages: list[Any], _: object) -> ModelResponse:
+        if len(messages) > 7 or "forbidden" in str(messages[-1]):
+            raise ModelHTTPError(400, "small")
+        return ModelResponse([TextPart(str(len(messages)))])
+
+    chat = chat_of(holdfast, agent_of(FunctionModel(respond)))
+    assert [chat.ask("more").output for _ in range(5)] == ["1", "3", "5", "7", "5"]
+    assert chat.ask("forbidden").failure == "MODEL_API_ERROR_400"
+    assert len(chat.messages()) == 6
+
+
+@pytest.mark.parametrize("image", [ImageUrl("no address"), BinaryContent(b"\xff", media_type="image/"), "\ud800"])
+def test_a_broken_file_in_a_question_holds_no_chat(holdfast: Cluster, image: Any) -> None:
+    agent = agent_of(Scripted("seen", "again"))
+
+    @hf.workflow
+    async def chat(cx: hf.Cx) -> str | None:
+        history = History()
+        await history.ask(cx, agent, ["look", image])
+        return (await history.ask(cx, agent, "and now?")).failure
+
+    assert output_of(holdfast, chat) is None
+
+
+def test_a_tool_sends_its_request_to_an_entity_once_although_the_worker_dies(holdfast: Cluster) -> None:
+    @hf.entity
+    @dataclass
+    class Wallet:
+        cents: int = 0
+
+        @hf.handler
+        async def add(self, cx: hf.Cx, cents: int) -> int:
+            self.cents += cents
+            return self.cents
+
+    async def credit() -> int:
+        return await current_cx().request("ada", Wallet.add, 5)
+
+    holdfast.serve(Wallet)
+    chat = chat_of(
+        holdfast, agent_of(Scripted(call("credit"), call("refund")), credit, refund, workflow_tools=["credit"])
+    )
+    holdfast.crash_worker_after("bot.tool.refund")
+    assert chat.ask("Credit it") == Answer("5; refunded")
+    assert holdfast.entity(Wallet, "ada").state().cents == 5

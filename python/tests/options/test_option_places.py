@@ -272,6 +272,8 @@ PLACES = [
 
 # These need a node or a whole scenario. A worker describes itself to the host in the same way as that of a test.
 TESTED_ELSEWHERE = [
+    hf.once,
+    hf.prune_steps,
     hf.Received.refuse,
     hf.Worker,
     hf.serve,

@@ -9,7 +9,7 @@ import { type EntityOptions, only, startFields } from "./options.ts";
 import { type DeadLetter, readDeadLetter } from "./results/losses.ts";
 import { Run } from "./run.ts";
 
-/** The options of {@link Client.entity} for an {@link Entity}. They apply if a request begins it. */
+/** The options of {@link Client.entity} for an {@link Entity}. All but `traceparent` apply only if a request begins it. */
 export type EntityRunOptions = Pick<EntityOptions, "attributes" | "priority" | "tenant" | "traceparent">;
 
 /**

@@ -47,7 +47,7 @@ export interface EntityOptions extends RunSettings {
    * `"new_generation"` for {@link Client.entity}.
    */
   ifEnded?: IfEnded | undefined;
-  /** The HTTP header `traceparent` of the request that has caused the start. A new run joins its trace. */
+  /** The HTTP header `traceparent` of the caller. A new run, and the handlers of an entity, join its trace. */
   traceparent?: string | undefined;
 }
 
@@ -127,6 +127,8 @@ export interface RunFilter {
   version?: number | undefined;
   /** The ID of the run that has started it. */
   parent?: string | undefined;
+  /** Its tenant. */
+  tenant?: Id | undefined;
   /** Attributes that it has. */
   attributes?: Attributes | undefined;
   /** With `true`, one of its steps has failed and is retried. */
@@ -198,7 +200,7 @@ export function runFields(what: string, settings: RunSettings): object {
   return {
     timeout_ms: ms(timeout),
     attributes: checkAttributes(attributes),
-    serial_key: serialKey,
+    serial_key: optionalIdOf("serialKey", serialKey),
     priority,
     tenant: optionalIdOf("tenant", tenant),
   };
@@ -265,7 +267,7 @@ export function signalFields(signal: Signal | string, value: unknown): object {
 export function filterFields(filter: RunFilter, defaultLimit: number): object {
   const { limit, status, workflow, version, parent, attributes, retrying, losses, step, code, cause, text, ...others } =
     filter;
-  const { startedAfter, startedBefore, endedAfter, endedBefore, ...rest } = others;
+  const { tenant, startedAfter, startedBefore, endedAfter, endedBefore, ...rest } = others;
   refuseUnknown("a filter of runs", rest);
   if (typeof workflow !== "string" && workflow !== undefined && workflow?.kind !== "entity")
     checkKind(workflow, "workflow", "the filter workflow");
@@ -274,14 +276,15 @@ export function filterFields(filter: RunFilter, defaultLimit: number): object {
     status: typeof status === "string" ? [status] : status,
     workflow: typeof workflow === "string" ? workflow : workflow?.name,
     version: count("version", version),
-    parent,
+    parent: optionalIdOf("parent", parent),
+    tenant: optionalIdOf("tenant", tenant),
     attributes: checkAttributes(attributes),
     retrying,
     losses,
     step,
-    code,
+    code: optionalIdOf("code", code),
     cause,
-    text,
+    text: optionalIdOf("text", text),
     started_after: timeField(startedAfter),
     started_before: timeField(startedBefore),
     ended_after: timeField(endedAfter),

@@ -1,5 +1,6 @@
 // `step`, which defines a function whose output is recorded.
 
+import { shared } from "../context.ts";
 import { type StepOptions, stepFields } from "../options.ts";
 import { placeOfCall } from "../places.ts";
 import type { Attempt } from "../step/attempt.ts";
@@ -7,14 +8,20 @@ import {
   type Accepted,
   type Accepting,
   type Arriving,
+  BadValue,
   checkSchema,
+  decode,
   type Inferred,
   type NameIfJson,
   type Schema,
   type SchemasIfNeeded,
   type Sent,
 } from "../values/index.ts";
+import { isPlainObject } from "../values/kinds.ts";
 import { checkName } from "./names.ts";
+
+/** The newest step without code of each name. */
+const declarations = shared("declarations", () => new Map<string, AnyStep>());
 
 /** The function of a step. It may be async. */
 export type StepCode<In, Out> = (input: In, attempt: Attempt) => Out | PromiseLike<Out>;
@@ -97,7 +104,7 @@ export function step<In, Out>(
   const code = typeof second === "function" ? second : third;
   const { input, output, ...options } = typeof second === "function" ? {} : second;
   stepFields(options);
-  return {
+  const defined: AnyStep = {
     kind: "step",
     name,
     code,
@@ -105,9 +112,39 @@ export function step<In, Out>(
     ...checkSchemas(`step ${name}`, input, output),
     place: placeOfCall(step),
   };
+  if (!code) declarations.set(name, defined);
+  return defined;
 }
 
 /** @internal */
 export function checkSchemas(what: string, input?: Schema, output?: Schema): Pick<AnyStep, "input" | "output"> {
   return { input: checkSchema(`the input of ${what}`, input), output: checkSchema(`the output of ${what}`, output) };
+}
+
+/**
+ * Gives code without schemas those of its declaration, unless that stands for a step on another queue.
+ *
+ * @internal
+ */
+export function withDeclaredSchemas(step: AnyStep, queue: string, inputText: string): AnyStep {
+  const declared = declarations.get(step.name);
+  if (!declared || (declared.options.queue ?? queue) !== queue) return step;
+  const input = step.input ?? (givesMoreThanJson(declared.input, inputText) ? declared.input : undefined);
+  return { ...step, input, output: step.output ?? declared.output };
+}
+
+/** Plain JSON reaches the code as it was sent, because the code may read fields that its declaration lacks. */
+function givesMoreThanJson(schema: Schema | undefined, text: string): boolean {
+  try {
+    return schema !== undefined && !isPlain(decode(text, schema));
+  } catch (error) {
+    // The caller has another declaration.
+    if (error instanceof BadValue) return false;
+    throw error;
+  }
+}
+
+function isPlain(value: unknown): boolean {
+  if (Array.isArray(value) || isPlainObject(value)) return Object.values(value).every(isPlain);
+  return value === null || !["object", "bigint"].includes(typeof value);
 }

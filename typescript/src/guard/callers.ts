@@ -5,14 +5,22 @@ import { isBundle } from "./bundles.ts";
 
 const FRAMES_MAX = 40;
 
+const LOGGERS = [
+  ...["pino", "pino-pretty", "sonic-boom", "thread-stream", "winston", "winston-transport", "bunyan", "log4js"],
+  ...["consola", "debug", "loglevel", "tslog"],
+];
+/**
+ * What a logger or a writable stream calls is its destination, even if that is code of the program. An error in the
+ * middle of a write would silence it for good.
+ */
+const WRITER = new RegExp(`/node_modules/(${LOGGERS.join("|")})/|^node:internal/(streams/writable|console)`);
 /** What these packages do cannot change what a function decides. */
 const HARMLESS_PACKAGES = [
-  ...["pino", "pino-pretty", "sonic-boom", "thread-stream", "winston", "winston-transport", "bunyan", "log4js"],
-  ...["consola", "debug", "loglevel", "tslog", "@logtape", "@opentelemetry", "@sentry", "dd-trace", "prom-client"],
+  ...["@logtape", "@opentelemetry", "@sentry", "dd-trace", "prom-client"],
   ...["source-map-support", "@cspotcode", "tsx", "vite-node", "vitest", "@jest"],
 ];
 const HARMLESS = new RegExp(
-  `/node_modules/(${HARMLESS_PACKAGES.join("|")})/|^node:internal/(console|source_map|assert|bootstrap/switches|fs/sync_write)`,
+  `/node_modules/(${HARMLESS_PACKAGES.join("|")})/|^node:internal/(source_map|assert|bootstrap/switches|fs/sync_write)`,
 );
 const LOADER = /^node:internal\/modules\/|\/node_modules\/jest-runtime\//;
 
@@ -30,6 +38,7 @@ export function callerOf(wrapper: Callee): Caller | undefined {
     const file = site.getFileName() ?? "";
     // A module is being loaded, which happens once in a process and not in each run.
     if (LOADER.test(file)) return undefined;
+    if (WRITER.test(file)) return undefined;
     // Further down, such a package has only wrapped code of the program, as a tracer does.
     if (!isBelowProgram && HARMLESS.test(file)) return undefined;
     const origin = originOf(file);

@@ -6,9 +6,10 @@ import fs from "node:fs";
 import http from "node:http";
 import https from "node:https";
 import net from "node:net";
-import { type Callee, currentPlace } from "../places.ts";
+import { type Callee, currentPlace, originOf } from "../places.ts";
 import { announcing } from "../thread/native-call.ts";
 import type { WorkflowFunction } from "../workflow/function.ts";
+import { placeOfAwait } from "./awaits.ts";
 import { warnOfBundle } from "./bundles.ts";
 import { callerOf } from "./callers.ts";
 import { type Check, checkedFunction, unchecked } from "./state.ts";
@@ -88,7 +89,7 @@ function refusingSwap(name: string, what: string, advice?: string): Swap {
 
 function refusal(what: string, advice?: string): BeforeCall {
   return (owner, wrapper) => {
-    if (isForbidden(owner, wrapper, what, advice)) owner.refuse(what, advice, currentPlace(wrapper));
+    if (isForbidden(owner, wrapper, what, advice)) owner.refuse(what, advice, placeOfUse(owner, wrapper));
   };
 }
 
@@ -103,7 +104,7 @@ function isForbidden(owner: WorkflowFunction, wrapper: Callee, what: string, adv
 const beforeWrite: BeforeCall = (owner, wrapper, socket) => {
   const { fd } = socket as { fd?: number };
   if (fd === 1 || fd === 2) return;
-  if (isForbidden(owner, wrapper, "the network")) owner.forbid("the network", undefined, currentPlace(wrapper));
+  if (isForbidden(owner, wrapper, "the network")) forbidAfterwards(owner, wrapper, "the network");
 };
 
 function onResource(_id: number, type: string, _trigger: number, resource: object): void {
@@ -111,7 +112,20 @@ function onResource(_id: number, type: string, _trigger: number, resource: objec
   const owner = checkedFunction();
   const [, what, advice] = RESOURCES.find(([types]) => types.test(type)) ?? [];
   if (!owner || !what || !isForbidden(owner, onResource, what, advice)) return;
-  owner.forbid(what, advice, currentPlace(onResource));
+  if (what === "a timer") owner.forbid(what, advice, placeOfUse(owner, onResource));
+  else forbidAfterwards(owner, onResource, what);
   // The timer of a broken function must not keep the process alive. It is not fully constructed yet.
   if (type === "Timeout") queueMicrotask(() => (resource as NodeJS.Timeout).unref());
+}
+
+function forbidAfterwards(owner: WorkflowFunction, wrapper: Callee, what: string): void {
+  owner.hasHadEffect = true;
+  owner.forbid(what, undefined, placeOfUse(owner, wrapper));
+}
+
+/** A library may do its I/O in a later tick, whose stack has no frame of the program. */
+function placeOfUse(owner: WorkflowFunction, wrapper: Callee): string {
+  const place = currentPlace(wrapper);
+  if (originOf(place) === "program") return place;
+  return placeOfAwait(owner) ?? `${place}, called by the workflow at ${owner.surroundings.workflow.place},`;
 }

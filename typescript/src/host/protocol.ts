@@ -20,6 +20,7 @@ export interface ErrorFields {
   after_ms?: number | undefined;
   limit?: string;
   traceback?: string;
+  has_had_effect?: boolean;
   id?: string;
   explanation?: string;
   status?: string | null;

@@ -1,8 +1,8 @@
 // Calls the function of a step for one attempt, and says how it has ended.
 
-import type { AnyStep, StepCode } from "../definitions/step.ts";
+import type { StepCode } from "../definitions/step.ts";
 import { ms, parseDuration } from "../duration.ts";
-import { Fail, NotYet, type RetryAfter, Stopped, Throttled, TryAgain } from "../errors.ts";
+import { Fail, NotYet, type RetryAfter, Stopped, Throttled, TryAgain, Unsure } from "../errors.ts";
 import { fieldsOf } from "../failures.ts";
 import type { Answer, ErrorFields } from "../host/protocol.ts";
 import { log } from "../log.ts";
@@ -30,10 +30,8 @@ export type AttemptHook = (attempt: Attempt, next: () => Promise<unknown>) => un
 
 export interface Execution {
   attempt: RunningAttempt;
-  step: AnyStep;
   /** The function of the step, or what a test has put in its place. */
   code: StepCode<never, unknown>;
-  input: string;
   hook: AttemptHook | undefined;
 }
 
@@ -49,9 +47,10 @@ export async function execute(execution: Execution): Promise<Answer> {
 }
 
 async function perform(execution: Execution): Promise<Answer> {
-  const { attempt, step, input, hook } = execution;
+  const { attempt, hook } = execution;
+  const step = attempt.definition;
   try {
-    attempt.input = decodeInput(step, input);
+    attempt.input = decodeInput(step, attempt.call.input);
   } catch (error) {
     return {
       error: { kind: "unreadable", message: error instanceof BadValue ? textOf(error.message) : describe(error) },
@@ -128,6 +127,7 @@ function meantOutcome(error: unknown): Fail | TryAgain | undefined {
 
 function explain(attempt: RunningAttempt, error: unknown): ErrorFields {
   if (hasFollowedStop(attempt, error)) return { kind: "stopped", message: "" };
+  if (error instanceof Unsure) return { kind: "unsure", message: textOf(error.message) };
   const traceback = traceOf(error, { withMessages: !attempt.pipe.options.hasCodec });
   const meant = meantOutcome(error);
   if (!meant) {

@@ -2,6 +2,7 @@
 
 import { once } from "node:events";
 import { checkKind, type Stream } from "../definitions/names.ts";
+import type { AnyStep } from "../definitions/step.ts";
 import { type Duration, ms } from "../duration.ts";
 import { Fail, HostError, Stopped } from "../errors.ts";
 import type { Pipe } from "../host/pipe.ts";
@@ -22,7 +23,7 @@ export class RunningAttempt implements Attempt {
     enumerable: true,
     get(this: RunningAttempt): string {
       this.#hasReadKey = true;
-      return this.#key;
+      return this.#call.key;
     },
   };
 
@@ -34,9 +35,9 @@ export class RunningAttempt implements Attempt {
   input: unknown;
   readonly #pipe: Pipe;
   readonly #id: number;
-  readonly #key: string;
+  readonly #call: StepCall;
+  readonly #definition: AnyStep;
   #hasReadKey = false;
-  readonly #fence: string;
   #leaseEndMs: number;
   #isStopped = false;
   #isShuttingDown = false;
@@ -48,8 +49,9 @@ export class RunningAttempt implements Attempt {
   #lastSave: Promise<void> | undefined;
   #hasEnded = false;
 
-  constructor(pipe: Pipe, id: number, call: StepCall) {
-    this.#key = call.key;
+  constructor(pipe: Pipe, id: number, call: StepCall, definition: AnyStep) {
+    this.#call = call;
+    this.#definition = definition;
     Object.defineProperty(this, "idempotencyKey", RunningAttempt.#keyProperty);
     this.number = call.number;
     this.runId = call.run;
@@ -57,7 +59,6 @@ export class RunningAttempt implements Attempt {
     this.item = call.item ?? undefined;
     this.#pipe = pipe;
     this.#id = id;
-    this.#fence = call.fence;
     this.#leaseEndMs = call.lease_end_ms;
   }
 
@@ -68,13 +69,21 @@ export class RunningAttempt implements Attempt {
 
   /** Loggers pass an attempt to `JSON.stringify`, which throws for a `bigint` among its own properties. */
   get fence(): bigint {
-    return BigInt(this.#fence);
+    return BigInt(this.#call.fence);
   }
 
   get signal(): AbortSignal {
     this.#controller ??= new AbortController();
     if (this.#isStopped) this.#controller.abort(new Stopped());
     return this.#controller.signal;
+  }
+
+  get call(): StepCall {
+    return this.#call;
+  }
+
+  get definition(): AnyStep {
+    return this.#definition;
   }
 
   get pipe(): Pipe {
@@ -215,6 +224,10 @@ export class RunningAttempt implements Attempt {
     this.#controller?.abort(new Stopped());
   }
 
+  readText(name: string): Promise<string | null> {
+    return this.#ask({ [name]: {} });
+  }
+
   #track(write: Promise<void>): Promise<void> {
     const forget = () => void this.#openWrites.delete(ended);
     const ended: Promise<void> = write.then(forget, forget);
@@ -223,7 +236,7 @@ export class RunningAttempt implements Attempt {
   }
 
   async #read<T>(name: string, schema: Schema<T> | undefined): Promise<T | undefined> {
-    const text = await this.#ask<string | null>({ [name]: {} });
+    const text = await this.readText(name);
     return text === null ? undefined : decode(text, schema);
   }
 

@@ -196,11 +196,11 @@ export class TestCluster extends Client {
   /**
    * Kills the worker after the next attempt of a step that succeeds, before its result is recorded.
    *
-   * @param step A step that a worker of this cluster has.
+   * @param step A step that a worker of this cluster has, or the name of a function of `cx.run` or of a tool's step.
    * @throws {TypeError} No worker of this cluster has the step.
    */
-  async crashWorkerAfter(step: AnyStep): Promise<void> {
-    await this.control({ crash_after: { step: this.#registered(step) } });
+  async crashWorkerAfter(step: AnyStep | string): Promise<void> {
+    await this.control({ crash_after: { step: this.#nameOf(step) } });
   }
 
   /** Returns a further client of this cluster, for code that closes its client. That does not end the cluster. */

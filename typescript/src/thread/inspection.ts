@@ -6,6 +6,7 @@ import { unchecked } from "../guard/state.ts";
 import { Swap } from "../guard/wrappers.ts";
 import { report, warnOnce } from "../log.ts";
 import { type Callee, callSitesAbove, currentPlace, originOf, UNKNOWN_PLACE } from "../places.ts";
+import { killChildren } from "./children.ts";
 import { describeOverdue, EXIT_CODE, type Inspection, type Overdue, Slot } from "./messages.ts";
 
 const FRAMES_MAX = 100;
@@ -80,6 +81,7 @@ export function createInspection(slots: Int32Array, placesOfSteps: ReadonlyMap<n
       // Node would print "Waiting for the debugger to disconnect", and mean the watchdog.
       unchecked(() => closeSync(2));
     } finally {
+      unchecked(killChildren);
       internals.reallyExit(EXIT_CODE);
     }
   }

@@ -3,6 +3,7 @@
 import { writeSync } from "node:fs";
 import type { Frame } from "../host/protocol.ts";
 import { monotonicMs } from "../real.ts";
+import { killChildren } from "./children.ts";
 import type { HostClock } from "./host-clock.ts";
 import { evaluate, interrupt, type Question } from "./inspector.ts";
 import { describeOverdue, type FromThread, type Overdue, Slot, type Supervision, type ThreadData } from "./messages.ts";
@@ -223,6 +224,7 @@ export class Watchdog {
 
 function kill(why: string): void {
   writeError(`this worker ends, because ${why}`);
+  killChildren();
   process.kill(process.pid, "SIGKILL");
 }
 

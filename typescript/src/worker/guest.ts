@@ -2,7 +2,7 @@
 
 import type { AsyncResource } from "node:async_hooks";
 import { context } from "../context.ts";
-import type { AnyStep, StepCode } from "../definitions/step.ts";
+import { type AnyStep, type StepCode, withDeclaredSchemas } from "../definitions/step.ts";
 import * as guard from "../guard/index.ts";
 import type { Pipe } from "../host/pipe.ts";
 import type { Action, GuessedTurn, Start, StepCall, Turn } from "../host/protocol.ts";
@@ -64,11 +64,17 @@ export class Guest {
     });
   }
 
-  #answerTurn(id: number, { broken, thrown }: WorkflowFunction, actions: Action[], ahead?: GuessedTurn[]): void {
+  #answerTurn(
+    id: number,
+    { broken, thrown, hasHadEffect }: WorkflowFunction,
+    actions: Action[],
+    ahead?: GuessedTurn[],
+  ): void {
     const answerBroken = (message: string) => {
       const traceback = traceOf(thrown, { withMessages: !this.pipe.options.hasCodec }) || undefined;
+      const error = { kind: "crashed", message, traceback, has_had_effect: hasHadEffect };
       // A wrong guess may be the cause, so the host replays the function without guesses.
-      this.pipe.answer(id, ahead?.length ? { answer: null } : { error: { kind: "crashed", message, traceback } });
+      this.pipe.answer(id, ahead?.length && !hasHadEffect ? { answer: null } : { error });
     };
     try {
       if (broken) answerBroken(broken);
@@ -113,11 +119,11 @@ export class Guest {
   #onStep(call: StepCall, id: number): void {
     const { registry, step, caller } = this.#findStep(call);
     warnOfAttempt(step, call);
-    const attempt = new RunningAttempt(this.pipe, id, call);
+    const attempt = new RunningAttempt(this.pipe, id, call, step);
     const code = this.findReplacement(step.name) ?? known(step.code, "the code of a step");
     const perform = async () => {
       this.pipe.thread?.beginStep(id, step.place);
-      const answer = await execute({ attempt, step, code, input: call.input, hook: registry.hook });
+      const answer = await execute({ attempt, code, hook: registry.hook });
       this.attempts.delete(id);
       this.pipe.answer(id, answer);
     };
@@ -131,7 +137,10 @@ export class Guest {
   #findStep(call: StepCall): { registry: Registry; step: AnyStep; caller?: AsyncResource } {
     if ("worker" in call) {
       const registry = known(this.registries[call.worker], "a worker");
-      return { registry, step: known(registry.steps.get(call.name), "a step") };
+      return {
+        registry,
+        step: withDeclaredSchemas(known(registry.steps.get(call.name), "a step"), registry.queue, call.input),
+      };
     }
     const owner = known(this.#functions.get(call.function), "a function");
     const registry = known(this.registries[owner.start.worker], "a worker");

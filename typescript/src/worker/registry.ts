@@ -48,6 +48,7 @@ export interface WorkerSettings extends WorkerCode {
 /** @internal */
 export class Registry {
   readonly steps = new Map<string, AnyStep>();
+  readonly queue: string;
   readonly hook: AttemptHook | undefined;
   readonly blockedAfterMs: number;
   readonly #workflows = new Map<string, AnyWorkflow | AnyEntity>();
@@ -77,6 +78,7 @@ export class Registry {
     for (const step of listOf(steps, "step")) add(this.steps, step.name, step);
     if (this.#workflows.size + this.steps.size === 0) throw new TypeError("a worker needs workflows or steps");
     if (this.#workflows.size > 0) refuseBun();
+    this.queue = queue;
     this.hook = aroundAttempt;
     this.blockedAfterMs = ms(blockedAfter) ?? BLOCKED_AFTER_MS;
     this.#fields = {

@@ -12,6 +12,7 @@ import { deferred, handled } from "../promises.ts";
 import { clearTimeout, monotonicMs, setTimeout } from "../real.ts";
 import type { Supervision } from "../thread/messages.ts";
 import { Guest } from "./guest.ts";
+import { reportHeap } from "./heap.ts";
 import { noteStart } from "./older-code.ts";
 import { Registry, type WorkerSettings } from "./registry.ts";
 
@@ -182,6 +183,7 @@ class SupervisedWorker implements Worker {
         this.#registered.resolve();
       };
       this.#guest = new Guest(pipe, { isStrict: false });
+      reportHeap(pipe);
       await pipe.call({ serve: this.#guest.add(this.#registry) });
     } finally {
       await pipe.close();

@@ -68,6 +68,8 @@ export class WorkflowFunction {
   isSilent = false;
   isOver = false;
   broken: string | undefined;
+  /** Whether it is broken by I/O that could not be prevented, and which another try would repeat. */
+  hasHadEffect = false;
   /** The error that has broken the function, if it was one. */
   thrown: unknown;
   /** The recorded values and tokens that the function has not requested yet, by name, with the next one last. */

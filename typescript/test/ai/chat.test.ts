@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { Output, tool } from "ai";
 import { MockLanguageModelV4 } from "ai/test";
-import { entity, Fail, NotYet } from "holdfast";
+import { entity, Fail, NotYet, workflow } from "holdfast";
 import { type Agent, type AskOptions, ask, historyOf, messagesOf } from "holdfast/ai";
 import { testCluster } from "holdfast/testing";
 import { z } from "zod";
@@ -188,4 +188,51 @@ test("the bytes that a node writes grow with the turns, and not with their squar
   const [half, all] = [(await bytesAfter(turns)) - before, (await bytesAfter(turns)) - before];
   t.diagnostic(`${half} bytes after ${turns} turns, and ${all} after ${2 * turns}`);
   assert.ok(all < 2.5 * half, "a growth with the square would have the factor 4");
+});
+
+test("a history that the provider refuses is shortened, but not for a refused question", async (t) => {
+  captureWarnings(t);
+  const model = new MockLanguageModelV4({
+    async doGenerate({ prompt }) {
+      if (prompt.length > 7 || JSON.stringify(prompt).includes("forbidden")) throw httpError(400);
+      return say(String(prompt.length));
+    },
+  });
+  const chat = await open(t, { model });
+  for (const messages of ["1", "3", "5", "7", "5"]) assert.equal((await chat.ask("More.")).output, messages);
+  assert.equal((await chat.ask("forbidden")).failure, "MODEL_REFUSED_400");
+  assert.equal((await chat.messages()).length, 6);
+});
+
+for (const image of ["%%% no Base64", "data:image/png", "data:image/png;base64,%%%"]) {
+  test(`the broken image ${image} fails its question, and holds no chat`, async (t) => {
+    const agent = { name: "agent", model: generating(httpError(400)) };
+    const chat = workflow("chat", async (cx) => {
+      await cx.run("log", () => {});
+      return await ask(cx, agent, historyOf(), { question: [{ type: "image", image }] });
+    });
+    const holdfast = await testCluster(t);
+    await holdfast.serve({ workflows: [chat] });
+    const { failure } = await (await holdfast.start(chat, "chat")).result();
+    assert.match(failure ?? "", /PROMPT_INVALID|MODEL_REFUSED_400/);
+  });
+}
+
+test("a tool sends its request to an entity once, although the worker dies", async (t) => {
+  const wallet = entity("wallet", {
+    state: () => ({ credits: 0 }),
+    handlers: { add: (_cx, state) => ++state.credits },
+  });
+  const model = generating(call("credit"), call("refund"), say("Done."));
+  const chat = workflow("chat", (cx) => {
+    const tools = { refund, credit: toolOf(() => cx.request("ada", wallet.handlers.add)) };
+    return ask(cx, { name: "agent", model, tools, workflowTools: ["credit"] }, historyOf(), { question: "Go." });
+  });
+  const holdfast = await testCluster(t);
+  await holdfast.serve({ workflows: [chat, wallet] });
+  await holdfast.crashWorkerAfter("agent.tool.refund");
+  const run = await holdfast.start(chat, "chat");
+  assert.equal((await run.result()).output, "Done.");
+  assert.equal((await run.failedAttempts())[0]?.code, "LOST");
+  assert.deepEqual(await holdfast.entity(wallet, "ada").state(), { credits: 1 });
 });

@@ -343,6 +343,7 @@ const FILTER: Rows<hf.RunFilter> = {
   workflow: [idle, "workflow:idle"],
   version: [7, "version:7"],
   parent: ["x", "parent:x"],
+  tenant: [7, "tenant:7"],
   attributes: RUN.attributes,
   retrying: [true, "retrying:true"],
   losses: [true, "losses:true"],

@@ -1,0 +1,1 @@
+"""Lets a step commit its transaction in the database of the program once."""

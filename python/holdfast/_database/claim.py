@@ -1,0 +1,116 @@
+"""`Claim`: decides from the row of a step whether the code of the step, or of its undo, has to run.
+
+The state of a row is "done", "undone", or "doubted" if an undo has found no trace of its step. Until its transaction
+ends, a new row has a random state, which tells it from all earlier ones.
+"""
+
+import hashlib
+import json
+import secrets
+from typing import Any, NamedTuple
+from weakref import WeakSet
+
+from .._attempt import Attempt
+from .._errors import Unsure
+from .._values import BadValue, Converter, decode, send
+from .libraries import OWN_COMMIT, Transaction
+from .table import CLAIM, FINISH
+
+# The first attempt saves this before it writes. So an undo knows that a missing row means no effect.
+MARK = "holdfast.once"
+_OUTPUT_BYTES_MAX = 32 << 20
+_STATES = ("done", "undone", "doubted")
+
+# An attempt has one key, so a second transaction would take the row of the first one for its own.
+_claimed = WeakSet[Attempt]()
+
+
+class Options(NamedTuple):
+    from_start: bool
+    idle_ms: int
+
+
+class Claim:
+    def __init__(self, attempt: Attempt, output_type: Converter, options: Options) -> None:
+        if attempt in _claimed:
+            raise Unsure("it uses `once` twice, but has only one key; make each transaction a step of its own")
+        _claimed.add(attempt)
+        self.needs_mark = attempt.number == 1 and not attempt._is_undo and not options.from_start
+        self._attempt = attempt
+        self._output_type = output_type
+        self._options = options
+        self._claim = f"begun {secrets.token_hex(8)}"
+        self._state = self._claim
+        self._output: str | None = None
+        given = json.loads(attempt._input)
+        self._key: str = given["key"] if attempt._is_undo else attempt.idempotency_key
+        input = given["input"] if attempt._is_undo else given
+        self._digest = hashlib.sha256(json.dumps(input, sort_keys=True).encode()).hexdigest()
+
+    def take(self, transaction: Transaction) -> bool:
+        """Inserts or locks the row, which orders this attempt among all others. Returns whether the code has to run."""
+        attempt = self._attempt
+        [(step, digest, self._state, self._output, gone_ms, _)] = transaction.query(
+            CLAIM[transaction.dialect],
+            key=self._key,
+            run_id=attempt.run_id,
+            step=attempt.step,
+            digest=self._digest,
+            claim=self._claim,
+            idle_ms=str(self._options.idle_ms),
+        )
+        if gone_ms is not None:
+            raise self._conflict("is from a run that was gone, so the ID is used again, or a backup was restored")
+        if self._state not in (*_STATES, self._claim):
+            raise self._conflict("is from an attempt that has committed a part of its work by itself")
+        if self._state in ("undone", "doubted") and not attempt._is_undo:
+            raise self._conflict("says that the step was undone, as can happen after a restore")
+        if digest != self._digest or not (attempt._is_undo or step == attempt.step):
+            raise self._conflict(f"is from another call, of step {step}, as can happen after a restore")
+        return self._needs_undo(transaction) if attempt._is_undo else self._state == self._claim
+
+    def _needs_undo(self, transaction: Transaction) -> bool:
+        if self._state == "undone":
+            return False
+        if self._state == "done" or self._attempt._ask({"output_of_step": {}}) is not None:
+            return True
+        has_used_once = self._options.from_start or self._attempt._ask({"saved_by_step": {}}) == json.dumps(MARK)
+        self._set_state(transaction, "undone" if has_used_once else "doubted")
+        return False
+
+    def finish(self, transaction: Transaction, output: object) -> None:
+        if transaction.session is not None:
+            transaction.session.flush()  # the output may have a row that gets its ID now
+        self._output = self._encode(output)
+        self._set_state(transaction, "undone" if self._attempt._is_undo else "done")
+
+    def result(self) -> Any:
+        """After the commit. The first attempt reads its output back too, so that all attempts return the same."""
+        if self._state == "doubted":
+            raise Unsure(
+                "its step has neither an output nor a row in holdfast_steps, and may have run without `once`; "
+                "undo its effect by hand if it has had one, and record that with `holdfast step complete`; "
+                "if the step has always used `once`, set from_start=True and resume the run"
+            )
+        return None if self._output is None else decode(self._output, self._output_type)
+
+    def _encode(self, output: object) -> str:
+        what, has_codec = f"the output of step {self._attempt.step}", self._attempt._pipe.has_codec
+        problem = "nothing is written, because the output cannot be recorded"
+        try:
+            text = send(what, output, self._output_type, has_codec=has_codec)
+        except BadValue as cause:
+            raise Unsure(problem if has_codec else f"{problem}: {cause}") from cause
+        if len(text.encode()) > _OUTPUT_BYTES_MAX:
+            raise Unsure(f"{problem}: it has more than {_OUTPUT_BYTES_MAX} bytes")
+        return text
+
+    def _set_state(self, transaction: Transaction, state: str) -> None:
+        row = {"key": self._key, "found": self._state, "claim": self._claim}
+        if not transaction.query(FINISH[transaction.dialect], state=state, output=self._output, **row):
+            raise Unsure(f"its transaction has ended early, so a part of its work may be written; {OWN_COMMIT}")
+        self._state = state
+
+    def _conflict(self, what: str) -> Unsure:
+        advice = "if this call has to write, delete the row and resume the run; otherwise use `holdfast step complete`"
+        return Unsure(f"the row {self._key} of holdfast_steps {what}; {advice}")

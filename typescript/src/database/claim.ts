@@ -1,0 +1,144 @@
+// `Claim`: decides from the row of a step whether the code of the step, or of its undo, has to run.
+//
+// The state of a row is "done", "undone", or "doubted" if an undo has found no trace of its step. Until its transaction
+// ends, a new row has a random state, which tells it from all earlier ones.
+
+import { createHash, randomUUID } from "node:crypto";
+import { Unsure } from "../errors.ts";
+import type { RunningAttempt } from "../step/running-attempt.ts";
+import { BadValue, decode, encodeOutput } from "../values/index.ts";
+import { isPlainObject } from "../values/kinds.ts";
+import { CLAIM, FINISH, type Query } from "./table.ts";
+
+/** The first attempt saves this before it writes. So an undo knows that a missing row means no effect. */
+const MARK = "holdfast.once";
+const OUTPUT_BYTES_MAX = 32 << 20;
+
+/** An attempt has one key, so a second transaction would take the row of the first one for its own. */
+const claimed = new WeakSet<RunningAttempt>();
+
+interface Options {
+  fromStart: boolean;
+  idleMs: number;
+}
+
+interface Row {
+  step: string;
+  digest: string;
+  state: string;
+  output: string | null;
+  gone: unknown;
+}
+
+export class Claim {
+  readonly #attempt: RunningAttempt;
+  readonly #dialect: keyof typeof CLAIM;
+  readonly #options: Options;
+  readonly #isUndo: boolean;
+  readonly #key: string;
+  readonly #digest: string;
+  readonly #claim = `begun ${randomUUID()}`;
+  #state = this.#claim;
+  #output: string | null = null;
+
+  constructor(attempt: RunningAttempt, dialect: keyof typeof CLAIM, options: Options) {
+    if (claimed.has(attempt)) {
+      throw new Unsure("it uses `once` twice, but has only one key; make each transaction a step of its own");
+    }
+    claimed.add(attempt);
+    this.#attempt = attempt;
+    this.#dialect = dialect;
+    this.#options = options;
+    this.#isUndo = attempt.call.role === "undo";
+    const given = JSON.parse(attempt.call.input);
+    this.#key = this.#isUndo ? given.key : attempt.idempotencyKey;
+    this.#digest = digestOf(this.#isUndo ? given.input : given);
+  }
+
+  async mark(): Promise<void> {
+    if (this.#attempt.number === 1 && !this.#isUndo && !this.#options.fromStart) await this.#attempt.save(MARK);
+  }
+
+  /** Inserts or locks the row, which orders this attempt among all others. Returns whether the code has to run. */
+  async take(query: Query): Promise<boolean> {
+    const { idleMs } = this.#options;
+    const { runId, step } = this.#attempt;
+    const values = { key: this.#key, runId, step, digest: this.#digest, claim: this.#claim, idleMs: String(idleMs) };
+    const [row] = await query<Row>(CLAIM[this.#dialect], values);
+    if (!row) throw new TypeError("the function query of the database has to return the rows of RETURNING");
+    const conflict = this.#conflictWith(row);
+    if (conflict) {
+      const advice =
+        "if this call has to write, delete the row and resume the run; otherwise use `holdfast step complete`";
+      throw new Unsure(`the row ${this.#key} of holdfast_steps ${conflict}; ${advice}`);
+    }
+    this.#state = row.state;
+    this.#output = row.output?.slice("=".length) ?? null;
+    return this.#isUndo ? await this.#needsUndo(query) : row.state === this.#claim;
+  }
+
+  #conflictWith({ step, digest, state, gone }: Row): string | undefined {
+    if (gone !== null) return "is from a run that was gone, so the ID is used again, or a backup was restored";
+    if (!["done", "undone", "doubted", this.#claim].includes(state)) {
+      return "is from an attempt that has committed a part of its work by itself";
+    }
+    if (["undone", "doubted"].includes(state) && !this.#isUndo) {
+      return "says that the step was undone, as can happen after a restore";
+    }
+    const isSameCall = digest === this.#digest && (this.#isUndo || step === this.#attempt.step);
+    return isSameCall ? undefined : `is from another call, of step ${step}, as can happen after a restore`;
+  }
+
+  async #needsUndo(query: Query): Promise<boolean> {
+    if (this.#state === "undone") return false;
+    if (this.#state === "done" || (await this.#attempt.readText("output_of_step")) !== null) return true;
+    const hasMark = (await this.#attempt.readText("saved_by_step")) === JSON.stringify(MARK);
+    await this.#setState(query, hasMark || this.#options.fromStart ? "undone" : "doubted");
+    return false;
+  }
+
+  async finish(query: Query, output: unknown): Promise<void> {
+    const text = this.#isUndo ? null : this.#encode(output);
+    this.#output = output === undefined ? null : text;
+    await this.#setState(query, this.#isUndo ? "undone" : "done");
+  }
+
+  /** After the commit. The first attempt reads its output back too, so that all attempts return the same. */
+  result(): unknown {
+    if (this.#state === "doubted") {
+      throw new Unsure(
+        "its step has neither an output nor a row in holdfast_steps, and may have run without `once`; " +
+          "undo its effect by hand if it has had one, and record that with `holdfast step complete`; " +
+          "if the step has always used `once`, set fromStart and resume the run",
+      );
+    }
+    return this.#output === null ? undefined : decode(this.#output, this.#attempt.definition.output);
+  }
+
+  #encode(output: unknown): string {
+    try {
+      const text = encodeOutput(this.#attempt.definition, output);
+      if (Buffer.byteLength(text) > OUTPUT_BYTES_MAX) throw new BadValue(`it has more than ${OUTPUT_BYTES_MAX} bytes`);
+      return text;
+    } catch (cause) {
+      if (!(cause instanceof BadValue)) throw cause;
+      const why = this.#attempt.pipe.options.hasCodec ? "" : `: ${cause.message}`;
+      throw new Unsure(`nothing is written, because the output cannot be recorded${why}`, { cause });
+    }
+  }
+
+  async #setState(query: Query, state: string): Promise<void> {
+    const values = { key: this.#key, found: this.#state, claim: this.#claim, state, output: this.#output };
+    if ((await query(FINISH[this.#dialect], values)).length === 0) {
+      const advice = "`once` commits for the step, so remove its commit or rollback";
+      throw new Unsure(`its transaction has ended early, so a part of its work may be written; ${advice}`);
+    }
+    this.#state = state;
+  }
+}
+
+function digestOf(input: unknown): string {
+  const sorted = (_: string, value: unknown) =>
+    isPlainObject(value) ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))) : value;
+  return createHash("sha256").update(JSON.stringify(input, sorted)).digest("hex");
+}
