@@ -2,7 +2,10 @@
 //!
 //! Meanwhile a client calls another counter. The worker is a part of this process.
 
-use std::time::{Duration, Instant};
+use std::{
+    ops::Range,
+    time::{Duration, Instant},
+};
 
 use futures::{StreamExt, TryStreamExt, stream};
 use holdfast::{Client, Cx, Entity, Fail, Handler, Worker, Workflow, wire};
@@ -21,6 +24,8 @@ const READ: Handler<u32, (), u32> = COUNTER.handler("read");
 /// Sends a number of requests to one counter.
 const SENDER: Workflow<(String, u32), ()> = Workflow::new("bench-sender");
 const CALLS_AT_ONCE: usize = 16;
+/// The senders wait after about this many requests. All of them at once would measure an overload, and not the normal rate.
+const WAVE: u32 = 2_000;
 const POLL: Duration = Duration::from_millis(20);
 const PHASE_MAX: Duration = Duration::from_secs(3600);
 
@@ -69,71 +74,59 @@ impl BadDeploy {
         }
         deploy(client, 1).await?;
         let right = async {
-            self.send(client, "first").await?;
-            self.wait_for_counts(client, self.sends).await
+            for wave in self.waves() {
+                self.send(client, wave.clone(), "first").await?;
+                wait_for_counts(client, wave, self.sends).await?;
+            }
+            Ok(())
         };
         self.measure_phase(client, "right code", right, json)
             .await?;
         deploy(client, 2).await?;
         let broken = async {
-            self.send(client, "second").await?;
-            while dead_letters(client).await? < Some(self.total().into()) {
-                tokio::time::sleep(POLL).await;
+            for wave in self.waves() {
+                self.send(client, wave.clone(), "second").await?;
+                while dead_letters(client).await? < Some((wave.end * self.sends).into()) {
+                    tokio::time::sleep(POLL).await;
+                }
             }
             Ok(())
         };
         self.measure_phase(client, "bug", broken, json).await?;
         let rollback = async {
             deploy(client, 1).await?;
-            self.wait_for_counts(client, 2 * self.sends).await
+            wait_for_counts(client, 0..self.entities, 2 * self.sends).await
         };
         self.measure_phase(client, "rollback", rollback, json)
             .await?;
         // A request that is handled twice may come late.
-        self.wait_for_counts(client, 2 * self.sends).await
+        wait_for_counts(client, 0..self.entities, 2 * self.sends).await
     }
 
     fn total(&self) -> u32 {
         self.entities * self.sends
     }
 
-    fn ids(&self) -> impl Iterator<Item = String> {
-        (0..self.entities).map(|number| format!("counter-{number:07}"))
+    fn waves(&self) -> impl Iterator<Item = Range<u32>> {
+        let size = WAVE / self.sends;
+        (0..self.entities)
+            .step_by(size as usize)
+            .map(move |first| first..self.entities.min(first + size))
     }
 
-    async fn send(&self, client: &Client, round: &str) -> Result<(), Failure> {
-        self.for_each_id(async |id| {
+    async fn send(
+        &self,
+        client: &Client,
+        entities: Range<u32>,
+        round: &str,
+    ) -> Result<(), Failure> {
+        for_each_id(entities, async |id| {
             client
                 .start(SENDER, format!("{round}-{id}"), (id, self.sends))
                 .await?;
             Ok(())
         })
         .await
-    }
-
-    async fn wait_for_counts(&self, client: &Client, expected: u32) -> Result<(), Failure> {
-        self.for_each_id(async |id| {
-            loop {
-                match client.entity(COUNTER, &id).state().await? {
-                    count if count < expected => tokio::time::sleep(10 * POLL).await,
-                    count if count == expected => return Ok(()),
-                    count => {
-                        return Err(Failure::error(format!(
-                            "{id} has counted {count} of {expected} requests"
-                        )));
-                    }
-                }
-            }
-        })
-        .await
-    }
-
-    async fn for_each_id(
-        &self,
-        call: impl AsyncFn(String) -> Result<(), Failure>,
-    ) -> Result<(), Failure> {
-        let calls = stream::iter(self.ids()).map(|id| call(id));
-        calls.buffer_unordered(CALLS_AT_ONCE).try_collect().await
     }
 
     async fn measure_phase(
@@ -170,6 +163,35 @@ impl BadDeploy {
         }
         Ok(())
     }
+}
+
+async fn wait_for_counts(
+    client: &Client,
+    entities: Range<u32>,
+    expected: u32,
+) -> Result<(), Failure> {
+    for_each_id(entities, async |id| {
+        loop {
+            match client.entity(COUNTER, &id).state().await? {
+                count if count < expected => tokio::time::sleep(10 * POLL).await,
+                count if count == expected => return Ok(()),
+                count => {
+                    return Err(Failure::error(format!(
+                        "{id} has counted {count} of {expected} requests"
+                    )));
+                }
+            }
+        }
+    })
+    .await
+}
+
+async fn for_each_id(
+    entities: Range<u32>,
+    call: impl AsyncFn(String) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let calls = stream::iter(entities).map(|number| call(format!("counter-{number:07}")));
+    calls.buffer_unordered(CALLS_AT_ONCE).try_collect().await
 }
 
 async fn deploy(client: &Client, version: u32) -> Result<(), Failure> {
