@@ -15,13 +15,12 @@ pub fn split(message: &str) -> Option<(&str, &str)> {
 
 /// Removes the details from a message, or from a sentence that quotes one.
 pub fn for_people(text: &str) -> Cow<'_, str> {
-    match text.split_once(BEGIN) {
-        Some((before, rest)) => {
-            let after = end_of_details(rest).map_or("", |end| &rest[end + END.len()..]);
-            Cow::Owned(format!("{before}{}", for_people(after)))
-        }
-        None => Cow::Borrowed(text.strip_suffix(HIDDEN).unwrap_or(text)),
+    let (mut shown, mut rest) = (Cow::Borrowed(""), text);
+    while let Some((before, details)) = rest.split_once(BEGIN) {
+        shown += before;
+        rest = end_of_details(details).map_or("", |end| &details[end + END.len()..]);
     }
+    shown + rest.strip_suffix(HIDDEN).unwrap_or(rest)
 }
 
 /// `None` if the message was cut before it.
@@ -55,5 +54,6 @@ mod tests {
         );
         assert_eq!(for_people(&format!("low{BEGIN}[1,…")), "low");
         assert_eq!(for_people("low\n{…"), "low");
+        assert_eq!(for_people(&details.repeat(50_000)), "");
     }
 }
