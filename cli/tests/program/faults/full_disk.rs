@@ -120,6 +120,26 @@ fn assert_status_names(test: &TestCluster, mark: &str) {
         .exits_with(0, &[disk, &mark, "free space there"]);
 }
 
+/// The command that the error in the log advises, without the name of the program.
+async fn advice_in_log(test: &TestCluster) -> String {
+    let line = test
+        .wait_until("the full disk is in the log", async |test| {
+            let log = std::fs::read_to_string(test.cluster.node(1).log_path()).unwrap();
+            let line = log
+                .lines()
+                .find(|line| line.contains("the disk is nearly full"))?;
+            serde_json::from_str::<serde_json::Value>(line).ok()
+        })
+        .await;
+    assert_eq!([&line["level"], &line["mark"]], ["ERROR", "soft"]);
+    let (_, command) = line["message"]
+        .as_str()
+        .unwrap()
+        .split_once("`holdfast ")
+        .unwrap();
+    command.trim_end_matches('`').to_owned()
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_disk_refuses_starts_and_then_changes_until_space_is_freed() {
     let Some(disk) = SmallDisk::mount(512) else {
@@ -176,7 +196,8 @@ async fn a_full_disk_refuses_starts_and_then_changes_until_space_is_freed() {
     let doctor = format!("doctor --port 29900 --data {}", folder.display());
     test.call(&doctor)
         .exits_with(1, &["less than the threshold of 5 %: changes are refused"]);
-    test.call("cluster set retention.completed=1s --yes")
+    let advice = advice_in_log(&test).await;
+    test.call(&advice.replace("=1d", "=1s --yes"))
         .exits_with(0, &["retention"]);
     test.wait_until("the finished run is deleted", async |test| {
         let shown = test.call("run show waits");
