@@ -25,7 +25,6 @@ const UNREACHABLE_COUNTS_FOR: Duration = Duration::from_mins(1);
 pub struct Health {
     api: Arc<Api>,
     /// The lock is held during a refresh, so that those which hang do not pile up.
-    /// Held while the gauges are refreshed.
     refreshing: Arc<Mutex<()>>,
     /// The runtime of the API, on which rows are read.
     readers: Handle,

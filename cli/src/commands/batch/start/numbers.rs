@@ -5,6 +5,8 @@ const GROUP_MARKS: [char; 6] = [' ', '\u{a0}', '\u{202f}', '\u{2009}', '\'', 'â€
 
 pub(super) const ROUNDED: &str =
     "is a number that a spreadsheet has rounded; format the column as text, and enter it again";
+const MAY_BE_NEGATIVE: &str =
+    "is not a number; if it is negative, write only a minus and its digits, such as -1234.5";
 const NOT_A_NUMBER: &str = "is not a number; write only its digits, without a unit, such as 1234.5";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -45,7 +47,7 @@ pub(super) fn number(cell: &str, mark: Option<DecimalMark>) -> Result<String, St
         read(cell, DecimalMark::Comma),
     );
     match (mark, point, comma) {
-(_, None, None) if looks_negative(cell) => Err("is not a number; if it is negative, write only a minus and its digits, such as -1234.5".to_owned()),
+        (_, None, None) if looks_negative(cell) => Err(MAY_BE_NEGATIVE.to_owned()),
         (_, None, None) => Err(NOT_A_NUMBER.to_owned()),
         (Some(DecimalMark::Point), Some(number), _)
         | (Some(DecimalMark::Comma), _, Some(number))
