@@ -183,3 +183,17 @@ test('the ID of a merged start leads to the run that has taken it', async ({ pag
   await page.goto(`${shop.api}/runs?text=k~second`);
   await expect(page.getByText('was merged into')).toContainText('k~first');
 });
+
+test('a step that has had its effect is offered an outcome, and no resume', async ({ page }) => {
+  await shop.holdfast('run', 'start', 'insert', '"row"', '--id', 'written');
+  await shop.expectStatus('written', 'paused');
+  await page.goto(`${shop.api}/waits`);
+  await page.getByRole('link', { name: 'Set the outcome' }).click();
+  await expect(button(page, 'Set outcome…')).toBeVisible();
+  await expect(button(page, 'Resume')).toHaveCount(0);
+  await button(page, 'Set outcome…').click();
+  await page.getByRole('combobox', { name: 'Outcome' }).selectOption('complete');
+  await page.getByRole('textbox', { name: 'Output' }).fill('null');
+  await button(page, 'Save outcome').click();
+  await shop.expectStatus('written', 'completed');
+});

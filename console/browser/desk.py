@@ -41,6 +41,11 @@ async def story(cx: hf.Cx, name: str) -> None:
 
 
 @hf.workflow
+async def insert(cx: hf.Cx, name: str) -> None:
+    await cx.run("save", object)  # like the result of a database driver, which cannot be recorded
+
+
+@hf.workflow
 async def basket(cx: hf.Cx, name: str) -> list[str]:
     items: list[str] = []
     while True:
@@ -88,4 +93,4 @@ class Account:
 
 
 if __name__ == "__main__":
-    hf.serve(story, basket, tally, Account, perform, queue="desk")
+    hf.serve(story, insert, basket, tally, Account, perform, queue="desk")

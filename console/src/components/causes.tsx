@@ -1,6 +1,7 @@
 /** What is broken: a row for each cause of errors, with the way to its runs and what can be done for all of them. */
 import { permits } from '../api/session';
 import { CAUSES_SHOWN, type Causes } from '../api/use-causes';
+import { lacksOnlyOutput } from '../lib/attempts';
 import { href } from '../lib/base-path';
 import { runsOf } from '../lib/bulk';
 import type { Cause, Healed } from '../lib/causes';
@@ -79,7 +80,7 @@ function BrokenRow({ cause, isComplete }: { cause: Cause; isComplete: boolean })
         {cause.dead_letters > 0 && permits('operator', cause.workflow) && <RetrySends cause={cause.cause} />}
         {retrying > 0 && offer('retry', { activity: 'retrying' })}
         {retrying > 0 && offer('pause', { activity: 'retrying' })}
-        {!retrying && paused > 0 && offer('resume', { status: 'paused' })}
+        {!retrying && paused > 0 && !lacksOnlyOutput(cause.message) && offer('resume', { status: 'paused' })}
         {!retrying && failed > 0 && offer('restart', { status: 'failed' })}
       </div>
     </li>

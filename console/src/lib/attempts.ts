@@ -36,6 +36,8 @@ export const isHeldBack = ({ state }: Attempted) => state === 'backoff' || state
 export const isFailing = (step: Attempted) => isHeldBack(step) || step.last_error !== null;
 /** Whether a person can set its outcome. That of a map follows from its items. */
 export const canBeSet = (step: Attempted) => isFailing(step) && step.state !== 'map';
+/** Whether the step with this error has had its effect, which a resume or a retry would repeat. */
+export const lacksOnlyOutput = (error?: string | null) => !!error?.includes('the step is done, but');
 
 export function nameOf(step: Attempted): string {
   return 'undo' in step ? step.undo : step.name;

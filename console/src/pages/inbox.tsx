@@ -10,6 +10,8 @@ import { Empty, Loaded } from '../components/loaded';
 import { PageHeader } from '../components/page-header';
 import { resume } from '../components/pause';
 import { Section } from '../components/section';
+import { lacksOnlyOutput } from '../lib/attempts';
+import { runHref } from '../lib/filters';
 import { workflowHref } from '../lib/versions';
 import { changeRun, retry } from '../run/actions';
 
@@ -55,6 +57,7 @@ export function InboxPage() {
 
 function Remedies({ run }: { run: RunSummary }) {
   if (run.diverged) return <a href={workflowHref(run.workflow)}>Fix the deploy</a>;
+  if (lacksOnlyOutput(run.error?.message)) return <a href={runHref(run.id)}>Set the outcome</a>;
   return (
     <span class="buttons">
       <Button onClick={() => resume(run.id, changeRun)}>Resume</Button>

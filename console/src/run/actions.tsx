@@ -10,7 +10,15 @@ import { Dialog, DialogButton, OnClose } from '../components/dialog';
 import { ReasonField, textOf } from '../components/fields';
 import { perform } from '../components/notice';
 import { pause, resume } from '../components/pause';
-import { attemptedIn, canBeSet, isFailing, isHeldBack, isInProgress, nameOf } from '../lib/attempts';
+import {
+  attemptedIn,
+  canBeSet,
+  isFailing,
+  isHeldBack,
+  isInProgress,
+  lacksOnlyOutput,
+  nameOf,
+} from '../lib/attempts';
 import { runAgainHref } from '../lib/start-link';
 import { isEnded, STUCK_STATUSES } from '../lib/status';
 import { capitalize, listOf } from '../lib/text';
@@ -107,7 +115,11 @@ export function StepActions({ run, rows, lane }: { run: Run; rows: JournalRow[];
   const restart = <RestartDialog run={run} rows={rows} entry={hasFailed ? undefined : lane.entry} />;
   return (
     <div class="actions">
-      {failing && <Button onClick={() => retry(run.id, nameOf(failing))}>Retry now</Button>}
+      {failing && (
+        <Button onClick={() => retry(run.id, nameOf(failing))}>
+          {lacksOnlyOutput(failing.last_error) ? 'Repeat its effect' : 'Retry now'}
+        </Button>
+      )}
       <DialogButton isHidden={!settable.length} dialog={<OutcomeDialog run={run} failing={settable} />}>
         Set outcome…
       </DialogButton>
@@ -124,6 +136,7 @@ function OpenRunActions({ run, onRequest }: { run: Run; onRequest: () => void })
   const canPause = !isStuck && status !== 'undoing' && status !== 'scheduled';
   const steps = attemptedIn(run);
   const settable = steps.filter(canBeSet);
+  const needsOutput = settable.some((step) => step.state === 'held' && lacksOnlyOutput(step.last_error));
   return (
     <>
       {run.diverged && (
@@ -131,13 +144,17 @@ function OpenRunActions({ run, onRequest }: { run: Run; onRequest: () => void })
           Fix the deploy
         </a>
       )}
-      {isStuck && !run.diverged && (
+      {isStuck && !run.diverged && !needsOutput && (
         <Button class="primary" onClick={() => resume(id, changeRun)}>
           Resume
         </Button>
       )}
-      {steps.some(isFailing) && <Button onClick={() => retry(id)}>Retry now</Button>}
-      <DialogButton isHidden={!settable.length} dialog={<OutcomeDialog run={run} failing={settable} />}>
+      {steps.some(isFailing) && !needsOutput && <Button onClick={() => retry(id)}>Retry now</Button>}
+      <DialogButton
+        class={needsOutput ? 'primary' : ''}
+        isHidden={!settable.length}
+        dialog={<OutcomeDialog run={run} failing={settable} />}
+      >
         Set outcome…
       </DialogButton>
       <DialogButton dialog={<SignalDialog run={run} />}>Send signal…</DialogButton>
