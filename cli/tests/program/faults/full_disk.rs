@@ -196,8 +196,7 @@ async fn a_full_disk_refuses_starts_and_then_changes_until_space_is_freed() {
     let doctor = format!("doctor --port 29900 --data {}", folder.display());
     test.call(&doctor)
         .exits_with(1, &["less than the threshold of 5 %: changes are refused"]);
-    let advice = advice_in_log(&test).await;
-    test.call(&advice.replace("=1d", "=1s --yes"))
+    test.call(&advice_in_log(&test).await.replace("=1d", "=1s --yes"))
         .exits_with(0, &["retention"]);
     test.wait_until("the finished run is deleted", async |test| {
         let shown = test.call("run show waits");

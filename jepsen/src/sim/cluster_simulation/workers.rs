@@ -164,6 +164,7 @@ async fn complete_run(partition: &Partition, drive: &v1::Drive) -> bool {
         }],
         free_slots: 0,
         failure: None,
+        has_had_effect: false,
         protocol: Protocol::FIRST,
         unreadable: Vec::new(),
         warnings: Vec::new(),
