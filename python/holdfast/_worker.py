@@ -8,7 +8,7 @@ import sys
 import threading
 from collections.abc import Iterator
 from concurrent.futures import Future
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Any, Self, Unpack
 
 from ._async_client import AsyncClient
@@ -25,6 +25,7 @@ from ._threads import in_thread, pause
 
 REGISTERED_WITHIN_S = 5
 RESTART_AFTER_S = 0.5
+SIGNALS_CHECKED_EVERY_S = 1
 
 
 class Worker:
@@ -107,6 +108,10 @@ class Worker:
             raise RuntimeError("this worker has not been started; call `start` first")
         if os.getpid() != self._process:
             raise RuntimeError("a worker does not survive a fork; start one in each process, after the fork")
+        # Only the main thread handles signals, and it is not woken if the system gives one to another thread.
+        while not self._ended.done():
+            with suppress(TimeoutError):
+                self._ended.exception(SIGNALS_CHECKED_EVERY_S)
         self._ended.result()
 
     async def wait_async(self) -> None:

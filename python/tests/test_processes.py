@@ -244,6 +244,15 @@ def test_a_signal_to_the_whole_group_lets_the_steps_end(stop: int, node: Node) -
     assert (run.result(60), notes(node)) == ("first", ["first", "begin", "end"])
 
 
+def test_a_signal_that_the_system_gives_to_another_thread_stops_the_worker(node: Node) -> None:
+    """Linux does so, for example, while the threads of a frozen process continue."""
+    catches = "import signal, threading; signal.pthread_kill(threading.get_ident(), signal.SIGTERM)"
+    worker = node.serve(node.write(GATED.replace('note("begin")', catches)), BUILD="first")
+    run = node.run("order", "run", True)
+    worker.wait_for("ends once its steps have ended (1 running)")
+    assert (finish(node, run), worker.exit_code()) == ("first", 0)
+
+
 def test_a_second_signal_stops_the_steps_at_once(node: Node) -> None:
     worker, _ = begin_gated(node)
     worker.process.terminate()
