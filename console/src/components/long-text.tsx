@@ -13,10 +13,10 @@ export function beginningOf(text: string): string {
 export function LongText({ text }: { text: string }) {
   const [isWhole, setIsWhole] = useState(false);
   const beginning = beginningOf(text);
-  if (beginning === text) return <span class="lines">{text}</span>;
+  if (beginning === text) return <span class="with-breaks">{text}</span>;
   return (
     <>
-      {isWhole ? <span class="whole-text">{text}</span> : <span class="lines">{beginning}</span>}{' '}
+      {isWhole ? <span class="whole-text">{text}</span> : <span class="with-breaks">{beginning}</span>}{' '}
       <Button class="quiet" aria-expanded={isWhole} onClick={() => setIsWhole(!isWhole)}>
         {isWhole ? 'Show less' : 'Show all'}
       </Button>
