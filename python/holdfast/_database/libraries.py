@@ -32,7 +32,8 @@ class Transaction:
             return self.execute(sql, values)
         except Exception as error:
             if _MISSING_TABLE.search(f"{error} {error.__cause__!r}"):
-                raise RuntimeError(f"the table of `once` is missing; add a migration: {STEPS_TABLE_SQL}") from None
+                one_line = " ".join(STEPS_TABLE_SQL.split())
+                raise RuntimeError(f"the table of `once` is missing; add a migration: {one_line}") from None
             raise
 
     @contextmanager

@@ -79,8 +79,9 @@ class InEachDatabase:
         stock.db.execute("DROP TABLE holdfast_steps")
         run = stock.order()
         message = until(run.failed_attempts)[0].message
-        assert hf.STEPS_TABLE_SQL in message
-        stock.db.execute(hf.STEPS_TABLE_SQL)
+        advised = " ".join(hf.STEPS_TABLE_SQL.split())  # a terminal shows a line break as \n
+        assert advised in message
+        stock.db.execute(advised)
         assert stock.outcome(run) == ("completed", 9)
 
     def test_only_rows_of_runs_that_no_backup_has_are_pruned(self, stock):

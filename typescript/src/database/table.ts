@@ -68,7 +68,7 @@ function queryIn<Tx>(database: Database<Tx>, tx: Tx): Query {
       return (await database.query(tx, Object.assign(parts, { raw: [...parts] }), values)) as Row[];
     } catch (error) {
       if (!causesOf(error).some(isMissingTable)) throw error;
-      throw new Error(`the table of \`once\` is missing; add a migration: ${STEPS_TABLE_SQL}`);
+      throw new Error(`the table of \`once\` is missing; add a migration: ${STEPS_TABLE_SQL.replace(/\s+/g, " ")}`);
     }
   };
 }
