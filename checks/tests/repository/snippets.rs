@@ -15,7 +15,7 @@ const LANGUAGE_BLOCKS: [&str; 3] = [
 const LANGUAGES: [(&str, &str); 3] = [("python", "python"), ("ts", "typescript"), ("rust", "rust")];
 
 /// These pages are about libraries that exist in only some of the languages.
-const PAGES_ABOUT_LIBRARIES: [&str; 6] = [
+const PAGES_ABOUT_LIBRARIES: [&str; 7] = [
     "ai-sdk.md",
     "pydantic-ai.md",
     "mcp.md",
