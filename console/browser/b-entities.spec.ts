@@ -194,6 +194,7 @@ test('a step that has had its effect is offered an outcome, and no resume', asyn
   await button(page, 'Set outcome…').click();
   await page.getByRole('combobox', { name: 'Outcome' }).selectOption('complete');
   await page.getByRole('textbox', { name: 'Output' }).fill('null');
+  await page.getByLabel('Your name').fill('Ada');
   await button(page, 'Save outcome').click();
   await shop.expectStatus('written', 'completed');
 });
