@@ -40,8 +40,6 @@ pub mod address;
 pub mod api_key;
 pub mod blanks;
 pub mod codes;
-pub mod collected;
-pub mod details;
 pub mod error_texts;
 pub mod flag;
 pub mod folder;
@@ -51,14 +49,12 @@ pub mod forms;
 pub mod json;
 pub mod name_lookup;
 pub mod names;
-pub mod partition;
 pub mod parts;
 pub mod path;
 #[cfg(feature = "resources")]
 pub mod resources;
 #[cfg(feature = "values")]
 pub mod shape;
-pub mod shell;
 #[cfg(feature = "spans")]
 pub mod spans;
 mod stage;
@@ -68,6 +64,8 @@ pub mod stderr;
 #[cfg(feature = "tls")]
 pub mod tls;
 pub mod trace;
+
+pub use holdfast_common::{collected, details, partition, shell};
 
 /// The size of a message that can have three large payloads: the output of a step, the input of the next one, and the
 /// output of the run.

@@ -15,12 +15,8 @@ pub mod apply;
 pub mod apply_context;
 pub mod audit_log;
 pub mod bounds;
-#[path = "../../proto/src/collected.rs"]
-pub mod collected;
 pub mod command_table;
 pub mod commands;
-#[path = "../../proto/src/details.rs"]
-pub mod details;
 pub mod edit_distance;
 pub mod effect;
 pub mod entry;
@@ -36,8 +32,6 @@ pub mod levels;
 pub mod limit_families;
 mod losses;
 pub mod memory_indexes;
-#[path = "../../proto/src/partition.rs"]
-mod partition;
 mod pending_rows;
 pub mod recovery;
 pub mod repeated_payload;
@@ -45,10 +39,11 @@ pub mod reply;
 pub mod rows;
 pub mod schedules;
 pub mod serial_queue;
-#[path = "../../proto/src/shell.rs"]
-mod shell;
 pub mod steps;
 pub mod time;
 pub mod trouble;
 pub mod values;
 pub mod views;
+
+pub use holdfast_common::{collected, details};
+use holdfast_common::{partition, shell};

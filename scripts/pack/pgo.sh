@@ -17,7 +17,7 @@ find_profdata() {
 # with their result. The first build is repeated only if the sources or the compiler have changed.
 build_with_pgo() { # PROGRAM COMMAND…
   local counted=$1.profdata sources=(Cargo.lock Cargo.toml "$(rustc --print sysroot)/bin/rustc")
-  sources+=({cli,client,codec,local,node,proto,raft,scheduler}/{Cargo.toml,src})
+  sources+=({cli,client,codec,common,local,node,proto,raft,scheduler}/{Cargo.toml,src})
   if [ ! -f "$counted" ] || [ -n "$(find "${sources[@]}" -newer "$counted" -print -quit)" ]; then
     RUSTFLAGS="${RUSTFLAGS:-} -Cprofile-generate=$1.counts" "${@:2}"
     count_under_load "$1" "$1.counts" "$counted"

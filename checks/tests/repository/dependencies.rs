@@ -23,6 +23,8 @@ struct Dependency {
 /// The dependencies between our crates that ARCHITECTURE.md allows. Some are allowed only under a
 /// feature.
 const ALLOWED_DEPENDENCIES: &[(&str, &str, Option<&str>)] = &[
+    ("holdfast-scheduler", "holdfast-common", None),
+    ("holdfast-proto", "holdfast-common", None),
     ("holdfast-codec", "holdfast-scheduler", None),
     ("holdfast-codec", "holdfast-proto", None),
     ("holdfast-raft", "holdfast-proto", None),
@@ -60,6 +62,9 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str, Option<&str>)] = &[
 
 /// No feature has this name, so such a dependency is allowed in tests alone.
 const TESTS_ONLY: &str = "tests only";
+
+/// The crates whose code `apply` executes.
+const CORE_CRATES: &[&str] = &["holdfast-scheduler", "holdfast-common"];
 
 /// The only external crates that the core may use. None of them has clocks, randomness, I/O or
 /// threads.
@@ -101,7 +106,8 @@ fn forbidden_dependencies(dependencies: &[Dependency]) -> Vec<String> {
 fn impure_dependencies(dependencies: &[Dependency]) -> Vec<String> {
     dependencies
         .iter()
-        .filter(|dependency| dependency.from == "holdfast-scheduler" && !dependency.is_dev)
+        .filter(|dependency| CORE_CRATES.contains(&dependency.from.as_str()) && !dependency.is_dev)
+        .filter(|dependency| !CORE_CRATES.contains(&dependency.to.as_str()))
         .filter(|dependency| !CORE_DEPENDENCIES.contains(&dependency.to.as_str()))
         .map(|dependency| {
             let name = &dependency.to;
@@ -229,6 +235,7 @@ fn a_dependency_without_its_feature_is_found() {
 fn an_impure_dependency_of_the_core_is_found() {
     let found = |dependency| impure_dependencies(&[dependency]).len();
     assert_eq!(found(dependency("holdfast-scheduler", "tokio")), 1);
+    assert_eq!(found(dependency("holdfast-common", "tokio")), 1);
     assert_eq!(found(dependency("holdfast-scheduler", "bytes")), 0);
     assert_eq!(found(dependency("holdfast-node", "tokio")), 0);
     let in_tests = dev_dependency("holdfast-scheduler", "proptest");

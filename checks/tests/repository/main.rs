@@ -21,7 +21,8 @@ mod snippets;
 use std::path::{Path, PathBuf};
 
 /// The folders of all crates.
-const CRATES: [&str; 12] = [
+const CRATES: [&str; 13] = [
+    "common",
     "scheduler",
     "proto",
     "codec",

@@ -9,7 +9,8 @@ const PAGES_OF_MISTAKES: [&str; 2] = ["docs/internals/pitfalls.md", "docs/intern
 /// The page with all faults.
 const PAGE_OF_FAULTS: &str = "docs/internals/fault-tests.md";
 /// The folders with the tests that the pages name.
-const CRATES: [&str; 9] = [
+const CRATES: [&str; 10] = [
+    "common",
     "scheduler",
     "proto",
     "codec",

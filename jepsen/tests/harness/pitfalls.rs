@@ -79,6 +79,7 @@ fn every_pitfall_and_every_bug_of_the_catalogue_names_an_existing_test_or_a_reas
     let root = root();
     let mut tests = BTreeSet::new();
     for part in [
+        "common",
         "scheduler",
         "proto",
         "raft",

@@ -1,6 +1,6 @@
 //! Which partition has a run.
 //!
-//! Clients and nodes must agree on this, and stored data depends on it. `scheduler` compiles this file as a module of its own.
+//! Clients and nodes must agree on this, and stored data depends on it.
 
 use twox_hash::XxHash3_64;
 

@@ -1,7 +1,4 @@
 //! Quotes the values in commands that people copy into their shell.
-//!
-//! The core prints commands as well, and depends on no other crate. It compiles this file as a module of its own, so the
-//! file may use only the standard library.
 
 /// Writes the value of an option as one word that a shell does not interpret.
 pub fn word(text: &str) -> String {

@@ -1,7 +1,5 @@
 //! The input of a run that has collected items.
 //!
-//! `scheduler` compiles this file as a module of its own.
-//!
 //! Plain items form a JSON array. Nodes cannot join what a codec has encoded, so a list with such an item has a header,
 //! and then each item after its size. Clients and workers decode the items, and join them again. Both forms are stored.
 
