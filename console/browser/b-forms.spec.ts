@@ -1,7 +1,7 @@
 /** People start runs, run them again with changes, and answer their questions in the inbox. */
 import { expect, type Page, test } from '@playwright/test';
 import type { Answer, Run } from '../src/api/types';
-import { runAgainHref, startHref } from '../src/lib/start-link';
+import { runAgainHref, startHref } from '../src/lib/links/start-link';
 import { call } from './api';
 import { SHORT } from './cluster';
 import { expectGoodLooks } from './looks';

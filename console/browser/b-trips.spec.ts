@@ -1,7 +1,7 @@
 /** Runs with undos, a child, a fallible question and amounts: people cancel them, answer them and start them. */
 import { expect, type Page, test } from '@playwright/test';
 import type { Run } from '../src/api/types';
-import { startHref } from '../src/lib/start-link';
+import { startHref } from '../src/lib/links/start-link';
 import { call } from './api';
 import { expectGoodLooks } from './looks';
 import { useShop } from './shop';

@@ -14,7 +14,7 @@ import { Notices } from './components/notice';
 import { Search } from './components/search';
 import { isHelpOpen, Shortcuts } from './components/shortcuts';
 import { ThemeButton } from './components/theme';
-import { href, pathOf } from './lib/base-path';
+import { href, pathOf } from './lib/links/base-path';
 import { AuditPage } from './pages/audit';
 import { BackupsPage } from './pages/backups';
 import { ClusterPage } from './pages/cluster';

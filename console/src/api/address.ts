@@ -5,7 +5,7 @@
  * address, so the page loads itself from the other node, as soon as the user loses nothing by that.
  */
 import { signal } from '@preact/signals';
-import { href } from '../lib/base-path';
+import { href } from '../lib/links/base-path';
 import { connection } from './events';
 import { currentNode } from './nodes';
 import { currentToken } from './session';

@@ -1,5 +1,5 @@
 import { beforeEach, expect, test, vi } from 'vitest';
-import { countOf } from '../lib/bulk';
+import { countOf } from '../lib/lists/bulk';
 import { BulkChange } from './bulk-change';
 import { ApiError, change, read } from './client';
 import type { RunSummary } from './types';

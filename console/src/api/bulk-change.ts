@@ -4,6 +4,7 @@
  * Only the runs of the plan are changed, and only in the generation that the plan has seen. No run gets a second request.
  */
 import { signal } from '@preact/signals';
+import { statusStyle } from '../lib/format/status';
 import {
   ACTIONS,
   type BulkAction,
@@ -13,9 +14,8 @@ import {
   isSameRun,
   LeftOut,
   statusesFor,
-} from '../lib/bulk';
-import { type Filters, queryOf, statusesOf } from '../lib/filters';
-import { statusStyle } from '../lib/status';
+} from '../lib/lists/bulk';
+import { type Filters, queryOf, statusesOf } from '../lib/lists/filters';
 import { ApiError, change, read } from './client';
 import { readRuns } from './run-pages';
 import type { Run, RunSummary } from './types';

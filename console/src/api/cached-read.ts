@@ -5,7 +5,7 @@
  * during a new read, and when a component comes back to it.
  */
 import { signal } from '@preact/signals';
-import { pathWith } from '../lib/base-path';
+import { pathWith } from '../lib/links/base-path';
 import { hasNoLeader, isTemporary, read } from './client';
 import { type ClusterEvent, onEvent } from './events';
 import type { Refresh } from './refresh';

@@ -5,9 +5,9 @@
  * it takes effect once even if it is sent again after a broken connection.
  */
 import { signal } from '@preact/signals';
-import { pathWith } from '../lib/base-path';
-import { parse, stringify } from '../lib/json';
-import { SilenceTimeout } from '../lib/silence';
+import { parse, stringify } from '../lib/format/json';
+import { SilenceTimeout } from '../lib/http/silence';
+import { pathWith } from '../lib/links/base-path';
 import { answeredBy, apiUrl, currentNode, leaveNode } from './nodes';
 import { fetchFromNode, ProxyRefusal } from './proxy';
 import { authorization, currentToken, endIfRefused } from './session';

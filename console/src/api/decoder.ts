@@ -4,7 +4,7 @@
  * Only the browser of the user and a service of the user see them decoded: the nodes just tell the address of that service. It gets
  * `{"payloads": ["base64", …]}` and returns `{"payloads": […]}` with the JSON of each, in the same order.
  */
-import { parse } from '../lib/json';
+import { parse } from '../lib/format/json';
 
 /** Payloads that are shown at the same time are sent together. */
 const GATHER_MS = 20;

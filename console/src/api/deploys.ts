@@ -1,6 +1,7 @@
 /** Checks and moves of open runs, which take several requests. */
-import { queryOf } from '../lib/filters';
-import { OPEN_STATUSES } from '../lib/status';
+
+import { OPEN_STATUSES } from '../lib/format/status';
+import { queryOf } from '../lib/lists/filters';
 import { change, read } from './client';
 import type { RunSummary } from './types';
 

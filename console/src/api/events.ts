@@ -5,8 +5,8 @@
  * node fails, the stream continues at another one after the last ID, without a gap.
  */
 import { effect, signal, untracked } from '@preact/signals';
-import { EventParser, type Message } from '../lib/event-parser';
-import { SilenceTimeout } from '../lib/silence';
+import { EventParser, type Message } from '../lib/http/event-parser';
+import { SilenceTimeout } from '../lib/http/silence';
 import { apiUrl, currentNode, leaveNode } from './nodes';
 import { fetchFromNode } from './proxy';
 import { authorization, currentToken, endIfRefused, needsSignIn } from './session';

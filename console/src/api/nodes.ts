@@ -5,7 +5,7 @@
  * served the page is ''; the cluster names the others.
  */
 import { signal } from '@preact/signals';
-import { href } from '../lib/base-path';
+import { href } from '../lib/links/base-path';
 
 /** Where requests go. */
 export const currentNode = signal('');

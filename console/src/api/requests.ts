@@ -1,7 +1,8 @@
 /** Sends requests to runs, waits for their outcomes, and withdraws them. */
-import { pathWith } from '../lib/base-path';
-import { type JsonText, stringify } from '../lib/json';
-import { isPending } from '../lib/requests';
+
+import { type JsonText, stringify } from '../lib/format/json';
+import { pathWith } from '../lib/links/base-path';
+import { isPending } from '../lib/run/requests';
 import {
   ApiError,
   change,

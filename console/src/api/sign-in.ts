@@ -1,5 +1,5 @@
 /** Starts and ends the session of the user. */
-import { pathOf } from '../lib/base-path';
+import { pathOf } from '../lib/links/base-path';
 import { forgetReads, refreshReads } from './cached-read';
 import { send } from './client';
 import { onEvent } from './events';

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { passagesOf } from '../lib/transcript';
+import { passagesOf } from '../lib/run/transcript';
 import { sessionState } from './session';
 import { followStream, type StreamState } from './streams';
 

@@ -4,9 +4,10 @@
  * It uses short long polls, because browsers allow six connections to a node over all tabs: none is held for long, and a hidden tab
  * holds none. Positions are the same on every node, so the next poll can go to another one.
  */
-import { pathWith } from '../lib/base-path';
-import { encodedPart } from '../lib/encoded';
-import { EMPTY_TRANSCRIPT, type Transcript, withBatches } from '../lib/transcript';
+
+import { encodedPart } from '../lib/format/encoded';
+import { pathWith } from '../lib/links/base-path';
+import { EMPTY_TRANSCRIPT, type Transcript, withBatches } from '../lib/run/transcript';
 import { ApiError, exchange, isTemporary, LONG_POLL_SECONDS, pauseBeforeRetry } from './client';
 import { decode } from './decoder';
 import { sessionState } from './session';

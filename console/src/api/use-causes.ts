@@ -1,7 +1,7 @@
 /** The current causes of errors and those that have just healed. They are read together, so that a row turns green without a gap. */
 import { effect } from '@preact/signals';
 import { useEffect, useMemo } from 'preact/hooks';
-import { type Cause, currentCauses, type Healed, HealingWatch } from '../lib/causes';
+import { type Cause, currentCauses, type Healed, HealingWatch } from '../lib/cluster/causes';
 import { CachedRead } from './cached-read';
 import { read } from './client';
 import { sessionState } from './session';

@@ -1,6 +1,6 @@
 /** The newest rows of the journal of a run, and the remembered events about it. Rows never change, so only new ones are read. */
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { type Range, type Rows, withNewRows } from '../lib/journal-pages';
+import { type Range, type Rows, withNewRows } from '../lib/run/journal-pages';
 import { isTemporary, read } from './client';
 import { type ClusterEvent, onEvent, watchedRun } from './events';
 import type { JournalRow, Run } from './types';

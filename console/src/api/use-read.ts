@@ -1,6 +1,6 @@
 /** Data from the API for a component, kept up to date. */
 import { useEffect, useMemo } from 'preact/hooks';
-import { pathWith } from '../lib/base-path';
+import { pathWith } from '../lib/links/base-path';
 import { cachedRead } from './cached-read';
 import type { Refresh } from './refresh';
 import type { Answer, Params, PathOf } from './types';

@@ -1,6 +1,6 @@
 /** The child runs that had completed, and undo their steps or have undone them. The journal of their parent does not say this. */
-import { queryOf } from '../lib/filters';
-import { reopenedChildren, STATUSES_OF_UNDO } from '../lib/undone';
+import { queryOf } from '../lib/lists/filters';
+import { reopenedChildren, STATUSES_OF_UNDO } from '../lib/timeline/undone';
 import { RUN_DETAILS } from './refresh';
 import { readRuns } from './run-pages';
 import type { JournalRow, Status } from './types';

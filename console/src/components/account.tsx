@@ -1,7 +1,7 @@
 /** Who is signed in and with which roles, and the button to sign out. */
 import { type Grant, sessionState } from '../api/session';
 import { signOut } from '../api/sign-in';
-import { listOf } from '../lib/text';
+import { listOf } from '../lib/format/text';
 import { Button } from './button';
 import { Message } from './message';
 import { perform } from './notice';

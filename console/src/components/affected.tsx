@@ -2,9 +2,9 @@
 import { useEffect } from 'preact/hooks';
 import { readRuns } from '../api/run-pages';
 import { useRead } from '../api/use-read';
-import { countAttributes, tellingAttributes } from '../lib/attribute-counts';
-import { runsHref } from '../lib/filters';
-import { formatNumber, plural } from '../lib/text';
+import { formatNumber, plural } from '../lib/format/text';
+import { countAttributes, tellingAttributes } from '../lib/lists/attribute-counts';
+import { runsHref } from '../lib/lists/filters';
 import { chosenAttributes } from './column-choice';
 
 const RUNS_MAX = 500;

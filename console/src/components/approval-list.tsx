@@ -4,7 +4,7 @@ import { isAbout } from '../api/refresh';
 import { permits } from '../api/session';
 import type { Approval } from '../api/types';
 import { useRead } from '../api/use-read';
-import { runFacts } from '../lib/preview';
+import { runFacts } from '../lib/format/preview';
 import { DecisionButtons, type GivenAnswer, isRefusal, PAST_TENSE } from './approval';
 import { Icon, StatusBadge } from './badge';
 import { Checkbox } from './fields';

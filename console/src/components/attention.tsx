@@ -4,8 +4,8 @@ import type { ClusterEvent } from '../api/events';
 import { isLeaderChange, isRunChange, isWaitChange, RUN_DETAILS } from '../api/refresh';
 import type { OpenStatus, Overview, RunSummary } from '../api/types';
 import { type Reading, useRead } from '../api/use-read';
-import { type BadgeStyle, STUCK_STATUSES, statusStyle } from '../lib/status';
-import { capitalize, listOf, plural, sum, toNumber } from '../lib/text';
+import { type BadgeStyle, STUCK_STATUSES, statusStyle } from '../lib/format/status';
+import { capitalize, listOf, plural, sum, toNumber } from '../lib/format/text';
 import { Badge } from './badge';
 import { RunLink } from './run-table';
 

@@ -1,5 +1,5 @@
 /** Icons and badges. Icons are drawn here because few fonts have all of them, and always stand beside a label. */
-import { type BadgeStyle, type IconName, type ShownStatus, statusStyle } from '../lib/status';
+import { type BadgeStyle, type IconName, type ShownStatus, statusStyle } from '../lib/format/status';
 
 const PATHS: Record<IconName, string> = {
   check: 'M3 8.5 6.5 12 13 4.5',

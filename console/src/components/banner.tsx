@@ -6,7 +6,7 @@ import { hasNoLeader } from '../api/client';
 import { connection } from '../api/events';
 import { answeredBy } from '../api/nodes';
 import { isRefusedByProxy, PROXY_REFUSAL } from '../api/proxy';
-import { lostMajority } from '../lib/cluster-summary';
+import { lostMajority } from '../lib/cluster/cluster-summary';
 import { useCluster } from './node-status';
 import { now } from './time';
 import { useTimeout } from './use-timeout';

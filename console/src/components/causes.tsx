@@ -1,14 +1,14 @@
 /** What is broken: a row for each cause of errors, with the way to its runs and what can be done for all of them. */
 import { permits } from '../api/session';
 import { CAUSES_SHOWN, type Causes } from '../api/use-causes';
-import { lacksOnlyOutput } from '../lib/attempts';
-import { href } from '../lib/base-path';
-import { runsOf } from '../lib/bulk';
-import type { Cause, Healed } from '../lib/causes';
-import { type Filters, runsHref } from '../lib/filters';
-import { lossesText } from '../lib/losses';
-import { capitalize, formatNumber, joined, plural } from '../lib/text';
-import { formatMoment } from '../lib/time';
+import type { Cause, Healed } from '../lib/cluster/causes';
+import { capitalize, formatNumber, joined, plural } from '../lib/format/text';
+import { formatMoment } from '../lib/format/time';
+import { href } from '../lib/links/base-path';
+import { runsOf } from '../lib/lists/bulk';
+import { type Filters, runsHref } from '../lib/lists/filters';
+import { lacksOnlyOutput } from '../lib/run/attempts';
+import { lossesText } from '../lib/run/losses';
 import { Affected } from './affected';
 import { Icon } from './badge';
 import { confirmForAll } from './bulk-actions';

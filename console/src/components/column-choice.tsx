@@ -1,7 +1,7 @@
 /** The attributes that the list of runs shows as columns. This browser remembers the choice. */
 import { useState } from 'preact/hooks';
 import type { RunSummary } from '../api/types';
-import { countAttributes, defaultColumns } from '../lib/attribute-counts';
+import { countAttributes, defaultColumns } from '../lib/lists/attribute-counts';
 import { Dialog, DialogButton } from './dialog';
 import { Checkbox } from './fields';
 import { preference } from './preference';

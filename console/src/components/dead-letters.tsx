@@ -4,7 +4,7 @@ import { change } from '../api/client';
 import { permits } from '../api/session';
 import type { DeadLetter } from '../api/types';
 import { useRead } from '../api/use-read';
-import { formatNumber, plural, withoutDetails } from '../lib/text';
+import { formatNumber, plural, withoutDetails } from '../lib/format/text';
 import { Dialog, DialogButton } from './dialog';
 import { TextField, textOf } from './fields';
 import { Loaded } from './loaded';

@@ -4,8 +4,8 @@ import { ApiError } from '../api/client';
 import { permits } from '../api/session';
 import type { Run } from '../api/types';
 import type { Reading } from '../api/use-read';
-import { href } from '../lib/base-path';
-import { attributeFilter, runHref, runsHref } from '../lib/filters';
+import { href } from '../lib/links/base-path';
+import { attributeFilter, runHref, runsHref } from '../lib/lists/filters';
 import { Loaded } from './loaded';
 import { PageHeader } from './page-header';
 

@@ -2,7 +2,7 @@
 
 import type { Answer } from '../api/types';
 import { useRead } from '../api/use-read';
-import { formatNumber, plural } from '../lib/text';
+import { formatNumber, plural } from '../lib/format/text';
 import { Loaded } from './loaded';
 import { Section } from './section';
 import { now } from './time';

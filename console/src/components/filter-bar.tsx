@@ -3,6 +3,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { useLocation } from 'preact-iso/router';
 import type { RunSummary } from '../api/types';
 import { useRead } from '../api/use-read';
+import { joined } from '../lib/format/text';
 import {
   eachFilter,
   type Filter,
@@ -11,9 +12,8 @@ import {
   runsHref,
   withFilters,
   withoutFilter,
-} from '../lib/filters';
-import { type Suggestion, suggestionsFor } from '../lib/suggestions';
-import { joined } from '../lib/text';
+} from '../lib/lists/filters';
+import { type Suggestion, suggestionsFor } from '../lib/lists/suggestions';
 import { useOverview } from './attention';
 import { Button } from './button';
 import { Dialog, OnClose } from './dialog';

@@ -1,6 +1,6 @@
 /** A field for JSON that shows syntax errors while the user types. */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { jsonProblem } from '../lib/json-problem';
+import { jsonProblem } from '../lib/forms/json-problem';
 import { Field, type Labels } from './fields';
 
 interface Props extends Labels {

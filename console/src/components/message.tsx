@@ -1,5 +1,5 @@
 /** A message of a node, as a sentence. */
-import { capitalize } from '../lib/text';
+import { capitalize } from '../lib/format/text';
 
 /** Commands stand between backticks. A name such as `n2` or `ada@example.com` keeps its small letter. */
 export function Message({ text }: { text: string }) {

@@ -1,6 +1,6 @@
 /** A field for a number. It is a text field, so that the digits are sent as typed. */
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import { numberProblem } from '../lib/typed-number';
+import { numberProblem } from '../lib/forms/typed-number';
 import { Button } from './button';
 import { Field, type Labels } from './fields';
 

@@ -3,9 +3,9 @@
 import { useEffect, useState } from 'preact/hooks';
 import { decode } from '../api/decoder';
 import { sessionState } from '../api/session';
-import { encodedPart, sizeOf } from '../lib/encoded';
-import { JsonText, stringify } from '../lib/json';
-import { plural } from '../lib/text';
+import { encodedPart, sizeOf } from '../lib/format/encoded';
+import { JsonText, stringify } from '../lib/format/json';
+import { plural } from '../lib/format/text';
 import { Button } from './button';
 import { CopyButton } from './copy-button';
 

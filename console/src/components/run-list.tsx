@@ -2,10 +2,10 @@
 import { useRef, useState } from 'preact/hooks';
 import { permits } from '../api/session';
 import type { RunSummary } from '../api/types';
-import { type Filters, runsHref } from '../lib/filters';
-import { isSelected, NO_SELECTION, toggled } from '../lib/selection';
-import { keepInPlace } from '../lib/stable-rows';
-import { plural } from '../lib/text';
+import { plural } from '../lib/format/text';
+import { type Filters, runsHref } from '../lib/lists/filters';
+import { isSelected, NO_SELECTION, toggled } from '../lib/lists/selection';
+import { keepInPlace } from '../lib/lists/stable-rows';
 import { Button } from './button';
 import { attributeColumns } from './column-choice';
 import { RunTable } from './run-table';

@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks';
 import { refreshReads } from '../api/cached-read';
 import { change } from '../api/client';
 import type { Schedule } from '../api/types';
-import { sizeOf } from '../lib/encoded';
+import { sizeOf } from '../lib/format/encoded';
 import {
   changesOf,
   creationOf,
@@ -11,8 +11,8 @@ import {
   type Definition,
   definitionOf,
   newDefinition,
-} from '../lib/schedule-form';
-import { OVERLAP_LABELS, timingFrom } from '../lib/schedules';
+} from '../lib/schedules/schedule-form';
+import { OVERLAP_LABELS, timingFrom } from '../lib/schedules/schedules';
 import { Dialog } from './dialog';
 import { AttributesField, Checkbox, SelectField, TextField, textOf } from './fields';
 import { JsonField } from './json-field';

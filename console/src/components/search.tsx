@@ -1,8 +1,8 @@
 /** The search field for runs. A whole ID opens its run. Anything else becomes a filter of the list. */
 import { useLocation } from 'preact-iso/router';
 import { read } from '../api/client';
-import { pathOf } from '../lib/base-path';
-import { type Filters, filtersFrom, parseSearch, runHref, runsHref, withFilters } from '../lib/filters';
+import { pathOf } from '../lib/links/base-path';
+import { type Filters, filtersFrom, parseSearch, runHref, runsHref, withFilters } from '../lib/lists/filters';
 
 /** The filters in the address of the page. The router itself keeps only one value of each name. */
 export function useFilters(): Filters {

@@ -2,9 +2,9 @@
 import { useRef } from 'preact/hooks';
 import { permits } from '../api/session';
 import type { RunSummary } from '../api/types';
-import { ACTIONS, type BulkAction, statusesFor } from '../lib/bulk';
-import type { Filters } from '../lib/filters';
-import { isSelected, NO_SELECTION, type Selection } from '../lib/selection';
+import { ACTIONS, type BulkAction, statusesFor } from '../lib/lists/bulk';
+import type { Filters } from '../lib/lists/filters';
+import { isSelected, NO_SELECTION, type Selection } from '../lib/lists/selection';
 import { confirmForAll } from './bulk-actions';
 import { Button } from './button';
 

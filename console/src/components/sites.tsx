@@ -1,7 +1,7 @@
 /** The sites of the cluster, if its nodes name any. */
 import type { Node } from '../api/types';
-import { type Site, sitesOf } from '../lib/sites';
-import { sum } from '../lib/text';
+import { type Site, sitesOf } from '../lib/cluster/sites';
+import { sum } from '../lib/format/text';
 import { Badge } from './badge';
 import { Section } from './section';
 import { type Column, numberColumn, Table } from './table';

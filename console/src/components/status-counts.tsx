@@ -2,9 +2,15 @@
 import { refreshFor } from '../api/run-pages';
 import type { Answer } from '../api/types';
 import { useRead } from '../api/use-read';
-import { type Filters, queryOf, runsHref } from '../lib/filters';
-import { ENDED_STATUSES, OPEN_STATUSES, type ShownStatus, STUCK_STATUSES, statusStyle } from '../lib/status';
-import { formatNumber, sum } from '../lib/text';
+import {
+  ENDED_STATUSES,
+  OPEN_STATUSES,
+  type ShownStatus,
+  STUCK_STATUSES,
+  statusStyle,
+} from '../lib/format/status';
+import { formatNumber, sum } from '../lib/format/text';
+import { type Filters, queryOf, runsHref } from '../lib/lists/filters';
 import { Icon } from './badge';
 
 type Counts = Answer<'get', '/run-counts'>;

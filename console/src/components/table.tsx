@@ -1,6 +1,6 @@
 /** Tables whose columns adapt to the width of the page. */
 import type { ComponentChildren } from 'preact';
-import { formatNumber } from '../lib/text';
+import { formatNumber } from '../lib/format/text';
 import { Empty } from './loaded';
 
 export interface Column<T> {

@@ -1,6 +1,6 @@
 /** Times and durations that stay up to date, with the exact time as a tooltip. */
 import { signal } from '@preact/signals';
-import { formatAge, formatDuration, formatMoment } from '../lib/time';
+import { formatAge, formatDuration, formatMoment } from '../lib/format/time';
 
 export const now = signal(Date.now());
 setInterval(() => {

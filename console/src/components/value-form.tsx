@@ -1,6 +1,9 @@
 /** Fields for a value: one for each part of it if its schema is known, and JSON for what they cannot hold. */
 import { useRef, useState } from 'preact/hooks';
-import { changedPaths, differs, earlierItems } from '../lib/changes';
+import { JsonText, typedJson } from '../lib/format/json';
+import { preview } from '../lib/format/preview';
+import { plural } from '../lib/format/text';
+import { changedPaths, differs, earlierItems } from '../lib/forms/changes';
 import {
   controlOf,
   Draft,
@@ -14,10 +17,7 @@ import {
   toText,
   variantOf,
   withRequired,
-} from '../lib/form-fields';
-import { JsonText, typedJson } from '../lib/json';
-import { preview } from '../lib/preview';
-import { plural } from '../lib/text';
+} from '../lib/forms/form-fields';
 import { Button } from './button';
 import { CHOOSE, Checkbox, type Option, SelectField, TextField } from './fields';
 import { JsonField } from './json-field';

@@ -1,5 +1,5 @@
 /** Named views: filters that this browser stores under a name. */
-import { eachFilter, type Filters, filtersFrom, runsHref } from '../lib/filters';
+import { eachFilter, type Filters, filtersFrom, runsHref } from '../lib/lists/filters';
 import { Button } from './button';
 import { Dialog, DialogButton } from './dialog';
 import { TextField, textOf } from './fields';

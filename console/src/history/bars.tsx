@@ -11,8 +11,8 @@ import {
   timeTicks,
   totalOf,
   wholeSpan,
-} from '../lib/history';
-import { formatNumber } from '../lib/text';
+} from '../lib/cluster/history';
+import { formatNumber } from '../lib/format/text';
 
 interface Props {
   intervals: Span[];

@@ -2,7 +2,6 @@
 import { useState } from 'preact/hooks';
 import { Button } from '../components/button';
 import { type Column, Table } from '../components/table';
-import { runsHref } from '../lib/filters';
 import {
   byOutcome,
   byWorkflow,
@@ -12,9 +11,10 @@ import {
   OUTCOMES,
   type Span,
   spanText,
-} from '../lib/history';
-import { statusStyle } from '../lib/status';
-import { capitalize, formatNumber, plural } from '../lib/text';
+} from '../lib/cluster/history';
+import { statusStyle } from '../lib/format/status';
+import { capitalize, formatNumber, plural } from '../lib/format/text';
+import { runsHref } from '../lib/lists/filters';
 
 const WORKFLOWS_SHOWN = 5;
 

@@ -8,8 +8,8 @@ import { PageHeader } from '../components/page-header';
 import { RunLink } from '../components/run-table';
 import { type Column, Table } from '../components/table';
 import { Moment } from '../components/time';
-import { subjectKind } from '../lib/audit';
-import { href, pathWith } from '../lib/base-path';
+import { subjectKind } from '../lib/cluster/audit';
+import { href, pathWith } from '../lib/links/base-path';
 
 const PAGE_SIZE = 100;
 /** No event announces a record. */

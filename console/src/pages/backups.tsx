@@ -9,8 +9,8 @@ import { PageHeader } from '../components/page-header';
 import { Section } from '../components/section';
 import { type Column, Table } from '../components/table';
 import { Ago, Moment } from '../components/time';
-import { shellWord } from '../lib/shell';
-import { formatSize, joined, plural } from '../lib/text';
+import { shellWord } from '../lib/format/shell';
+import { formatSize, joined, plural } from '../lib/format/text';
 
 /** For each list, the node reads the place of the backups, which may be far away. */
 const LIST_INTERVAL_MS = 60_000;

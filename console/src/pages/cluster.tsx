@@ -10,9 +10,9 @@ import { Section } from '../components/section';
 import { Sites } from '../components/sites';
 import { type Column, numberColumn, Table } from '../components/table';
 import { OrUnknown } from '../components/unknown';
-import { clusterSummary, replicationLag } from '../lib/cluster-summary';
-import { formatNumber, plural, sum, toNumber } from '../lib/text';
-import { formatApiDuration } from '../lib/time';
+import { clusterSummary, replicationLag } from '../lib/cluster/cluster-summary';
+import { formatNumber, plural, sum, toNumber } from '../lib/format/text';
+import { formatApiDuration } from '../lib/format/time';
 
 /** Below this, the node will soon refuse to start new runs. */
 const DISK_LOW_PERCENT = 15;

@@ -10,8 +10,8 @@ import { PageHeader } from '../components/page-header';
 import { RunLink } from '../components/run-table';
 import { type Column, Table } from '../components/table';
 import { Ago } from '../components/time';
-import { runsHref } from '../lib/filters';
-import { plural } from '../lib/text';
+import { plural } from '../lib/format/text';
+import { runsHref } from '../lib/lists/filters';
 
 /** Each of these causes takes a search for its runs. */
 const CAUSES_WITH_ATTRIBUTES_MAX = 10;

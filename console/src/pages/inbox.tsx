@@ -10,9 +10,9 @@ import { Empty, Loaded } from '../components/loaded';
 import { PageHeader } from '../components/page-header';
 import { resume } from '../components/pause';
 import { Section } from '../components/section';
-import { lacksOnlyOutput } from '../lib/attempts';
-import { runHref } from '../lib/filters';
-import { workflowHref } from '../lib/versions';
+import { workflowHref } from '../lib/cluster/versions';
+import { runHref } from '../lib/lists/filters';
+import { lacksOnlyOutput } from '../lib/run/attempts';
 import { changeRun, retry } from '../run/actions';
 
 export function InboxPage() {

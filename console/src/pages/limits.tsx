@@ -16,8 +16,8 @@ import { perform } from '../components/notice';
 import { PageHeader } from '../components/page-header';
 import { type Column, numberColumn, partitionColumn, Table } from '../components/table';
 import { Until } from '../components/time';
-import { formatNumber, listOf, plural, sum, toNumber } from '../lib/text';
-import { formatApiDuration } from '../lib/time';
+import { formatNumber, listOf, plural, sum, toNumber } from '../lib/format/text';
+import { formatApiDuration } from '../lib/format/time';
 
 const INTERVAL_MS = 2_000;
 

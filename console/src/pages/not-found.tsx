@@ -1,6 +1,6 @@
 /** The page for an address that does not exist. */
 import { PageHeader } from '../components/page-header';
-import { href } from '../lib/base-path';
+import { href } from '../lib/links/base-path';
 
 export function NotFoundPage() {
   return (

@@ -16,9 +16,9 @@ import { RunLink } from '../components/run-table';
 import { useFilters } from '../components/search';
 import { formatCount, StatusCounts, useCounts } from '../components/status-counts';
 import { Views } from '../components/views';
-import { eachFilter, type Filters, queryOf, runsHref, statusesOf } from '../lib/filters';
-import { startHref } from '../lib/start-link';
-import { plural } from '../lib/text';
+import { plural } from '../lib/format/text';
+import { startHref } from '../lib/links/start-link';
+import { eachFilter, type Filters, queryOf, runsHref, statusesOf } from '../lib/lists/filters';
 
 const SIZES = [50, 150, 500];
 /** More stuck runs than these would hide the newest ones. */

@@ -20,11 +20,11 @@ import { EditScheduleDialog } from '../components/schedule-dialogs';
 import { Section } from '../components/section';
 import { type Column, Table } from '../components/table';
 import { Ago, Until } from '../components/time';
-import { href } from '../lib/base-path';
-import { runsHref } from '../lib/filters';
-import { OVERLAP_LABELS, REASONS, timesOf } from '../lib/schedules';
-import { capitalize, joined, plural } from '../lib/text';
-import { formatApiDuration, formatScheduled } from '../lib/time';
+import { capitalize, joined, plural } from '../lib/format/text';
+import { formatApiDuration, formatScheduled } from '../lib/format/time';
+import { href } from '../lib/links/base-path';
+import { runsHref } from '../lib/lists/filters';
+import { OVERLAP_LABELS, REASONS, timesOf } from '../lib/schedules/schedules';
 import { ScheduleStatus } from './schedules';
 
 export function SchedulePage() {

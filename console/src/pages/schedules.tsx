@@ -11,9 +11,9 @@ import { PageHeader } from '../components/page-header';
 import { AddScheduleDialog } from '../components/schedule-dialogs';
 import { type Column, numberColumn, Table } from '../components/table';
 import { Until } from '../components/time';
-import { runsHref } from '../lib/filters';
-import { scheduleHref, timesOf } from '../lib/schedules';
-import { formatNumber, joined, plural } from '../lib/text';
+import { formatNumber, joined, plural } from '../lib/format/text';
+import { runsHref } from '../lib/lists/filters';
+import { scheduleHref, timesOf } from '../lib/schedules/schedules';
 
 const COLUMNS: Column<Schedule>[] = [
   { name: 'Status', cell: (schedule) => <ScheduleStatus schedule={schedule} /> },

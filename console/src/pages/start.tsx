@@ -8,7 +8,7 @@ import { Loaded } from '../components/loaded';
 import { PageHeader } from '../components/page-header';
 import { RunLink } from '../components/run-table';
 import { StartForm, useWorkflows } from '../components/start-form';
-import { startValuesOf } from '../lib/start-link';
+import { startValuesOf } from '../lib/links/start-link';
 
 export function StartPage() {
   // The browser does not load the page again for another link that differs only behind the `#`.

@@ -15,8 +15,6 @@ import { Section } from '../components/section';
 import { type Column, Table } from '../components/table';
 import { Ago, Duration } from '../components/time';
 import { OrUnknown } from '../components/unknown';
-import { runsHref } from '../lib/filters';
-import { formatNumber, listOf, plural, sum, toNumber } from '../lib/text';
 import {
   capacityOfQueue,
   capacityOfWorker,
@@ -24,7 +22,9 @@ import {
   joinQueues,
   joinWorkers,
   largestTenants,
-} from '../lib/workers';
+} from '../lib/cluster/workers';
+import { formatNumber, listOf, plural, sum, toNumber } from '../lib/format/text';
+import { runsHref } from '../lib/lists/filters';
 
 const INTERVAL_MS = 3_000;
 const WORK_LABELS = { run: 'running workflow code of', step: 'running a step of', undo: 'undoing a step of' };

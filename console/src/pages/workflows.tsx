@@ -12,9 +12,9 @@ import { Loaded } from '../components/loaded';
 import { perform } from '../components/notice';
 import { PageHeader } from '../components/page-header';
 import { type Column, partitionColumn, Table } from '../components/table';
-import { runsHref } from '../lib/filters';
-import { formatNumber, listOf, plural } from '../lib/text';
-import { newRunsOf, workflowHref } from '../lib/versions';
+import { newRunsOf, workflowHref } from '../lib/cluster/versions';
+import { formatNumber, listOf, plural } from '../lib/format/text';
+import { runsHref } from '../lib/lists/filters';
 
 export const WORKFLOWS: Refresh = {
   on: (event) => isRunChange(event) || isWorkerChange(event),

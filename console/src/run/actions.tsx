@@ -10,6 +10,10 @@ import { Dialog, DialogButton, OnClose } from '../components/dialog';
 import { ReasonField, textOf } from '../components/fields';
 import { perform } from '../components/notice';
 import { pause, resume } from '../components/pause';
+import { workflowHref } from '../lib/cluster/versions';
+import { isEnded, STUCK_STATUSES } from '../lib/format/status';
+import { capitalize, listOf } from '../lib/format/text';
+import { runAgainHref } from '../lib/links/start-link';
 import {
   attemptedIn,
   canBeSet,
@@ -18,12 +22,8 @@ import {
   isInProgress,
   lacksOnlyOutput,
   nameOf,
-} from '../lib/attempts';
-import { runAgainHref } from '../lib/start-link';
-import { isEnded, STUCK_STATUSES } from '../lib/status';
-import { capitalize, listOf } from '../lib/text';
-import type { Lane } from '../lib/timeline';
-import { workflowHref } from '../lib/versions';
+} from '../lib/run/attempts';
+import type { Lane } from '../lib/timeline/timeline';
 import { DeleteDialog } from './delete';
 import { OutcomeDialog } from './outcome';
 import { RequestDialog } from './request';

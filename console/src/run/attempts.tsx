@@ -7,10 +7,16 @@ import { Badge } from '../components/badge';
 import { Loaded } from '../components/loaded';
 import { LongText } from '../components/long-text';
 import { type Column, Table } from '../components/table';
-import { type AttemptRow, attemptRows, errorOf, type FailedAttempt, splitAtGaps } from '../lib/attempt-rows';
-import { joined } from '../lib/text';
-import { formatDuration, formatMoment, formatTime, isToday } from '../lib/time';
-import type { Lane } from '../lib/timeline';
+import { joined } from '../lib/format/text';
+import { formatDuration, formatMoment, formatTime, isToday } from '../lib/format/time';
+import {
+  type AttemptRow,
+  attemptRows,
+  errorOf,
+  type FailedAttempt,
+  splitAtGaps,
+} from '../lib/run/attempt-rows';
+import type { Lane } from '../lib/timeline/timeline';
 
 /** The cluster keeps as many of the first and of the last failed attempts of each step. */
 const [FIRST_KEPT, LAST_KEPT] = [3, 10];

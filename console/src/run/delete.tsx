@@ -5,7 +5,7 @@ import { change } from '../api/client';
 import { Dialog } from '../components/dialog';
 import { DeletionReasonField, textOf } from '../components/fields';
 import { perform } from '../components/notice';
-import { runsHref } from '../lib/filters';
+import { runsHref } from '../lib/lists/filters';
 
 export function DeleteDialog({ id }: { id: string }) {
   const { route } = useLocation();

@@ -4,8 +4,8 @@ import { seesPayloads } from '../api/session';
 import { CopyButton } from '../components/copy-button';
 import { Dialog } from '../components/dialog';
 import { perform } from '../components/notice';
-import { exportOf, fileNameOf } from '../lib/run-export';
-import { commandFor, shellWord } from '../lib/shell';
+import { commandFor, shellWord } from '../lib/format/shell';
+import { exportOf, fileNameOf } from '../lib/run/run-export';
 
 /** The browser has to begin the download before the data is released. */
 const RELEASE_AFTER_MS = 60_000;

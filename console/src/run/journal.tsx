@@ -8,9 +8,9 @@ import { LongText } from '../components/long-text';
 import { Payload } from '../components/payload';
 import { Section } from '../components/section';
 import { type Column, Table } from '../components/table';
-import { type JournalContext, type JournalLine, journalLines } from '../lib/journal';
-import { formatNumber } from '../lib/text';
-import { formatMoment, formatTime } from '../lib/time';
+import { formatNumber } from '../lib/format/text';
+import { formatMoment, formatTime } from '../lib/format/time';
+import { type JournalContext, type JournalLine, journalLines } from '../lib/run/journal';
 
 interface Props {
   rows: JournalRow[];

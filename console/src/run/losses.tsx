@@ -2,8 +2,8 @@
 import type { Run } from '../api/types';
 import { DeadLetters } from '../components/dead-letters';
 import { Section } from '../components/section';
-import { runsHref } from '../lib/filters';
-import { plural } from '../lib/text';
+import { plural } from '../lib/format/text';
+import { runsHref } from '../lib/lists/filters';
 
 /** Nodes of an older release send no losses. */
 export function Losses({ run: { id, losses = [] } }: { run: Run }) {

@@ -1,7 +1,7 @@
 /** The requests to a run that have no outcome yet, by their names. */
 import type { Run } from '../api/types';
 import { Section } from '../components/section';
-import { countsText } from '../lib/requests';
+import { countsText } from '../lib/run/requests';
 
 export function OpenRequests({ run: { open_requests } }: { run: Run }) {
   // Nodes of an older release send none.

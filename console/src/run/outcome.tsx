@@ -15,8 +15,8 @@ import {
 import { JsonField } from '../components/json-field';
 import { beginningOf } from '../components/long-text';
 import { perform } from '../components/notice';
-import { type Attempted, nameOf } from '../lib/attempts';
-import { typedJson } from '../lib/json';
+import { typedJson } from '../lib/format/json';
+import { type Attempted, nameOf } from '../lib/run/attempts';
 
 const OUTCOMES: Option[] = [CHOOSE, ['complete', 'Completed'], ['fail', 'Failed']];
 

@@ -8,7 +8,7 @@ import { Button } from '../components/button';
 import { Loaded } from '../components/loaded';
 import { Payload } from '../components/payload';
 import { Section } from '../components/section';
-import { plural } from '../lib/text';
+import { plural } from '../lib/format/text';
 
 /** The page of a run is read without larger inputs and outputs. */
 const LARGE_BYTES = 256 * 1024;

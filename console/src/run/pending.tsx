@@ -7,8 +7,8 @@ import { useOverview } from '../components/attention';
 import { beginningOf } from '../components/long-text';
 import { Section } from '../components/section';
 import { now } from '../components/time';
-import { missingStepText, openStepText } from '../lib/attempts';
-import { plural } from '../lib/text';
+import { plural } from '../lib/format/text';
+import { missingStepText, openStepText } from '../lib/run/attempts';
 
 export function Pending({ run }: { run: Run }) {
   const { open, crashes, signals_buffered, workflow, version } = run;

@@ -6,8 +6,8 @@ import type { Run } from '../api/types';
 import { Dialog, DialogButton } from '../components/dialog';
 import { Checkbox, TextField, textOf } from '../components/fields';
 import { perform } from '../components/notice';
-import type { ListedRequest } from '../lib/request-history';
-import { plural } from '../lib/text';
+import { plural } from '../lib/format/text';
+import type { ListedRequest } from '../lib/run/request-history';
 
 interface Props {
   run: Run;

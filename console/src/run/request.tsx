@@ -13,9 +13,9 @@ import { JsonField } from '../components/json-field';
 import { LongText } from '../components/long-text';
 import { FormError, notify } from '../components/notice';
 import { Payload } from '../components/payload';
-import { typedJson } from '../lib/json';
-import { awaitedRequests, isPending, newerStatus, requestStyle, statusText } from '../lib/requests';
-import { capitalize, listOf } from '../lib/text';
+import { typedJson } from '../lib/format/json';
+import { capitalize, listOf } from '../lib/format/text';
+import { awaitedRequests, isPending, newerStatus, requestStyle, statusText } from '../lib/run/requests';
 
 export function RequestDialog({ run }: { run: Run }) {
   const awaited = awaitedRequests(run);

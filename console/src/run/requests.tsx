@@ -12,14 +12,14 @@ import { Payload, useDecoded } from '../components/payload';
 import { RunLink } from '../components/run-table';
 import { Section } from '../components/section';
 import { Ago, Duration, now } from '../components/time';
-import { delayText, targetOf } from '../lib/journal';
-import { preview } from '../lib/preview';
-import { dataIn, type ListedRequest, type RequestData } from '../lib/request-history';
-import { requestStyle } from '../lib/requests';
-import { placeHref, type RunPlace } from '../lib/run-link';
-import { plural } from '../lib/text';
-import { formatDuration } from '../lib/time';
-import { laneStatus } from '../lib/timeline';
+import { preview } from '../lib/format/preview';
+import { plural } from '../lib/format/text';
+import { formatDuration } from '../lib/format/time';
+import { placeHref, type RunPlace } from '../lib/links/run-link';
+import { delayText, targetOf } from '../lib/run/journal';
+import { dataIn, type ListedRequest, type RequestData } from '../lib/run/request-history';
+import { requestStyle } from '../lib/run/requests';
+import { laneStatus } from '../lib/timeline/timeline';
 import { RequestActions } from './request-actions';
 
 /** Each request that is shown reads its rows of the journal. */

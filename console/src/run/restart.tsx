@@ -8,7 +8,7 @@ import { Dialog } from '../components/dialog';
 import { CHOOSE, type Option, SelectField } from '../components/fields';
 import { Loaded } from '../components/loaded';
 import { perform } from '../components/notice';
-import { intentName } from '../lib/journal';
+import { intentName } from '../lib/run/journal';
 
 /** The choice that repeats only what has failed. Steps are chosen by `#` and their entry. */
 const FAILURE = 'failure';

@@ -8,7 +8,7 @@ import { Dialog } from '../components/dialog';
 import { CHOOSE, type Option, SelectField, TextField, textOf } from '../components/fields';
 import { perform } from '../components/notice';
 import { ValueForm, valueFrom } from '../components/value-form';
-import { capitalize, listOf } from '../lib/text';
+import { capitalize, listOf } from '../lib/format/text';
 
 export function SignalDialog({ run }: { run: Run }) {
   const waits = run.open.filter((step) => step.state === 'wait');

@@ -14,9 +14,9 @@ import { perform } from '../components/notice';
 import { Payload } from '../components/payload';
 import { Section } from '../components/section';
 import { Ago } from '../components/time';
-import { sizeOf } from '../lib/encoded';
-import { stringify, typedJson } from '../lib/json';
-import { plural } from '../lib/text';
+import { sizeOf } from '../lib/format/encoded';
+import { stringify, typedJson } from '../lib/format/json';
+import { plural } from '../lib/format/text';
 
 /** No event says that the state was replaced. */
 const REFRESH_INTERVAL_MS = 10_000;

@@ -12,11 +12,11 @@ import { Loaded } from '../components/loaded';
 import { Payload } from '../components/payload';
 import { RunLink } from '../components/run-table';
 import { Ago, Duration, Until } from '../components/time';
-import { itemsText } from '../lib/attempts';
-import { intentDetail, targetOf } from '../lib/journal';
-import { type PayloadSource, payloadIn, payloadsOf } from '../lib/lane-payloads';
-import { placeHref, type RunPlace } from '../lib/run-link';
-import { type Lane, laneStatus } from '../lib/timeline';
+import { placeHref, type RunPlace } from '../lib/links/run-link';
+import { itemsText } from '../lib/run/attempts';
+import { intentDetail, targetOf } from '../lib/run/journal';
+import { type PayloadSource, payloadIn, payloadsOf } from '../lib/timeline/lane-payloads';
+import { type Lane, laneStatus } from '../lib/timeline/timeline';
 import { StepActions } from './actions';
 import { Attempts } from './attempts';
 

@@ -12,12 +12,12 @@ import { Loading } from '../components/loaded';
 import { Payload } from '../components/payload';
 import { Section } from '../components/section';
 import { useInterval } from '../components/use-interval';
-import { attemptedIn, isInProgress } from '../lib/attempts';
-import { placeHref } from '../lib/run-link';
-import type { BadgeStyle } from '../lib/status';
-import { formatSize, plural } from '../lib/text';
-import { formatMoment, formatTime } from '../lib/time';
-import { type Passage, passagesOf } from '../lib/transcript';
+import type { BadgeStyle } from '../lib/format/status';
+import { formatSize, plural } from '../lib/format/text';
+import { formatMoment, formatTime } from '../lib/format/time';
+import { placeHref } from '../lib/links/run-link';
+import { attemptedIn, isInProgress } from '../lib/run/attempts';
+import { type Passage, passagesOf } from '../lib/run/transcript';
 import '../style/streams.css';
 
 /** No event says that a step has begun a stream. */

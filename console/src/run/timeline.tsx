@@ -10,12 +10,19 @@ import { beginningOf } from '../components/long-text';
 import { Section } from '../components/section';
 import { type Column, Table } from '../components/table';
 import { now } from '../components/time';
-import { itemsText } from '../lib/attempts';
-import { targetOf } from '../lib/journal';
-import { placeHref, type RunPlace } from '../lib/run-link';
-import { formatNumber, joined, plural } from '../lib/text';
-import { formatDuration } from '../lib/time';
-import { type AxisSection, labelRows, positionOf, tickLabels, ticksOf, timeAxis } from '../lib/time-axis';
+import { formatNumber, joined, plural } from '../lib/format/text';
+import { formatDuration } from '../lib/format/time';
+import { placeHref, type RunPlace } from '../lib/links/run-link';
+import { itemsText } from '../lib/run/attempts';
+import { targetOf } from '../lib/run/journal';
+import {
+  type AxisSection,
+  labelRows,
+  positionOf,
+  tickLabels,
+  ticksOf,
+  timeAxis,
+} from '../lib/timeline/time-axis';
 import {
   hasFailed,
   type Lane,
@@ -24,7 +31,7 @@ import {
   type Marker,
   type Period,
   periodLabel,
-} from '../lib/timeline';
+} from '../lib/timeline/timeline';
 
 const LANES_MAX = 40;
 const TICKS_MAX = 6;

@@ -3,8 +3,8 @@
 import type { Run } from '../api/types';
 import { beginningOf } from '../components/long-text';
 import { Section } from '../components/section';
-import { stateLabel } from '../lib/attempts';
-import type { JournalContext } from '../lib/journal';
+import { stateLabel } from '../lib/run/attempts';
+import type { JournalContext } from '../lib/run/journal';
 
 export function Undos({ run, context }: { run: Run; context: JournalContext }) {
   const { status, undos, not_undone } = run;

@@ -2,7 +2,7 @@
 
 import type { Run } from '../api/types';
 import { Section } from '../components/section';
-import { capitalize } from '../lib/text';
+import { capitalize } from '../lib/format/text';
 
 export function Warnings({ run: { warnings, entity } }: { run: Run }) {
   // Nodes of an older release send none.

@@ -7,8 +7,8 @@ import { Badge } from '../components/badge';
 import { Button } from '../components/button';
 import { Empty } from '../components/loaded';
 import { Section } from '../components/section';
-import { capitalize, listOf, plural } from '../lib/text';
-import { openRunsOf } from '../lib/versions';
+import { openRunsOf } from '../lib/cluster/versions';
+import { capitalize, listOf, plural } from '../lib/format/text';
 import { Reasons, RunNames } from './reasons';
 import { useVersionChoice } from './version-choice';
 

@@ -4,9 +4,9 @@ import { permits } from '../api/session';
 import type { Workflow } from '../api/types';
 import { useRead } from '../api/use-read';
 import { Section } from '../components/section';
-import { type Filters, queryOf, runsHref } from '../lib/filters';
-import { commandFor } from '../lib/shell';
-import { listOf, plural } from '../lib/text';
+import { commandFor } from '../lib/format/shell';
+import { listOf, plural } from '../lib/format/text';
+import { type Filters, queryOf, runsHref } from '../lib/lists/filters';
 import { Reasons } from './reasons';
 
 const RUNS_MAX = 100;

@@ -5,7 +5,7 @@ import { change } from '../api/client';
 import type { Workflow } from '../api/types';
 import { perform } from '../components/notice';
 import { Section } from '../components/section';
-import { describeShares } from '../lib/versions';
+import { describeShares } from '../lib/cluster/versions';
 import { useVersionChoice } from './version-choice';
 
 type Shares = Pick<Workflow, 'current' | 'ramp'>;

@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import type { Staying } from '../api/deploys';
 import { Button } from '../components/button';
 import { RunLink } from '../components/run-table';
-import { capitalize, formatNumber } from '../lib/text';
+import { capitalize, formatNumber } from '../lib/format/text';
 
 const SHOWN_FIRST = 12;
 const SHOWN_MORE = 200;

@@ -5,12 +5,12 @@ import { useRead } from '../api/use-read';
 import { Loaded } from '../components/loaded';
 import { Section } from '../components/section';
 import { type Column, Table } from '../components/table';
-import { href, pathWith } from '../lib/base-path';
-import { type Filters, runsHref } from '../lib/filters';
-import { lossesText } from '../lib/losses';
-import { OPEN_STATUSES } from '../lib/status';
-import { formatNumber, sum, toNumber } from '../lib/text';
-import { newRunsOf } from '../lib/versions';
+import { newRunsOf } from '../lib/cluster/versions';
+import { OPEN_STATUSES } from '../lib/format/status';
+import { formatNumber, sum, toNumber } from '../lib/format/text';
+import { href, pathWith } from '../lib/links/base-path';
+import { type Filters, runsHref } from '../lib/lists/filters';
+import { lossesText } from '../lib/run/losses';
 import { VersionStatus } from '../pages/workflows';
 
 const FAILED: Status[] = ['failed', 'timed_out'];
