@@ -4,17 +4,18 @@ A *workflow* is an async function that survives crashes. It calls *steps*, which
 signals. Holdfast records the result of each step. If a worker dies, another one continues exactly where it stopped.
 """
 
-from ._async_client import AsyncBatch, AsyncClient, AsyncEntity, AsyncRun, AsyncSchedule
-from ._async_requests import AsyncSentRequest
-from ._attempt import Attempt
-from ._client import Batch, Client, Entity, Run, Schedule
-from ._connection import Codec
+from ._client.async_client import AsyncBatch, AsyncClient, AsyncEntity, AsyncRun, AsyncSchedule
+from ._client.async_requests import AsyncSentRequest
+from ._client.client import Batch, Client, Entity, Run, Schedule
+from ._client.connection import Codec
+from ._client.requests import SentRequest
 from ._context import is_replaying
-from ._cx import Cx, Mark, Op, OpenWait
 from ._database.once import once
 from ._database.prune import prune_steps
 from ._database.table import STEPS_TABLE_SQL
-from ._entities import EntityOptions, Handler, entity, handler
+from ._definitions.entities import EntityOptions, Handler, entity, handler
+from ._definitions.steps import Step, step
+from ._definitions.workflows import Workflow, workflow
 from ._errors import (
     Cancelled,
     ChildFailed,
@@ -58,9 +59,6 @@ from ._options import (
     WaitOptions,
 )
 from ._overlap import Debounce
-from ._receive import Received
-from ._registry import WorkerOptions
-from ._requests import SentRequest
 from ._results import (
     AuditRecord,
     BackfillPreview,
@@ -98,12 +96,14 @@ from ._results import (
     StreamInfo,
     StreamToken,
 )
-from ._steps import Step, step
+from ._step.attempt import Attempt
 from ._time import Duration
 from ._trouble import TroubleNotice
 from ._values import BadValue
-from ._worker import Worker, serve
-from ._workflows import Workflow, workflow
+from ._worker.registry import WorkerOptions
+from ._worker.worker import Worker, serve
+from ._workflow.cx import Cx, Mark, Op, OpenWait
+from ._workflow.receive import Received
 
 __all__ = [
     "STEPS_TABLE_SQL",

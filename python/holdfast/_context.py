@@ -9,8 +9,8 @@ from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from ._attempt import Attempt
-    from ._function import Function
+    from ._step.attempt import Attempt
+    from ._workflow.function import Function
 
 _WARNINGS_REMEMBERED_MAX = 1000
 

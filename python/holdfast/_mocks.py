@@ -5,8 +5,8 @@ from collections.abc import Callable, Coroutine, Iterator
 from contextlib import contextmanager
 from typing import Any
 
+from ._definitions.signature import is_async
 from ._errors import Fail
-from ._signature import is_async
 
 
 class Mocks:

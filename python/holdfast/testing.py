@@ -9,19 +9,19 @@ from datetime import datetime, timedelta
 from itertools import count
 from typing import Any, NoReturn, Unpack, overload
 
-from ._async_client import AsyncClient
-from ._client import Client
-from ._connection import Codec, Connection, SharedTestConnection, TestConnection
+from ._client.async_client import AsyncClient
+from ._client.client import Client
+from ._client.connection import Codec, Connection, SharedTestConnection, TestConnection
 from ._context import warn_once
-from ._django import close_connections_of_tests
-from ._guest import Guest
+from ._definitions.steps import Step
+from ._definitions.workflows import Workflow
+from ._host.pipe import Pipe
 from ._inputs import In, Inputs, Out, Ts
 from ._mocks import Mocks
-from ._pipe import Pipe
-from ._registry import Code, Registry, WorkerOptions
-from ._steps import Step
+from ._step.django import close_connections_of_tests
 from ._time import EPOCH, Duration, ms
-from ._workflows import Workflow
+from ._worker.guest import Guest
+from ._worker.registry import Code, Registry, WorkerOptions
 
 __all__ = ["Cluster", "crash_everywhere", "replay"]
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from holdfast._guest import Guest
+from holdfast._worker.guest import Guest
 
 Guesses = list[dict[str, Any]]
 

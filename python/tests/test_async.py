@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 
 import holdfast as hf
-from holdfast import _worker
 from holdfast.testing import Cluster
 from support import Node, echo, free_ports, running_node, until
 
@@ -73,7 +72,7 @@ def test_a_worker_that_the_cluster_refuses_raises_before_its_block(node: Node) -
 def test_without_a_cluster_the_block_begins_with_a_warning(
     silent_node: str, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(_worker, "REGISTERED_WITHIN_S", 0.1)
+    monkeypatch.setattr("holdfast._worker.worker.REGISTERED_WITHIN_S", 0.1)
     with caplog.at_level(logging.WARNING), hf.Worker(echo, queue="q", client=hf.Client(silent_node)):
         assert "no cluster has registered the worker" in caplog.text
 
@@ -81,7 +80,7 @@ def test_without_a_cluster_the_block_begins_with_a_warning(
 def test_a_worker_in_the_background_tries_until_there_is_a_cluster(
     tmp_path: Path, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(_worker, "REGISTERED_WITHIN_S", 0.1)
+    monkeypatch.setattr("holdfast._worker.worker.REGISTERED_WITHIN_S", 0.1)
     port = free_ports()
     worker = hf.Worker(echo, queue="q", client=hf.Client(f"127.0.0.1:{port}"), grace=0)
     with caplog.at_level(logging.INFO):

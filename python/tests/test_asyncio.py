@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 import holdfast as hf
-from holdfast._function import Function
+from holdfast._workflow.function import Function
 from holdfast.testing import Cluster, crash_everywhere
 from support import Node, echo, output_of, refuse, until
 

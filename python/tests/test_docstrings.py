@@ -19,8 +19,9 @@ import pytest
 import holdfast as hf
 import shop
 from entities import Account
-from holdfast import _pipe, _results, testing
-from holdfast._entities import entity_type_of
+from holdfast import _results, testing
+from holdfast._definitions.entities import entity_type_of
+from holdfast._host import pipe
 from support import PATIENCE_S, Node, running_node, until
 
 ROOT = Path(__file__).parents[2]
@@ -162,4 +163,4 @@ def test_the_host_the_package_and_the_page_of_the_protocol_have_the_same_kinds_o
     section = (ROOT / "docs/internals/guests.md").read_text().partition("## Errors")[2].partition("\n## ")[0]
     of_page = {kind for row in re.findall(r"^\| (`.*?) \|", section, re.M) for kind in re.findall(r"`(\w+)`", row)}
     assert of_host - {"unknown"} == of_page - {"kind"}
-    assert {*get_args(_pipe.GuestErrorKind), *hf.ErrorKind} <= of_host
+    assert {*get_args(pipe.GuestErrorKind), *hf.ErrorKind} <= of_host

@@ -16,7 +16,7 @@ async def greet(cx: hf.Cx) -> str:
 
 @pytest.fixture(autouse=True)
 def as_new_program(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("holdfast._connection._used_stores", {})
+    monkeypatch.setattr("holdfast._client.connection._used_stores", {})
     monkeypatch.setenv("HOLDFAST_FOLDER_IDLE", "3s")
     monkeypatch.chdir(shop.folder)
     (shop.folder / "elsewhere").mkdir()

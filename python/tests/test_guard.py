@@ -8,7 +8,7 @@ from pathlib import Path
 TWO_THREADS = """
 import sys, time
 from concurrent.futures import ThreadPoolExecutor
-from holdfast._guard import may_vary
+from holdfast._workflow.guard import may_vary
 
 sys.addaudithook(lambda event, _: event == "sys.setprofile" and time.sleep(0.02))
 with ThreadPoolExecutor(2) as threads:

@@ -10,8 +10,8 @@ import pydantic
 import pytest
 
 import holdfast as hf
-from holdfast._function import Function
 from holdfast._values import converter_for, encode_as_released, loads
+from holdfast._workflow.function import Function
 from holdfast.testing import Cluster
 from support import Node, encode, output_of, reason_of, warnings_in
 

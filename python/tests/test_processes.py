@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 import holdfast as hf
-from holdfast._pipe import CALM_AFTER_READS, Pipe
+from holdfast._host.pipe import CALM_AFTER_READS, Pipe
 from support import Node, Process, marked_line, until
 
 # Its step notes each attempt in a file, and lasts until the file `go` exists.

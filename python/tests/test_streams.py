@@ -11,8 +11,8 @@ import httpx
 import pytest
 
 import holdfast as hf
-from holdfast import _emitter
-from holdfast._pipe import Answer
+from holdfast._host.pipe import Answer
+from holdfast._step import emitter
 from holdfast.testing import Cluster, crash_everywhere
 from support import PATIENCE_S, Node, output_of, until
 
@@ -171,7 +171,7 @@ class SlowHost:
 
     def __init__(self) -> None:
         self.questions: list[tuple[list[str], Answer]] = []
-        self.emitter = _emitter.Emitter(self.ask)
+        self.emitter = emitter.Emitter(self.ask)
 
     def ask(self, call: Any) -> Answer:
         self.questions.append((call["emit"]["pieces"], answer := Answer(0)))

@@ -148,7 +148,8 @@ def assignments(body: list[ast.stmt]) -> Iterator[tuple[str, ast.expr, str]]:
 
 
 # `_values` has one public name, and many private ones that would hide others.
-SOURCES = [*sorted(PACKAGE.glob("*.py")), PACKAGE / "_values/errors.py", *sorted(PACKAGE.glob("_database/*.py"))]
+FOLDERS = [".", "_client", "_database", "_definitions", "_host", "_step", "_worker", "_workflow"]
+SOURCES = [*(path for name in FOLDERS for path in sorted((PACKAGE / name).glob("*.py"))), PACKAGE / "_values/errors.py"]
 MODULES = [ast.parse(path.read_text(encoding="utf-8")).body for path in SOURCES]
 CLASSES = {node.name: node for body in MODULES for node in body if isinstance(node, ast.ClassDef)}
 FUNCTIONS = {node.name: node for body in MODULES for node in body if isinstance(node, Function)}

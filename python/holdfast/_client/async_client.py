@@ -1,6 +1,6 @@
 """`AsyncClient`: starts runs, reads and changes them, and answers their questions.
 
-`_client.py` is made from this file. After a change, run `UPDATE=1 make test-python ONLY=made_from`.
+`client.py` is made from this file. After a change, run `UPDATE=1 make test-python ONLY=made_from`.
 """
 
 from __future__ import annotations
@@ -9,15 +9,14 @@ from collections.abc import Generator, Sequence
 from datetime import datetime
 from typing import Any, Generic, Literal, Self, Unpack, overload
 
-from ._async_requests import AsyncRequestMethods, AsyncSentRequest
-from ._async_streams import AsyncStreamMethods
-from ._connection import Codec, Connection, Path
-from ._entities import EntityType, Handler, State, entity_type_of
-from ._errors import ClientError, ErrorKind, HostError
-from ._ids import Id, id_text
-from ._inputs import In, Out, T
-from ._names import Readable, Request, Signal
-from ._options import (
+from .._definitions.entities import EntityType, Handler, State, entity_type_of
+from .._definitions.steps import Step
+from .._definitions.workflows import Workflow
+from .._errors import ClientError, ErrorKind, HostError
+from .._ids import Id, id_text
+from .._inputs import In, Out, T
+from .._names import Readable, Request, Signal
+from .._options import (
     CollectOptions,
     RunFilter,
     ScheduleChanges,
@@ -28,8 +27,8 @@ from ._options import (
     restart_for_host,
     warn_of_unknown,
 )
-from ._overlap import Debounce, collect_for_host, overlap_for_host
-from ._results import (
+from .._overlap import Debounce, collect_for_host, overlap_for_host
+from .._results import (
     BackfillPreview,
     DeadLetter,
     Explanation,
@@ -42,10 +41,11 @@ from ._results import (
     ScheduleDescription,
     Status,
 )
-from ._steps import Step
-from ._time import Duration, ms, seconds
-from ._values import OWN_CLASS, decode
-from ._workflows import Workflow
+from .._time import Duration, ms, seconds
+from .._values import OWN_CLASS, decode
+from .async_requests import AsyncRequestMethods, AsyncSentRequest
+from .async_streams import AsyncStreamMethods
+from .connection import Codec, Connection, Path
 
 IfEnded = Literal["return_result", "reject", "new_generation", "retry_failed"]
 

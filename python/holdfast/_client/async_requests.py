@@ -1,6 +1,6 @@
 """The methods with which `AsyncRun` sends requests, and `AsyncSentRequest`.
 
-`_requests.py` is made from this file. After a change, run `UPDATE=1 make test-python ONLY=made_from`.
+`requests.py` is made from this file. After a change, run `UPDATE=1 make test-python ONLY=made_from`.
 """
 
 from __future__ import annotations
@@ -9,15 +9,15 @@ import math
 import uuid
 from typing import Any, Generic, overload
 
-from ._connection import Connection
-from ._entities import Handler, check_kind
-from ._errors import RequestFailed, RequestPending
-from ._ids import Id, id_text
-from ._inputs import In, Out, T
-from ._names import Request
-from ._results import RequestStatus
-from ._time import Duration, ms
-from ._values import OWN_CLASS, decode
+from .._definitions.entities import Handler, check_kind
+from .._errors import RequestFailed, RequestPending
+from .._ids import Id, id_text
+from .._inputs import In, Out, T
+from .._names import Request
+from .._results import RequestStatus
+from .._time import Duration, ms
+from .._values import OWN_CLASS, decode
+from .connection import Connection
 
 
 class AsyncRequestMethods:

@@ -1,6 +1,6 @@
 """The methods with which `AsyncRun` reads streams and follows views.
 
-`_streams.py` is made from this file. After a change, run `UPDATE=1 make test-python ONLY=made_from`.
+`streams.py` is made from this file. After a change, run `UPDATE=1 make test-python ONLY=made_from`.
 """
 
 from __future__ import annotations
@@ -9,12 +9,12 @@ from collections.abc import AsyncIterator
 from datetime import timedelta
 from typing import Any
 
-from ._connection import Connection
-from ._inputs import T
-from ._names import Readable
-from ._results import StreamBatch, StreamInfo, StreamToken
-from ._time import EPOCH, Duration, ms
-from ._values import decode
+from .._inputs import T
+from .._names import Readable
+from .._results import StreamBatch, StreamInfo, StreamToken
+from .._time import EPOCH, Duration, ms
+from .._values import decode
+from .connection import Connection
 
 
 class AsyncStreamMethods:

@@ -1,6 +1,6 @@
 """`Client`: starts runs, reads and changes them, and answers their questions.
 
-This file is made from `_async_client.py`, so change that one.
+This file is made from `async_client.py`, so change that one.
 Then run `UPDATE=1 make test-python ONLY=made_from`.
 """
 
@@ -10,13 +10,14 @@ from collections.abc import Generator, Sequence
 from datetime import datetime
 from typing import Any, Generic, Literal, Self, Unpack, overload
 
-from ._connection import Codec, Connection, Path
-from ._entities import EntityType, Handler, State, entity_type_of
-from ._errors import ClientError, ErrorKind, HostError
-from ._ids import Id, id_text
-from ._inputs import In, Out, T
-from ._names import Readable, Request, Signal
-from ._options import (
+from .._definitions.entities import EntityType, Handler, State, entity_type_of
+from .._definitions.steps import Step
+from .._definitions.workflows import Workflow
+from .._errors import ClientError, ErrorKind, HostError
+from .._ids import Id, id_text
+from .._inputs import In, Out, T
+from .._names import Readable, Request, Signal
+from .._options import (
     CollectOptions,
     RunFilter,
     ScheduleChanges,
@@ -27,9 +28,8 @@ from ._options import (
     restart_for_host,
     warn_of_unknown,
 )
-from ._overlap import Debounce, collect_for_host, overlap_for_host
-from ._requests import RequestMethods, SentRequest
-from ._results import (
+from .._overlap import Debounce, collect_for_host, overlap_for_host
+from .._results import (
     BackfillPreview,
     DeadLetter,
     Explanation,
@@ -42,11 +42,11 @@ from ._results import (
     ScheduleDescription,
     Status,
 )
-from ._steps import Step
-from ._streams import StreamMethods
-from ._time import Duration, ms, seconds
-from ._values import OWN_CLASS, decode
-from ._workflows import Workflow
+from .._time import Duration, ms, seconds
+from .._values import OWN_CLASS, decode
+from .connection import Codec, Connection, Path
+from .requests import RequestMethods, SentRequest
+from .streams import StreamMethods
 
 IfEnded = Literal["return_result", "reject", "new_generation", "retry_failed"]
 

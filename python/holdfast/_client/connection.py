@@ -9,15 +9,15 @@ from collections.abc import Callable, Generator
 from functools import partial
 from typing import Any, ClassVar, NamedTuple, Protocol
 
-from ._context import current_attempt
-from ._errors import ClientError, ErrorKind, HostError
-from ._guard import refuse_in_workflow
-from ._pipe import Answer, Pipe, error_frame
-from ._places import describe
-from ._repeats import as_released, repeatable, warn_of_repeat
-from ._threads import in_thread, threads
-from ._time import Duration, seconds
-from ._values import BadValue, Converter, encode, warn_of_losses
+from .._context import current_attempt
+from .._errors import ClientError, ErrorKind, HostError
+from .._host.pipe import Answer, Pipe, error_frame
+from .._places import describe
+from .._step.threads import in_thread, threads
+from .._time import Duration, seconds
+from .._values import BadValue, Converter, encode, warn_of_losses
+from .._workflow.guard import refuse_in_workflow
+from .repeats import as_released, repeatable, warn_of_repeat
 
 Path = str | os.PathLike[str]
 

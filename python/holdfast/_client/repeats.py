@@ -4,9 +4,9 @@ import re
 from collections.abc import Callable
 from typing import Any
 
-from ._context import warn_once
-from ._errors import ClientError
-from ._values import Encoded, dumps, loads, marks
+from .._context import warn_once
+from .._errors import ClientError
+from .._values import Encoded, dumps, loads, marks
 
 # A run ID, a token or an idempotency key was used with another value.
 _CONFLICTS = ("HF2001", "HF2006", "HF2007")

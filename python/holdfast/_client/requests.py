@@ -1,6 +1,6 @@
 """The methods with which `Run` sends requests, and `SentRequest`.
 
-This file is made from `_async_requests.py`, so change that one.
+This file is made from `async_requests.py`, so change that one.
 Then run `UPDATE=1 make test-python ONLY=made_from`.
 """
 
@@ -10,15 +10,15 @@ import math
 import uuid
 from typing import Any, Generic, overload
 
-from ._connection import Connection
-from ._entities import Handler, check_kind
-from ._errors import RequestFailed, RequestPending
-from ._ids import Id, id_text
-from ._inputs import In, Out, T
-from ._names import Request
-from ._results import RequestStatus
-from ._time import Duration, ms
-from ._values import OWN_CLASS, decode
+from .._definitions.entities import Handler, check_kind
+from .._errors import RequestFailed, RequestPending
+from .._ids import Id, id_text
+from .._inputs import In, Out, T
+from .._names import Request
+from .._results import RequestStatus
+from .._time import Duration, ms
+from .._values import OWN_CLASS, decode
+from .connection import Connection
 
 
 class RequestMethods:

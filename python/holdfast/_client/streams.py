@@ -1,6 +1,6 @@
 """The methods with which `Run` reads streams and follows views.
 
-This file is made from `_async_streams.py`, so change that one.
+This file is made from `async_streams.py`, so change that one.
 Then run `UPDATE=1 make test-python ONLY=made_from`.
 """
 
@@ -10,12 +10,12 @@ from collections.abc import Iterator
 from datetime import timedelta
 from typing import Any
 
-from ._connection import Connection
-from ._inputs import T
-from ._names import Readable
-from ._results import StreamBatch, StreamInfo, StreamToken
-from ._time import EPOCH, Duration, ms
-from ._values import decode
+from .._inputs import T
+from .._names import Readable
+from .._results import StreamBatch, StreamInfo, StreamToken
+from .._time import EPOCH, Duration, ms
+from .._values import decode
+from .connection import Connection
 
 
 class StreamMethods:

@@ -10,8 +10,8 @@ import secrets
 from typing import Any, NamedTuple
 from weakref import WeakSet
 
-from .._attempt import Attempt
 from .._errors import Unsure
+from .._step.attempt import Attempt
 from .._values import BadValue, Converter, decode, send
 from .libraries import OWN_COMMIT, Transaction
 from .table import CLAIM, FINISH

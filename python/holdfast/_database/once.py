@@ -5,9 +5,9 @@ from functools import cached_property, partial, wraps
 from typing import Any, Concatenate, ParamSpec, Protocol, overload
 
 from .._context import current_attempt
+from .._definitions.signature import Signature, is_async, name_of
+from .._definitions.steps import Step
 from .._inputs import T
-from .._signature import Signature, is_async, name_of
-from .._steps import Step
 from .._time import Duration, ms
 from .._values import Converter, converter_for
 from .._values.hints import signature_of

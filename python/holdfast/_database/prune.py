@@ -4,7 +4,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from .._client import Client
+from .._client.client import Client
 from .._errors import ClientError, ErrorKind
 from .._time import Duration, ms
 from .libraries import begin

@@ -12,16 +12,16 @@ from inspect import Parameter, isfunction
 from types import MethodType
 from typing import TYPE_CHECKING, Any, Generic, Protocol, Self, TypedDict, TypeVar, Unpack, overload
 
-from ._inputs import In, Out, T
-from ._names import Named, Request
-from ._signature import Signature, is_async
-from ._state import Migration, StateFormat
-from ._steps import Step
-from ._time import Duration, ms
-from ._values import Converter, sender_for
+from .._inputs import In, Out, T
+from .._names import Named, Request
+from .._time import Duration, ms
+from .._values import Converter, sender_for
+from .signature import Signature, is_async
+from .state import Migration, StateFormat
+from .steps import Step
 
 if TYPE_CHECKING:
-    from ._cx import Cx
+    from .._workflow.cx import Cx
 
 State = TypeVar("State")
 Owner = TypeVar("Owner", contravariant=True)

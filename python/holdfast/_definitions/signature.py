@@ -9,13 +9,13 @@ from functools import cached_property, partial
 from inspect import Parameter
 from typing import Any
 
-from ._attempt import Attempt
-from ._context import warn_once
-from ._inputs import Found, Inputs, Probe, Undo
-from ._values import BadHint, Converter, converter_for, marks
-from ._values.hints import classes_in, resolve, signature_of, type_parameters, unwrap
-from ._values.records import NamedInputs
-from ._values.unions import Union
+from .._context import warn_once
+from .._inputs import Found, Inputs, Probe, Undo
+from .._step.attempt import Attempt
+from .._values import BadHint, Converter, converter_for, marks
+from .._values.hints import classes_in, resolve, signature_of, type_parameters, unwrap
+from .._values.records import NamedInputs
+from .._values.unions import Union
 
 
 def code_of(function: Any) -> Any:
@@ -202,7 +202,7 @@ class Signature:
         code = code_of(self._function)
         global_names = getattr(code, "__globals__", {})
         # A program may import these only for type checkers.
-        package = sys.modules[__package__]
+        package = sys.modules[__package__.rpartition(".")[0]]
         own = {
             "holdfast": package,
             "hf": package,

@@ -8,12 +8,12 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import cached_property
 from typing import Any
 
-from ._places import place_of_code
-from ._values import BadHint, BadValue, Converter, converter_for, dumps, encode, layout, marks, warn_of_losses
-from ._values.check import parse
-from ._values.models import fields_of, is_model
-from ._values.plain import Writing
-from ._values.unread import has_defaults, unread_fields
+from .._places import place_of_code
+from .._values import BadHint, BadValue, Converter, converter_for, dumps, encode, layout, marks, warn_of_losses
+from .._values.check import parse
+from .._values.models import fields_of, is_model
+from .._values.plain import Writing
+from .._values.unread import has_defaults, unread_fields
 
 Migration = Callable[[dict[str, Any]], dict[str, Any]]
 """Gets the stored state of an entity as plain JSON, and returns it in the format of the present class."""

@@ -3,9 +3,9 @@
 from collections.abc import Mapping
 from typing import Any, Literal
 
-from ._context import warn_once
-from ._options import limits_of, options_for_host
-from ._steps import Step
+from .._context import warn_once
+from .._options import limits_of, options_for_host
+from .steps import Step
 
 Registered = Mapping[str, Step[Any, Any]]
 

@@ -10,13 +10,13 @@ from collections.abc import Awaitable, Callable, Sequence
 from functools import cached_property
 from typing import Any, Generic, NoReturn, Protocol, Self, TypeVar, Unpack, get_origin, overload
 
-from ._attempt import Attempt
-from ._inputs import In, Inputs, Out, Ts
-from ._names import Named
-from ._options import StepOptions, warn_of_lost_option
-from ._signature import Signature, is_async, name_of
-from ._values import BadHint, Converter, converter_for, sender_for
-from ._values.hints import signature_of
+from .._inputs import In, Inputs, Out, Ts
+from .._names import Named
+from .._options import StepOptions, warn_of_lost_option
+from .._step.attempt import Attempt
+from .._values import BadHint, Converter, converter_for, sender_for
+from .._values.hints import signature_of
+from .signature import Signature, is_async, name_of
 
 Second = TypeVar("Second")
 Third = TypeVar("Third")

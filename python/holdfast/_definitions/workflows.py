@@ -10,15 +10,15 @@ from functools import cached_property
 from inspect import Parameter
 from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar, overload
 
-from ._context import warn_once
-from ._inputs import In, Out
-from ._names import Named
-from ._options import warn_of_lost_option
-from ._signature import Signature, is_async, name_of
-from ._values import Converter, item_of, sender_for
+from .._context import warn_once
+from .._inputs import In, Out
+from .._names import Named
+from .._options import warn_of_lost_option
+from .._values import Converter, item_of, sender_for
+from .signature import Signature, is_async, name_of
 
 if TYPE_CHECKING:
-    from ._cx import Cx
+    from .._workflow.cx import Cx
 
 Optional = TypeVar("Optional", contravariant=True)
 

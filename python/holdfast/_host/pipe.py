@@ -16,12 +16,12 @@ from pathlib import Path
 from queue import SimpleQueue
 from typing import Any, Literal
 
-from ._context import log, warn_once
-from ._errors import HostError, exception_of
-from ._failures import details_in
-from ._guard import refuse_in_workflow
-from ._values import dumps, loads
-from ._values.halves import paths_to_halves, well_formed
+from .._context import log, warn_once
+from .._errors import HostError, exception_of
+from .._failures import details_in
+from .._values import dumps, loads
+from .._values.halves import paths_to_halves, well_formed
+from .._workflow.guard import refuse_in_workflow
 
 PROTOCOL = 2
 FEATURES = ["look_ahead", "shutting_down"]
@@ -42,6 +42,7 @@ GuestErrorKind = Literal[
     "retry", "not_yet", "throttled", "fail", "crashed", "unreadable", "unrecorded", "unsure", "stopped"
 ]
 
+_PACKAGE = Path(__file__).parents[1]
 _pipes: "weakref.WeakSet[Pipe]" = weakref.WeakSet()
 
 
@@ -55,7 +56,7 @@ class Answer(Future[Any]):
 
 
 def find_host() -> str:
-    packaged = Path(__file__).with_name("holdfast-host")
+    packaged = _PACKAGE / "holdfast-host"
     if path := os.environ.get("HOLDFAST_HOST") or (str(packaged) if packaged.exists() else shutil.which(packaged.name)):
         return path
     raise HostError(
@@ -70,7 +71,7 @@ def _environment_of_host() -> dict[str, str] | None:
         return None
     # The first folder is that of `pip install --target`.
     schemes = (sysconfig.get_preferred_scheme("prefix"), sysconfig.get_preferred_scheme("user"))
-    folders = [Path(__file__).parents[1] / "bin", *(Path(sysconfig.get_path("scripts", one)) for one in schemes)]
+    folders = [_PACKAGE.parent / "bin", *(Path(sysconfig.get_path("scripts", one)) for one in schemes)]
     for folder in folders:
         if os.path.isfile(program := folder / "holdfast"):
             return {**os.environ, "HOLDFAST_BIN": str(program)}

@@ -9,16 +9,16 @@ from functools import cached_property, partial
 from time import CLOCK_MONOTONIC, clock_gettime
 from typing import Any
 
-from ._django import DjangoConnections
-from ._emitter import PIECE_BYTES_MAX, Emitter
-from ._errors import Fail, Stopped
-from ._helpers import Helpers
-from ._inputs import T
-from ._names import Stream
-from ._pipe import Pipe
-from ._threads import pause
-from ._time import Duration, seconds
-from ._values import OWN_CLASS, BadValue, Converter, converter_for, decode, send
+from .._errors import Fail, Stopped
+from .._host.pipe import Pipe
+from .._inputs import T
+from .._names import Stream
+from .._time import Duration, seconds
+from .._values import OWN_CLASS, BadValue, Converter, converter_for, decode, send
+from .django import DjangoConnections
+from .emitter import PIECE_BYTES_MAX, Emitter
+from .helpers import Helpers
+from .threads import pause
 
 _RENEWAL_ARRIVES_WITHIN_S = 0.005
 

@@ -11,8 +11,8 @@ from threading import get_ident
 from typing import Any
 from weakref import WeakSet
 
-from ._context import warn_once
-from ._inputs import T
+from .._context import warn_once
+from .._inputs import T
 
 _CLOSED_WITHIN_S = 5
 

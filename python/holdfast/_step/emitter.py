@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
-from ._errors import Stopped
+from .._errors import Stopped
 
 UNSENT_BYTES_MAX = 1024 * 1024
 # A batch has at most 256 KiB, with the brackets of its list.

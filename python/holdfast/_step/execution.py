@@ -13,19 +13,19 @@ from email.utils import parsedate_to_datetime
 from functools import partial
 from typing import Any
 
-from ._attempt import Attempt
-from ._context import current_attempt, log
-from ._errors import Fail, NotYet, Stopped, Throttled, TryAgain, Unsure, leaves_of
-from ._failures import fields_of
-from ._inputs import Found, Undo
-from ._pipe import Frame, error_frame
-from ._places import describe, place_of, place_of_code, place_of_coroutine, text_of, traceback_of
-from ._signature import Signature, is_async
-from ._steps import Step
-from ._threads import retire_thread, threads
-from ._time import Duration, ms
-from ._values import BadValue, converter_for, decode, dumps, send
-from ._variables import inherit_variables
+from .._context import current_attempt, log
+from .._definitions.signature import Signature, is_async
+from .._definitions.steps import Step
+from .._errors import Fail, NotYet, Stopped, Throttled, TryAgain, Unsure, leaves_of
+from .._failures import fields_of
+from .._host.pipe import Frame, error_frame
+from .._inputs import Found, Undo
+from .._places import describe, place_of, place_of_code, place_of_coroutine, text_of, traceback_of
+from .._time import Duration, ms
+from .._values import BadValue, converter_for, decode, dumps, send
+from .attempt import Attempt
+from .threads import retire_thread, threads
+from .variables import inherit_variables
 
 THROTTLED_BY_DEFAULT_MS = 60_000
 # The names that outcomes have in the logs and metrics of Rust.

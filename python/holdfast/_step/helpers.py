@@ -11,10 +11,10 @@ from functools import partial, update_wrapper
 from importlib import import_module
 from typing import Any
 
-from ._context import current_attempt
-from ._inputs import T
-from ._processes import kill_tree
-from ._thread_locals import collect_after
+from .._context import current_attempt
+from .._inputs import T
+from .processes import kill_tree
+from .thread_locals import collect_after
 
 # The threads of a pool end when it is dropped.
 _idle_pools = deque[ThreadPoolExecutor](maxlen=16)

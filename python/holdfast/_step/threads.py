@@ -13,11 +13,11 @@ from contextlib import suppress
 from functools import cache, cached_property
 from typing import NoReturn
 
-from ._django import close_connections_of_thread
-from ._errors import Dropped
-from ._helpers import count_helpers_of_attempts
-from ._inputs import T
-from ._thread_locals import collect_after
+from .._errors import Dropped
+from .._inputs import T
+from .django import close_connections_of_thread
+from .helpers import count_helpers_of_attempts
+from .thread_locals import collect_after
 
 _IDLE_THREAD_ENDS_S = 60
 

@@ -7,20 +7,20 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from . import _guard
-from ._attempt import Attempt
-from ._context import name_log_records
-from ._cx import execute
-from ._errors import Dropped
-from ._execution import Execution, start_in_loop
-from ._function import Findings, Function
-from ._handling import handle
-from ._pipe import Pipe
-from ._places import describe
-from ._registry import Registry
-from ._step_options import warn_of_attempt
-from ._threads import threads
-from ._watchdog import Turn, Watchdog
+from .._context import name_log_records
+from .._definitions.step_options import warn_of_attempt
+from .._errors import Dropped
+from .._host.pipe import Pipe
+from .._places import describe
+from .._step.attempt import Attempt
+from .._step.execution import Execution, start_in_loop
+from .._step.threads import threads
+from .._workflow import guard
+from .._workflow.cx import execute
+from .._workflow.function import Findings, Function
+from .._workflow.handling import handle
+from .registry import Registry
+from .watchdog import Turn, Watchdog
 
 WATCHED_RUNS = 20
 """A worker looks for clocks and random numbers in this many runs of each workflow, and requests to each handler."""
@@ -28,7 +28,7 @@ WATCHED_RUNS = 20
 
 class Guest:
     def __init__(self, pipe: Pipe, *, is_strict: bool = False, exits_if_stuck: bool = False) -> None:
-        _guard.install()
+        guard.install()
         name_log_records()
         self.pipe = pipe
         self.registries: list[Registry] = []

@@ -4,8 +4,8 @@ import inspect
 import os
 from dataclasses import dataclass
 
-from ._context import log
-from ._registry import Registry
+from .._context import log
+from .registry import Registry
 
 
 @dataclass

@@ -6,15 +6,15 @@ from contextlib import suppress
 from types import ModuleType
 from typing import Any, Literal, TypedDict
 
-from ._context import log
-from ._entities import EntityType, entity_type_of
-from ._execution import AttemptHook
-from ._guard import may_vary
-from ._options import Limit
-from ._steps import Step
-from ._time import Duration, ms, seconds
-from ._values import Converter
-from ._workflows import Workflow
+from .._context import log
+from .._definitions.entities import EntityType, entity_type_of
+from .._definitions.steps import Step
+from .._definitions.workflows import Workflow
+from .._options import Limit
+from .._step.execution import AttemptHook
+from .._time import Duration, ms, seconds
+from .._values import Converter
+from .._workflow.guard import may_vary
 
 Code = Workflow[Any, Any] | Step[Any, Any] | type | ModuleType | object
 """A module stands for all workflows, entities and steps in it, and another object for its methods that are steps."""

@@ -16,16 +16,17 @@ from time import CLOCK_MONOTONIC, clock_gettime
 from types import FrameType
 from typing import NoReturn
 
-from . import _guard, _values
-from ._context import current_attempt, log
-from ._errors import Dropped
-from ._execution import Execution
-from ._function import Function
-from ._pipe import Frame, Pipe, error_frame
-from ._places import place_of
-from ._processes import kill_children
-from ._thread_clock import ThreadClock, processor_time_s
-from ._threads import pause
+from .. import _values
+from .._context import current_attempt, log
+from .._errors import Dropped
+from .._host.pipe import Frame, Pipe, error_frame
+from .._places import place_of
+from .._step.execution import Execution
+from .._step.processes import kill_children
+from .._step.threads import pause
+from .._workflow import guard
+from .._workflow.function import Function
+from .thread_clock import ThreadClock, processor_time_s
 
 # The watchdog counts its checks instead of time. It does not run either while a step keeps the interpreter to itself.
 CHECK_EVERY_S = 0.1
@@ -149,7 +150,7 @@ class Watchdog:
         if not turn.clock.has_spent(CHECK_EVERY_S, is_gil_busy=is_gil_busy):
             return
         frame = sys._current_frames().get(turn.thread.ident or 0)
-        if frame is None or _guard.is_inside(frame, _guard.DEBUGGERS):
+        if frame is None or guard.is_inside(frame, guard.DEBUGGERS):
             return
         if not turn.count_check(frame):
             return

@@ -11,17 +11,17 @@ from concurrent.futures import Future
 from contextlib import contextmanager, suppress
 from typing import Any, Self, Unpack
 
-from ._async_client import AsyncClient
-from ._client import Client
-from ._context import log
-from ._errors import ClientError, ErrorKind, HostError
-from ._guest import Guest
-from ._helpers import count_helpers_of_attempts
-from ._older_code import note_start, note_stop
-from ._places import place_of
-from ._registry import Code, Registry, WorkerOptions
-from ._signature import is_async
-from ._threads import in_thread, pause
+from .._client.async_client import AsyncClient
+from .._client.client import Client
+from .._context import log
+from .._definitions.signature import is_async
+from .._errors import ClientError, ErrorKind, HostError
+from .._places import place_of
+from .._step.helpers import count_helpers_of_attempts
+from .._step.threads import in_thread, pause
+from .guest import Guest
+from .older_code import note_start, note_stop
+from .registry import Code, Registry, WorkerOptions
 
 REGISTERED_WITHIN_S = 5
 RESTART_AFTER_S = 0.5

@@ -4,12 +4,12 @@ import asyncio
 from collections.abc import Awaitable, Coroutine, Sequence
 from typing import Any
 
-from ._context import warn_once
-from ._errors import Fail
-from ._function import Function
-from ._inputs import T
-from ._options import BranchOptions
-from ._places import place_of
+from .._context import warn_once
+from .._errors import Fail
+from .._inputs import T
+from .._options import BranchOptions
+from .._places import place_of
+from .function import Function
 
 
 def _failures_max(branches: int, options: BranchOptions) -> int:

@@ -12,16 +12,15 @@ from contextvars import copy_context
 from datetime import datetime, timedelta
 from typing import Any, Generic, NewType, NoReturn, Unpack, overload
 
-from . import _guard
-from ._attempt import Attempt
-from ._branches import at_least_one, outputs_of, run_branches
-from ._entities import Handler, check_kind
-from ._errors import Dropped, Fail, StepFailed
-from ._function import Function, Operation
-from ._ids import Id, id_text
-from ._inputs import Found, In, Inputs, Out, Probe, T, Ts, Undo
-from ._names import Readable, Request, Signal, Stream, View
-from ._options import (
+from .._definitions.entities import Handler, check_kind
+from .._definitions.step_options import NOT_FOR_MAPS, Registered, defaults_of, warn_of_role
+from .._definitions.steps import Step
+from .._definitions.workflows import Workflow
+from .._errors import Dropped, Fail, StepFailed
+from .._ids import Id, id_text
+from .._inputs import Found, In, Inputs, Out, Probe, T, Ts, Undo
+from .._names import Readable, Request, Signal, Stream, View
+from .._options import (
     BranchOptions,
     ChildOptions,
     DetachOptions,
@@ -32,16 +31,17 @@ from ._options import (
     required,
     warn_of_unknown,
 )
-from ._places import place_of, place_of_code
-from ._receive import Receive, Received, by_name
-from ._step_options import NOT_FOR_MAPS, Registered, defaults_of, warn_of_role
-from ._steps import Step
-from ._time import EPOCH, Duration, ms
-from ._values import OWN_CLASS, BadValue, Converter, converter_for, loads
-from ._values.marks import in_zone
-from ._values.records import Record
-from ._values.unread import unread_fields
-from ._workflows import Workflow
+from .._places import place_of, place_of_code
+from .._step.attempt import Attempt
+from .._time import EPOCH, Duration, ms
+from .._values import OWN_CLASS, BadValue, Converter, converter_for, loads
+from .._values.marks import in_zone
+from .._values.records import Record
+from .._values.unread import unread_fields
+from . import guard
+from .branches import at_least_one, outputs_of, run_branches
+from .function import Function, Operation
+from .receive import Receive, Received, by_name
 
 Op = Coroutine[Any, Any, T]
 """An operation of `Cx`. It starts when it is awaited, or passed to `asyncio.gather` or `asyncio.create_task`."""
@@ -385,7 +385,7 @@ class Cx:
     def _open_wait(self, signal: Readable[T], options: WaitOptions, at: str, *, has_token: bool) -> OpenWait[T]:
         warn_of_unknown("the wait", options, WaitOptions)
         known = self._function.values.get(signal.name)
-        with _guard.unchecked():
+        with guard.unchecked():
             token = (known and known.popleft()) or secrets.token_hex(16)
         request = {**options_for_host(options), "signal": signal.name, "payload": signal._reader.shape()}
         if has_token:
@@ -834,7 +834,7 @@ class Cx:
         if text is None:
             return None
         state: T = self._function.receive(text, self._state_of_fold)
-        with _guard.unwatched():
+        with guard.unwatched():
             unread = unread_fields(loads(text), state, self._state_of_fold)
         if unread:
             self._function.notify({"unread_fields": {"fields": unread}}, place_of())
@@ -978,7 +978,7 @@ class Cx:
                     counters["last seen"] = time.time_ns()
             ```
         """
-        return _guard.unchecked() if allow_io else _guard.allowing_clocks()
+        return guard.unchecked() if allow_io else guard.allowing_clocks()
 
     def _await(
         self, action: dict[str, Any], what: str, output: Converter | None = None, closure: Step[Any, Any] | None = None

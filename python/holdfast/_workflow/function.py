@@ -10,16 +10,13 @@ from contextlib import AbstractContextManager, nullcontext, suppress
 from itertools import count
 from typing import Any, Generic, Literal, NoReturn
 
-from . import _guard
-from ._context import log, this_thread
-from ._errors import Cancelled, ChildFailed, Dropped, Fail, StepFailed, WaitFailed, WaitTimedOut, leaves_of
-from ._failures import details_in, fields_of
-from ._inputs import T
-from ._loop import Future, Loop
-from ._oversights import Oversights
-from ._places import describe, place_of, place_of_coroutine, text_of, traceback_of
-from ._time import ms
-from ._values import (
+from .._context import log, this_thread
+from .._errors import Cancelled, ChildFailed, Dropped, Fail, StepFailed, WaitFailed, WaitTimedOut, leaves_of
+from .._failures import details_in, fields_of
+from .._inputs import T
+from .._places import describe, place_of, place_of_coroutine, text_of, traceback_of
+from .._time import ms
+from .._values import (
     BadValue,
     Converter,
     Encoded,
@@ -30,7 +27,10 @@ from ._values import (
     read_exactly,
     warn_of_losses,
 )
-from ._values.unread import unread_fields
+from .._values.unread import unread_fields
+from . import guard
+from .loop import Future, Loop
+from .oversights import Oversights
 
 Request = dict[str, Any]
 Findings = Literal["refuse", "warn"] | None
@@ -114,7 +114,7 @@ def _name_in_journal(kind: str, fields: dict[str, Any]) -> str:
 
 
 def watching_to_read(text: str) -> AbstractContextManager[None]:
-    return _guard.watching_first_calls() if len(text) > _WATCHED_CHARACTERS_MAX else nullcontext()
+    return guard.watching_first_calls() if len(text) > _WATCHED_CHARACTERS_MAX else nullcontext()
 
 
 class Function(Loop):
@@ -171,10 +171,10 @@ class Function(Loop):
             if "values" in turn:
                 self.values = {name: deque(values) for name, values in turn["values"].items()}
             [(kind, event)] = turn["event"].items()
-            with _guard.running(self):
+            with guard.running(self):
                 answer = self._show(kind, event, turn["recorded"])
             if "ahead" in turn:
-                with _guard.running(self, is_replayed=True):
+                with guard.running(self, is_replayed=True):
                     answer = {"actions": answer, "ahead": self._look_ahead(turn["ahead"])}
         if self.is_over or not turn:
             self._drop()
@@ -322,7 +322,7 @@ class Function(Loop):
     def record(self, name: str, create: Callable[[], object]) -> Any:
         """Returns the value that the journal has, or records a new one."""
         known = self.values.get(f"cx.{name}")
-        with _guard.unchecked():
+        with guard.unchecked():
             text = (known and known.popleft()) or dumps(create())
         self.request({"record": {"name": name, "value": text}}, place_of())
         return json.loads(text)
@@ -372,7 +372,7 @@ class Function(Loop):
         self, what: str, value: object, converter: Converter, *, must_fit: bool = True, is_whole: bool = False
     ) -> Encoded | str:
         """Returns only a text for a value that is refused now, but that the journal has."""
-        with _guard.unwatched():
+        with guard.unwatched():
             try:
                 encoded = encode(value, converter, has_codec=self.has_codec, must_fit=must_fit)
             except BadValue as refusal:
@@ -394,7 +394,7 @@ class Function(Loop):
 
     def send_value(self, what: str, value: object, converter: Converter) -> str:
         """Encodes a view, a reply or a piece, which a replay does not compare. Raises `BadValue`."""
-        with _guard.unwatched():
+        with guard.unwatched():
             encoded = encode(value, converter, has_codec=self.has_codec)
             warn_of_losses(what, encoded)
         return encoded.text
@@ -410,7 +410,7 @@ class Function(Loop):
         text = self.start["input"]
         value = self.receive(text, converter)
         if self.start.get("checks_input"):
-            with _guard.unwatched():
+            with guard.unwatched():
                 self.notify({"unread_input_fields": {"fields": unread_fields(json.loads(text), value, converter)}}, "")
         return value
 
@@ -465,7 +465,7 @@ class Function(Loop):
         self.is_silent = True
         self.open.clear()
         self.oversights.unstarted.clear()
-        with _guard.running(self):
+        with guard.running(self):
             for _ in range(CANCELS_MAX):
                 for task in list(self.tasks):
                     task.cancel()

@@ -26,12 +26,12 @@ from itertools import count
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ._context import log, this_thread
-from ._places import place_of
-from ._values.hints import has_own_method
+from .._context import log, this_thread
+from .._places import place_of
+from .._values.hints import has_own_method
 
 if TYPE_CHECKING:
-    from ._function import Function
+    from .function import Function
 
 
 class Finding(NamedTuple):

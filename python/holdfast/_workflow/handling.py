@@ -4,14 +4,14 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
 
-from . import _guard
-from ._cx import Cx
-from ._entities import EntityType
-from ._errors import Fail
-from ._function import Function, watching_to_read
-from ._places import describe, place_of_code
-from ._step_options import Registered
-from ._values import BadValue
+from .._definitions.entities import EntityType
+from .._definitions.step_options import Registered
+from .._errors import Fail
+from .._places import describe, place_of_code
+from .._values import BadValue
+from . import guard
+from .cx import Cx
+from .function import Function, watching_to_read
 
 
 async def handle(function: Function, entity: EntityType, local_steps: Registered) -> None:
@@ -37,7 +37,7 @@ async def handle(function: Function, entity: EntityType, local_steps: Registered
         with _refusing(function, "REPLY_TYPE", "the reply cannot be recorded"):
             reply_text = function.send_value(f"the reply of {handler._what}", reply, handler._reply_reader)
 
-    with _refusing(function, "STATE_TYPE", "the new state cannot be stored"), _guard.unwatched():
+    with _refusing(function, "STATE_TYPE", "the new state cannot be stored"), guard.unwatched():
         entity.state.refuse_attributes(getattr(state, "__dict__", ()))
         state_text = entity.state.store(state, has_codec=function.has_codec)
         layout = {"layout": entity.state.layout} if entity.state.layout else {}

@@ -14,8 +14,8 @@ from itertools import count
 from types import FrameType
 from typing import Any, Generic, NoReturn
 
-from ._inputs import T
-from ._losers import Losers
+from .._inputs import T
+from .losers import Losers
 
 _WAIT_FOR = asyncio.wait_for.__code__
 _TIMEOUT = asyncio.timeout.__code__

@@ -4,7 +4,7 @@ import inspect
 from collections.abc import Callable, Coroutine, Iterator
 from typing import Any
 
-from . import _guard
+from . import guard
 
 _CHANGED_STATE = (
     "a function of cx.run has changed the state, which a replay after a crash does not repeat; "
@@ -40,5 +40,5 @@ class Oversights:
                 yield {"warn": {"left_out": name, "reason": "nothing has awaited it, so it has not happened"}}
 
     def _read_state(self) -> object:
-        with _guard.unwatched():
+        with guard.unwatched():
             return self._snapshot() if self._snapshot else None

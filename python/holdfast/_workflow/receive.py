@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Generic, TypeVar, cast
 
-from ._errors import Fail
-from ._failures import fields_of
-from ._function import Function, Operation
-from ._inputs import In, T
-from ._names import Request
-from ._places import place_of
-from ._time import Duration, ms
-from ._values import BadValue, decode
+from .._errors import Fail
+from .._failures import fields_of
+from .._inputs import In, T
+from .._names import Request
+from .._places import place_of
+from .._time import Duration, ms
+from .._values import BadValue, decode
+from .function import Function, Operation
 
 # The host has the same limit.
 NAMES_MAX = 16

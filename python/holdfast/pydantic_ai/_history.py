@@ -10,11 +10,11 @@ from pydantic_ai import UserContent, capture_run_messages
 from pydantic_ai.agent import AbstractAgent
 from pydantic_ai.messages import ModelMessage, ModelMessagesTypeAdapter, ModelRequest, UserPromptPart
 
-from .. import _guard
 from .._context import warn_once
-from .._cx import Cx
 from .._errors import Fail
 from .._inputs import T
+from .._workflow import guard
+from .._workflow.cx import Cx
 from ._escaping import escape, unescape
 from ._scope import durable
 from ._shortening import newer_half, shortened
@@ -51,7 +51,7 @@ class History:
     """
 
     def __init__(self, messages: Iterable[ModelMessage] = ()) -> None:
-        with _guard.unwatched():
+        with guard.unwatched():
             self._plain: list[Any] = escape(ModelMessagesTypeAdapter.dump_python(list(messages), mode="json"))
 
     def __eq__(self, other: object) -> bool:
@@ -101,7 +101,7 @@ class History:
             except (Fail, asyncio.CancelledError) as error:
                 if turn.called_tools:
                     _warn_if_cancelled(cx, turn.called_tools)
-                    with _guard.unwatched():
+                    with guard.unwatched():
                         self._keep(turn.closed(messages), bytes_max)
                 if not isinstance(error, Fail):
                     raise
@@ -115,12 +115,12 @@ class History:
                 return Answer(result.output)
 
     def _keep(self, messages: list[ModelMessage], bytes_max: int) -> None:
-        with _guard.unwatched():
+        with guard.unwatched():
             self._plain = shortened(History(messages)._plain, bytes_max)
 
     def messages(self) -> list[ModelMessage]:
         """Returns the messages, for the argument `message_history` of the agent."""
-        with _guard.unwatched():
+        with guard.unwatched():
             return ModelMessagesTypeAdapter.validate_python(unescape(self._plain))
 
     def to_json(self) -> list[Any]:

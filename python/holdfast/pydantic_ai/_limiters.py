@@ -10,7 +10,7 @@ from pydantic_ai.agent import AbstractAgent
 from pydantic_ai.concurrency import AbstractConcurrencyLimiter, ConcurrencyLimiter
 
 from .._context import this_thread, warn_once
-from .._function import Function
+from .._workflow.function import Function
 
 _ATTRIBUTES = {"max_concurrency": "_concurrency_limiter", "max_tool_concurrency": "_max_tool_concurrency"}
 _ADVICE = "give the worker an hf.Limit with a concurrency, and name it as the limit of model_steps or tool_steps"

@@ -12,10 +12,10 @@ from pydantic_ai import exceptions as ai
 from pydantic_ai.models import CompletedStreamedResponse, Model, ModelRequestParameters, StreamedResponse
 from pydantic_ai.models.wrapper import WrapperModel
 
-from .._attempt import Attempt
 from .._context import warn_once
 from .._errors import TryAgain, leaves_of
 from .._options import Retry
+from .._step.attempt import Attempt
 from ._errors import UNUSABLE_RESPONSES, failure_of
 
 # The provider may charge for each of them.

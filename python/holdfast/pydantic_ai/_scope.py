@@ -9,8 +9,8 @@ from pydantic_ai.durable_exec import replay_scope
 from pydantic_ai.exceptions import UserError
 
 from .. import _context
-from .._attempt import Attempt
-from .._cx import Cx
+from .._step.attempt import Attempt
+from .._workflow.cx import Cx
 from ._errors import failing_the_run
 
 _cx = ContextVar[Cx | None]("holdfast_agent_cx", default=None)

@@ -14,10 +14,10 @@ from pydantic_ai import durable_exec as ai
 from pydantic_ai._unsupported_settings import suppress_warnings
 from pydantic_ai.capabilities import AbstractCapability, ModelFallback, RetryOnModelErrors, WrapperCapability
 
-from .. import _guard
-from .._attempt import Attempt
 from .._errors import StepFailed
 from .._options import StepOptions
+from .._step.attempt import Attempt
+from .._workflow import guard
 from ._errors import deciding_retries, error_of
 from ._names import step_name, valid_name
 from ._outputs import Output, fingerprint_of
@@ -92,7 +92,7 @@ class _Step:
         agent_handles_model_errors = self._is_of_model and _handles_model_errors(params.run_context)
         usage = deepcopy(params.ctx.usage) if is_tool_call else None
         is_request = isinstance(self.operation.operation_id, ai.ModelRequestId)
-        with _guard.unwatched():
+        with guard.unwatched():
             fingerprint = fingerprint_of(params.messages) if is_request else None
 
         async def execute(attempt: Attempt) -> Output:

@@ -8,8 +8,8 @@ from typing import Any
 
 from pydantic_ai import Agent
 
-from .._helpers import UncountedExecutor
-from .._threads import retire_thread, threads
+from .._step.helpers import UncountedExecutor
+from .._step.threads import retire_thread, threads
 
 
 class _ThreadsOfAttempt(UncountedExecutor):

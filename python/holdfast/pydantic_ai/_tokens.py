@@ -4,8 +4,8 @@ from collections.abc import AsyncIterable, AsyncIterator
 
 from pydantic_ai import AgentStreamEvent, PartDeltaEvent, PartStartEvent, TextPart, TextPartDelta
 
-from .._attempt import Attempt
 from .._names import Stream
+from .._step.attempt import Attempt
 from .._values.halves import well_formed
 
 

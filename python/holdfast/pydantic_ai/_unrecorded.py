@@ -11,8 +11,8 @@ from typing import Any
 
 from pydantic import BaseModel
 
-from .. import _guard
 from .._context import warn_once
+from .._workflow import guard
 
 # These bound the work for large values, and for those that contain themselves.
 _PARTS_MAX = 1000
@@ -23,7 +23,7 @@ _FIELDS_REMEMBERED_MAX = 10_000
 
 def warn_of_varying_defaults(validated: object) -> None:
     """Gets an output or the arguments of a tool. Each replay validates them again, and so creates new defaults."""
-    with _guard.unwatched():
+    with guard.unwatched():
         for _, part in _walk(validated):
             given = part.model_fields_set if _is(part, BaseModel) else set()
             cls: type = type(part)
@@ -44,7 +44,7 @@ def _fields_of(cls: type) -> dict[str, Any]:
 def _has_varying_default(cls: type, name: str) -> bool:
     factory = _fields_of(cls)[name].default_factory
     try:
-        return callable(factory) and _guard.may_vary(factory)
+        return callable(factory) and guard.may_vary(factory)
     except Exception:  # a factory may need the other fields
         return False
 

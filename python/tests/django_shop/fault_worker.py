@@ -10,7 +10,7 @@ from django.apps import apps
 from django.db import connections, transaction
 
 import holdfast as hf
-from holdfast import _threads
+from holdfast._step import threads
 
 TOGETHER = 12
 all_have_threads = threading.Barrier(TOGETHER, timeout=30)
@@ -82,5 +82,5 @@ STEPS = {step.name: step for step in (in_def, in_async_orm, in_thread, beside_ot
 
 if __name__ == "__main__":
     django.setup()
-    _threads._IDLE_THREAD_ENDS_S = int(os.environ.get("IDLE_S", "3600"))
+    threads._IDLE_THREAD_ENDS_S = int(os.environ.get("IDLE_S", "3600"))
     hf.serve(query, in_undo, nothing, *STEPS.values(), queue="faults")

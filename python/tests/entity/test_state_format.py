@@ -12,8 +12,8 @@ from pydantic import AliasChoices, BaseModel, Field, RootModel, create_model, mo
 from typing_extensions import TypedDict
 
 import holdfast as hf
-from holdfast._registry import Registry
-from holdfast._state import StateFormat
+from holdfast._definitions.state import StateFormat
+from holdfast._worker.registry import Registry
 from support import echo
 
 

@@ -14,8 +14,8 @@ import constructs
 import pytest
 
 import holdfast as hf
-from holdfast._function import Function
 from holdfast._values import converter_for
+from holdfast._workflow.function import Function
 from holdfast.testing import replay
 from support import PACKAGE, PATIENCE_S, Node
 

@@ -17,8 +17,10 @@ from typing import Any
 import pytest
 
 import holdfast as hf
-from holdfast import _entities, _options, _pipe, testing
+from holdfast import _options, testing
 from holdfast._context import warn_once
+from holdfast._definitions import entities
+from holdfast._host import pipe
 from support import echo
 
 Row = tuple[Any, str] | Path
@@ -97,7 +99,7 @@ def options_of(function: Any) -> set[str]:
         if parameter.kind is parameter.KEYWORD_ONLY:
             names.add(parameter.name)
         elif unpacked := re.search(r"Unpack\[.*?(\w+)\]", str(parameter.annotation)):
-            names |= (vars(hf) | vars(_options) | vars(_entities))[unpacked[1]].__annotations__.keys()
+            names |= (vars(hf) | vars(_options) | vars(entities))[unpacked[1]].__annotations__.keys()
     return names
 
 
@@ -286,14 +288,14 @@ TESTED_ELSEWHERE = [
 
 @pytest.fixture
 def stage(holdfast: testing.Cluster, monkeypatch: pytest.MonkeyPatch) -> Stage:
-    stage, encode = Stage(holdfast), _pipe._encode
+    stage, encode = Stage(holdfast), pipe._encode
 
-    def record(frame: _pipe.Frame) -> bytes:
+    def record(frame: pipe.Frame) -> bytes:
         encoded = encode(frame)
-        stage.frames.append(encoded[_pipe.LENGTH_BYTES :].decode())
+        stage.frames.append(encoded[pipe.LENGTH_BYTES :].decode())
         return encoded
 
-    monkeypatch.setattr(_pipe, "_encode", record)
+    monkeypatch.setattr(pipe, "_encode", record)
     return stage
 
 

@@ -1,0 +1,1 @@
+"""The clients, which start runs, read them and change them."""

@@ -1,0 +1,1 @@
+"""What a program declares: workflows, steps and entities."""

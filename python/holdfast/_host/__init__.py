@@ -1,0 +1,1 @@
+"""The child process `holdfast-host`, and its protocol."""

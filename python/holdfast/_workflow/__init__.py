@@ -1,0 +1,1 @@
+"""Executes workflow functions, and finds their mistakes."""
