@@ -346,7 +346,7 @@ mod tests {
 
     use holdfast_proto::shape::Kind;
     use holdfast_scheduler::{
-        entry::{Certainty, RetryPolicy, StepResult, StepSpec},
+        entry::{StepResult, StepSpec},
         ids::{FeatureLevel, Fence, Generation, Seq, StepKey, Version},
         rows::{Key, MemRows, Row, Rows},
         time::Timestamp,
@@ -370,20 +370,8 @@ mod tests {
             entity: None,
         };
         let step = StepSpec {
-            step: name("pay"),
             queue: Some(name("payments")),
-            input: "1".into(),
-            retry: RetryPolicy::default(),
-            timeout: None,
-            heartbeat: None,
-            limits: Vec::new(),
-            certainty: Certainty::AtLeastOnce,
-            undo: None,
-            inline: false,
-            output_shape: None,
-            key_name: None,
-            request: None,
-            movable: false,
+            ..StepSpec::new(name("pay"), "1".into())
         };
         let key = StepKey {
             scope: "0".into(),

@@ -14,43 +14,26 @@ use super::{
 
 fn step(certainty: Certainty, give_up: GiveUp) -> OperationKind {
     OperationKind::Step(StepSpec {
-        step: name("charge"),
         queue: Some(name("payments")),
-        input: bytes("{\"amount\":5}"),
         retry: retry_policy(give_up),
         timeout: Some(Millis(30_000)),
         heartbeat: Some(Millis(5_000)),
         limits: vec![limit("stripe:acct_42"), limit("erp")],
         certainty,
         undo: Some(name("refund")),
-        inline: false,
-        output_shape: None,
-        key_name: None,
-        movable: false,
-        request: None,
+        ..StepSpec::new(name("charge"), bytes("{\"amount\":5}"))
     })
 }
 
 /// Returns operations of all kinds, with steps of each certainty and each way to give up.
 pub fn operations() -> Vec<Operation> {
     let plain = OperationKind::Step(StepSpec {
-        step: name("ship"),
-        queue: None,
-        input: bytes(""),
         retry: RetryPolicy {
             max_attempts: None,
             ..retry_policy(GiveUp::Pause)
         },
-        timeout: None,
-        heartbeat: None,
-        limits: Vec::new(),
-        certainty: Certainty::AtLeastOnce,
-        undo: None,
         inline: true,
-        output_shape: None,
-        key_name: None,
-        movable: false,
-        request: None,
+        ..StepSpec::new(name("ship"), bytes(""))
     });
     let kinds = vec![
         step(Certainty::AtLeastOnce, GiveUp::Pause),

@@ -75,20 +75,10 @@ fn request_spec(send_after: Option<Millis>) -> Arc<RequestSpec> {
 
 fn request_step(send_after: Option<Millis>) -> StepSpec {
     StepSpec {
-        step: name("request.deposit"),
-        queue: None,
-        input: bytes("10"),
         retry: retry_policy(GiveUp::Fail),
-        timeout: None,
-        heartbeat: None,
-        limits: Vec::new(),
-        certainty: Certainty::AtLeastOnce,
-        undo: None,
-        inline: false,
-        output_shape: None,
         key_name: Some("bill-1".into()),
-        movable: false,
         request: Some(request_spec(send_after)),
+        ..StepSpec::new(name("request.deposit"), bytes("10"))
     }
 }
 

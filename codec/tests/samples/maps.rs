@@ -3,10 +3,7 @@
 use std::sync::Arc;
 
 use holdfast_scheduler::{
-    entry::{
-        Advance, Certainty, ClientCommand, Command, GiveUp, MapSpec, Operation, OperationKind,
-        StepSpec,
-    },
+    entry::{Advance, ClientCommand, Command, GiveUp, MapSpec, Operation, OperationKind, StepSpec},
     ids::{AdvanceNo, DeliveryNo, Digest, Generation, OperationNo, Protocol, Seq},
     reply::{ItemOutcomes, JournalRow, Outcome},
     rows::{Key, Row},
@@ -25,20 +22,10 @@ use super::{
 
 pub fn map_spec() -> MapSpec {
     let step = StepSpec {
-        step: name("charge"),
-        queue: None,
-        input: bytes("1001"),
         retry: retry_policy(GiveUp::Fail),
         timeout: Some(Millis(30_000)),
-        heartbeat: None,
         limits: vec![limit("erp")],
-        certainty: Certainty::AtLeastOnce,
-        undo: None,
-        inline: false,
-        output_shape: None,
-        key_name: None,
-        movable: false,
-        request: None,
+        ..StepSpec::new(name("charge"), bytes("1001"))
     };
     MapSpec {
         step,

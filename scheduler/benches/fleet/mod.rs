@@ -186,20 +186,5 @@ fn advance(driver: &Driver) -> Advance {
 }
 
 fn step() -> StepSpec {
-    StepSpec {
-        step: name("charge"),
-        queue: None,
-        input: Bytes::from_static(b"{}"),
-        retry: RetryPolicy::default(),
-        timeout: None,
-        heartbeat: None,
-        limits: Vec::new(),
-        certainty: Certainty::AtLeastOnce,
-        undo: None,
-        inline: false,
-        output_shape: None,
-        key_name: None,
-        request: None,
-        movable: false,
-    }
+    StepSpec::new(name("charge"), Bytes::from_static(b"{}"))
 }

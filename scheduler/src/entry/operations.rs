@@ -324,6 +324,28 @@ pub struct StepSpec {
     pub request: Option<Arc<RequestSpec>>,
 }
 
+impl StepSpec {
+    /// A step whose options all have their defaults.
+    pub fn new(step: Name, input: Bytes) -> Self {
+        Self {
+            step,
+            queue: None,
+            input,
+            retry: RetryPolicy::default(),
+            timeout: None,
+            heartbeat: None,
+            limits: Vec::new(),
+            certainty: Certainty::AtLeastOnce,
+            undo: None,
+            inline: false,
+            output_shape: None,
+            key_name: None,
+            movable: false,
+            request: None,
+        }
+    }
+}
+
 /// A child run as workflow code describes it. The digest of its input is that of the operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChildSpec {

@@ -207,29 +207,11 @@ fn bytes_of(outcome: &Outcome) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        entry::{Certainty, RetryPolicy, StepSpec},
-        ids::Name,
-    };
+    use crate::{entry::StepSpec, ids::Name};
 
     /// A map with the number 4 over five items.
     fn map(settle: bool) -> Map {
-        let step = StepSpec {
-            step: Name::from_stored("resize"),
-            queue: None,
-            input: Bytes::from_static(b"1"),
-            retry: RetryPolicy::default(),
-            timeout: None,
-            heartbeat: None,
-            limits: Vec::new(),
-            certainty: Certainty::AtLeastOnce,
-            undo: None,
-            inline: false,
-            output_shape: None,
-            key_name: None,
-            request: None,
-            movable: false,
-        };
+        let step = StepSpec::new(Name::from_stored("resize"), Bytes::from_static(b"1"));
         let key = StepKey {
             scope: "0".into(),
             name: "resize".into(),

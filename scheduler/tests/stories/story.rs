@@ -543,22 +543,7 @@ pub fn start(id: &str, input: &str) -> Start {
 }
 
 pub fn step(step: &str) -> StepSpec {
-    StepSpec {
-        step: name(step),
-        queue: None,
-        input: bytes("{}"),
-        retry: RetryPolicy::default(),
-        timeout: None,
-        heartbeat: None,
-        limits: Vec::new(),
-        certainty: Certainty::AtLeastOnce,
-        undo: None,
-        inline: false,
-        output_shape: None,
-        key_name: None,
-        request: None,
-        movable: false,
-    }
+    StepSpec::new(name(step), bytes("{}"))
 }
 
 /// Returns the command with which a worker continues its session after a reconnect.

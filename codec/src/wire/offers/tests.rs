@@ -5,14 +5,11 @@ use std::collections::BTreeMap;
 use prost::Message;
 
 use holdfast_scheduler::{
-    entry::{RetryPolicy, StepSpec},
+    entry::StepSpec,
     ids::{AdvanceNo, Name, StepKey},
     reply::{Advanced, End},
     rows::{MemRows, Rows},
-    values::{
-        run::{Mode, OpenKind, VersionRow},
-        step::Certainty,
-    },
+    values::run::{Mode, OpenKind, VersionRow},
 };
 
 use super::*;
@@ -46,22 +43,7 @@ fn run_with_step(id: &RunId, fence: Fence) -> Run {
         shape: "".into(),
         entity: None,
     };
-    let spec = StepSpec {
-        step: Name::from_stored("charge"),
-        queue: None,
-        input: Bytes::new(),
-        retry: RetryPolicy::default(),
-        timeout: None,
-        heartbeat: None,
-        limits: Vec::new(),
-        certainty: Certainty::AtLeastOnce,
-        undo: None,
-        inline: false,
-        output_shape: None,
-        key_name: None,
-        request: None,
-        movable: false,
-    };
+    let spec = StepSpec::new(Name::from_stored("charge"), Bytes::new());
     let key = StepKey {
         scope: "0".into(),
         name: "charge".into(),

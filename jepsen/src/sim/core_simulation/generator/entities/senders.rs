@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use holdfast_scheduler::{
-    entry::{Certainty, OperationKind, RequestSpec, RetryPolicy, StepSpec, Withdrawal},
+    entry::{OperationKind, RequestSpec, StepSpec, Withdrawal},
     ids::{OperationNo, RunId},
     time::Millis,
     values::run::Run,
@@ -136,21 +136,11 @@ impl Generator {
     fn step_of(&mut self, spec: RequestSpec) -> StepSpec {
         let key_name = self.key_name(40);
         let cents = self.dice.between(1, 99).to_string();
+        let input = payload(key_name.as_ref().unwrap_or(&cents));
         StepSpec {
-            step: name(&format!("request.{}", spec.name)),
-            queue: None,
-            input: payload(key_name.as_ref().unwrap_or(&cents)),
-            retry: RetryPolicy::default(),
-            timeout: None,
-            heartbeat: None,
-            limits: Vec::new(),
-            certainty: Certainty::AtLeastOnce,
-            undo: None,
-            inline: false,
-            output_shape: None,
             key_name,
-            movable: false,
             request: Some(Arc::new(spec)),
+            ..StepSpec::new(name(&format!("request.{}", spec.name)), input)
         }
     }
 
