@@ -49,14 +49,13 @@ use self::{
     open_run_check::OpenRunCheck, requested_journals::RequestedJournals,
 };
 use crate::{
-    disk::Disk,
+    diagnostics::problem_log::ProblemLog,
     machine::{Engine, Proposal, SnapshotRows},
     partitions::Partition,
-    problem_log::ProblemLog,
-    promised_terms::EarlierTerm,
     settings::at_start,
     stop::stopped,
-    streams::Outgoing,
+    storage::disk::Disk,
+    workers::{promised_terms::EarlierTerm, streams::Outgoing},
 };
 
 /// This often, a leader checks that it still has a quorum, and the task serves all of its queues, however busy the urgent

@@ -4,6 +4,7 @@ mod cache;
 mod rows;
 mod run_index;
 pub mod stopped;
+pub mod tap;
 
 use std::{cell::RefCell, fmt, mem, sync::Arc};
 
@@ -33,9 +34,9 @@ use self::{
 };
 use crate::{
     events::{Change, Ring, changes::ChangeRecorder},
-    input_shapes::InputShapes,
-    release,
-    tap::GroupTap,
+    machine::tap::GroupTap,
+    partitions::input_shapes::InputShapes,
+    storage::release,
 };
 
 pub use self::rows::SnapshotRows;

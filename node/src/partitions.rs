@@ -2,6 +2,11 @@
 //!
 //! A node has no partitions before its cluster is formed.
 
+pub mod contact;
+pub mod groups;
+pub mod input_shapes;
+pub mod watchers;
+
 use std::{
     sync::{
         Arc,
@@ -32,17 +37,15 @@ use holdfast_scheduler::{
 };
 
 use crate::{
-    contact::Contact,
-    drains::Drains,
-    group_clock::GroupClock,
-    input_shapes::InputShapes,
     leader::{Heartbeat, ToLeader},
     machine::{Engine, SnapshotRows},
-    replays::PendingReplays,
-    run_metrics::RunMetrics,
-    streams::Streams,
-    unclaimed_leases::UnclaimedLeases,
-    watchers::Watchers,
+    metrics::run_metrics::RunMetrics,
+    partitions::{contact::Contact, input_shapes::InputShapes, watchers::Watchers},
+    time::group_clock::GroupClock,
+    workers::{
+        drains::Drains, replays::PendingReplays, streams::Streams,
+        unclaimed_leases::UnclaimedLeases,
+    },
 };
 
 /// The partition that stores what a cluster has only once, such as its API keys and the records of its changes.

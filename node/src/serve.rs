@@ -5,6 +5,7 @@ mod api_server;
 mod client_certificates;
 mod cluster_settings;
 mod connections;
+mod console;
 mod earlier_term;
 mod folder_claim;
 mod health;
@@ -65,23 +66,28 @@ use crate::{
         http::Http,
         memory::WorkerMemory,
         places::WaitingPlaces,
-        sign_in,
+        probe, relay, sign_in,
     },
-    api::{probe, relay},
     backup::{jobs::Backups, schedule},
-    clock::{SystemClock, SystemEntropy},
-    clock_rate, counters,
-    disk::{self, Disk},
+    diagnostics::spans,
     events::Events,
-    groups::{GroupHandles, follow_groups},
     leader::NodeContext,
-    machine::Engine,
-    partitions::Partitions,
-    release::{self, NewerData},
+    machine::{Engine, tap::Tap},
+    metrics::counters,
+    partitions::{
+        Partitions,
+        groups::{GroupHandles, follow_groups},
+    },
     settings::{STOP_MARGIN_ABOVE_LEASE, Settings, at_start, cluster},
-    spans,
-    tap::Tap,
+    storage::{
+        disk::{self, Disk},
+        release::{self, NewerData},
+    },
     telemetry,
+    time::{
+        clock::{SystemClock, SystemEntropy},
+        clock_rate,
+    },
 };
 
 pub use folder_claim::FolderClaim;
@@ -363,8 +369,8 @@ impl Node {
             incarnation: Name::from_stored(&self.groups.this().incarnation.to_string()),
             boot: Name::from_stored(&uuid::Uuid::new_v4().to_string()),
             lease_times: LeaseTimes {
-                term_ms: crate::clock::millis(settings.lease.term),
-                election_lease_ms: crate::clock::millis(settings.profile.lease()),
+                term_ms: crate::time::clock::millis(settings.lease.term),
+                election_lease_ms: crate::time::clock::millis(settings.profile.lease()),
             },
             earlier_term: earlier_term::read(&settings.data, &*clock),
             settings: cluster::announced_values(settings, self.addresses.api),

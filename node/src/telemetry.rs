@@ -286,7 +286,7 @@ pub fn render_metrics() -> String {
     process::refresh();
     metrics::counter!("holdfast_log_lines_dropped_total").absolute(stderr::dropped_lines());
     metrics().map(|handle| handle.render()).unwrap_or_default()
-        + &crate::gauges::NAMED_GAUGES.render()
+        + &crate::metrics::gauges::NAMED_GAUGES.render()
 }
 
 /// Answers `/readyz`. With `?leader=true` only a leader is ready. `?verbose` also lists the checks that passed.

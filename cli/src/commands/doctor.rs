@@ -177,8 +177,8 @@ fn sync_times_ms(path: &Path) -> std::io::Result<Vec<u128>> {
 #[cfg(feature = "server")]
 fn check_free_space(folder: &Path) -> Option<String> {
     use holdfast_node::{
-        disk::Disk,
         settings::{Overrides, Settings},
+        storage::disk::Disk,
     };
     let mut overrides = Overrides::from_environment();
     let variables = &mut overrides.environment;

@@ -8,7 +8,7 @@ use std::{
     path::PathBuf,
 };
 
-use holdfast_node::recovery::{
+use holdfast_node::storage::recovery::{
     self, IfAtRisk, LastEntry, Partition, Recovered, RecoveryError, Survivor,
 };
 use serde_json::{Value, json};

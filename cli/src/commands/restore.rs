@@ -4,7 +4,7 @@ use std::{path::PathBuf, time::SystemTime};
 
 use holdfast_node::{
     backup::{self, Place, RestoreReport},
-    recovery::IfAtRisk,
+    storage::recovery::IfAtRisk,
 };
 use serde_json::json;
 

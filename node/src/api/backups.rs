@@ -33,8 +33,8 @@ use crate::{
     },
     machine::SnapshotRows,
     partitions::Partition,
-    recovery::skipped_indexes,
     settings::backups,
+    storage::recovery::skipped_indexes,
 };
 
 /// How long a call waits for the end of a backup. The caller repeats it then.

@@ -10,7 +10,7 @@ use axum::{
 use metrics::Counter;
 use tonic::Code;
 
-use crate::labels::MetricHandles;
+use crate::metrics::labels::MetricHandles;
 
 /// The path of a gRPC call, if its service exists.
 pub(crate) fn path(request: &Request) -> Option<String> {

@@ -6,10 +6,10 @@ use holdfast_scheduler::levels;
 
 use super::{Api, has_level};
 use crate::{
-    clock::millis,
     machine::SnapshotRows,
     partitions::{FIRST_PARTITION, Partition},
     settings::{LeaseSettings, at_start, timings},
+    time::clock::millis,
 };
 
 impl Api {

@@ -65,13 +65,12 @@ use holdfast_scheduler::{
 pub(crate) use self::workers::queues::QueueDetail;
 use crate::{
     backup::jobs::Backups,
-    clock_rate::ClockRate,
-    disk::Disk,
     events::Events,
     machine::{Engine, SnapshotRows},
     partitions::{Partition, Partitions},
-    release::LevelHold,
     settings::{LeaseSettings, Settings},
+    storage::{disk::Disk, release::LevelHold},
+    time::clock_rate::ClockRate,
 };
 
 use access::{Access, Caller};

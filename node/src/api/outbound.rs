@@ -38,7 +38,7 @@ use super::position;
 use crate::{
     machine::SnapshotRows,
     partitions::Partition,
-    streams::{AdvanceResult, Outgoing, QUEUED_MAX},
+    workers::streams::{AdvanceResult, Outgoing, QUEUED_MAX},
 };
 
 /// The outgoing half of a work stream. It ends after the queue's last message. Without `parts`, all messages are sent

@@ -24,7 +24,7 @@ use holdfast_scheduler::{
 use super::{Api, Call, Hop, access::Caller, freshness, requested_freshness, status};
 use crate::{
     partitions::Partition,
-    schedule_times::{BadTiming, Overdue, ScheduleTimes, last_missed},
+    time::schedule_times::{BadTiming, Overdue, ScheduleTimes, last_missed},
 };
 
 /// The next times in a reply about one schedule.

@@ -43,12 +43,12 @@ use super::{
     status,
 };
 use crate::{
-    clock::millis,
     settings::{
         Settings,
         sign_in::{SignInSettings, Url},
     },
     stop::continues_after,
+    time::clock::millis,
 };
 
 const BEGIN: &str = "/api/sign-in";

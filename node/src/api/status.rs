@@ -19,7 +19,7 @@ use holdfast_scheduler::{
     values::cluster_call::CallTarget,
 };
 
-use crate::{disk::LowSpace, problem_log::ProblemLog};
+use crate::{diagnostics::problem_log::ProblemLog, storage::disk::LowSpace};
 
 const DOMAIN: &str = "holdfast";
 /// The metadata key of the run that a refusal is about.

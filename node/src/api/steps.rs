@@ -33,7 +33,9 @@ use super::{
     forward::{Call, Hop},
     position, status,
 };
-use crate::{clock::millis, machine::Proposal, partitions::Partition, promised_terms};
+use crate::{
+    machine::Proposal, partitions::Partition, time::clock::millis, workers::promised_terms,
+};
 
 pub struct StepsApi(pub Arc<Api>);
 

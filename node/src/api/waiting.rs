@@ -8,7 +8,7 @@ use tonic::Status;
 use holdfast_raft::ReadError;
 
 use super::{Api, access::Caller, status};
-use crate::{partitions::Partition, watchers::NextChange};
+use crate::partitions::{Partition, watchers::NextChange};
 
 /// The longest time that a call waits. Clients that want to wait longer repeat the call.
 const WAIT_MAX: Duration = Duration::from_secs(30);

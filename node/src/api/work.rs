@@ -51,12 +51,14 @@ use self::{
 };
 use super::{Api, access::Caller, memory::MessageMemory, outbound::outbound, position, status};
 use crate::{
-    clock::millis,
     leader::{Heartbeat, ToLeader},
     machine::Proposal,
     partitions::Partition,
-    promised_terms,
-    streams::{AdvanceResult, AttachedWorker, Outgoing, Stream},
+    time::clock::millis,
+    workers::{
+        promised_terms,
+        streams::{AdvanceResult, AttachedWorker, Outgoing, Stream},
+    },
 };
 
 /// How long a new stream may stay without its first message.

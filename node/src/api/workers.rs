@@ -39,7 +39,7 @@ use super::{
 use crate::{
     leader::ToLeader,
     partitions::{FIRST_PARTITION, Partition},
-    streams::{AttachedWorker, Outgoing, Stream},
+    workers::streams::{AttachedWorker, Outgoing, Stream},
 };
 
 /// A list names this many leases of each session, and counts the others.

@@ -273,9 +273,9 @@ mod tests {
     use super::*;
     use crate::{
         backup::{Place, S3Settings},
-        clock::{SystemClock, SystemEntropy},
-        groups::GroupHandles,
         machine::Proposal,
+        partitions::groups::GroupHandles,
+        time::clock::{SystemClock, SystemEntropy},
     };
 
     /// The leader of a cluster of one node.

@@ -40,8 +40,8 @@ use holdfast_scheduler::{
 
 use super::BackupError;
 use crate::{
-    clock::SystemClock,
     machine::{Engine, stopped},
+    time::clock::SystemClock,
 };
 
 /// Each of them needs two commands, and an entry has at most 512.

@@ -29,7 +29,11 @@ use super::{
     manifest::{GroupPosition, StoredFile, id_time},
     repository::{FOLDERS, digest_of_file},
 };
-use crate::{data_folder::LOST_FOUND, machine::Engine, partitions::Partition, release};
+use crate::{
+    machine::Engine,
+    partitions::Partition,
+    storage::{data_folder::LOST_FOUND, release},
+};
 
 /// Uploads are slower than disks and networks, so that they do not delay the syncs of the log.
 const BYTES_PER_SECOND: u64 = 64 << 20;

@@ -14,7 +14,7 @@ use super::{
     BackupError, Manifest, Place, Repository, archive, blocking, list,
     repository::{FOLDERS, Listed},
 };
-use crate::clock::millis;
+use crate::time::clock::millis;
 
 /// A backup in progress may need files that no manifest names yet.
 const UNNAMED_FILES_KEPT: Duration = Duration::from_hours(24);

@@ -22,7 +22,7 @@ use super::{
     manifest::{StoredFile, id_time},
     time_text,
 };
-use crate::{
+use crate::storage::{
     data_folder::{KeptOwner, LOST_FOUND},
     release,
 };

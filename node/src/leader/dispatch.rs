@@ -23,7 +23,7 @@ use super::{LeaderTask, command_done};
 use crate::{
     machine::SnapshotRows,
     partitions::Partition,
-    streams::{Outgoing, Streams},
+    workers::streams::{Outgoing, Streams},
 };
 
 /// The most messages that are made in one read of the rows. No entry is applied meanwhile.
@@ -279,7 +279,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::streams::{AttachedWorker, Stream};
+    use crate::workers::streams::{AttachedWorker, Stream};
 
     /// Rows of which one cannot be decoded.
     struct DamagedRows {

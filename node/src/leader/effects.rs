@@ -19,7 +19,7 @@ use holdfast_scheduler::{
 use super::LeaderTask;
 use crate::{
     machine::{Dirty, Engine, SnapshotRows},
-    streams::Outgoing,
+    workers::streams::Outgoing,
 };
 
 impl LeaderTask {

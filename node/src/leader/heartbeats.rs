@@ -10,7 +10,7 @@ use holdfast_scheduler::{
 };
 
 use super::{Heartbeat, LeaderTask};
-use crate::{clock::millis, machine::Engine};
+use crate::{machine::Engine, time::clock::millis};
 
 impl LeaderTask {
     /// Answers the heartbeats that have arrived, as far as `core` knows their sessions.

@@ -17,11 +17,10 @@ use holdfast_scheduler::{
 
 use super::{LeaderTask, ProposalEnd, ProposalResult, open_run_check::OpenRunCheck};
 use crate::{
-    clock::millis,
-    group_clock::median_wall_ms,
     machine::Proposal,
-    promised_terms,
     settings::{STOP_MARGIN_ABOVE_LEASE, at_start, cluster},
+    time::{clock::millis, group_clock::median_wall_ms},
+    workers::promised_terms,
 };
 
 /// The wait before another claim, after one was refused or while there is no quorum.

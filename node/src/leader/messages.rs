@@ -9,7 +9,7 @@ use holdfast_scheduler::{
 };
 
 use super::ProposalResult;
-use crate::streams::Streams;
+use crate::workers::streams::Streams;
 
 /// The queues of a leader task.
 pub struct Inbox {
@@ -106,7 +106,7 @@ impl ToLeader {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::streams::{AttachedWorker, Stream};
+    use crate::workers::streams::{AttachedWorker, Stream};
 
     #[test]
     fn credit_does_not_count_once_its_worker_has_opened_another_stream() {

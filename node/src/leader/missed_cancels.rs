@@ -14,7 +14,7 @@ use holdfast_scheduler::{
 };
 
 use super::LeaderTask;
-use crate::{partitions::Partition, streams::Outgoing};
+use crate::{partitions::Partition, workers::streams::Outgoing};
 
 /// The most runs that wait for their replay.
 const WAITING_MAX: usize = 100;

@@ -27,7 +27,6 @@ use tokio::{sync::mpsc, task::JoinSet};
 
 use super::{LeaderTask, open_run_check, stalled::StalledRun};
 use crate::{
-    clock::millis,
     machine::{Proposal, SnapshotRows},
     settings::{
         at_start,
@@ -35,6 +34,7 @@ use crate::{
         kept,
         workflow_retention::{self, WorkflowRetention},
     },
+    time::clock::millis,
 };
 
 /// A follower keeps about this many times that have passed. They take some megabytes.

@@ -13,7 +13,7 @@ use holdfast_scheduler::{
 use tokio::time::sleep;
 
 use super::{LeaderTask, ProposalEnd, ProposalResult};
-use crate::{machine::SnapshotRows, partitions::Partition, schedule_times::due_times};
+use crate::{machine::SnapshotRows, partitions::Partition, time::schedule_times::due_times};
 
 /// The pause after a schedule could not run, because the disk is nearly full or this node does not know its time zone.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);

@@ -17,7 +17,7 @@ use holdfast_scheduler::{
 use super::{cache::Cache, run_index::RunChange};
 use crate::{
     events::{Change, RunRef, changes::ChangeRecorder},
-    input_shapes::changes_inputs,
+    partitions::input_shapes::changes_inputs,
 };
 
 /// The rows while an entry is applied.

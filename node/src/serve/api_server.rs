@@ -54,7 +54,7 @@ use crate::{
         workers::{QueuesApi, WorkersApi},
         workflows::WorkflowsApi,
     },
-    console,
+    serve::console,
     settings::TlsSettings,
 };
 

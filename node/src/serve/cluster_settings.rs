@@ -18,13 +18,13 @@ use holdfast_scheduler::{
 use crate::{
     machine::{Engine, SnapshotRows},
     partitions::Partitions,
-    release,
     settings::{
         Settings,
         at_start::{self, Values},
         cluster, snapshot_rate,
     },
     stop::continues_after,
+    storage::release,
     telemetry,
 };
 

@@ -14,8 +14,8 @@ use holdfast_scheduler::leader::clock_rate::RATE_MAX_PERMILLE;
 use tokio::sync::watch;
 
 use crate::{
-    leader::NodeContext, partitions::Partitions, problem_log::ProblemLog,
-    promised_terms::EarlierTerm, stop::continues_after,
+    diagnostics::problem_log::ProblemLog, leader::NodeContext, partitions::Partitions,
+    stop::continues_after, workers::promised_terms::EarlierTerm,
 };
 
 const FILE: &str = "lease-term";

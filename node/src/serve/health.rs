@@ -11,7 +11,7 @@ use holdfast_raft::Slowness;
 use super::slow_nodes;
 use crate::{
     api::{Api, cluster::members::Members, probe},
-    gauges,
+    metrics::gauges,
     partitions::Partition,
     telemetry::{Check, Probes},
 };

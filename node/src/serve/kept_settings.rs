@@ -20,7 +20,6 @@ use tokio::sync::watch;
 
 use super::{Node, ServeError};
 use crate::{
-    data_folder::KeptOwner,
     machine::SnapshotRows,
     partitions::{Partition, Partitions},
     settings::{
@@ -30,6 +29,7 @@ use crate::{
         kept::{self, Changes},
     },
     stop::continues_after,
+    storage::data_folder::KeptOwner,
 };
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -21,8 +21,10 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::ServeError;
 use crate::{
     backup,
-    data_folder::{self, has_no_other_files},
-    release,
+    storage::{
+        data_folder::{self, has_no_other_files},
+        release,
+    },
 };
 
 /// A node never needs more open files, though some systems allow a billion.

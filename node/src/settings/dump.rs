@@ -8,7 +8,7 @@ use super::{
     Settings,
     keys::{KEYS, Key},
 };
-use crate::redact;
+use crate::diagnostics::redact;
 
 impl Settings {
     /// The settings as TOML. A comment behind each value names its source and describes it.

@@ -9,7 +9,7 @@ use holdfast_proto::{forms::duration, shell};
 use holdfast_scheduler::rows::{Fault, ReadRows};
 
 use super::{Settings, SettingsError, Source, at_start::Values, cluster, reader};
-use crate::redact;
+use crate::diagnostics::redact;
 
 pub const FILE: &str = "kept-settings.toml";
 

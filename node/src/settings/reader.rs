@@ -25,7 +25,7 @@ use super::{
     cluster::{LEVEL_HOLD, SNAPSHOT_RATE},
     log_filter, sites, timings,
 };
-use crate::clock::millis;
+use crate::time::clock::millis;
 
 const BEAT_MIN: Duration = Duration::from_millis(50);
 /// The retention of a node whose own value is unclear.

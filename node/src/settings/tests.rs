@@ -3,7 +3,7 @@
 use rand::{Rng, SeedableRng, rngs::StdRng};
 
 use super::*;
-use crate::redact;
+use crate::diagnostics::redact;
 
 fn flags() -> Overrides {
     Overrides::default().set("node.id", 1)

@@ -8,9 +8,9 @@ use std::{
 };
 
 use holdfast_node::{
-    release::LevelHold,
     serve::{Node, ServeError},
     settings::{Overrides, Settings},
+    storage::release::LevelHold,
 };
 use holdfast_proto::v1::{
     self, cluster_client::ClusterClient, requests_client::RequestsClient, runs_client::RunsClient,

@@ -14,7 +14,7 @@ use std::{
 use bytes::Bytes;
 use futures::future::join_all;
 use holdfast_codec::{keys, rows as stored};
-use holdfast_node::{group_clock::GroupClock, settings::Overrides};
+use holdfast_node::{settings::Overrides, time::group_clock::GroupClock};
 use holdfast_proto::v1::{self, to_worker::Message as To};
 use holdfast_raft::{Clock, StampSource};
 use holdfast_scheduler::{

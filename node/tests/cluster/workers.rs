@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
-use holdfast_node::{release::LevelHold, settings::Settings};
+use holdfast_node::{settings::Settings, storage::release::LevelHold};
 use holdfast_proto::v1::{self, from_worker::Message as From, to_worker::Message as To};
 
 use crate::{

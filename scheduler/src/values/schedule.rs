@@ -1,6 +1,6 @@
 //! Schedules: which of their times start a run, when, and which are left out.
 //!
-//! The leader computes the next time of a schedule (`node/src/schedule_times.rs`), because only it reads
+//! The leader computes the next time of a schedule (`node/src/time/schedule_times.rs`), because only it reads
 //! the data of time zones. Log entries and rows carry the results.
 
 pub mod template;

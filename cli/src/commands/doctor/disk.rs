@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use holdfast_node::folder_check::{self, FolderReport, GroupReport, Stage};
+use holdfast_node::storage::folder_check::{self, FolderReport, GroupReport, Stage};
 use serde::Serialize;
 
 use crate::output::{self, Exit, Failure, Format};

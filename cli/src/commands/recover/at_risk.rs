@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_node::recovery::{IfAtRisk, Risk, RunAtRisk};
+use holdfast_node::storage::recovery::{IfAtRisk, Risk, RunAtRisk};
 use serde_json::{Value, json};
 
 use crate::{output, words};

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_node::recovery::Survivor;
+use holdfast_node::storage::recovery::Survivor;
 
 use super::{has_majority, listed};
 use crate::{

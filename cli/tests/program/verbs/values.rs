@@ -243,7 +243,7 @@ async fn wide_names_wait_until_all_nodes_are_upgraded() {
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("n1");
     std::fs::create_dir_all(&data).unwrap();
-    holdfast_node::release::LevelHold::in_folder(&data)
+    holdfast_node::storage::release::LevelHold::in_folder(&data)
         .set(true)
         .unwrap();
     let test = TestCluster::start(ClusterOptions {

@@ -13,9 +13,9 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use holdfast_node::{
-    disk::Disk,
     machine::{Proposal, SnapshotRows},
     partitions::Partition,
+    storage::disk::Disk,
 };
 use holdfast_raft::{
     Freshness, GroupId,

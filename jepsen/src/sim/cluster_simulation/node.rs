@@ -12,13 +12,13 @@ use parking_lot::Mutex;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::watch;
 
-use holdfast_node::disk::{self as disk_space, Disk};
-use holdfast_node::groups::{GroupHandles, follow_groups};
 use holdfast_node::leader::NodeContext;
 use holdfast_node::machine::Engine;
 use holdfast_node::partitions::Partitions;
-use holdfast_node::promised_terms::EarlierTerm;
+use holdfast_node::partitions::groups::{GroupHandles, follow_groups};
 use holdfast_node::settings::DiskMarks;
+use holdfast_node::storage::disk::{self as disk_space, Disk};
+use holdfast_node::workers::promised_terms::EarlierTerm;
 use holdfast_raft::log::Durability;
 use holdfast_raft::platform::Listener;
 use holdfast_raft::platform::sim::disk::{self, End};

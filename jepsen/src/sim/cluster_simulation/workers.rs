@@ -5,11 +5,11 @@ use std::{sync::Arc, time::Duration};
 use bytes::Bytes;
 
 use holdfast_node::{
-    disk::Disk,
     leader::{Heartbeat, ToLeader},
     machine::{Proposal, SnapshotRows},
     partitions::Partition,
-    streams::{AttachedWorker, Outgoing, Stream},
+    storage::disk::Disk,
+    workers::streams::{AttachedWorker, Outgoing, Stream},
 };
 use holdfast_proto::v1;
 use holdfast_raft::platform::sim;

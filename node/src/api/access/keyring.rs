@@ -31,9 +31,9 @@ use super::{
 };
 use crate::{
     api::status,
+    diagnostics::problem_log::ProblemLog,
     machine::{Engine, SnapshotRows},
     partitions::{FIRST_PARTITION, Partition, Partitions},
-    problem_log::ProblemLog,
     stop::continues_after,
 };
 

@@ -12,7 +12,7 @@ use holdfast_proto::v1::{self, cluster_server};
 use super::{ClusterApi, addresses::answers_at};
 use crate::{
     api::{Api, Call, forward::Method},
-    problem_log::ProblemLog,
+    diagnostics::problem_log::ProblemLog,
     stop::continues_after,
 };
 

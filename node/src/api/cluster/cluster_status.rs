@@ -26,12 +26,11 @@ use super::{
 use crate::{
     api::{Call, forward::Method, status},
     backup::schedule::LastBackup,
-    disk::Disk,
-    gauges,
     machine::SnapshotRows,
+    metrics::gauges,
     partitions::Partition,
-    release,
     serve::tls,
+    storage::{disk::Disk, release},
     telemetry::{self, recent_trouble},
 };
 

@@ -14,10 +14,11 @@ use holdfast_raft::Clock;
 use super::ClusterApi;
 use crate::{
     api::{Call, forward::Method, status},
-    clock::SystemClock,
-    gauges, redact,
+    diagnostics::redact,
+    metrics::gauges,
     settings::Settings,
     telemetry::{self, recent_log},
+    time::clock::SystemClock,
 };
 
 /// A node that does not answer within this time cannot help to find the problem.

@@ -8,7 +8,7 @@ use std::{
 use holdfast_proto::v1;
 use holdfast_raft::{NodeId, Replica, Slowness};
 
-use crate::{clock::millis, machine::Engine, settings::cluster::Notice};
+use crate::{machine::Engine, settings::cluster::Notice, time::clock::millis};
 
 /// A leader sends many messages to each member in this time. If none arrives, it is down or has
 /// removed this node.

@@ -14,7 +14,7 @@ use holdfast_proto::v1;
 use holdfast_raft::NodeId;
 
 use super::{ClusterApi, addresses, cluster_status::NodeStatuses, members::Members};
-use crate::{api::Api, problem_log::ProblemLog, stop::continues_after};
+use crate::{api::Api, diagnostics::problem_log::ProblemLog, stop::continues_after};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 

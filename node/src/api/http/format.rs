@@ -18,7 +18,7 @@ pub use holdfast_proto::resources::format::{
 use holdfast_raft::Clock;
 
 use super::warnings;
-use crate::clock::{SystemClock, millis};
+use crate::time::clock::{SystemClock, millis};
 
 /// A duration, a time or a setting in a request. Users often leave out the quotes of `30`, `0` and `true`, so these are accepted.
 #[derive(Debug)]

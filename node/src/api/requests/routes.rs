@@ -34,7 +34,7 @@ use crate::{
         },
         status,
     },
-    clock::millis,
+    time::clock::millis,
 };
 
 /// The fields of a start that the service names without `start.`.

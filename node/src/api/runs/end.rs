@@ -13,8 +13,10 @@ use holdfast_scheduler::{
 use super::{RunsApi, filters::parse_status};
 use crate::{
     api::{access::Caller, status},
-    partitions::Partition,
-    watchers::{NextChange, Watch},
+    partitions::{
+        Partition,
+        watchers::{NextChange, Watch},
+    },
 };
 
 impl RunsApi {

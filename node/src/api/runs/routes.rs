@@ -44,7 +44,7 @@ use crate::{
         response::{ApiResult, JsonResponse, Problem},
         with_large_payloads,
     },
-    clock::millis,
+    time::clock::millis,
 };
 
 pub(in crate::api) use self::start_request::StartRequest;

@@ -13,9 +13,8 @@ use tonic::Status;
 
 use crate::{
     api::{Api, access::Caller, blocking, status},
-    input_shapes::WorkflowInputs,
     machine::SnapshotRows,
-    partitions::Partition,
+    partitions::{Partition, input_shapes::WorkflowInputs},
 };
 
 impl Api {

@@ -25,7 +25,7 @@ use super::{SchedulesApi, details, invalid, key, name, times, verify_access};
 use crate::{
     api::{Call, access::Caller, status},
     partitions::Partition,
-    schedule_times::{is_same_cron, normalize, time_in, times_of_update, verify_unambiguous},
+    time::schedule_times::{is_same_cron, normalize, time_in, times_of_update, verify_unambiguous},
 };
 
 /// How often a call computes an update again, because the schedule has changed since it was read.

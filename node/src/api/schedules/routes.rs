@@ -27,8 +27,7 @@ use crate::{
         },
         runs::routes::attributes::GivenAttributes,
     },
-    clock::millis,
-    schedule_times::find_zone,
+    time::{clock::millis, schedule_times::find_zone},
 };
 
 pub fn routes() -> OpenApiRouter<Arc<Http>> {

@@ -13,7 +13,7 @@ use crate::{
         cookie::{self, Cookie},
         public_address::PublicAddress,
     },
-    problem_log::ProblemLog,
+    diagnostics::problem_log::ProblemLog,
 };
 
 const COOKIE: &str = "holdfast_failure";

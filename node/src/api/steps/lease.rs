@@ -19,7 +19,7 @@ use crate::{
     api::{outbound::outbound, status},
     leader::ToLeader,
     partitions::Partition,
-    streams::{AttachedWorker, Stream},
+    workers::streams::{AttachedWorker, Stream},
 };
 
 /// The longest time that a call waits, and the default.

@@ -27,8 +27,10 @@ use crate::{
         status,
     },
     machine::SnapshotRows,
-    partitions::Partition,
-    watchers::{NextChange, Watch},
+    partitions::{
+        Partition,
+        watchers::{NextChange, Watch},
+    },
 };
 
 /// The batches of this many last log entries are most likely in memory, so reading them needs no other thread.

@@ -32,7 +32,7 @@ use crate::{
         },
         waiting::deadline,
     },
-    clock::millis,
+    time::clock::millis,
 };
 
 /// The only route that accepts a token instead of an API key.

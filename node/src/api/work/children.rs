@@ -10,7 +10,7 @@ use holdfast_scheduler::{
 };
 
 use super::StreamReader;
-use crate::run_metrics::RunMetrics;
+use crate::metrics::run_metrics::RunMetrics;
 
 impl StreamReader {
     /// Marks the children that may not start. Their parent sees a failure.

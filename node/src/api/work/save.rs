@@ -12,7 +12,7 @@ use holdfast_scheduler::{
 };
 
 use super::{StreamReader, protocol::SAVES_VALUES};
-use crate::{api::position, streams::Outgoing};
+use crate::{api::position, workers::streams::Outgoing};
 
 impl StreamReader {
     pub(super) async fn save(&self, message: v1::Save) {

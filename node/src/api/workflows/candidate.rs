@@ -21,7 +21,7 @@ use super::Target;
 use crate::{
     api::{Api, status, work::REPLAYS},
     partitions::Partition,
-    streams::{Outgoing, Stream},
+    workers::streams::{Outgoing, Stream},
 };
 
 /// How long a worker may replay one batch. Usually this takes milliseconds.

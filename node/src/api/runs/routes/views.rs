@@ -17,7 +17,7 @@ use crate::{
         payload::Payload,
         response::{ApiResult, JsonResponse, Problem},
     },
-    clock::millis,
+    time::clock::millis,
 };
 
 pub fn routes() -> OpenApiRouter<Arc<Http>> {

@@ -30,8 +30,8 @@ use crate::{
         },
     },
     backup::schedule::LastBackup,
-    labels::{gauge_label, limit_family},
     machine::{Engine, SnapshotRows},
+    metrics::labels::{gauge_label, limit_family},
     partitions::{FIRST_PARTITION, Partition},
 };
 

@@ -21,21 +21,20 @@ use holdfast_raft::{Clock, GroupId, Groups, MakeMachine, Meter, Replica, StampSo
 use holdfast_scheduler::memory_indexes::MemoryIndexes;
 
 use crate::{
-    contact::Contact,
-    drains::Drains,
     events::Events,
-    group_clock::GroupClock,
-    input_shapes::InputShapes,
     leader::{Heartbeat, INBOX_MAX, Inbox, LeaderTask, NodeContext},
-    machine::Engine,
-    partitions::{Partition, Partitions, UPLOADS_MAX},
-    replays::PendingReplays,
-    run_metrics::RunMetrics,
+    machine::{Engine, tap::Tap},
+    metrics::run_metrics::RunMetrics,
+    partitions::{
+        Partition, Partitions, UPLOADS_MAX, contact::Contact, input_shapes::InputShapes,
+        watchers::Watchers,
+    },
     stop::stopped,
-    streams::Streams,
-    tap::Tap,
-    unclaimed_leases::UnclaimedLeases,
-    watchers::Watchers,
+    time::group_clock::GroupClock,
+    workers::{
+        drains::Drains, replays::PendingReplays, streams::Streams,
+        unclaimed_leases::UnclaimedLeases,
+    },
 };
 
 const PROBE_PAUSE: Duration = Duration::from_millis(250);

@@ -6,7 +6,7 @@ use metrics::{Counter, Histogram};
 
 use holdfast_scheduler::{effect::EndedRun, ids::Name, reply::Status};
 
-use crate::labels::{MetricHandles, name_label};
+use crate::metrics::labels::{MetricHandles, name_label};
 
 #[derive(Default)]
 pub struct RunMetrics {

@@ -14,13 +14,15 @@ pub use holdfast_scheduler::recovery::keys_at_risk::{IfAtRisk, Risk, RunAtRisk};
 use holdfast_scheduler::{recovery::Loss, steps::StepView};
 
 use crate::{
-    clock::SystemClock,
-    data_folder::KeptOwner,
     machine::{
         Engine,
         stopped::{self, written_at},
     },
-    release::{self, NewerData},
+    storage::{
+        data_folder::KeptOwner,
+        release::{self, NewerData},
+    },
+    time::clock::SystemClock,
 };
 
 /// How many entries are searched for the time of the last one. The newest ones may belong to an election, and have

@@ -12,7 +12,7 @@ use metrics::gauge;
 use super::NamedGauges;
 use crate::{
     api::{Api, QueueDetail},
-    labels::gauge_label,
+    metrics::labels::gauge_label,
     partitions::{FIRST_PARTITION, Partition},
 };
 

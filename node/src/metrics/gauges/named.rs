@@ -9,7 +9,7 @@ use metrics_exporter_prometheus::PrometheusBuilder;
 use parking_lot::Mutex;
 
 use crate::{
-    labels::{LABEL_VALUES_MAX, OTHER},
+    metrics::labels::{LABEL_VALUES_MAX, OTHER},
     telemetry,
 };
 

@@ -12,7 +12,8 @@ use holdfast_scheduler::{
 
 use super::NamedGauges;
 use crate::{
-    labels::gauge_label, machine::SnapshotRows, partitions::Partition, schedule_times::Overdue,
+    machine::SnapshotRows, metrics::labels::gauge_label, partitions::Partition,
+    time::schedule_times::Overdue,
 };
 
 /// The values by label. Of names that share a label, the worst one counts, and their losses add up.

@@ -27,9 +27,9 @@ use holdfast_scheduler::{
 };
 
 use crate::{
-    counters::LeaderEvents,
     events::{Change, Events},
     machine::SnapshotRows,
+    metrics::counters::LeaderEvents,
     partitions::{Partition, Partitions},
     stop::continues_after,
 };

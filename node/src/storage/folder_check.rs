@@ -15,7 +15,7 @@ use rustix::{
     io::Errno,
 };
 
-use crate::{data_folder::KeptOwner, machine::stopped::verify_row};
+use crate::{machine::stopped::verify_row, storage::data_folder::KeptOwner};
 
 pub use holdfast_raft::inspect::{FolderReport, GroupReport, Stage};
 

@@ -14,7 +14,7 @@ use crate::{
         Change, Event, EventPosition, Events, Ring,
         changes::{Ending, PreviousState, Purpose},
     },
-    labels::{MetricHandles, limit_family, name_label},
+    metrics::labels::{MetricHandles, limit_family, name_label},
     partitions::{Partition, Partitions},
     stop::continues_after,
 };

@@ -184,7 +184,7 @@ mod tests {
 
     #[test]
     fn every_page_of_the_console_is_found_and_no_other_path_is() {
-        let router = include_str!("../../console/src/app.tsx");
+        let router = include_str!("../../../console/src/app.tsx");
         let pages = router.split("<Route path={href('").skip(1);
         let pages = pages.map(|rest| rest.split('\'').next().unwrap());
         let pages: Vec<&str> = pages.collect();
