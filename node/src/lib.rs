@@ -24,7 +24,5 @@ pub mod serve;
 pub mod settings;
 mod stop;
 pub mod storage;
-#[cfg(not(holdfast_sim))]
-pub mod telemetry;
 pub mod time;
 pub mod workers;

@@ -209,7 +209,7 @@ impl Machine for Engine {
             if !deleted.is_empty() {
                 events.ring.forget(&deleted);
                 #[cfg(not(holdfast_sim))]
-                crate::telemetry::recent_log::forget(&deleted);
+                crate::diagnostics::recent_log::forget(&deleted);
             }
         }
     }

@@ -1,5 +1,6 @@
 //! Starts a node, and connects its parts.
 
+mod admin_port;
 mod alone;
 mod api_server;
 mod client_certificates;
@@ -15,6 +16,7 @@ mod listeners;
 mod shutdown;
 mod slow_nodes;
 mod spread_leaders;
+mod start_log;
 mod system;
 mod systemd;
 pub(crate) mod tls;
@@ -69,11 +71,11 @@ use crate::{
         probe, relay, sign_in,
     },
     backup::{jobs::Backups, schedule},
-    diagnostics::spans,
+    diagnostics::{logs, spans},
     events::Events,
     leader::NodeContext,
     machine::{Engine, tap::Tap},
-    metrics::counters,
+    metrics::{counters, recorder},
     partitions::{
         Partitions,
         groups::{GroupHandles, follow_groups},
@@ -83,7 +85,6 @@ use crate::{
         disk::{self, Disk},
         release::{self, NewerData},
     },
-    telemetry,
     time::{
         clock::{SystemClock, SystemEntropy},
         clock_rate,
@@ -146,7 +147,7 @@ pub enum ServeError {
     #[error(transparent)]
     Open(#[from] OpenError),
     #[error(transparent)]
-    Logs(#[from] telemetry::LogError),
+    Logs(#[from] logs::LogError),
     /// The operating system refused something, such as a new thread.
     #[error("{what}: {cause}")]
     System {
@@ -158,7 +159,7 @@ pub enum ServeError {
 
 /// Serves until SIGTERM or SIGINT arrives. It blocks, and starts the async runtimes of the process.
 pub fn run(settings: Settings) -> Result<(), ServeError> {
-    telemetry::init_logs(&settings)?;
+    logs::init_logs(&settings)?;
     let cores = std::thread::available_parallelism().map_or(2, std::num::NonZero::get);
     let api = runtime("holdfast-api", cores)?;
     let served = api.block_on(async {
@@ -253,7 +254,7 @@ pub struct Node {
 
 /// Installs the recorder first, so that no metric is missed.
 fn install_metrics() {
-    drop(telemetry::metrics());
+    drop(recorder::handle());
     metrics::counter!("holdfast_stale_fence_total").increment(0);
     metrics::counter!("holdfast_run_requests_total", "outcome" => "replied").increment(0);
     metrics::counter!("holdfast_stream_batches_total").increment(0);
@@ -336,7 +337,7 @@ impl Node {
         node.spawn_api(&settings, listeners.api, limits, tls, &clock)?;
         node.spawn_admin(listeners.admin, limits.for_admin(), &stopped)?;
         node.spawn_background_tasks(&settings, &stopped);
-        telemetry::log_start(&settings, addresses.api, addresses.peer, addresses.admin);
+        start_log::log_start(&settings, addresses.api, addresses.peer, addresses.admin);
         Ok(node)
     }
 
@@ -436,7 +437,7 @@ impl Node {
         limits: Limits,
         stopped: &watch::Receiver<bool>,
     ) -> Result<(), ServeError> {
-        let router = telemetry::router(Arc::new(Health::new(Arc::clone(&self.api))));
+        let router = admin_port::router(Arc::new(Health::new(Arc::clone(&self.api))));
         let admin = self.admin.insert(runtime("holdfast-admin", 1)?).handle();
         let listener = {
             let _entered = admin.enter();
@@ -496,7 +497,7 @@ impl Node {
         self.spawn(slow_nodes::log(Arc::clone(&self.api), stopped.clone()));
         self.spawn(relay::follow(Arc::clone(&self.api), stopped.clone()));
         self.spawn(clock_rate::follow(Arc::clone(&self.api), stopped.clone()));
-        self.spawn(telemetry::upkeep(stopped.clone()));
+        self.spawn(recorder::upkeep(stopped.clone()));
         self.spawn(counters::follow(
             Arc::clone(&self.partitions),
             Arc::clone(&self.api.events),

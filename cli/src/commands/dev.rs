@@ -9,12 +9,12 @@ use std::{
 
 use holdfast_local::http;
 use holdfast_node::{
+    diagnostics::logs,
     serve::{FolderClaim, Node, ServeError},
     settings::{
         Overrides, Settings,
         kept::{self, Changes},
     },
-    telemetry,
 };
 use holdfast_proto::folder::{NODE_MARK, REGULAR_MARK};
 
@@ -105,7 +105,7 @@ impl Dev {
             .set("listen.admin", address(2))
             .set("testing.unsynced", matches!(data, Data::Temporary(_)));
         let settings = Settings::load(&overrides).map_err(Failure::usage)?;
-        telemetry::init_logs(&settings).map_err(Failure::error)?;
+        logs::init_logs(&settings).map_err(Failure::error)?;
         // If `holdfast serve` has had the folder, its retention stays.
         settings
             .with_kept(REGULAR_MARK, Changes::Longer)

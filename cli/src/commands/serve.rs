@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 
 use holdfast_node::{
+    diagnostics::logs,
     serve,
     settings::{
         Overrides, Settings,
         kept::{self, Changes},
     },
-    telemetry,
 };
 
 use crate::output::{self, Failure};
@@ -125,7 +125,7 @@ impl Serve {
             output::eprint("Settings are valid");
             return Ok(());
         }
-        telemetry::init_logs(&settings).map_err(Failure::error)?;
+        logs::init_logs(&settings).map_err(Failure::error)?;
         for warning in &warnings {
             tracing::warn!("{warning}");
         }

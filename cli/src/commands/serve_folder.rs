@@ -11,12 +11,12 @@ use std::{
 };
 
 use holdfast_node::{
+    diagnostics::logs,
     serve::{self, Node, ServeError},
     settings::{
         Overrides, Settings,
         kept::{self, Changes},
     },
-    telemetry,
 };
 use holdfast_proto::{
     folder::{self, Announcement},
@@ -130,7 +130,7 @@ impl ServeFolder {
             .set("testing.unsynced", false)
             .set("telemetry.format", "text");
         let settings = Settings::load(&overrides).map_err(Failure::usage)?;
-        telemetry::init_logs(&settings).map_err(Failure::error)?;
+        logs::init_logs(&settings).map_err(Failure::error)?;
         // If `holdfast serve` has had the folder, its retention stays.
         settings
             .with_kept(folder::REGULAR_MARK, Changes::Longer)

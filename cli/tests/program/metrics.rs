@@ -12,7 +12,7 @@ use std::{
 
 use holdfast::{Cx, Fail, Signal, Status, Step, StepCx, StepError, Worker, Workflow};
 use holdfast_local::cluster::{Process, ProcessSpec, free_port};
-use holdfast_node::telemetry::catalogue::SECTIONS;
+use holdfast_node::metrics::catalogue::SECTIONS;
 use serde_json::Value;
 
 use crate::support::{ClusterOptions, TIMEOUT, TestCluster, worker_client, worker_kind};
@@ -358,7 +358,7 @@ async fn every_metric_has_a_help_text_and_only_counters_end_with_total() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn docs_metrics_md_lists_exactly_what_workers_export() {
-    let recorder = holdfast_node::telemetry::metrics().unwrap(); // any recorder of `metrics`
+    let recorder = holdfast_node::metrics::recorder::handle().unwrap(); // any recorder of `metrics`
     let test = TestCluster::start(ClusterOptions {
         nodes: 1,
         ..ClusterOptions::default()

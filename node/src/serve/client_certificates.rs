@@ -11,7 +11,7 @@ use holdfast_proto::{
     tls::{NodeTls, PeerCertificate, Validity},
 };
 
-use crate::telemetry::recent_trouble;
+use crate::diagnostics::recent_trouble;
 
 /// How long before its expiry a certificate is reported, unless a quarter of its lifetime is less.
 const NOTICE_SECONDS: i64 = 14 * 86_400;

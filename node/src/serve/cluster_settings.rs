@@ -16,6 +16,7 @@ use holdfast_scheduler::{
 };
 
 use crate::{
+    diagnostics::logs,
     machine::{Engine, SnapshotRows},
     partitions::Partitions,
     settings::{
@@ -25,7 +26,6 @@ use crate::{
     },
     stop::continues_after,
     storage::release,
-    telemetry,
 };
 
 /// The file is only a copy. It is written again when it differs from the cluster.
@@ -144,7 +144,7 @@ pub(crate) async fn follow_log_filter(
         if filter == current {
             continue;
         }
-        match telemetry::set_log_filter(&filter) {
+        match logs::set_log_filter(&filter) {
             Ok(()) => tracing::warn!(filter, "the log filter has changed"),
             Err(error) => tracing::error!(%error, "this node keeps its log filter"),
         }

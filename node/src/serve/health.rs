@@ -13,7 +13,7 @@ use crate::{
     api::{Api, cluster::members::Members, probe},
     metrics::gauges,
     partitions::Partition,
-    telemetry::{Check, Probes},
+    serve::admin_port::{Check, Probes},
 };
 
 /// A replica that lags behind the committed entries by more than this is not ready.

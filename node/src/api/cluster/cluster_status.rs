@@ -26,12 +26,12 @@ use super::{
 use crate::{
     api::{Call, forward::Method, status},
     backup::schedule::LastBackup,
+    diagnostics::recent_trouble,
     machine::SnapshotRows,
-    metrics::gauges,
+    metrics::{gauges, sync_times},
     partitions::Partition,
     serve::tls,
     storage::{disk::Disk, release},
-    telemetry::{self, recent_trouble},
 };
 
 /// A node that does not answer within this time counts as unreachable.
@@ -101,7 +101,7 @@ impl ClusterApi {
             level_held_by: level_holders.map(|node| node.0).collect(),
             disk_free_percent: self.0.disk.free_percent(),
             disk_mark: disk_mark(&self.0.disk).into(),
-            fsync_p99_ms: telemetry::fsync_p99_ms(),
+            fsync_p99_ms: sync_times::fsync_p99_ms(),
             problem: self.problem().unwrap_or_default(),
             last_backup_unix_ms: last_backup
                 .map(|last| last.map_or(0, |backup| backup.made_unix_ms)),

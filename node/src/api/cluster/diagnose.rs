@@ -14,10 +14,9 @@ use holdfast_raft::Clock;
 use super::ClusterApi;
 use crate::{
     api::{Call, forward::Method, status},
-    diagnostics::redact,
-    metrics::gauges,
+    diagnostics::{recent_log, redact},
+    metrics::{gauges, recorder},
     settings::Settings,
-    telemetry::{self, recent_log},
     time::clock::SystemClock,
 };
 
@@ -114,7 +113,7 @@ impl ClusterApi {
             // A node that belongs to no cluster yet has no status.
             status: self.own_status().await.ok(),
             settings: diagnostics.settings.clone(),
-            metrics: redact::text(&telemetry::render_metrics()),
+            metrics: redact::text(&recorder::render()),
             log: redact::text(&recent_log::text()),
             leader_changes: diagnostics.leader_changes.lock().iter().copied().collect(),
         }

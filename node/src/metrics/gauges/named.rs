@@ -8,9 +8,9 @@ use metrics::gauge;
 use metrics_exporter_prometheus::PrometheusBuilder;
 use parking_lot::Mutex;
 
-use crate::{
-    metrics::labels::{LABEL_VALUES_MAX, OTHER},
-    telemetry,
+use crate::metrics::{
+    labels::{LABEL_VALUES_MAX, OTHER},
+    recorder,
 };
 
 /// The series of one gauge and one group. Further ones are added up under `other`.
@@ -66,7 +66,7 @@ impl NamedGauges {
     pub(crate) fn render(&self) -> String {
         let recorder = PrometheusBuilder::new().build_recorder();
         metrics::with_local_recorder(&recorder, || {
-            telemetry::describe();
+            recorder::describe();
             for ((metric, group), series) in &*self.0.lock() {
                 for (labels, value) in series {
                     let mut labels = labels.clone();

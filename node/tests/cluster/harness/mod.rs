@@ -46,7 +46,7 @@ impl TestNode {
             .build()
             .unwrap();
         let settings = Settings::load(&overrides).unwrap();
-        holdfast_node::telemetry::init_logs(&settings).unwrap();
+        holdfast_node::diagnostics::logs::init_logs(&settings).unwrap();
         let node = runtime.spawn(Node::start(settings)).await.unwrap().unwrap();
         // A restarted node keeps its ports, so that others find it.
         let overrides = overrides

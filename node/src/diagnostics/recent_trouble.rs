@@ -10,7 +10,7 @@ use std::{
 use holdfast_proto::{stderr, v1};
 use parking_lot::Mutex;
 
-use super::{Bucket, p99_ms, sync_buckets};
+use crate::metrics::sync_times::{Bucket, p99_ms, sync_buckets};
 
 const SYNC_PERIOD: Duration = Duration::from_mins(5);
 
@@ -50,14 +50,14 @@ pub(crate) fn add_to(node: &mut v1::NodeInfo) {
 }
 
 /// The counts at the last sample.
-pub(super) struct Sampler {
+pub(crate) struct Sampler {
     dropped_lines: u64,
     syncs: Vec<Bucket>,
     syncs_at: Instant,
 }
 
 impl Sampler {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             dropped_lines: 0,
             syncs: Vec::new(),
@@ -65,7 +65,7 @@ impl Sampler {
         }
     }
 
-    pub(super) fn sample(&mut self) {
+    pub(crate) fn sample(&mut self) {
         let lines = stderr::dropped_lines() - self.dropped_lines;
         if lines > 0 {
             self.dropped_lines += lines;

@@ -1,0 +1,93 @@
+//! Answers `/metrics`, `/livez` and `/readyz` on the admin port.
+
+use std::sync::Arc;
+
+use axum::{
+    Router,
+    extract::{Query, State},
+    http::{Method, StatusCode},
+    routing::get,
+};
+use futures::future::BoxFuture;
+
+use crate::metrics::recorder;
+
+/// The result of one check of `/readyz`.
+#[derive(Debug, Clone)]
+pub struct Check {
+    pub name: String,
+    pub problem: Option<String>,
+}
+
+/// What the admin port needs from the node.
+pub trait Probes: Send + Sync + 'static {
+    fn ready(&self) -> Vec<Check>;
+    /// Whether the node leads a partition.
+    fn leads(&self) -> bool;
+    /// Updates the gauges that are read only when `/metrics` is requested.
+    fn refresh(&self) -> BoxFuture<'_, ()>;
+}
+
+#[derive(Clone)]
+struct Admin {
+    probes: Arc<dyn Probes>,
+}
+
+/// Answers the requests on the admin port.
+pub(crate) fn router(probes: Arc<dyn Probes>) -> Router {
+    Router::new()
+        .route("/metrics", get(render))
+        .route("/livez", get(|| async { "ok\n" }))
+        .route("/readyz", get(ready))
+        .fallback(unknown_path)
+        .with_state(Admin { probes })
+}
+
+/// People often look for the API or the console on this port. A gRPC client would read the text as a message.
+async fn unknown_path(method: Method) -> (StatusCode, &'static str) {
+    let text = if method == Method::GET {
+        "this port has /metrics, /livez and /readyz; the API and the console are on another one, which is 7100 by default\n"
+    } else {
+        ""
+    };
+    (StatusCode::NOT_FOUND, text)
+}
+
+async fn render(State(admin): State<Admin>) -> String {
+    admin.probes.refresh().await;
+    recorder::render()
+}
+
+/// Answers `/readyz`. With `?leader=true` only a leader is ready. `?verbose` also lists the checks that passed.
+async fn ready(
+    State(admin): State<Admin>,
+    Query(parameters): Query<Vec<(String, String)>>,
+) -> (StatusCode, String) {
+    let has = |name: &str| {
+        let mut parameters = parameters.iter();
+        parameters.any(|(other, value)| other == name && value != "false")
+    };
+    let mut checks = admin.probes.ready();
+    if has("leader") {
+        let problem = (!admin.probes.leads()).then(|| "this node leads no partition".to_owned());
+        checks.push(Check {
+            name: "leader".to_owned(),
+            problem,
+        });
+    }
+    let is_ready = checks.iter().all(|check| check.problem.is_none());
+    let mut text = String::new();
+    for Check { name, problem } in checks {
+        match problem {
+            Some(problem) => text += &["[-] ", &name, ": ", &problem, "\n"].concat(),
+            None if has("verbose") => text += &["[+] ", &name, "\n"].concat(),
+            None => {}
+        }
+    }
+    if is_ready {
+        text.push_str("ready\n");
+        (StatusCode::OK, text)
+    } else {
+        (StatusCode::SERVICE_UNAVAILABLE, text)
+    }
+}
