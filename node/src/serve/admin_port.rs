@@ -8,39 +8,18 @@ use axum::{
     http::{Method, StatusCode},
     routing::get,
 };
-use futures::future::BoxFuture;
 
+use super::health::{Check, Health};
 use crate::metrics::recorder;
 
-/// The result of one check of `/readyz`.
-#[derive(Debug, Clone)]
-pub struct Check {
-    pub name: String,
-    pub problem: Option<String>,
-}
-
-/// What the admin port needs from the node.
-pub trait Probes: Send + Sync + 'static {
-    fn ready(&self) -> Vec<Check>;
-    /// Whether the node leads a partition.
-    fn leads(&self) -> bool;
-    /// Updates the gauges that are read only when `/metrics` is requested.
-    fn refresh(&self) -> BoxFuture<'_, ()>;
-}
-
-#[derive(Clone)]
-struct Admin {
-    probes: Arc<dyn Probes>,
-}
-
 /// Answers the requests on the admin port.
-pub(crate) fn router(probes: Arc<dyn Probes>) -> Router {
+pub(super) fn router(health: Arc<Health>) -> Router {
     Router::new()
         .route("/metrics", get(render))
         .route("/livez", get(|| async { "ok\n" }))
         .route("/readyz", get(ready))
         .fallback(unknown_path)
-        .with_state(Admin { probes })
+        .with_state(health)
 }
 
 /// People often look for the API or the console on this port. A gRPC client would read the text as a message.
@@ -53,23 +32,23 @@ async fn unknown_path(method: Method) -> (StatusCode, &'static str) {
     (StatusCode::NOT_FOUND, text)
 }
 
-async fn render(State(admin): State<Admin>) -> String {
-    admin.probes.refresh().await;
+async fn render(State(health): State<Arc<Health>>) -> String {
+    health.refresh().await;
     recorder::render()
 }
 
 /// Answers `/readyz`. With `?leader=true` only a leader is ready. `?verbose` also lists the checks that passed.
 async fn ready(
-    State(admin): State<Admin>,
+    State(health): State<Arc<Health>>,
     Query(parameters): Query<Vec<(String, String)>>,
 ) -> (StatusCode, String) {
     let has = |name: &str| {
         let mut parameters = parameters.iter();
         parameters.any(|(other, value)| other == name && value != "false")
     };
-    let mut checks = admin.probes.ready();
+    let mut checks = health.ready();
     if has("leader") {
-        let problem = (!admin.probes.leads()).then(|| "this node leads no partition".to_owned());
+        let problem = (!health.leads()).then(|| "this node leads no partition".to_owned());
         checks.push(Check {
             name: "leader".to_owned(),
             problem,

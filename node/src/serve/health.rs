@@ -2,7 +2,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures::{FutureExt, future::BoxFuture};
 use tokio::{runtime::Handle, sync::Mutex, time::timeout};
 
 use holdfast_proto::v1::Stage;
@@ -13,7 +12,6 @@ use crate::{
     api::{Api, cluster::members::Members, probe},
     metrics::gauges,
     partitions::Partition,
-    serve::admin_port::{Check, Probes},
 };
 
 /// A replica that lags behind the committed entries by more than this is not ready.
@@ -21,6 +19,13 @@ const LAG_MAX: u64 = 10_000;
 /// After this time, `/metrics` answers with the last values of the gauges that need rows.
 const REFRESH_WITHIN: Duration = Duration::from_secs(5);
 const UNREACHABLE_COUNTS_FOR: Duration = Duration::from_mins(1);
+
+/// The result of one check of `/readyz`.
+#[derive(Debug, Clone)]
+pub struct Check {
+    pub name: String,
+    pub problem: Option<String>,
+}
 
 pub struct Health {
     api: Arc<Api>,
@@ -59,10 +64,8 @@ impl Health {
             None => Some("no leader has called this node since it started".to_owned()),
         }
     }
-}
 
-impl Probes for Health {
-    fn ready(&self) -> Vec<Check> {
+    pub fn ready(&self) -> Vec<Check> {
         let check = |name: &str, problem| Check {
             name: name.to_owned(),
             problem,
@@ -90,7 +93,8 @@ impl Probes for Health {
         checks
     }
 
-    fn leads(&self) -> bool {
+    /// Whether the node leads a partition.
+    pub fn leads(&self) -> bool {
         self.api
             .partitions
             .all()
@@ -98,7 +102,8 @@ impl Probes for Health {
             .any(|partition| partition.is_led_here())
     }
 
-    fn refresh(&self) -> BoxFuture<'_, ()> {
+    /// Updates the gauges that are read only when `/metrics` is requested.
+    pub async fn refresh(&self) {
         slow_nodes::update_gauges(&self.api);
         let refreshing = async {
             let (api, turn) = (
@@ -112,7 +117,7 @@ impl Probes for Health {
                 })
                 .await
         };
-        timeout(REFRESH_WITHIN, refreshing).map(drop).boxed()
+        drop(timeout(REFRESH_WITHIN, refreshing).await);
     }
 }
 
