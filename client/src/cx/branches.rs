@@ -320,9 +320,7 @@ impl Wake for BranchWaker {
 impl WorkflowState {
     /// The cancellation of the run, unless a race hides it.
     pub(super) fn visible_cancel(&self) -> Option<Cancelled> {
-        let inner = &mut *self.inner.borrow_mut();
-        let cancel = inner.cancel.as_ref()?;
-        let is_visible = inner.horizon.shows(cancel.event, None);
-        is_visible.then(|| Cancelled(cancel.value.clone()))
+        let reason = self.inner.borrow_mut().events.visible_cancel();
+        reason.map(Cancelled)
     }
 }

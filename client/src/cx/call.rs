@@ -59,7 +59,7 @@ impl<I: Data, O: Data> Call<I, O> {
             .convert(|| digest::encode_argument(input))
             .unwrap_or_else(|cause| panic!("{}", state.explain_unrecordable(what, &cause)));
         // An older worker or node may have recorded this input although it loses something. A replay must accept it.
-        let is_recorded = state.inner.borrow().journal.intents.contains_key(&key);
+        let is_recorded = state.is_recorded(&key);
         let max = if is_recorded {
             LARGE_VALUE_BYTES_MAX
         } else {
@@ -141,7 +141,7 @@ impl<I: Data, O: Data> Call<I, O> {
     /// read.
     fn with_output_shape(self) -> Self {
         let Operation { state, key, .. } = &self.operation;
-        if state.inner.borrow().journal.intents.contains_key(key) {
+        if state.is_recorded(key) {
             return self; // the journal has the description
         }
         self.change(|step| step.output_shape = shape::text_of::<O>())

@@ -54,7 +54,7 @@ struct Function {
 pub(crate) fn workflow(registration: &v1::EntityRegistration, call: CallHandler) -> CallWorkflow {
     let handlers: Arc<[String]> = registration.handlers.as_slice().into();
     Arc::new(move |state, _| {
-        state.inner.borrow_mut().has_handlers = true;
+        state.use_handlers();
         let (call, handlers) = (Arc::clone(&call), Arc::clone(&handlers));
         Box::pin(
             Function {
@@ -70,7 +70,7 @@ pub(crate) fn workflow(registration: &v1::EntityRegistration, call: CallHandler)
 
 impl Function {
     async fn run(mut self) -> Result<Bytes, Fail> {
-        let drive = self.state.inner.borrow_mut().entity.take();
+        let drive = self.state.take_entity_drive();
         let drive = drive.expect("the driver has checked that the run is an entity");
         self.is_in_progress = self.state.inner.borrow().journal.is_replaying();
         let mut batch = self.state.convert(|| Batch::new(&drive));

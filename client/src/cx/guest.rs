@@ -112,7 +112,7 @@ pub(crate) fn workflow(host: &Arc<Host>, worker: u64, name: &str, version: u32) 
         Box::pin(async move {
             let input = state.convert(|| serde_json::from_slice(&input));
             let input: Raw = input.map_err(|cause| unreadable_input(&state, cause.to_string()))?;
-            let zone = state.inner.borrow().schedule_zone.clone();
+            let zone = state.inner.borrow().settings.schedule_zone.clone();
             let start = || Event::Start {
                 worker,
                 workflow: workflow.clone(),
@@ -328,7 +328,7 @@ impl Function {
             Action::UnreadableState { why } => {
                 return Some(End::Handler(HandlerEnd::UnreadableState(why)));
             }
-            Action::UnreadableInput { why } if state.inner.borrow().has_handlers => {
+            Action::UnreadableInput { why } if state.has_handlers() => {
                 return Some(End::Returned(Err(state.refuse_input(why))));
             }
             Action::UnreadableInput { why } => {
@@ -341,7 +341,9 @@ impl Function {
                 state: folded,
                 upgrade,
             } => {
-                state.inner.borrow_mut().upgrades = upgrade.unwrap_or(false);
+                if upgrade == Some(true) {
+                    state.upgrade_at_fold();
+                }
                 state.fold(&folded.0);
                 return Some(End::Folded);
             }
@@ -452,7 +454,7 @@ impl Function {
     fn note_misfit(&self, at: String) {
         let inner = &mut *self.state.inner.borrow_mut();
         let is_new = inner.journal.has_passed() && !inner.new_intents.is_empty();
-        if is_new || inner.divergence.is_some() {
+        if is_new || inner.findings.has_diverged() {
             let guest = inner.guest.get_or_insert_default();
             guest.first_misfit.get_or_insert(at);
         }

@@ -229,16 +229,13 @@ impl<I, O> MapCall<I, O> {
                 inputs: std::mem::take(&mut self.inputs),
             };
             let mut state = self.operation.state.inner.borrow_mut();
-            state.maps.insert(map, items);
+            state.operations.set_items(map, items);
         }
         let kind = ready!(self.operation.poll(waker));
         let mut state = self.operation.state.inner.borrow_mut();
         let first = map.saturating_add(1);
         let entries = first..first.saturating_add(self.items);
-        let items = entries.map(|entry| {
-            let item = state.outcomes.remove(&entry);
-            item.map(|item| item.value)
-        });
+        let items = entries.map(|entry| state.operations.take_outcome(entry));
         Poll::Ready((kind, items.collect()))
     }
 

@@ -1,5 +1,7 @@
 //! `MapItems`: the inputs of the items of a map, until the map has an outcome.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 
 /// The first item has the journal entry after that of the map.
@@ -9,10 +11,9 @@ pub(super) struct MapItems {
 }
 
 impl MapItems {
-    /// The step and the input of an item.
-    pub(super) fn find(&self, map: u32, item: u32) -> Option<(&str, &Bytes)> {
-        let position = item.checked_sub(map)?.checked_sub(1)?;
-        let input = self.inputs.get(usize::try_from(position).ok()?)?;
-        Some((&self.step, input))
+    pub(super) fn entries(&self, map: u32) -> Range<u32> {
+        let first = map.saturating_add(1);
+        let count = u32::try_from(self.inputs.len()).unwrap_or(u32::MAX);
+        first..first.saturating_add(count)
     }
 }

@@ -571,7 +571,7 @@ impl Cx {
     /// # Panics
     /// The state cannot be recorded.
     pub async fn fold_and_upgrade<T>(&self, state: impl Data) -> Result<T, Fail> {
-        self.0.inner.borrow_mut().upgrades = true;
+        self.0.upgrade_at_fold();
         self.fold(state).await
     }
 

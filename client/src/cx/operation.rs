@@ -9,8 +9,9 @@ use std::{
 use holdfast_proto::v1::{intent, outcome};
 
 use super::{
-    state::{Dropped, WorkflowState},
+    state::{WaitKind, WorkflowState},
     step_body::StepBody,
+    withdrawal::Dropped,
 };
 use crate::{
     codec,
@@ -41,8 +42,8 @@ pub(super) struct Operation {
     pub(super) entry: Option<u32>,
     /// The body of a step that can run on this worker.
     pub(super) step_body: Option<StepBody>,
-    /// Whether it waits for a signal or a request.
-    is_wait: bool,
+    /// Set when a wait or a receive starts.
+    wait: Option<WaitKind>,
     /// Whether the code has no timeout for this wait.
     waits_forever: bool,
     /// Whether the function has got the outcome.
@@ -69,7 +70,7 @@ impl Operation {
             kind: Some(kind),
             entry: None,
             step_body: None,
-            is_wait: false,
+            wait: None,
             waits_forever: false,
             is_over: false,
             race: None,
@@ -82,13 +83,11 @@ impl Operation {
             return entry;
         }
         let kind = self.kind.take().expect("an operation starts only once");
-        let timeout_ms = match &kind {
-            intent::Kind::Wait(wait) => Some(wait.timeout_ms),
-            intent::Kind::Receive(receive) => Some(receive.timeout_ms),
-            _ => None,
+        (self.wait, self.waits_forever) = match &kind {
+            intent::Kind::Wait(wait) => (Some(WaitKind::Signal), wait.timeout_ms == 0),
+            intent::Kind::Receive(receive) => (Some(WaitKind::Request), receive.timeout_ms == 0),
+            _ => (None, false),
         };
-        self.is_wait = timeout_ms.is_some();
-        self.waits_forever = timeout_ms == Some(0);
         let is_closure = matches!(&kind, intent::Kind::Step(step) if step.inline);
         let entry = self.state.entry_of(&self.key, self.digests, kind);
         self.entry = Some(entry);
@@ -97,14 +96,14 @@ impl Operation {
             if is_closure {
                 body.caller = tracing::Span::current();
             }
-            state.step_bodies.insert(entry, body);
+            state.operations.set_body(entry, body);
         }
         entry
     }
 
     pub(super) fn poll(&mut self, waker: &Waker) -> Poll<outcome::Kind> {
         let entry = self.entry();
-        self.race = self.state.inner.borrow().race;
+        self.race = self.state.inner.borrow().races.current();
         let outcome = self.state.take_outcome(entry, waker);
         self.is_over = outcome.is_some();
         outcome.map_or(Poll::Pending, Poll::Ready)
@@ -149,7 +148,8 @@ impl Operation {
             panic!("{what}: {}", self.state.hide_cause(what, why));
         }
         self.is_over = false;
-        self.state.add_unreadable(entry, &subject, why);
+        let kind = self.wait.expect("only waits get payloads");
+        self.state.add_unreadable(entry, kind, &subject, why);
     }
 
     /// Names what a wait or a receive waits for.
@@ -166,7 +166,7 @@ impl Drop for Operation {
         if let Some(entry) = self.entry {
             let dropped = Dropped {
                 entry,
-                is_wait: self.is_wait,
+                is_wait: self.wait.is_some(),
                 race: self.race,
             };
             self.state.forget(dropped, self.is_over);

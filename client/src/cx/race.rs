@@ -10,7 +10,7 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
-use super::state::{Inner, Race, WorkflowState};
+use super::{state::WorkflowState, withdrawal::Dropped};
 use crate::journal::OperationKey;
 
 pub(super) const NAME: &str = "cx.race";
@@ -47,18 +47,13 @@ pub(super) struct OpenRace {
 impl OpenRace {
     pub(super) fn begin(state: &WorkflowState) -> Self {
         let key = state.next_key(NAME);
-        let mut inner = state.inner.borrow_mut();
-        let (number, around) = (inner.races.len(), inner.race);
-        inner.races.push(Race {
-            is_over: false,
-            around,
-        });
+        let number = state.inner.borrow_mut().races.begin();
         Self { key, number }
     }
 
     /// Calls `poll` after each event, until it has decided the race or has seen all events.
     pub(super) fn poll<T>(&self, state: &WorkflowState, poll: impl FnMut() -> Poll<T>) -> Poll<T> {
-        let set_race = |race| std::mem::replace(&mut state.inner.borrow_mut().race, race);
+        let set_race = |race| std::mem::replace(&mut state.inner.borrow_mut().races.current, race);
         let around = set_race(Some(self.number));
         let polled = state.poll_in_order(poll);
         set_race(around);
@@ -66,7 +61,7 @@ impl OpenRace {
     }
 
     pub(super) fn end<T>(self, state: &WorkflowState, losers: Vec<Branch<'_, T>>) {
-        state.inner.borrow_mut().races[self.number].is_over = true;
+        state.inner.borrow_mut().races.all[self.number].is_over = true;
         state.withdraw_losers(self.key, losers);
     }
 }
@@ -83,7 +78,7 @@ fn poll_each<T>(branches: &mut [Branch<'_, T>], cx: &mut Context<'_>) -> Poll<(u
 impl WorkflowState {
     /// Polls operations until one is ready, or until they have seen all events.
     pub(super) fn poll_in_order<T>(&self, mut poll: impl FnMut() -> Poll<T>) -> Poll<T> {
-        let set_last = |last| self.inner.borrow_mut().horizon.move_to(last);
+        let set_last = |last| self.inner.borrow_mut().events.horizon.move_to(last);
         let outer = set_last(Some(0));
         let polled = loop {
             let polled = poll();
@@ -105,11 +100,11 @@ impl WorkflowState {
     /// last event that the race around this one can see. Returns `None` if there is no invisible event up to there.
     fn wake_for_next_event(&self, last: Option<u64>) -> Option<u64> {
         let mut inner = self.inner.borrow_mut();
-        let (event, entry) = inner.horizon.take_hidden(last)?;
+        let (event, entry) = inner.events.horizon.take_hidden(last)?;
         // Combinators such as `FuturesUnordered` poll only the futures that were woken.
         let wakers: Vec<Waker> = match entry {
-            Some(entry) => inner.awaited.get(&entry).cloned().into_iter().collect(),
-            None => inner.awaited.values().cloned().collect(),
+            Some(entry) => inner.operations.waker(entry).cloned().into_iter().collect(),
+            None => inner.operations.wakers().cloned().collect(),
         };
         drop(inner);
         for waker in wakers {
@@ -120,18 +115,50 @@ impl WorkflowState {
 
     /// Drops the branches of a race, and withdraws the operations that they awaited.
     pub(super) fn withdraw_losers<T>(&self, key: OperationKey, branches: Vec<Branch<'_, T>>) {
-        self.inner.borrow_mut().dropped = Some(Vec::new());
+        self.inner.borrow_mut().races.losers = Some(Vec::new());
         drop(branches);
-        let dropped = self.inner.borrow_mut().dropped.take().unwrap_or_default();
-        self.withdraw(key, &dropped);
+        let dropped = self.inner.borrow_mut().races.losers.take();
+        self.withdraw(key, &dropped.unwrap_or_default());
     }
 }
 
-impl Inner {
+/// The races that a function has begun, by their numbers.
+#[derive(Default)]
+pub(super) struct Races {
+    all: Vec<Race>,
+    current: Option<usize>,
+    losers: Option<Vec<Dropped>>,
+}
+
+struct Race {
+    is_over: bool,
+    /// The race that has this one in a branch.
+    around: Option<usize>,
+}
+
+impl Races {
+    fn begin(&mut self) -> usize {
+        self.all.push(Race {
+            is_over: false,
+            around: self.current,
+        });
+        self.all.len() - 1
+    }
+
+    /// The innermost race that is being polled.
+    pub(super) fn current(&self) -> Option<usize> {
+        self.current
+    }
+
+    /// While a race drops its branches, their operations are collected here.
+    pub(super) fn losers(&mut self) -> Option<&mut Vec<Dropped>> {
+        self.losers.as_mut()
+    }
+
     /// Whether this race or one around it is over. `None` is outside of races.
-    pub(super) fn is_race_over(&self, race: Option<usize>) -> bool {
-        let around = |race: &usize| self.races[*race].around;
+    pub(super) fn is_over(&self, race: Option<usize>) -> bool {
+        let around = |race: &usize| self.all[*race].around;
         let mut races = std::iter::successors(race, around);
-        races.any(|race| self.races[race].is_over)
+        races.any(|race| self.all[race].is_over)
     }
 }

@@ -196,7 +196,7 @@ impl OpenReceive {
             return Poll::Ready(outcome);
         };
         let mut inner = self.operation.state.inner.borrow_mut();
-        inner.divergence.get_or_insert_with(|| Divergence {
+        inner.findings.diverge(Divergence {
             key: self.operation.key.clone(),
             expected: format!("a receive that has got request {name}"),
             got: format!("one for {}", names.join(", ")),

@@ -23,14 +23,7 @@ impl Operation {
             return Some(Poll::Pending); // no operation returns a second outcome
         };
         let reason = refusal(kind)?;
-        if self
-            .state
-            .inner
-            .borrow()
-            .journal
-            .intents
-            .contains_key(&self.key)
-        {
+        if self.state.is_recorded(&self.key) {
             return None; // it has started with other options
         }
         self.kind = None;

@@ -187,7 +187,7 @@ impl<S, I: Data, O: Data> RequestCall<S, I, O> {
             XxHash3_64::oneshot(target.run_id.as_bytes()).into(),
             Digests::from(&input),
         ];
-        let in_handler = state.inner.borrow().has_handlers;
+        let in_handler = state.has_handlers();
         let step = v1::StepIntent {
             step: name[..name.floor_char_boundary(NAME_BYTES_MAX)].to_owned(),
             input: input.into_sorted_json(),
@@ -274,7 +274,7 @@ impl<S, I: Data, O: Data> RequestCall<S, I, O> {
             panic!("{why}");
         }
         let state = &operation.state;
-        let in_handler = state.inner.borrow().has_handlers;
+        let in_handler = state.has_handlers();
         match kind {
             intent::Kind::Step(step) if in_handler => {
                 state.with_handler("send", |handler| handler.sends.push(step));

@@ -3,10 +3,15 @@
 //! `Cx`, its operations and the driver share it on one thread.
 
 mod changed_past;
+mod events;
+mod findings;
 mod folded;
 mod handler;
 mod hidden_causes;
+mod keys;
 mod mistakes;
+mod new_intents;
+mod operations;
 mod outcomes;
 #[cfg(feature = "host")]
 mod prompts;
@@ -14,26 +19,22 @@ mod recorded_values;
 mod replies;
 mod steps;
 mod value_check;
+mod wait_reports;
 
 use std::{
     cell::{Cell, RefCell},
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeMap, VecDeque},
     sync::{Arc, OnceLock},
-    task::Waker,
     time::{SystemTime, UNIX_EPOCH},
 };
 
-use bytes::Bytes;
 use holdfast_proto::v1;
 
-use self::changed_past::PastRules;
 #[cfg(feature = "testing")]
 pub(crate) use self::hidden_causes::excerpts;
+pub(super) use self::operations::WaitKind;
 use super::{
-    horizon::Horizon,
-    map_items::MapItems,
-    payloads::{has_hidden_token, payload_bytes},
-    step_body::{FindStepBody, StepBody},
+    payloads::has_hidden_token, race::Races, step_body::FindStepBody, withdrawal::Cleanups,
 };
 use crate::{
     codec::Payloads,
@@ -41,12 +42,6 @@ use crate::{
     protocol,
     time::millis,
 };
-
-/// The number of operations that a function may start without waiting for any. A run can have 1,000 steps, timers and
-/// waits open at the same time; the rest is for values that it records and publishes.
-const UNSENT_MAX: usize = 100_000;
-/// The size of the payloads of those operations. 1,000 steps with the largest possible inputs need half of it.
-const UNSENT_BYTES_MAX: usize = 512 * 1024 * 1024;
 
 /// The clock of a test cluster, which moves as the test wants.
 pub(crate) type Clock = Arc<dyn Fn() -> SystemTime + Send + Sync>;
@@ -102,137 +97,40 @@ pub(crate) struct GuestState {
     pub(crate) has_had_effect: bool,
 }
 
-/// A race that the function has begun.
-pub(super) struct Race {
-    pub(super) is_over: bool,
-    /// The race that has this one in a branch.
-    pub(super) around: Option<usize>,
+/// What the node has said about the run in its last drive.
+#[derive(Default)]
+pub(super) struct RunSettings {
+    /// Whether the run withdraws what its function drops after a race.
+    pub(super) withdraws_dropped: bool,
+    /// The time zone that the schedule of the run has now. It may change, so a function records it before it uses it.
+    #[cfg(feature = "host")]
+    pub(super) schedule_zone: String,
+    past_rules: changed_past::PastRules,
 }
 
+/// All that changes while the function runs. A handler gets a new one for each request.
 #[derive(Default)]
-#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(crate) struct Inner {
     pub(crate) journal: Journal,
-    pub(crate) guest: Option<GuestState>,
-    /// Whether the code is that of an entity.
-    pub(crate) has_handlers: bool,
-    /// Its state and its requests, until its function has taken them.
-    pub(super) entity: Option<v1::EntityDrive>,
-    pub(crate) handler: Option<handler::HandlerState>,
-    /// What the function of an entity has ended with.
-    pub(crate) commit: Option<v1::CommitIntent>,
-    /// The number of the last operation with each name. The first one is 0.
-    occurrences: BTreeMap<String, u32>,
-    /// Operations that are not in the journal yet.
-    pub(crate) new_intents: Vec<v1::Intent>,
-    new_intents_bytes: usize,
-    /// Outcomes that the function has not read yet, by entry.
-    pub(super) outcomes: BTreeMap<u32, Arrived<v1::outcome::Kind>>,
-    /// The reason, if the run was cancelled.
-    pub(crate) cancel: Option<Arrived<String>>,
-    /// The number of events that the function has got.
-    last_event: u64,
-    /// The events that operations can see.
-    pub(super) horizon: Horizon,
-    /// The first entry that was requested after the cancellation.
-    first_entry_after_cancel: u32,
-    operations_after_cancel: u32,
-    /// The older entries that have got the outcome `Cancelled`.
-    cancelled: BTreeSet<u32>,
-    pub(crate) divergence: Option<Divergence>,
-    /// The entries that the function awaits. They are woken in this order.
-    pub(crate) awaited: BTreeMap<u32, Waker>,
-    /// The waker of the operation that was polled last and had an outcome.
-    last_ready: Option<Waker>,
-    /// Waits whose payload the function cannot read, with the reason.
-    unreadable: BTreeMap<u32, String>,
-    /// The last recorded output that the function could not read, with the reason. It went on with a failure.
-    unreadable_output: Option<String>,
-    /// The last error whose cause a codec hides from the cluster, with this cause.
-    hidden_cause: Option<String>,
-    pub(crate) step_bodies: BTreeMap<u32, StepBody>,
-    /// The inputs of maps that have no outcome, by entry.
-    pub(super) maps: BTreeMap<u32, MapItems>,
-    /// Steps and maps without an outcome. A withdrawn map stays here until all of its items have stopped.
-    pub(super) open_steps: BTreeSet<u32>,
-    /// Waits and receives whose signals or requests the function has not read.
-    pub(super) unread_waits: BTreeSet<u32>,
-    /// All receives that the function has started.
-    pub(super) receives: BTreeSet<u32>,
-    /// The ids of the attached child runs whose outcomes the function has not read, by entry.
-    pub(super) children: BTreeMap<u32, String>,
-    /// Operations that the function does not need any more. Their outcomes are ignored.
-    pub(crate) withdrawn: BTreeSet<u32>,
-    /// Collects the operations that a race drops.
-    pub(super) dropped: Option<Vec<Dropped>>,
-    /// The waits that the function has dropped without a race, and that are not closed yet.
-    pub(super) dropped_waits: BTreeSet<u32>,
-    /// The same for a replayed part of the journal. An earlier driver may have closed them.
-    pub(super) waits_dropped_in_replay: BTreeSet<u32>,
-    /// The races that the function has begun, and the number of the innermost one that is being polled.
-    pub(super) races: Vec<Race>,
-    pub(super) race: Option<usize>,
-    /// Whether the run withdraws what its function drops after a race.
-    pub(crate) withdraws_dropped: bool,
-    /// The time zone that the schedule of the run has now. It may change, so a function records it before it uses it.
-    pub(crate) schedule_zone: String,
-    /// The operations that the function has dropped after a race, and that are not withdrawn yet.
-    pub(super) dropped_after_race: BTreeSet<u32>,
+    pub(super) settings: RunSettings,
+    keys: keys::Keys,
+    pub(crate) new_intents: new_intents::NewIntents,
+    pub(super) operations: operations::Operations,
+    pub(crate) events: events::Events,
+    pub(super) races: Races,
+    pub(super) cleanups: Cleanups,
+    wait_reports: wait_reports::WaitReports,
+    kept_waits: mistakes::KeptWaits,
+    labels: recorded_values::Labels,
     /// Whether the run has certain changes of the code, by their names.
     pub(super) patches: BTreeMap<String, bool>,
-    /// The state with which the function begins again.
-    fold: Option<Bytes>,
-    /// Whether the run takes the current version with that fold.
-    pub(crate) upgrades: bool,
-    /// The fields of the folded state that no call has read. None: the function has not asked for the state.
-    unread_fields: Option<BTreeSet<String>>,
-    past_rules: PastRules,
-    /// The first reply or view that has another value than in the journal.
-    pub(crate) changed_value: Option<Divergence>,
+    fold: folded::Fold,
+    /// Set if the code is that of an entity.
+    entity: Option<handler::EntityState>,
+    pub(crate) guest: Option<GuestState>,
     #[cfg(feature = "host")]
     prompts: prompts::Prompts,
-    /// Whether a call of a model has got the recorded answer to another prompt than it has now.
-    pub(crate) has_changed_prompt: bool,
-    /// Warnings about the code, until an Advance takes them.
-    pub(crate) warnings: Vec<v1::Warning>,
-    /// The first mistake of the function for which a test fails.
-    pub(crate) mistake: Option<String>,
-    kept_waits: mistakes::KeptWaits,
-    /// The receives that the function has found in the journal, with their names in its code.
-    replayed_receives: Vec<v1::ReplayedReceive>,
-    /// The names of the attributes that the function has set.
-    attributes: BTreeSet<String>,
-    /// The views and attributes of which a value was left out. The log mentions each once.
-    left_out: BTreeSet<String>,
-    /// The name and the number of the operation that the function has started last.
-    last_operation: String,
-    last_occurrence: u32,
-}
-
-/// A part of an event, with the number of the event.
-pub(crate) struct Arrived<T> {
-    pub(crate) value: T,
-    pub(super) event: u64,
-}
-
-/// An operation that was started and has no outcome that the function has read.
-#[derive(Clone, Copy)]
-pub(super) struct Dropped {
-    pub(super) entry: u32,
-    pub(super) is_wait: bool,
-    /// The race in which the function has awaited it last.
-    pub(super) race: Option<usize>,
-}
-
-impl Dropped {
-    /// An operation that is no wait.
-    pub(super) fn operation(entry: u32) -> Self {
-        Self {
-            entry,
-            is_wait: false,
-            race: None,
-        }
-    }
+    pub(crate) findings: findings::Findings,
 }
 
 impl WorkflowState {
@@ -318,9 +216,7 @@ impl WorkflowState {
         self.inner.replace(Inner {
             journal,
             guest: Some(GuestState::default()),
-            withdraws_dropped: earlier.withdraws_dropped,
-            schedule_zone: earlier.schedule_zone,
-            past_rules: earlier.past_rules,
+            settings: earlier.settings,
             ..Inner::default()
         });
     }
@@ -358,22 +254,13 @@ impl WorkflowState {
         self.protocol.set(protocol);
     }
 
-    /// Creates the key of the next operation with this name. Call it when the operation is built, not when it is
-    /// polled.
-    pub(crate) fn next_key(&self, name: &str) -> OperationKey {
-        let mut inner = self.inner.borrow_mut();
-        let occurrence = if let Some(last) = inner.occurrences.get_mut(name) {
-            *last += 1;
-            *last
-        } else {
-            inner.occurrences.insert(name.to_owned(), 0);
-            0
+    pub(crate) fn set_settings(&self, drive: &v1::Drive) {
+        self.inner.borrow_mut().settings = RunSettings {
+            withdraws_dropped: drive.withdraws_dropped,
+            #[cfg(feature = "host")]
+            schedule_zone: drive.schedule_zone.clone(),
+            past_rules: changed_past::PastRules::new(drive, self.protocol()),
         };
-        OperationKey {
-            scope: inner.journal.scope(),
-            name: name.to_owned(),
-            occurrence,
-        }
     }
 
     /// Returns the journal entry of an operation. If the journal has none, the operation becomes a new intent.
@@ -391,13 +278,9 @@ impl WorkflowState {
             return entry;
         }
         let mut inner = self.inner.borrow_mut();
-        inner.new_intents_bytes += payload_bytes(&kind);
-        if inner.new_intents.len() >= UNSENT_MAX || inner.new_intents_bytes > UNSENT_BYTES_MAX {
-            let (count, bytes) = (inner.new_intents.len(), inner.new_intents_bytes);
+        if let Err(why) = inner.new_intents.check_room(&kind) {
             drop(inner);
-            panic!(
-                "the function has started {count} operations with {bytes} bytes without awaiting any; await one in each round of its loop"
-            );
+            panic!("{why}");
         }
         self.close_newly_dropped_waits(&mut inner);
         let entry = inner.journal.next_entry;
@@ -421,8 +304,7 @@ impl WorkflowState {
         kind: &v1::intent::Kind,
     ) -> Option<u32> {
         let mut inner = self.inner.borrow_mut();
-        inner.last_operation.clone_from(&key.name);
-        inner.last_occurrence = key.occurrence;
+        inner.keys.note_start(key);
         let may_hide_token = inner.journal.hides_tokens && has_hidden_token(kind);
         let recorded = inner.journal.match_intent(key)?;
         let entry = recorded.entry;
@@ -439,13 +321,10 @@ impl WorkflowState {
             inner.compare_shown(key, entry, &shown, kind);
         }
         if let v1::intent::Kind::Receive(receive) = kind {
-            let names = receive.names.clone();
-            inner
-                .replayed_receives
-                .push(v1::ReplayedReceive { entry, names });
+            inner.wait_reports.note_replayed(entry, receive);
         }
         inner.add_open(entry, kind);
-        if let Some(mut divergence) = divergence.filter(|_| inner.divergence.is_none()) {
+        if let Some(mut divergence) = divergence.filter(|_| !inner.findings.has_diverged()) {
             if has_other_input {
                 let is_other_call = inner.journal.has_other_call(key, digests);
                 drop(inner);
@@ -453,38 +332,14 @@ impl WorkflowState {
                 divergence.cause = Some(self.explain_other_input(is_other_call, inputs));
                 inner = self.inner.borrow_mut();
             }
-            inner.divergence = Some(divergence);
+            inner.findings.diverge(divergence);
         }
         Some(entry)
     }
 
-    /// The receives from the journal that still wait. The node may know them by the names of other code.
-    pub(crate) fn replayed_receives(&self) -> Vec<v1::ReplayedReceive> {
-        if self.protocol() < protocol::ENTITIES {
-            return Vec::new();
-        }
-        let inner = &mut *self.inner.borrow_mut();
-        let waits = &inner.unread_waits;
-        inner
-            .replayed_receives
-            .retain(|receive| waits.contains(&receive.entry));
-        inner.replayed_receives.clone()
-    }
-
-    /// Names the operation that the function has started last.
-    pub(crate) fn last_operation(&self) -> String {
-        let inner = self.inner.borrow();
-        if inner.last_operation.is_empty() {
-            return "its start".to_owned();
-        }
-        format!("{}#{}", inner.last_operation, inner.last_occurrence)
-    }
-
     /// Moves all new intents to the end of this queue.
     pub(crate) fn take_new_intents(&self, unsent: &mut VecDeque<v1::Intent>) {
-        let mut inner = self.inner.borrow_mut();
-        inner.new_intents_bytes = 0;
-        unsent.extend(inner.new_intents.drain(..));
+        unsent.extend(self.inner.borrow_mut().new_intents.drain());
     }
 
     /// The token that the journal has for a wait. None: the wait is not in the journal yet.
@@ -495,8 +350,8 @@ impl WorkflowState {
             .value
             .as_ref()
             .map(|token| String::from_utf8_lossy(token).into_owned());
-        if token.is_none() && inner.divergence.is_none() {
-            inner.divergence = Some(Divergence {
+        if token.is_none() {
+            inner.findings.diverge(Divergence {
                 key: key.clone(),
                 expected: "a wait without a token".to_owned(),
                 got: "one with a token".to_owned(),
@@ -515,14 +370,12 @@ impl WorkflowState {
         if inner.journal.has_passed() {
             return false;
         }
-        if inner.divergence.is_none() {
-            inner.divergence = Some(Divergence {
-                key: key.clone(),
-                expected: format!("a wait for {subject} that has timed out"),
-                got: "one without a timeout".to_owned(),
-                cause: None,
-            });
-        }
+        inner.findings.diverge(Divergence {
+            key: key.clone(),
+            expected: format!("a wait for {subject} that has timed out"),
+            got: "one without a timeout".to_owned(),
+            cause: None,
+        });
         true
     }
 }
@@ -530,25 +383,9 @@ impl WorkflowState {
 impl Inner {
     /// Notes an operation that the function has started.
     fn add_open(&mut self, entry: u32, kind: &v1::intent::Kind) {
-        use v1::intent::Kind;
         if self.guest.is_none() {
             self.kept_waits.begin(entry, kind);
         }
-        match kind {
-            Kind::Step(_) | Kind::Map(_) if !self.outcomes.contains_key(&entry) => {
-                self.open_steps.insert(entry);
-            }
-            Kind::Child(child) if !child.detached => {
-                self.children.insert(entry, child.run_id.clone());
-            }
-            Kind::Wait(_) => {
-                self.unread_waits.insert(entry);
-            }
-            Kind::Receive(_) => {
-                self.unread_waits.insert(entry);
-                self.receives.insert(entry);
-            }
-            _ => {}
-        }
+        self.operations.start(entry, kind);
     }
 }

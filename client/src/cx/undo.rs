@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     operation::{Op, Operation, read_end},
-    state::{Dropped, WorkflowState},
+    state::WorkflowState,
+    withdrawal::Dropped,
 };
 use crate::{error::Cancelled, journal::Digests};
 
@@ -32,10 +33,12 @@ pub(super) async fn undo_to(state: &Rc<WorkflowState>, mark: Mark) -> Result<(),
     operation.digests = u64::from(mark.0).into();
     let since_mark = mark.0..operation.entry();
     let wakers: Vec<Waker> = {
-        let mut inner = state.inner.borrow_mut();
-        let steps = inner.open_steps.iter().copied();
+        let operations = &mut state.inner.borrow_mut().operations;
+        let steps = operations.open_steps();
         let steps: Vec<u32> = steps.filter(|step| since_mark.contains(step)).collect();
-        let awaited = steps.into_iter().filter_map(|step| inner.withdraw(step));
+        let awaited = steps
+            .into_iter()
+            .filter_map(|step| operations.withdraw(step));
         awaited.collect()
     };
     for waker in wakers {
@@ -53,10 +56,8 @@ pub(super) async fn undo_to(state: &Rc<WorkflowState>, mark: Mark) -> Result<(),
 fn withdraw_children(state: &WorkflowState, mark: Mark) {
     let children: Vec<Dropped> = {
         let inner = state.inner.borrow();
-        let since_mark = inner.children.range(mark.0..);
-        since_mark
-            .map(|(entry, _)| Dropped::operation(*entry))
-            .collect()
+        let since_mark = inner.operations.unread_children_since(mark.0);
+        since_mark.map(Dropped::operation).collect()
     };
     if !children.is_empty() {
         state.withdraw(state.next_key("cx.withdraw"), &children);

@@ -54,7 +54,7 @@ impl<T: Data> Wait<T> {
     pub(super) fn new(state: Rc<WorkflowState>, signal: &str) -> Self {
         let key = state.next_key(signal);
         state.note_signal_shape(signal, || shape_of_payload::<T>().text());
-        let is_recorded = state.inner.borrow().journal.intents.contains_key(&key);
+        let is_recorded = state.is_recorded(&key);
         let shape = if is_recorded {
             String::new()
         } else {
@@ -385,7 +385,7 @@ mod tests {
             state.add_events(EventBatch { outcomes, cancel });
         };
         assert!(poll().is_pending());
-        let intent = state.inner.borrow().new_intents[0].kind.clone();
+        let intent = state.inner.borrow().new_intents.as_slice()[0].kind.clone();
         let Some(intent::Kind::Wait(intent)) = intent else {
             panic!("the intent is not a wait");
         };

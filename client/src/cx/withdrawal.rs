@@ -1,10 +1,10 @@
 //! Withdraws operations that the workflow function does not need any more, and closes waits that nothing would read.
 
-use std::task::Waker;
+use std::{collections::BTreeMap, task::Waker};
 
 use holdfast_proto::v1::{self, intent, outcome};
 
-use super::state::{Dropped, Inner, WorkflowState};
+use super::state::{Inner, WorkflowState};
 use crate::{
     journal::{CLOSED_BY_DROP, CLOSED_BY_FOLD, Digests, OperationKey},
     protocol,
@@ -12,6 +12,56 @@ use crate::{
 
 /// The number of operations in one withdrawal. The core accepts no more.
 const WITHDRAWN_MAX: usize = 1_000;
+
+/// An operation that was started and has no outcome that the function has read.
+#[derive(Clone, Copy)]
+pub(super) struct Dropped {
+    pub(super) entry: u32,
+    pub(super) is_wait: bool,
+    /// The race in which the function has awaited it last.
+    pub(super) race: Option<usize>,
+}
+
+impl Dropped {
+    /// An operation that is no wait.
+    pub(super) fn operation(entry: u32) -> Self {
+        Self {
+            entry,
+            is_wait: false,
+            race: None,
+        }
+    }
+}
+
+/// The operations that the function has dropped, and that are not closed or withdrawn in the journal yet.
+#[derive(Default)]
+pub(super) struct Cleanups(BTreeMap<u32, Cleanup>);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Cleanup {
+    /// The function has dropped a wait without a race.
+    CloseWait,
+    /// It has done so in a replayed part of the journal. An earlier driver may have closed the wait.
+    CloseReplayedWait,
+    /// It has dropped another operation after a race.
+    Withdraw,
+}
+
+impl Cleanups {
+    pub(super) fn contains(&self, entry: u32) -> bool {
+        self.0.contains_key(&entry)
+    }
+
+    fn add(&mut self, entry: u32, cleanup: Cleanup) {
+        self.0.insert(entry, cleanup);
+    }
+
+    /// Takes the entries that need this cleanup, in their order.
+    fn take(&mut self, cleanup: Cleanup) -> Vec<u32> {
+        let due = self.0.extract_if(.., |_, planned| *planned == cleanup);
+        due.map(|(entry, _)| entry).collect()
+    }
+}
 
 impl WorkflowState {
     /// Records that the function does not need some operations any more, and wakes what awaits them.
@@ -25,7 +75,9 @@ impl WorkflowState {
         }
         let mut inner = self.inner.borrow_mut();
         let entries = dropped.iter().map(|operation| operation.entry);
-        let wakers: Vec<Waker> = entries.filter_map(|entry| inner.withdraw(entry)).collect();
+        let wakers: Vec<Waker> = entries
+            .filter_map(|entry| inner.operations.withdraw(entry))
+            .collect();
         drop(inner);
         for waker in wakers {
             waker.wake();
@@ -36,10 +88,9 @@ impl WorkflowState {
     /// goes to the next wait.
     pub(crate) fn close_waits(&self) {
         let mut inner = self.inner.borrow_mut();
-        let unread = std::mem::take(&mut inner.unread_waits);
+        let mut waits = inner.operations.take_unread_waits();
         // An earlier driver may have closed some or all of them, and could not fold yet.
-        let waits = unread.difference(&inner.journal.closed);
-        let waits: Vec<u32> = waits.copied().collect();
+        waits.retain(|wait| !inner.journal.closed.contains(wait));
         inner.close_waits(CLOSED_BY_FOLD, &waits);
     }
 
@@ -47,12 +98,12 @@ impl WorkflowState {
     /// otherwise learn that it may have been handled.
     pub(crate) fn close_receives(&self) {
         let inner = &mut *self.inner.borrow_mut();
-        if inner.cancel.is_some() || inner.journal.has_passed() {
+        if inner.events.is_cancelled() || inner.journal.has_passed() {
             return; // the cluster accepts nothing more, or the original execution has not returned here
         }
-        let unread = inner.unread_waits.intersection(&inner.receives);
+        let unread = inner.operations.unread_receives();
         let open = unread.filter(|receive| !inner.journal.closed.contains(receive));
-        let receives: Vec<u32> = open.copied().collect();
+        let receives: Vec<u32> = open.collect();
         inner.close_waits(CLOSED_BY_DROP, &receives);
     }
 
@@ -64,13 +115,12 @@ impl WorkflowState {
         if inner.journal.is_replaying() {
             return;
         }
-        let replayed = std::mem::take(&mut inner.waits_dropped_in_replay);
-        for wait in replayed {
-            if inner.outcomes.contains_key(&wait) {
+        for wait in inner.cleanups.take(Cleanup::CloseReplayedWait) {
+            if inner.operations.outcome(wait).is_some() {
                 // It is closed, or an earlier release has left its signal there. The sender may have repeated that.
-                inner.withdraw(wait);
+                inner.operations.withdraw(wait);
             } else {
-                inner.dropped_waits.insert(wait);
+                inner.cleanups.add(wait, Cleanup::CloseWait);
             }
         }
         self.close_newly_dropped_waits(&mut inner);
@@ -83,17 +133,14 @@ impl WorkflowState {
     /// journal had operations after the drop, but not the entry that closes the wait, the next worker would assume that
     /// an earlier release has left the wait open, and would not return its signal.
     pub(super) fn close_newly_dropped_waits(&self, inner: &mut Inner) {
-        if inner.dropped_waits.is_empty() {
-            return;
-        }
-        let dropped = std::mem::take(&mut inner.dropped_waits);
-        if self.protocol() < protocol::COMPOSES_OPERATIONS || inner.cancel.is_some() {
+        let dropped = inner.cleanups.take(Cleanup::CloseWait);
+        if self.protocol() < protocol::COMPOSES_OPERATIONS || inner.events.is_cancelled() {
             return; // the cluster cannot store it yet, or accepts nothing more
         }
         let mut waits = Vec::new();
         for wait in dropped {
             let is_closed = inner.journal.closed.contains(&wait);
-            let outcome = inner.outcomes.get(&wait).map(|outcome| &outcome.value);
+            let outcome = inner.operations.outcome(wait).map(|outcome| &outcome.value);
             let may_have_signal = matches!(
                 outcome,
                 None | Some(outcome::Kind::Done(_) | outcome::Kind::Request(_))
@@ -101,7 +148,7 @@ impl WorkflowState {
             if !is_closed && may_have_signal {
                 waits.push(wait);
             }
-            inner.withdraw(wait);
+            inner.operations.withdraw(wait);
         }
         inner.close_waits(CLOSED_BY_DROP, &waits);
     }
@@ -109,13 +156,14 @@ impl WorkflowState {
     /// Withdraws what the function has dropped after a race. Call it after each poll.
     pub(crate) fn withdraw_dropped(&self) {
         let mut inner = self.inner.borrow_mut();
-        if inner.dropped_after_race.is_empty() || inner.journal.has_passed() {
+        if inner.journal.has_passed() {
             return;
         }
-        let dropped = std::mem::take(&mut inner.dropped_after_race);
+        let dropped = inner.cleanups.take(Cleanup::Withdraw);
         let mut new = Vec::new();
-        if inner.cancel.is_none() {
-            let unrecorded = dropped.difference(&inner.journal.closed);
+        if !inner.events.is_cancelled() {
+            let closed = &inner.journal.closed;
+            let unrecorded = dropped.iter().filter(|entry| !closed.contains(entry));
             new.extend(unrecorded.map(|entry| Dropped::operation(*entry)));
         }
         drop(inner);
@@ -126,7 +174,7 @@ impl WorkflowState {
             inner.add_closing(CLOSED_BY_DROP, withdrawal);
         }
         for entry in dropped {
-            inner.withdraw(entry);
+            inner.operations.withdraw(entry);
         }
     }
 
@@ -137,9 +185,9 @@ impl WorkflowState {
         let inner = self.inner.borrow();
         let children = operations
             .iter()
-            .filter_map(|operation| inner.children.get(&operation.entry));
+            .filter_map(|operation| inner.operations.unread_child(operation.entry));
         v1::WithdrawIntent {
-            child_runs: children.cloned().collect(),
+            child_runs: children.map(str::to_owned).collect(),
             operations: entries(operations),
             waits: entries(waits),
         }
@@ -147,6 +195,19 @@ impl WorkflowState {
 }
 
 impl Inner {
+    /// Decides what happens to an operation that the function has dropped before it has read the outcome.
+    pub(super) fn plan_cleanup(&mut self, dropped: Dropped) {
+        if let Some(losers) = self.races.losers() {
+            losers.push(dropped);
+        } else if dropped.is_wait && self.journal.has_passed() {
+            self.cleanups.add(dropped.entry, Cleanup::CloseReplayedWait);
+        } else if dropped.is_wait {
+            self.cleanups.add(dropped.entry, Cleanup::CloseWait);
+        } else if self.settings.withdraws_dropped && self.races.is_over(dropped.race) {
+            self.cleanups.add(dropped.entry, Cleanup::Withdraw);
+        }
+    }
+
     fn close_waits(&mut self, name: &str, waits: &[u32]) {
         for waits in waits.chunks(WITHDRAWN_MAX) {
             let closed = v1::WithdrawIntent {

@@ -262,10 +262,10 @@ impl Driver {
     /// The status of a run that its function has ended. None: the function has not returned, or the run was cancelled
     /// before.
     pub(crate) fn final_status(&self) -> Option<&'static str> {
-        let goes_on = self.is_folding() || self.state.inner.borrow().has_handlers;
+        let goes_on = self.is_folding() || self.state.has_handlers();
         let ending = self.ending.as_ref().filter(|_| !goes_on)?;
         let mut unseen = self.deliveries.iter();
-        let is_cancelled = self.state.inner.borrow().cancel.is_some()
+        let is_cancelled = self.state.inner.borrow().events.is_cancelled()
             || unseen.any(|(_, events)| events.cancel.is_some());
         (!is_cancelled).then_some(match ending {
             intent::Kind::Complete(_) => "completed",
@@ -284,14 +284,8 @@ impl Driver {
 
     /// Of the attempts and child runs that begin now.
     pub(crate) fn trace_origin(&self) -> TraceOrigin {
-        match &self.state.inner.borrow().handler {
-            Some(handler) => TraceOrigin {
-                parent: handler.caller_span,
-                is_in_handler: true,
-                ..self.span.origin
-            },
-            None => self.span.origin,
-        }
+        let of_run = self.span.origin;
+        self.state.origin_in_handler(of_run).unwrap_or(of_run)
     }
 
     pub(crate) fn has_recorded_results(&self) -> bool {
@@ -493,7 +487,7 @@ impl Driver {
                 self.function = None;
                 self.state.check_kept_waits();
                 self.state.close_receives();
-                let commit = self.state.inner.borrow_mut().commit.take();
+                let commit = self.state.take_commit();
                 self.ending = Some(commit.map_or_else(|| ending_of(result), intent::Kind::Commit));
             }
             Polled::IgnoresCancel => {
@@ -513,7 +507,7 @@ impl Driver {
     }
 
     fn take_divergence(&mut self) {
-        let divergence = self.state.inner.borrow_mut().divergence.take();
+        let divergence = self.state.inner.borrow_mut().findings.take_divergence();
         if let Some(divergence) = divergence {
             self.diverge(divergence);
         }

@@ -169,7 +169,7 @@ impl Replayer {
                     .problem
                     .map(|problem| failed(state.run.clone(), &problem.code, problem.message));
             }
-            if misfit.is_none() && state.inner.borrow().has_changed_prompt {
+            if misfit.is_none() && state.inner.borrow().findings.has_changed_prompt {
                 changed_prompts.push(state.run.clone());
             }
             return misfit;

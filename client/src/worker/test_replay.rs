@@ -79,7 +79,7 @@ impl Registry {
             let found = Replayed {
                 misfit,
                 returned: returned.take(),
-                mistake: inner.mistake.clone(),
+                mistake: inner.findings.mistake(),
                 is_in_guest: inner.guest.is_some(),
             };
             drop(result.send(found)); // the test may have given up

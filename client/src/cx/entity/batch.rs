@@ -68,7 +68,7 @@ impl Ended {
         reply: Bytes,
         new: Bytes,
     ) -> Self {
-        let handler = state.inner.borrow_mut().handler.take().unwrap_or_default();
+        let handler = state.take_handler().unwrap_or_default();
         if let Err(refusal) = state.convert(|| check_sizes(state, &reply, &new, &handler.sends)) {
             return Self::refused(request, refusal);
         }
@@ -166,11 +166,8 @@ impl Batch {
     pub(super) fn has_room_for(&self, state: &WorkflowState, ended: &Ended) -> bool {
         let inner = state.inner.borrow();
         let (mut count, mut bytes) = (self.labels.len(), self.bytes + ended.request.encoded_len());
-        for intent in inner
-            .new_intents
-            .iter()
-            .filter(|intent| is_kept(ended, intent))
-        {
+        let intents = inner.new_intents.as_slice();
+        for intent in intents.iter().filter(|intent| is_kept(ended, intent)) {
             if !matches!(
                 intent.kind,
                 Some(Kind::Publish(_) | Kind::Emit(_) | Kind::SetAttribute(_) | Kind::Record(_))
@@ -184,8 +181,8 @@ impl Batch {
     }
 
     pub(super) fn add(&mut self, state: &WorkflowState, ended: Ended) {
-        let intents = std::mem::take(&mut state.inner.borrow_mut().new_intents);
-        for intent in intents.into_iter().filter(|intent| is_kept(&ended, intent)) {
+        let intents = &mut state.inner.borrow_mut().new_intents;
+        for intent in intents.drain().filter(|intent| is_kept(&ended, intent)) {
             self.bytes += intent.encoded_len();
             self.labels.push(intent);
         }
@@ -229,7 +226,7 @@ impl Batch {
             Some(State::Whole(new)) => state.convert(|| self.smallest_change(new)),
             other => other,
         };
-        state.inner.borrow_mut().commit = Some(v1::CommitIntent {
+        state.set_commit(v1::CommitIntent {
             requests: self.requests,
             state: change,
             layout: state.layout.take(),

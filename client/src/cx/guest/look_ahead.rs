@@ -93,7 +93,7 @@ impl LookAhead {
         let inner = state.inner.borrow();
         let is_ahead = |one: &Upcoming| {
             let has_arrived = one.later_batches >= inner.journal.events.len();
-            !has_arrived || inner.outcomes.contains_key(&one.entry)
+            !has_arrived || inner.operations.outcome(one.entry).is_some()
         };
         while self.upcoming.pop_front_if(|one| !is_ahead(one)).is_some() {}
         let mut bytes = 0;

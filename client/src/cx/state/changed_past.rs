@@ -5,7 +5,7 @@
 use holdfast_proto::v1;
 use serde_json::Value;
 
-use super::{Inner, WorkflowState};
+use super::Inner;
 use crate::{
     journal::{self, Divergence, OperationKey, Shown},
     protocol,
@@ -25,14 +25,14 @@ pub(super) struct PastRules {
     only_warns: bool,
 }
 
-impl WorkflowState {
-    pub(crate) fn set_past_rules(&self, drive: &v1::Drive) {
-        self.inner.borrow_mut().past_rules = PastRules {
+impl PastRules {
+    pub(super) fn new(drive: &v1::Drive, protocol: u32) -> Self {
+        Self {
             guards_state: drive.guards_state,
             compares_values: drive.compares_values,
             outcomes_accepted_below: drive.outcomes_accepted_below,
-            only_warns: drive.fence != 0 && self.protocol() < protocol::ENTITIES,
-        };
+            only_warns: drive.fence != 0 && protocol < protocol::ENTITIES,
+        }
     }
 }
 
@@ -46,7 +46,7 @@ impl Inner {
         recorded: &Shown,
         kind: &v1::intent::Kind,
     ) {
-        let (Some(requested), rules) = (Shown::of(kind), self.past_rules) else {
+        let (Some(requested), rules) = (Shown::of(kind), self.settings.past_rules) else {
             return;
         };
         let operation =
@@ -63,23 +63,24 @@ impl Inner {
         };
         let is_refusal = |shown: &Shown| matches!(shown, Shown::Refusal(_));
         if is_refusal(recorded) == is_refusal(&requested) {
-            if rules.compares_values
-                && self.changed_value.is_none()
-                && differs(recorded, &requested)
-            {
-                let got = format!("{} with a different value", operation());
-                self.changed_value = Some(difference(got, VALUE_ADVICE));
-            }
+            self.findings.find_changed_value(|| {
+                let has_changed = rules.compares_values && differs(recorded, &requested);
+                has_changed.then(|| {
+                    let got = format!("{} with a different value", operation());
+                    difference(got, VALUE_ADVICE)
+                })
+            });
         } else if rules.only_warns {
-            self.warnings.push(v1::Warning {
+            self.findings.warn(v1::Warning {
                 left_out: "outcome of an old request".to_owned(),
                 reason: format!(
                     "the journal has {}, which the code now decides differently",
                     describe(recorded)
                 ),
             });
-        } else if entry >= rules.outcomes_accepted_below && self.divergence.is_none() {
-            self.divergence = Some(difference(describe(&requested), OUTCOME_ADVICE));
+        } else if entry >= rules.outcomes_accepted_below {
+            self.findings
+                .diverge(difference(describe(&requested), OUTCOME_ADVICE));
         }
     }
 }

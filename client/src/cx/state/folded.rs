@@ -1,12 +1,14 @@
-//! Reads the state of the last fold, and reports stored fields that the code does not read.
+//! Keeps the state for the next fold, reads that of the last one, and reports stored fields that the code does not read.
 
 use std::collections::BTreeSet;
 
+use bytes::Bytes;
 use holdfast_proto::v1;
-use serde::de::DeserializeOwned;
+use serde::{Serialize, de::DeserializeOwned};
 
 use super::WorkflowState;
 use crate::{
+    digest,
     journal::{Divergence, OperationKey},
     notice, unread_fields,
 };
@@ -16,7 +18,46 @@ const NAMED_MAX: usize = 8;
 const ADVICE: &str =
     "read it under its old name, or drop it with `holdfast deploy move --accept fields`";
 
+#[derive(Default)]
+pub(super) struct Fold {
+    /// The state with which the function begins again.
+    next_state: Option<Bytes>,
+    /// Whether the run takes the current version with that fold.
+    upgrades: bool,
+    /// The fields of the folded state that no call has read, once the function has asked for the state.
+    unread_fields: Option<BTreeSet<String>>,
+}
+
 impl WorkflowState {
+    /// Lets the function begin again with this state, once it waits.
+    ///
+    /// # Panics
+    /// The state cannot be recorded.
+    pub(crate) fn fold<S: Serialize>(&self, state: &S) {
+        self.verify_no_handler("fold");
+        let what = format_args!("the state of a fold");
+        let encoded = self
+            .convert(|| digest::encode_argument(state))
+            .unwrap_or_else(|cause| panic!("{}", self.explain_unrecordable(what, &cause)));
+        let max = digest::LARGE_VALUE_BYTES_MAX;
+        if let Err(why) = self.check_recordable(what, &encoded, max) {
+            panic!("{why}");
+        }
+        self.inner.borrow_mut().fold.next_state = Some(encoded.json);
+    }
+
+    pub(crate) fn take_fold(&self) -> Option<Bytes> {
+        self.inner.borrow_mut().fold.next_state.take()
+    }
+
+    pub(in crate::cx) fn upgrade_at_fold(&self) {
+        self.inner.borrow_mut().fold.upgrades = true;
+    }
+
+    pub(crate) fn upgrades_at_fold(&self) -> bool {
+        self.inner.borrow().fold.upgrades
+    }
+
     /// The state of the last fold.
     ///
     /// # Panics
@@ -41,7 +82,7 @@ impl WorkflowState {
 
     /// A function may read its state with several types. A field counts as read if one of them has it.
     pub(crate) fn note_unread_fields(&self, fields: BTreeSet<String>) {
-        match &mut self.inner.borrow_mut().unread_fields {
+        match &mut self.inner.borrow_mut().fold.unread_fields {
             Some(unread) => unread.retain(|field| fields.contains(field)),
             first @ None => *first = Some(fields),
         }
@@ -49,8 +90,8 @@ impl WorkflowState {
 
     /// Turns unread fields into a divergence if the node guards the state, and otherwise into a warning.
     pub(crate) fn report_unread_fields(&self) {
-        let mut inner = self.inner.borrow_mut();
-        let unread = inner.unread_fields.as_mut().map(std::mem::take);
+        let inner = &mut *self.inner.borrow_mut();
+        let unread = inner.fold.unread_fields.as_mut().map(std::mem::take);
         let Some(unread) = unread.filter(|unread| !unread.is_empty()) else {
             return;
         };
@@ -62,9 +103,8 @@ impl WorkflowState {
                 "run {run} does not read these fields of its folded state: {names}"
             ));
         });
-        if inner.past_rules.guards_state {
-            // Any other difference probably follows from this one.
-            inner.divergence = Some(Divergence {
+        if inner.settings.past_rules.guards_state {
+            inner.findings.replace_divergence(Divergence {
                 key: OperationKey {
                     scope: inner.journal.scope(),
                     name: "cx.folded".to_owned(),
@@ -75,7 +115,7 @@ impl WorkflowState {
                 cause: Some(ADVICE.to_owned()),
             });
         } else {
-            inner.warnings.push(v1::Warning {
+            inner.findings.warn(v1::Warning {
                 left_out: format!("folded field {names}"),
                 reason: "the code does not read it, so the next fold drops it".to_owned(),
             });

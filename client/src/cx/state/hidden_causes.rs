@@ -46,13 +46,13 @@ impl WorkflowState {
     pub(crate) fn hide_cause(&self, what: fmt::Arguments<'_>, cause: String) -> String {
         self.payloads.hide_cause(cause, |cause| {
             let error = format!("{what}: {cause}");
-            self.inner.borrow_mut().hidden_cause = Some(error);
+            self.inner.borrow_mut().findings.hidden_cause = Some(error);
         })
     }
 
     /// Writes the last hidden cause to the log, because the function cannot continue.
     pub(crate) fn announce_hidden_cause(&self) {
-        let hidden = self.inner.borrow_mut().hidden_cause.take();
+        let hidden = self.inner.borrow_mut().findings.hidden_cause.take();
         if let Some(error) = hidden {
             let run = &self.run;
             notice::warning(&format!("run {run}: {error}"));

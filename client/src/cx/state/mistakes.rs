@@ -45,6 +45,10 @@ impl KeptWaits {
             .extend(subject.map(|subject| (entry, subject)));
     }
 
+    pub(super) fn note_drop(&mut self, entry: u32) {
+        self.subjects.remove(&entry);
+    }
+
     pub(super) fn note_poll(&mut self, entry: u32) {
         self.unpolled.remove(&entry);
     }
@@ -68,11 +72,11 @@ impl WorkflowState {
         }
         let run = &self.run;
         notice::rule_broken(run, &format!("run {run}: {left_out}: {reason}"));
-        inner.warnings.push(v1::Warning { left_out, reason });
+        inner.findings.warn(v1::Warning { left_out, reason });
     }
 
     pub(crate) fn fail_tests(&self, why: String) {
-        self.inner.borrow_mut().mistake.get_or_insert(why);
+        self.inner.borrow_mut().findings.note_mistake(why);
     }
 
     /// Warns if the function waits for something that an earlier wait holds. Call it when the function waits.
@@ -83,9 +87,7 @@ impl WorkflowState {
             let kept = &mut inner.kept_waits;
             // One that is dropped gives back what it has got.
             kept.unpolled.retain(|wait, _| {
-                inner.unread_waits.contains(wait)
-                    && !inner.dropped_waits.contains(wait)
-                    && !inner.waits_dropped_in_replay.contains(wait)
+                inner.operations.is_unread_wait(*wait) && !inner.cleanups.contains(*wait)
             });
             for wait in std::mem::take(&mut kept.overtaken) {
                 if let Some(subject) = kept.unpolled.get(&wait)

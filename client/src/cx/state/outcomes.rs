@@ -5,16 +5,14 @@ use std::{fmt, task::Waker};
 use holdfast_proto::v1;
 use serde::de::DeserializeOwned;
 
-use super::{Arrived, Dropped, Inner, WorkflowState};
+use super::{Inner, WorkflowState};
 use crate::{
-    codec, error,
+    codec,
+    cx::withdrawal::Dropped,
+    error,
     journal::{self, EventBatch},
-    marks, notice,
+    marks,
 };
-
-/// The number of operations that the function of a cancelled run may start, or await again, before it is dropped. They
-/// allow it to clean up.
-const AFTER_CANCEL_MAX: u32 = 100;
 
 impl WorkflowState {
     /// Takes the outcome of an entry. If there is none yet, `waker` is woken when it arrives.
@@ -23,12 +21,10 @@ impl WorkflowState {
         let outcome = inner.visible_outcome(entry);
         inner.kept_waits.note_poll(entry);
         if outcome.is_some() {
-            inner.awaited.remove(&entry);
-            inner.children.remove(&entry);
-            inner.unread_waits.remove(&entry);
-            inner.last_ready = Some(waker.clone());
+            inner.operations.note_read(entry);
+            inner.wait_reports.note_ready(waker);
         } else {
-            inner.awaited.insert(entry, waker.clone());
+            inner.operations.set_waker(entry, waker.clone());
             inner.kept_waits.note_waiting(entry);
         }
         outcome
@@ -62,7 +58,7 @@ impl WorkflowState {
             );
             let mut unreadable = format!("{of}: {why}");
             error::cut(&mut unreadable);
-            self.inner.borrow_mut().unreadable_output = Some(unreadable);
+            self.inner.borrow_mut().findings.unreadable_output = Some(unreadable);
             why
         })
     }
@@ -73,7 +69,7 @@ impl WorkflowState {
         let inner = self.inner.borrow();
         let guest = inner.guest.as_ref();
         let place = guest.and_then(|guest| guest.first_misfit.as_ref());
-        match place.or(inner.unreadable_output.as_ref()) {
+        match place.or(inner.findings.unreadable_output.as_ref()) {
             Some(detail) => format!("{request} ({detail})"),
             None => request,
         }
@@ -85,25 +81,12 @@ impl WorkflowState {
         // Combinators such as `FuturesUnordered` poll only the futures that were woken.
         let mut wakers = Vec::new();
         for outcome in events.outcomes {
-            let entry = outcome.entry;
-            let is_needed = !inner.is_withdrawn(entry);
-            inner.maps.remove(&entry);
-            inner.open_steps.remove(&entry);
-            if let Some(value) = outcome.kind.filter(|_| is_needed) {
-                if inner.awaited.contains_key(&entry) {
-                    inner.kept_waits.note_outcome(entry, &value);
-                }
-                wakers.extend(inner.awaited.remove(&entry));
-                inner.step_bodies.remove(&entry);
-                inner.unreadable.remove(&entry);
-                let outcome = inner.arrived(value);
-                inner.outcomes.insert(entry, outcome);
-            }
+            wakers.extend(inner.add_outcome(outcome));
         }
-        if let Some(reason) = events.cancel.filter(|_| inner.cancel.is_none()) {
-            inner.cancel = Some(inner.arrived(reason));
-            inner.first_entry_after_cancel = inner.journal.next_entry;
-            wakers.extend(std::mem::take(&mut inner.awaited).into_values());
+        if let Some(reason) = events.cancel.filter(|_| !inner.events.is_cancelled()) {
+            let next_entry = inner.journal.next_entry;
+            inner.events.cancel(reason, next_entry);
+            wakers.extend(inner.operations.take_wakers());
         }
         drop(inner);
         for waker in wakers {
@@ -115,49 +98,17 @@ impl WorkflowState {
     pub(in crate::cx) fn forget(&self, dropped: Dropped, is_over: bool) {
         // If the function panics in the middle of an operation, the state is still borrowed.
         if let Ok(mut inner) = self.inner.try_borrow_mut() {
-            inner.awaited.remove(&dropped.entry);
-            inner.unreadable.remove(&dropped.entry);
-            if is_over {
-                return;
-            }
-            if let Some(all) = &mut inner.dropped {
-                all.push(dropped);
-            } else if dropped.is_wait && inner.journal.has_passed() {
-                inner.waits_dropped_in_replay.insert(dropped.entry);
-            } else if dropped.is_wait {
-                inner.dropped_waits.insert(dropped.entry);
-            } else if inner.withdraws_dropped && inner.is_race_over(dropped.race) {
-                inner.dropped_after_race.insert(dropped.entry);
+            inner.operations.take_waker(dropped.entry);
+            inner.wait_reports.forget_unreadable(dropped.entry);
+            inner.kept_waits.note_drop(dropped.entry);
+            if !is_over {
+                inner.plan_cleanup(dropped);
             }
         }
     }
 
-    /// Notes that the function cannot read the payload that a wait has just received. The wait continues, and the node
-    /// is informed.
-    pub(crate) fn add_unreadable(&self, entry: u32, subject: &str, mut why: String) {
-        error::cut(&mut why); // it may quote the whole payload
-        // A replay finds again what the original execution has announced.
-        if !self.inner.borrow().journal.is_replaying() {
-            let run = &self.run;
-            notice::warning(&format!(
-                "run {run} ignores {subject}, because its function cannot read it: {why}"
-            ));
-        }
-        let why = self.payloads.hide_cause(why, drop); // the log has it already
-        let mut inner = self.inner.borrow_mut();
-        inner.unreadable.insert(entry, why);
-        inner.unread_waits.insert(entry);
-        if let Some(waker) = inner.last_ready.take() {
-            inner.awaited.insert(entry, waker);
-        }
-    }
-
-    pub(crate) fn take_unreadable(&self) -> Vec<v1::Unreadable> {
-        let unreadable = std::mem::take(&mut self.inner.borrow_mut().unreadable);
-        unreadable
-            .into_iter()
-            .map(|(entry, why)| v1::Unreadable { entry, why })
-            .collect()
+    pub(crate) fn awaits_operation(&self) -> bool {
+        self.inner.borrow().operations.is_any_awaited()
     }
 
     /// The steps and child runs among these intents that do not begin, because the function has requested them after its
@@ -165,9 +116,7 @@ impl WorkflowState {
     pub(crate) fn lost_to_cancel(&self, intents: &[v1::Intent]) -> Vec<String> {
         use v1::intent::Kind;
         let inner = self.inner.borrow();
-        let is_late = |intent: &&v1::Intent| {
-            inner.cancel.is_some() && intent.entry >= inner.first_entry_after_cancel
-        };
+        let is_late = |intent: &&v1::Intent| inner.events.is_after_cancel(intent.entry);
         let late = intents.iter().filter(is_late);
         let late = late.filter_map(|intent| match intent.kind.as_ref()? {
             kind @ (Kind::Step(_) | Kind::Map(_) | Kind::Child(_)) => Some(format!(
@@ -183,62 +132,38 @@ impl WorkflowState {
     /// Whether the run was cancelled, and its function continues to start operations. Those do not get an outcome any
     /// more.
     pub(crate) fn ignores_cancel(&self) -> bool {
-        self.inner.borrow().operations_after_cancel > AFTER_CANCEL_MAX
+        self.inner.borrow().events.is_cancel_ignored()
     }
 }
 
 impl Inner {
-    fn arrived<T>(&mut self, value: T) -> Arrived<T> {
-        self.last_event += 1;
-        let event = self.last_event;
-        Arrived { value, event }
+    /// Returns the waker of what awaits the outcome.
+    fn add_outcome(&mut self, outcome: v1::Outcome) -> Option<Waker> {
+        let entry = outcome.entry;
+        let operation = self.operations.operation_of(entry);
+        let is_needed = !self.operations.is_withdrawn(operation);
+        let Some(value) = outcome.kind.filter(|_| is_needed) else {
+            self.operations.end_unseen(entry);
+            return None;
+        };
+        if self.operations.waker(entry).is_some() {
+            self.kept_waits.note_outcome(entry, &value);
+        }
+        self.wait_reports.forget_unreadable(entry);
+        self.operations.end(entry, self.events.add(value))
     }
 
     /// Takes the outcome of an entry, unless a race hides it.
     fn visible_outcome(&mut self, entry: u32) -> Option<v1::outcome::Kind> {
-        if self.withdrawn.contains(&entry) {
+        if self.operations.is_withdrawn(entry) {
             return Some(undone());
         }
-        if let Some(outcome) = self.outcomes.get(&entry)
-            && self.horizon.shows(outcome.event, Some(entry))
+        if let Some(outcome) = self.operations.outcome(entry)
+            && self.events.horizon.shows(outcome.event, Some(entry))
         {
-            return self.outcomes.remove(&entry).map(|outcome| outcome.value);
+            return self.operations.take_outcome(entry);
         }
-        let cancelled = self.cancel.as_ref()?.event;
-        if !self.horizon.shows(cancelled, None) {
-            return None;
-        }
-        self.cancelled_outcome(entry)
-    }
-
-    /// The outcome of every operation of a cancelled run. None: the run was not cancelled, or its function has started
-    /// or repeated too many operations since.
-    fn cancelled_outcome(&mut self, entry: u32) -> Option<v1::outcome::Kind> {
-        let message = self.cancel.as_ref()?.value.clone();
-        if entry >= self.first_entry_after_cancel || !self.cancelled.insert(entry) {
-            self.operations_after_cancel += 1;
-            if self.operations_after_cancel > AFTER_CANCEL_MAX {
-                return None;
-            }
-        }
-        let code = "CANCELLED".to_owned();
-        Some(v1::outcome::Kind::Cancelled(v1::Failure { code, message }))
-    }
-
-    /// Notes that the function does not need an operation any more. Returns the waker of what awaits it.
-    pub(in crate::cx) fn withdraw(&mut self, entry: u32) -> Option<Waker> {
-        self.withdrawn.insert(entry);
-        self.outcomes.remove(&entry);
-        self.step_bodies.remove(&entry);
-        self.children.remove(&entry);
-        self.unread_waits.remove(&entry);
-        if let Some(items) = self.maps.get(&entry) {
-            self.outcomes
-                .retain(|item, _| items.find(entry, *item).is_none());
-        } else {
-            self.open_steps.remove(&entry);
-        }
-        self.awaited.remove(&entry)
+        self.events.cancelled_outcome(entry)
     }
 }
 

@@ -51,11 +51,11 @@ impl WorkflowState {
                 mixed_up.get_or_insert_with(|| key.clone());
             }
             prompts.replaced.insert(answered, key.clone());
-            inner.has_changed_prompt = true;
+            inner.findings.has_changed_prompt = true;
         }
-        if let Some(key) = mixed_up.filter(|_| inner.divergence.is_none()) {
+        if let Some(key) = mixed_up {
             let step = journal::describe_operation("step", &key.name, key.occurrence);
-            inner.divergence = Some(Divergence {
+            inner.findings.diverge(Divergence {
                 key,
                 got: format!("{step} with the prompt of another call"),
                 expected: step,
@@ -70,7 +70,7 @@ impl Inner {
     fn recorded_output(&self, key: &OperationKey) -> Option<&[u8]> {
         let entry = self.journal.intents.get(key)?.entry;
         let mut upcoming = self.journal.events.iter().flat_map(|batch| &batch.outcomes);
-        let outcome = match self.outcomes.get(&entry) {
+        let outcome = match self.operations.outcome(entry) {
             Some(arrived) => &arrived.value,
             None => upcoming.find(|one| one.entry == entry)?.kind.as_ref()?,
         };

@@ -1,4 +1,6 @@
-//! Values that a workflow function records: times, random numbers, views, batches, attributes, and the state of a fold.
+//! Values that a workflow function records: times, random numbers, views, batches and attributes.
+
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use holdfast_proto::v1;
@@ -12,6 +14,14 @@ use crate::{
     journal::{self, Digests, OperationKey},
     names, notice, protocol,
 };
+
+#[derive(Default)]
+pub(super) struct Labels {
+    /// The names of the attributes that the function has set.
+    attributes: BTreeSet<String>,
+    /// The views and attributes of which a value was left out. The log mentions each once.
+    left_out: BTreeSet<String>,
+}
 
 impl WorkflowState {
     /// Records a value that the function created, such as the time, so that every replay gets the same one.
@@ -49,7 +59,7 @@ impl WorkflowState {
         let (inner, name) = (self.inner.borrow(), format!("cx.{name}"));
         let key = OperationKey {
             scope: inner.journal.scope(),
-            occurrence: inner.occurrences.get(&name).map_or(0, |last| last + 1),
+            occurrence: inner.keys.next_occurrence(&name),
             name,
         };
         inner.journal.intents.contains_key(&key)
@@ -109,7 +119,7 @@ impl WorkflowState {
     fn announce_left_out(&self, key: &OperationKey, cause: &str) {
         let inner = self.inner.borrow();
         // A replay finds again what the original execution has announced.
-        if !inner.journal.is_replaying() && !inner.left_out.contains(&key.name) {
+        if !inner.journal.is_replaying() && !inner.labels.left_out.contains(&key.name) {
             let (run, label) = (&self.run, &key.name);
             notice::warning(&format!("run {run} leaves out {label}: {cause}"));
         }
@@ -135,11 +145,11 @@ impl WorkflowState {
                 names::NAME_RULE
             ));
         }
-        let mut inner = self.inner.borrow_mut();
-        if inner.attributes.len() >= ATTRIBUTES_MAX && !inner.attributes.contains(name) {
+        let attributes = &mut self.inner.borrow_mut().labels.attributes;
+        if attributes.len() >= ATTRIBUTES_MAX && !attributes.contains(name) {
             return Err(attribute::too_many());
         }
-        inner.attributes.insert(name.to_owned());
+        attributes.insert(name.to_owned());
         Ok(())
     }
 
@@ -148,32 +158,16 @@ impl WorkflowState {
     /// `journal::warning_of`.
     pub(in crate::cx) fn leave_out(&self, key: &OperationKey, reason: &str) {
         let (run, label) = (&self.run, &key.name);
-        let is_new = self.inner.borrow_mut().left_out.insert(label.clone());
+        let is_new = self
+            .inner
+            .borrow_mut()
+            .labels
+            .left_out
+            .insert(label.clone());
         if is_new {
             tracing::warn!(run, label, reason, "left out, since it cannot be recorded");
         }
         let placeholder = journal::placeholder_of_label(reason);
         self.entry_of(key, Digests::default(), placeholder);
-    }
-
-    /// Lets the function begin again with this state, once it waits.
-    ///
-    /// # Panics
-    /// The state cannot be recorded.
-    pub(crate) fn fold<S: Serialize>(&self, state: &S) {
-        self.verify_no_handler("fold");
-        let what = format_args!("the state of a fold");
-        let encoded = self
-            .convert(|| digest::encode_argument(state))
-            .unwrap_or_else(|cause| panic!("{}", self.explain_unrecordable(what, &cause)));
-        let max = digest::LARGE_VALUE_BYTES_MAX;
-        if let Err(why) = self.check_recordable(what, &encoded, max) {
-            panic!("{why}");
-        }
-        self.inner.borrow_mut().fold = Some(encoded.json);
-    }
-
-    pub(crate) fn take_fold(&self) -> Option<Bytes> {
-        self.inner.borrow_mut().fold.take()
     }
 }

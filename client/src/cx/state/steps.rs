@@ -1,6 +1,6 @@
 //! The steps that a workflow function has requested, and the bodies of those that this worker can execute.
 
-use super::{Inner, WorkflowState};
+use super::WorkflowState;
 use crate::cx::step_body::StepBody;
 
 impl WorkflowState {
@@ -8,49 +8,39 @@ impl WorkflowState {
     /// the step.
     pub(crate) fn step_body(&self, entry: u32) -> Option<StepBody> {
         let inner = self.inner.borrow();
-        if let Some(body) = inner.step_bodies.get(&entry) {
+        if let Some(body) = inner.operations.body(entry) {
             return Some(body.clone());
         }
-        let (map, items) = inner.maps.range(..entry).next_back()?;
-        let (step, input) = items.find(*map, entry)?;
-        let body = (self.find_step_body)(step, input.clone())?;
+        let (map, items) = inner.operations.map_of(entry)?;
+        let position = entry - map - 1;
+        let input = items.inputs[position as usize].clone();
+        let body = (self.find_step_body)(&items.step, input)?;
         Some(StepBody {
-            item: Some(entry - map - 1),
+            item: Some(position),
             ..body
         })
     }
 
-    /// Returns the entry of the map that has this item.
-    pub(crate) fn map_of(&self, item: u32) -> Option<u32> {
-        self.inner.borrow().map_of(item)
+    /// Whether this entry is an item of a map that has not ended.
+    pub(crate) fn is_item(&self, entry: u32) -> bool {
+        self.inner.borrow().operations.map_of(entry).is_some()
     }
 
     /// Whether the function does not need this step any more, or the map that has this item.
     pub(crate) fn is_withdrawn(&self, step: u32) -> bool {
-        self.inner.borrow().is_withdrawn(step)
+        let operations = &self.inner.borrow().operations;
+        operations.is_withdrawn(operations.operation_of(step))
     }
 
     /// Whether the function awaits this step, or the map that has this item.
     pub(crate) fn awaits_step(&self, entry: u32) -> bool {
-        let operation = self.map_of(entry).unwrap_or(entry);
-        self.inner.borrow().awaited.contains_key(&operation)
+        let operations = &self.inner.borrow().operations;
+        operations.waker(operations.operation_of(entry)).is_some()
     }
 
     /// Whether a step or a map that the function has started is not over, even if the function does not await it any
     /// more. Steps that it has withdrawn do not count.
     pub(crate) fn has_open_steps(&self) -> bool {
-        !self.inner.borrow().open_steps.is_empty()
-    }
-}
-
-impl Inner {
-    fn map_of(&self, item: u32) -> Option<u32> {
-        let (map, items) = self.maps.range(..item).next_back()?;
-        items.find(*map, item).map(|_| *map)
-    }
-
-    pub(super) fn is_withdrawn(&self, step: u32) -> bool {
-        let operation = self.map_of(step).unwrap_or(step);
-        self.withdrawn.contains(&operation)
+        self.inner.borrow().operations.open_steps().next().is_some()
     }
 }

@@ -90,7 +90,7 @@ impl Driver {
         failure: Option<Failure>,
     ) -> v1::Advance {
         let (diverged, panicked) = Self::report_failure(failure);
-        let upgrades = self.state.inner.borrow().upgrades;
+        let upgrades = self.state.upgrades_at_fold();
         let has_had_effect = self
             .state
             .inner
@@ -156,7 +156,7 @@ impl Driver {
         });
         let left_out = intents.iter().filter_map(journal::warning_of);
         let mut warnings: Vec<v1::Warning> = left_out.chain(lost).collect();
-        warnings.append(&mut self.state.inner.borrow_mut().warnings);
+        warnings.extend(self.state.inner.borrow_mut().findings.take_warnings());
         warnings.dedup_by(|one, other| one.left_out == other.left_out);
         warnings
     }
@@ -229,7 +229,7 @@ impl Driver {
     /// Takes the failure of the function. A cancelled run ends without its function, so its failure is only announced.
     fn take_failure(&mut self) -> Option<Failure> {
         let failure = self.failure.take()?;
-        if self.state.inner.borrow().cancel.is_none() {
+        if !self.state.inner.borrow().events.is_cancelled() {
             return Some(failure);
         }
         let reason = match &failure {
@@ -272,8 +272,8 @@ impl Driver {
         }
         // A fold would drop the results of steps that the function has given up, and end those that this worker
         // executes.
-        let has_steps = self.state.has_open_steps() || !self.running.is_empty();
-        let must_wait = self.is_folding() && has_steps;
+        let has_steps = || self.state.has_open_steps() || !self.running.is_empty();
+        let must_wait = self.is_folding() && has_steps();
         if let Some(ending) = self.ending.clone().filter(|_| !must_wait) {
             intents.push(self.ending_intent(ending));
         }

@@ -138,8 +138,7 @@ impl WorkflowFunction {
 
 /// A function that awaits no operation of its run would never continue.
 fn explain_foreign_future(state: &WorkflowState) -> Option<String> {
-    let inner = state.inner.borrow();
-    if !inner.awaited.is_empty() || inner.divergence.is_some() {
+    if state.awaits_operation() || state.inner.borrow().findings.has_diverged() {
         return None;
     }
     Some(format!(

@@ -69,11 +69,9 @@ impl Driver {
         }
         let is_left = match self.left_steps {
             LeftSteps::None => false,
-            LeftSteps::Items => self.state.map_of(entry).is_some(),
+            LeftSteps::Items => self.state.is_item(entry),
             LeftSteps::Parallel => {
-                self.state.map_of(entry).is_some()
-                    || self.has_left_steps
-                    || !self.running.is_empty()
+                self.state.is_item(entry) || self.has_left_steps || !self.running.is_empty()
             }
             LeftSteps::All => true,
         };
@@ -108,7 +106,7 @@ impl Driver {
 
     /// Whether this is the result of an item, whose map has not ended.
     pub(super) fn is_item(&self, result: &v1::StepResult) -> bool {
-        self.state.map_of(result.entry).is_some()
+        self.state.is_item(result.entry)
     }
 }
 

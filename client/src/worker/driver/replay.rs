@@ -24,7 +24,7 @@ const END: &str = "the end of the function";
 impl Driver {
     /// Starts a lease, and replays the journal that came with it. A driver that was suspended gets only the new rows.
     pub(super) fn replay(&mut self, drive: v1::Drive) {
-        self.state.set_past_rules(&drive);
+        self.state.set_settings(&drive);
         self.fence = drive.fence;
         self.span = RunSpan {
             run: drive.run,
@@ -52,12 +52,7 @@ impl Driver {
             self.state.set_entity(drive.entity);
             self.take_divergence();
         }
-        {
-            let mut inner = self.state.inner.borrow_mut();
-            inner.withdraws_dropped = drive.withdraws_dropped;
-            inner.schedule_zone = drive.schedule_zone;
-            inner.journal.add_rows(drive.rows);
-        }
+        self.state.inner.borrow_mut().journal.add_rows(drive.rows);
         self.last_seen_delivery = drive.delivery;
         self.must_report = true;
         self.is_replaying = true;
@@ -81,7 +76,9 @@ impl Driver {
     }
 
     fn announce_changed_prompt(&self) {
-        if self.fence != 0 && self.failure.is_none() && self.state.inner.borrow().has_changed_prompt
+        if self.fence != 0
+            && self.failure.is_none()
+            && self.state.inner.borrow().findings.has_changed_prompt
         {
             notice::warning_once(&format!(
                 "workflow {} has another prompt in a replay; its runs keep the answers that they have recorded",
@@ -96,7 +93,7 @@ impl Driver {
         if self.failure.is_some() || !inner.journal.is_replaying() {
             return;
         }
-        let first_new = inner.new_intents.first();
+        let first_new = inner.new_intents.as_slice().first();
         let got = match (&self.ending, first_new.and_then(journal::describe_intent)) {
             (_, Some(operation)) => operation,
             (Some(intent::Kind::Fold(_)), None) => "a fold".to_owned(),
@@ -133,7 +130,7 @@ impl Driver {
         let run = drive.run.clone();
         self.replay(drive);
         self.check_nothing_is_left();
-        let changed = self.state.inner.borrow_mut().changed_value.take();
+        let changed = self.state.inner.borrow_mut().findings.take_changed_value();
         if let Some(changed) = changed.filter(|_| self.failure.is_none()) {
             self.diverge(changed);
         }
@@ -167,7 +164,7 @@ impl Driver {
     /// the journal needs no further event.
     fn check_nothing_is_left(&mut self) {
         let inner = self.state.inner.borrow();
-        if self.failure.is_some() || inner.cancel.is_some() {
+        if self.failure.is_some() || inner.events.is_cancelled() {
             return;
         }
         let (key, expected) = match (inner.journal.first_unmatched(), &inner.journal.end) {
@@ -175,7 +172,7 @@ impl Driver {
             (None, Some(key)) if self.ending.is_none() => (key.clone(), END.to_owned()),
             (None, _) => return,
         };
-        let first_new = inner.new_intents.first();
+        let first_new = inner.new_intents.as_slice().first();
         let got = first_new.and_then(journal::describe_intent);
         let got = got.unwrap_or_else(|| "nothing more".to_owned());
         drop(inner);
