@@ -4,7 +4,7 @@ mod scheduled_time;
 
 use std::{
     collections::BTreeSet,
-    time::{Duration, SystemTime, UNIX_EPOCH},
+    time::{Duration, SystemTime},
 };
 
 use holdfast_proto::v1::{self, schedules_client::SchedulesClient};
@@ -19,7 +19,7 @@ use crate::{
     digest::{Encoded, SCHEDULE_INPUT_BYTES_MAX},
     error::ClientError,
     names::{Data, Workflow},
-    time::millis,
+    time::{millis, unix_ms},
 };
 
 /// What happens to a time that comes while the run of an earlier one is open.
@@ -580,10 +580,6 @@ impl Schedule {
         let reply = self.client.caller().call(None, request, send);
         reply.await.map(drop)
     }
-}
-
-fn unix_ms(time: SystemTime) -> u64 {
-    time.duration_since(UNIX_EPOCH).map_or(0, millis)
 }
 
 /// The time of a request for a run. No two requests of this process have the same one, because it identifies the run.

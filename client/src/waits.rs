@@ -1,6 +1,6 @@
 //! `Waits`: approvals and questions that wait for a person, and the answers to them.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
 use bytes::Bytes;
 use holdfast_proto::v1::{self, resolve_request, waits_client::WaitsClient};
@@ -13,6 +13,7 @@ use crate::{
     error::ClientError,
     names::{Data, Signal},
     status::Status,
+    time::from_unix_ms,
 };
 
 impl Client {
@@ -205,15 +206,14 @@ impl Waits {
 }
 
 fn open_wait(wait: v1::OpenWait) -> OpenWait {
-    let time = |unix_ms| UNIX_EPOCH + Duration::from_millis(unix_ms);
     OpenWait {
         token: wait.token,
         run: wait.run_id,
         workflow: wait.workflow,
         signal: wait.signal,
         question: wait.question,
-        since: time(wait.since_unix_ms),
-        due: (wait.due_unix_ms != 0).then(|| time(wait.due_unix_ms)),
+        since: from_unix_ms(wait.since_unix_ms),
+        due: (wait.due_unix_ms != 0).then(|| from_unix_ms(wait.due_unix_ms)),
         yes_or_no: wait.yes_or_no,
         fallible: wait.fallible,
         shape: wait.shape,

@@ -1,6 +1,6 @@
 //! `DeadLetter`: a request that an entity has refused and keeps, and the calls that retry or discard it.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
 use holdfast_proto::{
     LARGE_MESSAGE_BYTES_MAX,
@@ -9,7 +9,7 @@ use holdfast_proto::{
 use serde_json::value::RawValue;
 
 use super::Run;
-use crate::ClientError;
+use crate::{ClientError, time::from_unix_ms};
 
 /// The most that one call changes.
 const IDS_PER_CALL: usize = 256;
@@ -50,7 +50,7 @@ fn read(letter: v1::DeadLetter) -> DeadLetter {
         version: letter.version,
         code,
         message,
-        refused: UNIX_EPOCH + Duration::from_millis(letter.refused_unix_ms),
+        refused: from_unix_ms(letter.refused_unix_ms),
         automatic_retry: letter.automatic_retry,
         lasting_steps: letter.lasting_steps,
     }

@@ -8,7 +8,7 @@ mod feed;
 use std::{
     collections::VecDeque,
     marker::PhantomData,
-    time::{Duration, SystemTime, UNIX_EPOCH},
+    time::{Duration, SystemTime},
 };
 
 use futures::future::BoxFuture;
@@ -29,7 +29,7 @@ use crate::{
     debug::show_fields,
     error::ClientError,
     names::{Data, Stream},
-    time::millis,
+    time::{from_unix_ms, millis},
 };
 
 /// A reader that has got the newest batch, and asks for the next one within this time, gets a feed.
@@ -260,7 +260,7 @@ pub(crate) fn read_batch<T: Data>(
     })?;
     Ok(StreamBatch {
         position: batch.position,
-        at: UNIX_EPOCH + Duration::from_millis(batch.at_unix_ms),
+        at: from_unix_ms(batch.at_unix_ms),
         entry: batch.entry,
         step: Some(batch.step).filter(|step| !step.is_empty()),
         is_retry: batch.retry,

@@ -1,9 +1,6 @@
 //! `Runs`: a list of runs, page by page.
 
-use std::{
-    collections::BTreeMap,
-    time::{Duration, SystemTime, UNIX_EPOCH},
-};
+use std::{collections::BTreeMap, time::SystemTime};
 
 use holdfast_proto::{
     codes,
@@ -18,6 +15,7 @@ use crate::{
     error::ClientError,
     notice,
     status::Status,
+    time::{from_unix_ms, unix_ms},
 };
 
 /// A list of runs, the newest first. See [`Client::runs`](crate::Client::runs).
@@ -311,19 +309,12 @@ fn verify_understood(
     })
 }
 
-/// Times before 1970 are as early as those of all runs.
-fn unix_ms(time: SystemTime) -> u64 {
-    let since_1970 = time.duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since_1970.as_millis()).unwrap_or(u64::MAX)
-}
-
 fn summary(run: v1::RunSummary) -> RunSummary {
-    let time = |unix_ms| UNIX_EPOCH + Duration::from_millis(unix_ms);
     RunSummary {
         status: Status::of(run.status()),
-        started: time(run.started_unix_ms),
-        starts: (run.starts_unix_ms > 0).then(|| time(run.starts_unix_ms)),
-        ended: (run.ended_unix_ms > 0).then(|| time(run.ended_unix_ms)),
+        started: from_unix_ms(run.started_unix_ms),
+        starts: (run.starts_unix_ms > 0).then(|| from_unix_ms(run.starts_unix_ms)),
+        ended: (run.ended_unix_ms > 0).then(|| from_unix_ms(run.ended_unix_ms)),
         id: run.run_id,
         generation: run.generation,
         workflow: run.workflow,
@@ -341,8 +332,8 @@ fn summary(run: v1::RunSummary) -> RunSummary {
             code: Some(error.code).filter(|code| !code.is_empty()),
             message: error.message,
             cause: error.cause,
-            since: time(error.since_unix_ms),
-            next_try: (error.next_try_unix_ms > 0).then(|| time(error.next_try_unix_ms)),
+            since: from_unix_ms(error.since_unix_ms),
+            next_try: (error.next_try_unix_ms > 0).then(|| from_unix_ms(error.next_try_unix_ms)),
         }),
     }
 }

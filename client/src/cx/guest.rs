@@ -22,7 +22,6 @@ use std::{
     rc::Rc,
     sync::{Arc, mpsc},
     task::{Context, Poll, Wake, Waker},
-    time::UNIX_EPOCH,
 };
 
 use bytes::Bytes;
@@ -41,7 +40,7 @@ use crate::{
         Feature, Host, first_protocol,
         values::{Payload, Raw},
     },
-    time::millis,
+    time::unix_ms,
     worker::{CallWorkflow, encode_run_output, unreadable_input},
 };
 pub(crate) use entity::handlers;
@@ -263,11 +262,7 @@ impl Function {
     }
 
     fn turn_with<'a>(&mut self, event: Event, ahead: &'a [Guess]) -> ToGuest<'a> {
-        let now_ms = self
-            .state
-            .now()
-            .duration_since(UNIX_EPOCH)
-            .map_or(0, millis);
+        let now_ms = unix_ms(self.state.now());
         let journal = &self.state.inner.borrow().journal;
         let mut values: BTreeMap<String, Vec<Option<String>>> = BTreeMap::new();
         let known = std::mem::replace(&mut self.known_operations, journal.intents.len());

@@ -34,7 +34,7 @@ mod withdrawal;
 
 use std::{
     rc::Rc,
-    time::{Duration, SystemTime, UNIX_EPOCH},
+    time::{Duration, SystemTime},
 };
 
 use futures::FutureExt;
@@ -65,7 +65,7 @@ use crate::{
     error::{Cancelled, Fail, StepFailed, StepResult},
     names::{Data, Signal, Step, Stream, Undo, View, Workflow},
     step_cx::StepCx,
-    time::millis,
+    time::{from_unix_ms, millis, unix_ms},
 };
 
 /// The operations that a workflow function can use: steps, child runs, timers, signals, requests and recorded values.
@@ -304,7 +304,7 @@ impl Cx {
     /// }
     /// ```
     pub fn sleep_until(&self, t: SystemTime) -> Op<Result<(), Cancelled>> {
-        let at = t.duration_since(UNIX_EPOCH).map_or(1, millis).max(1);
+        let at = unix_ms(t).max(1);
         timer::at(self.0.clone(), at)
     }
 
@@ -648,7 +648,7 @@ impl Cx {
 
     /// The current time. It is recorded, so that every replay gets the same time.
     pub fn now(&self) -> SystemTime {
-        UNIX_EPOCH + Duration::from_millis(self.0.record_time("now"))
+        from_unix_ms(self.0.record_time("now"))
     }
 
     /// A random number. It is recorded, so that every replay gets the same number.

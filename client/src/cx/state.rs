@@ -25,7 +25,7 @@ use std::{
     cell::{Cell, RefCell},
     collections::{BTreeMap, VecDeque},
     sync::{Arc, OnceLock},
-    time::{SystemTime, UNIX_EPOCH},
+    time::SystemTime,
 };
 
 use holdfast_proto::v1;
@@ -40,7 +40,7 @@ use crate::{
     codec::Payloads,
     journal::{self, Digests, Divergence, Journal, OperationKey},
     protocol,
-    time::millis,
+    time::unix_ms,
 };
 
 /// The clock of a test cluster, which moves as the test wants.
@@ -240,9 +240,7 @@ impl WorkflowState {
 
     /// Records the current time under this name, in milliseconds since 1970.
     pub(super) fn record_time(&self, name: &str) -> u64 {
-        self.record(name, || {
-            self.now().duration_since(UNIX_EPOCH).map_or(0, millis)
-        })
+        self.record(name, || unix_ms(self.now()))
     }
 
     /// The protocol version of the partition that the run belongs to.

@@ -1,6 +1,6 @@
 //! The calls of a guest's client that send requests, read streams and watch views.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -10,7 +10,7 @@ use super::{
     error::{Answer, CallError, answer},
     values::{Ms, Payload, Raw, With},
 };
-use crate::{Client, OutgoingRequest, Run, StreamBatch, client::read_batch, codec, time::millis};
+use crate::{Client, OutgoingRequest, Run, StreamBatch, client::read_batch, codec, time::unix_ms};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -85,7 +85,7 @@ impl From<StreamBatch<Raw>> for Batch {
     fn from(batch: StreamBatch<Raw>) -> Self {
         Self {
             position: batch.position,
-            at_ms: batch.at.duration_since(UNIX_EPOCH).map_or(0, millis),
+            at_ms: unix_ms(batch.at),
             entry: batch.entry,
             step: batch.step,
             retry: batch.is_retry,

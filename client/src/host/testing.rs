@@ -1,6 +1,6 @@
 //! The calls with which the test kit of a guest controls a `TestCluster`.
 
-use std::{sync::Arc, time::UNIX_EPOCH};
+use std::sync::Arc;
 
 use serde::Deserialize;
 
@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     testing::{self, TestCluster, commits::Moment},
-    time::millis,
+    time::unix_ms,
 };
 
 #[derive(Deserialize)]
@@ -71,10 +71,7 @@ impl Call {
             Self::Create {} => {
                 return host.use_client(host.test_cluster.get_or_init(TestCluster::new).client());
             }
-            Self::Now {} => {
-                let now = cluster()?.now().duration_since(UNIX_EPOCH);
-                return answer(now.map_or(0, millis));
-            }
+            Self::Now {} => return answer(unix_ms(cluster()?.now())),
             Self::Journal { run } => return answer(cluster()?.journal(&run)),
             Self::CrashedAt {} => return answer(cluster()?.crashed_at()),
             Self::TakeTraffic {} => return answer(cluster()?.take_traffic()),

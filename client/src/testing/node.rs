@@ -3,7 +3,7 @@
 use std::{
     collections::HashMap,
     sync::{Arc, Weak},
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+    time::{Duration, Instant, SystemTime},
 };
 
 use bytes::Bytes;
@@ -18,6 +18,7 @@ use crate::{
     cx::{Clock, StepBody},
     error::{StepError, StepResult},
     step_cx::StepCx,
+    time::from_unix_ms,
     worker::{
         CreateStepBody,
         test_process::{Blueprint, Process},
@@ -84,7 +85,7 @@ impl Node {
 
     pub(super) fn now(&self) -> SystemTime {
         let now = self.state.lock().now;
-        UNIX_EPOCH + Duration::from_millis(now.0)
+        from_unix_ms(now.0)
     }
 
     /// Waits until `check` returns something. Fails with an explanation if that takes too long.

@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// The number of unread fields that a report names.
-const NAMED_MAX: usize = 8;
+pub(super) const NAMED_MAX: usize = 8;
 const ADVICE: &str =
     "read it under its old name, or drop it with `holdfast deploy move --accept fields`";
 

@@ -4,10 +4,8 @@ use std::collections::HashMap;
 
 use serde::de::DeserializeOwned;
 
-use super::WorkflowState;
+use super::{WorkflowState, folded::NAMED_MAX};
 use crate::{Fail, unread_fields};
-
-const NAMED_MAX: usize = 8;
 
 #[derive(Default)]
 pub(crate) struct ValueCheck {
