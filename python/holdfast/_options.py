@@ -129,6 +129,11 @@ class StepOptions(MapOptions, total=False):
     at_most_once: bool
 
 
+NOT_FOR_MAPS = ("at_most_once", "heartbeat", "queue", "movable")
+# With these options, another worker may execute a step. So a step whose code only this worker has cannot have them.
+FOR_OTHER_WORKERS = frozenset({"queue", "movable"})
+
+
 class BranchOptions(TypedDict, total=False):
     """The options of `Cx.branches`.
 

@@ -78,6 +78,20 @@ export interface StepOptions extends AttemptOptions {
   atMostOnce?: boolean | undefined;
 }
 
+/** @internal */
+export const NOT_FOR_MAPS = ["atMostOnce", "heartbeat", "queue", "movable"] as const;
+
+/**
+ * With these options, another worker may execute a step. So a step whose code only this worker has cannot have them.
+ * @internal
+ */
+export const FOR_OTHER_WORKERS = ["queue", "movable"] as const;
+
+/** @internal */
+export function mayLeaveWorker({ queue, movable }: StepOptions): boolean {
+  return queue !== undefined || Boolean(movable);
+}
+
 /** The options of {@link Cx.branches}. */
 export interface BranchOptions {
   /**

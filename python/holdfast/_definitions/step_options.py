@@ -4,12 +4,11 @@ from collections.abc import Mapping
 from typing import Any, Literal
 
 from .._context import warn_once
-from .._options import limits_of, options_for_host
+from .._options import NOT_FOR_MAPS, limits_of, options_for_host
 from .steps import Step
 
 Registered = Mapping[str, Step[Any, Any]]
 
-NOT_FOR_MAPS = ("at_most_once", "heartbeat", "queue", "movable")
 _ROLES = {"undo": "it is used as an undo", "probe": "it is used as a probe"}
 _ADVICE = "give the option to its declaration in the workflow's program"
 

@@ -13,7 +13,7 @@ from datetime import datetime, timedelta
 from typing import Any, Generic, NewType, NoReturn, Unpack, overload
 
 from .._definitions.entities import Handler, check_kind
-from .._definitions.step_options import NOT_FOR_MAPS, Registered, defaults_of, warn_of_role
+from .._definitions.step_options import Registered, defaults_of, warn_of_role
 from .._definitions.steps import Step
 from .._definitions.workflows import Workflow
 from .._errors import Dropped, Fail, StepFailed
@@ -21,6 +21,7 @@ from .._ids import Id, id_text
 from .._inputs import Found, In, Inputs, Out, Probe, T, Ts, Undo
 from .._names import Readable, Request, Signal, Stream, View
 from .._options import (
+    NOT_FOR_MAPS,
     BranchOptions,
     ChildOptions,
     DetachOptions,

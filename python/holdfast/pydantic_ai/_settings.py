@@ -8,9 +8,9 @@ from typing import Any
 from pydantic_ai import AbstractToolset, FunctionToolset, ToolDefinition
 
 from .._context import warn_once
-from .._options import Retry, StepOptions
+from .._options import FOR_OTHER_WORKERS, Retry, StepOptions
 
-_OPTIONS_OF_RUN = {*StepOptions.__annotations__, "undo", "reconcile", "key_name"} - {"queue", "movable"}
+_OPTIONS_OF_RUN = {*StepOptions.__annotations__, "undo", "reconcile", "key_name"} - FOR_OTHER_WORKERS
 _SIMILARITY_OF_TYPO = 0.8
 
 

@@ -3,12 +3,11 @@
 import type { AnyStep } from "../definitions/step.ts";
 import type { StepCall } from "../host/protocol.ts";
 import { warnOnce } from "../log.ts";
-import { type StepOptions, stepFields, withDefaults } from "../options.ts";
+import { NOT_FOR_MAPS, type StepOptions, stepFields, withDefaults } from "../options.ts";
 
 type Name = keyof StepOptions;
 type Registered = ReadonlyMap<string, AnyStep>;
 
-export const NOT_FOR_MAPS = ["atMostOnce", "heartbeat", "queue", "movable"] as const;
 const ROLES = { undo: "it is used as an undo", probe: "it is used as a probe" };
 const ADVICE = "give the option to its declaration in the workflow's program";
 

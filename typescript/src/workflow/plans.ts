@@ -10,7 +10,10 @@ import { type Id, idOf, keyNameOf, optionalIdOf } from "../ids.ts";
 import {
   bound,
   type ChildOptions,
+  FOR_OTHER_WORKERS,
   type MapOptions,
+  mayLeaveWorker,
+  NOT_FOR_MAPS,
   type ReceiveOptions,
   refuseUnknown,
   retryFields,
@@ -20,7 +23,7 @@ import {
   warnOfNumber,
   withDefaults,
 } from "../options.ts";
-import { defaultsOf, NOT_FOR_MAPS, warnOfRole } from "../step/options.ts";
+import { defaultsOf, warnOfRole } from "../step/options.ts";
 import {
   COMPARED,
   checkInputFor,
@@ -80,12 +83,11 @@ export function planStep<Out>(
   if (reconcile) checkKind(reconcile, "step", "the option reconcile");
   if (undo) warnOfRole(undo, localSteps, "undo", stepOptions.queue);
   if (reconcile) warnOfRole(reconcile, localSteps, "probe", stepOptions.queue);
-  for (const option of ["queue", "movable"] as const) {
+  for (const option of FOR_OTHER_WORKERS) {
     if (isInline && stepOptions[option])
       throw new TypeError(`cx.run has no option ${option}, because only this worker has the code`);
   }
-  const mayLeave = stepOptions.queue !== undefined || stepOptions.movable;
-  const isElsewhere = !isInline && (mayLeave || !localSteps.has(name));
+  const isElsewhere = !isInline && (mayLeaveWorker(stepOptions) || !localSteps.has(name));
   // The input of `cx.run` has no schema, and only an undo or a probe reads it.
   const readerOfInput = isInline ? (undo ?? reconcile) : undefined;
   const text = readerOfInput ? encodeFor(readerOfInput, input) : encodeInput(step, input, COMPARED);
