@@ -116,6 +116,22 @@ async def keeps_method(cx: hf.Cx) -> int:
     return amount()
 
 
+async def keeps_method_before_race(cx: hf.Cx) -> int:
+    payment = asyncio.create_task(cx.wait(PAID))
+    amount = payment.result
+    await asyncio.wait([payment], timeout=10)
+    await cx.sleep(10)
+    return amount()
+
+
+async def looks_at_classes(cx: hf.Cx) -> int:
+    payment, other = asyncio.create_task(cx.wait(PAID)), cx.open_wait(hf.Signal[int]("other"))
+    classes = type(payment), hf.OpenWait
+    await asyncio.wait([payment, other], timeout=10)
+    assert (type(payment), type(other)) == classes
+    return await payment
+
+
 async def has_callback(cx: hf.Cx) -> int:
     amounts: list[int] = []
     payment = asyncio.create_task(cx.wait(PAID))
@@ -152,6 +168,8 @@ async def awaits_failure_later(cx: hf.Cx) -> int:
         awaits_later,
         asks_if_done,
         keeps_method,
+        keeps_method_before_race,
+        looks_at_classes,
         has_callback,
         sets_variable,
         awaits_failure_later,

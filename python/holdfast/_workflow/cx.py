@@ -42,6 +42,7 @@ from .._values.unread import unread_fields
 from . import guard
 from .branches import at_least_one, outputs_of, run_branches
 from .function import Function, Operation
+from .losers import Watched
 from .receive import Receive, Received, by_name
 
 Op = Coroutine[Any, Any, T]
@@ -54,7 +55,7 @@ _NO_INPUT: Any = object()
 _TIME_IN_RUN_ID = re.compile(r"/(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{3})?[+-]\d\d:\d\d)$")
 
 
-class OpenWait(Operation[T], Generic[T]):
+class OpenWait(Operation[T], Watched[T], Generic[T]):
     """A wait that `Cx.open_wait` has opened. Await it for its value. `cancel()` closes it.
 
     Attributes:

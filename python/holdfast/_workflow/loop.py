@@ -15,7 +15,7 @@ from types import FrameType
 from typing import Any, Generic, NoReturn
 
 from .._inputs import T
-from .losers import Losers
+from .losers import Losers, Watched
 
 _WAIT_FOR = asyncio.wait_for.__code__
 _TIMEOUT = asyncio.timeout.__code__
@@ -32,17 +32,8 @@ class Future(asyncio.Future[T], Generic[T]):
     def __hash__(self) -> int:
         return self._number
 
-    def remove_done_callback(self, callback: Any, /) -> int:
-        """Removes a callback as `asyncio.Future` does, and returns how many times it was registered.
 
-        Args:
-            callback: A function that was passed to `add_done_callback`.
-        """
-        self._workflow_loop.losers.note_loss(self)
-        return super().remove_done_callback(callback)
-
-
-class Task(asyncio.Task[Any]):
+class Task(Watched[Any], asyncio.Task[Any]):
     def __init__(self, coroutine: Any, loop: "Loop", **options: Any) -> None:
         self._number = next(loop.numbers)
         self._workflow_loop = loop
@@ -50,10 +41,6 @@ class Task(asyncio.Task[Any]):
 
     def __hash__(self) -> int:
         return self._number
-
-    def remove_done_callback(self, callback: Any, /) -> int:
-        self._workflow_loop.losers.note_loss(self)
-        return super().remove_done_callback(callback)
 
     def cancel(self, msg: Any = None) -> bool:
         if not sys._getframe(1).f_globals.get("__name__", "").startswith("anyio."):
@@ -166,7 +153,7 @@ class Loop(asyncio.AbstractEventLoop):
         options = {"eager_start": True} if eager_start and self.has_format("eager_start") else {}
         task = Task(coro, self, name=name, context=context, **options)
         self.tasks[task] = None
-        task.add_done_callback(self._forget)
+        asyncio.Task.add_done_callback(task, self._forget)  # saves each task a call in Python
         if sys.version_info < (3, 12) and self._is_in_portable_wait_for and _is_called_by_wait_for():
             # Later versions make no task, so the coroutine begins before all that are waiting for their turn.
             self._ready.rotate()

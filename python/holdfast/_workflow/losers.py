@@ -4,48 +4,66 @@ Such a task cannot be cancelled, because the function may keep it and await it l
 """
 
 import asyncio
-from collections.abc import Iterable, Iterator
+from collections.abc import Generator, Iterable, Iterator
 from dataclasses import dataclass
-from functools import cache
-from typing import Any
+from typing import TYPE_CHECKING, Any
+
+from .._inputs import T
+
+if TYPE_CHECKING:
+    from .loop import Loop
 
 
-class _Unread:
-    """A base class that a future has from its loss until something asks for its result. So all others stay fast."""
+class Watched(asyncio.Future[T]):
+    """A future that knows whether something has asked for its result since it has lost a race.
 
-    __slots__ = ()
+    Only tasks and waits can lose with a message, so other futures keep the faster methods of asyncio.
+    """
 
-    def __await__(self) -> Any:
-        return _mark_as_read(self).__await__()
+    _workflow_loop: "Loop"
+    _is_unread = False
 
-    def result(self) -> Any:
-        return _mark_as_read(self).result()
+    def __await__(self) -> Generator[Any, None, T]:
+        self._is_unread = False
+        return super().__await__()
 
-    def add_done_callback(self: Any, callback: Any, /, **options: Any) -> None:
-        if getattr(callback, "__name__", "") != "_log_on_exception":  # some versions of `shield` add it as they leave
-            _mark_as_read(self)
-        asyncio.Future.add_done_callback(self, callback, **options)
+    def result(self) -> T:
+        """Returns the result as `asyncio.Future` does."""
+        self._is_unread = False
+        return super().result()
 
-    def done(self: Any) -> bool:
-        return asyncio.Future.done(self) and bool(_mark_as_read(self).done())
+    def done(self) -> bool:
+        """Returns whether it has a result, has failed or is cancelled."""
+        if is_done := super().done():
+            self._is_unread = False
+        return is_done
 
+    def add_done_callback(self, callback: Any, /, **options: Any) -> None:
+        """Adds a callback as `asyncio.Future` does.
 
-def _mark_as_read(future: Any) -> Any:
-    cls: type = future.__class__
-    if _Unread in cls.__bases__:  # a caller may have kept a method, and call it again
-        future.__class__ = cls.__bases__[1]
-    return future
+        Args:
+            callback: A function that gets this future when it is done.
+            options: The `context` in which the callback runs.
+        """
+        # Some versions of `shield` add this callback as they leave.
+        if self._is_unread and getattr(callback, "__name__", "") != "_log_on_exception":
+            self._is_unread = False
+        super().add_done_callback(callback, **options)
+
+    def remove_done_callback(self, callback: Any, /) -> int:
+        """Removes a callback as `asyncio.Future` does, and returns how many times it was registered.
+
+        Args:
+            callback: A function that was passed to `add_done_callback`.
+        """
+        self._workflow_loop.losers.note_loss(self)
+        return super().remove_done_callback(callback)
 
 
 def _has_listener(future: Any) -> bool:
     """Whether a callback of the program learns that the future is done."""
     modules = (str(getattr(callback, "__module__", "")) for callback, _ in future._callbacks or ())
     return any(not module.startswith(("asyncio.", "holdfast.")) for module in modules)
-
-
-@cache
-def _unread(cls: type) -> type:
-    return type(cls.__name__, (_Unread, cls), {})
 
 
 @dataclass
@@ -55,21 +73,22 @@ class Message:
     subject: str
     """For example `signal paid`."""
     at: str
-    loser: Any
+    loser: Watched[Any]
     waits_before_loss: int
     is_reported: bool = False
 
     @property
     def is_unseen(self) -> bool:
         """Whether the loser is nothing but the wait. Other code may have used the value before it has returned."""
-        is_task = isinstance(self.loser, asyncio.Task)
-        return not is_task or getattr(self.loser.get_coro(), "__qualname__", "").startswith("Cx.")
+        if not isinstance(self.loser, asyncio.Task):
+            return True
+        return getattr(self.loser.get_coro(), "__qualname__", "").startswith("Cx.")
 
     @property
     def is_unread(self) -> bool:
         loser: Any = self.loser
         has_result = loser._state == "FINISHED" and loser._exception is None
-        return has_result and (self.is_unseen or loser._result is not None) and isinstance(loser, _Unread)
+        return has_result and (self.is_unseen or loser._result is not None) and self.loser._is_unread
 
 
 class Losers:
@@ -77,13 +96,13 @@ class Losers:
         self._waits = 0
         self._last_waits: dict[str, int] = {}
         """The number of the latest wait for each subject."""
-        self._pending: dict[Any, int] = {}
+        self._pending: dict[Watched[Any], int] = {}
         """The losers, each with the number of waits before its loss."""
         self._unread: list[Message] = []
 
-    def note_loss(self, future: Any) -> None:
-        if self._waits and not isinstance(future, _Unread) and not future.done():
-            future.__class__ = _unread(future.__class__)
+    def note_loss(self, future: Watched[Any]) -> None:
+        if self._waits and not future._is_unread and not future.done():
+            future._is_unread = True
             self._pending[future] = self._waits
 
     def note_wait(self, subjects: Iterable[str]) -> None:
