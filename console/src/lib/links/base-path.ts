@@ -2,7 +2,7 @@
 
 /** Empty, or a prefix such as `/holdfast`. It comes from the `<base>` of the page. */
 const PREFIX =
-  typeof document === 'undefined' ? '' : new URL('..', document.baseURI).pathname.replace(/\/$/, '');
+  typeof document === 'undefined' ? '' : new URL('.', document.baseURI).pathname.replace(/\/$/, '');
 
 /** The address of a page: `/runs` becomes `/holdfast/runs` behind such a proxy. */
 export function href(path: string): string {
