@@ -5,7 +5,7 @@ import { type TestContext, test } from "node:test";
 import { type Cx, entity, Fail, type HandlerCode, type Run, request, setLogger, step, undo, workflow } from "holdfast";
 import { testCluster } from "holdfast/testing";
 import { z } from "zod";
-import { refuse } from "./support/shared-cluster.ts";
+import { refuse, warningsOf } from "./support/shared-cluster.ts";
 
 setLogger(() => {});
 
@@ -49,10 +49,6 @@ async function setUp(t: TestContext, code: HandlerCode<{ cents: number }, unknow
 const wire = step("wire", (_cents: number, attempt) => attempt.idempotencyKey);
 const recall = undo("recall", wire, () => {});
 
-async function warningsOf(run: Run): Promise<string> {
-  return JSON.stringify((await run.describe()).warnings);
-}
-
 test("a failed step undoes and refuses its request, which sends and ends nothing, and the entity goes on", async (t) => {
   const { ada, effects, balances } = await setUp(t, async (cx, state, fails) => {
     state.cents -= 10;
@@ -78,7 +74,7 @@ test("a bug before the first operation refuses the request, and leaves a warning
     return readsClock ? Date.now() : miscalculate();
   });
   await assert.rejects(ada.request(act, false), { code: "HANDLER_BUG" });
-  assert.match(await warningsOf(ada), /no such rate.*at miscalculate/);
+  assert.match(await warningsOf(ada), /no such rate.*at miscalculate/s);
   await assert.rejects(ada.request(act, true), { code: "HANDLER_BUG" });
   assert.equal(await ada.request(deposit, 1), 101);
 });

@@ -3,16 +3,12 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { type Cx, type Run, request, signal, WaitTimedOut } from "holdfast";
-import { echo, refuse, SharedCluster } from "./support/shared-cluster.ts";
+import { echo, refuse, SharedCluster, warningsOf } from "./support/shared-cluster.ts";
 
 const cluster = await SharedCluster.start();
 const { holdfast } = cluster;
 const paid = signal<number>("paid");
 const pay = request<number, number>("pay");
-
-async function warningsOf(run: Run): Promise<string> {
-  return (await run.describe()).warnings.map(({ leftOut, reason }) => `${leftOut}: ${reason}`).join("\n");
-}
 
 /** Sends the signal in the second hour of a run, and returns in its third. */
 async function payLate(code: (cx: Cx) => Promise<unknown>): Promise<Run> {

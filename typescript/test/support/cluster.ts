@@ -8,27 +8,17 @@ import { connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
-import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { Client, type ClientOptions, startWorker, type Worker, type WorkerOptions } from "holdfast";
+import { until, WAIT_MS_MAX } from "./until.ts";
 
-const WAIT_MS_MAX = 60_000;
+export { until };
+
 const HOLDFAST = process.env.HOLDFAST_BIN ?? "holdfast";
 
 /** The context of a test, or `{ after }` of `node:test` for a node that all tests of a file share. */
 export interface Owner {
   after(cleanUp: () => Promise<unknown>): void;
-}
-
-/** Polls until `check` returns a truthy value, and returns that value. */
-export async function until<T>(check: () => T | Promise<T>): Promise<NonNullable<Exclude<T, false>>> {
-  const signal = AbortSignal.timeout(WAIT_MS_MAX);
-  for (;;) {
-    const found = await check();
-    if (found) return found as NonNullable<Exclude<T, false>>;
-    if (signal.aborted) throw new Error(`this never became true: ${check}`);
-    await sleep(20);
-  }
 }
 
 /** Returns the first of three free ports. They are below those that the system gives to outgoing connections. */

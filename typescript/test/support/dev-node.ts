@@ -5,10 +5,9 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
-import { setTimeout } from "node:timers/promises";
 import { Program } from "./program.ts";
 
-const WAIT_MS_MAX = 60_000;
+export { until } from "./until.ts";
 
 export interface DevNode {
   /** The address of its API. */
@@ -32,15 +31,4 @@ export async function startDevNode(test: TestContext, example: string): Promise<
     // Hooks run in their order, so this comes after the end of the node.
     test.after(() => rmSync(data, { recursive: true }));
   }
-}
-
-/** Asks until the answer is truthy, and returns it. */
-export async function until<T>(ask: () => Promise<T>, withinMs = WAIT_MS_MAX): Promise<NonNullable<T>> {
-  const deadline = AbortSignal.timeout(withinMs);
-  while (!deadline.aborted) {
-    const answer = await ask();
-    if (answer) return answer;
-    await setTimeout(50);
-  }
-  throw new Error(`this has not become true: ${ask}`);
 }

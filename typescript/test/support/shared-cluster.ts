@@ -56,3 +56,7 @@ export class SharedCluster {
     return [sentence, ...evidence].join("\n");
   }
 }
+
+export async function warningsOf(run: Run): Promise<string> {
+  return (await run.describe()).warnings.map(({ leftOut, reason }) => `${leftOut}: ${reason}`).join("\n");
+}
