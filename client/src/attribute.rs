@@ -23,6 +23,7 @@ pub(crate) const ATTRIBUTES_MAX: usize = 8;
 /// assert_eq!(Attribute::from(true), Attribute::Flag(true));
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(untagged)]
 pub enum Attribute {
     /// True or false.

@@ -10,6 +10,9 @@ mod client;
 mod codec;
 pub(crate) mod error;
 pub(crate) mod first_protocol;
+#[cfg(test)]
+pub(crate) mod guest_types;
+mod messages;
 pub(crate) mod pipe;
 mod requests;
 mod schedules;
@@ -33,7 +36,7 @@ use std::{
 use futures::FutureExt;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use serde_json::{Value, json, value::RawValue};
+use serde_json::{Value, value::RawValue};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
@@ -49,6 +52,7 @@ use crate::{
     worker::memory::FREE_IN_GUEST_BYTES,
 };
 use error::{Answer, CallError, Kind, answer};
+use messages::HostCall;
 use pipe::Pipe;
 use steps::Attempts;
 use values::With;
@@ -78,6 +82,7 @@ pub(crate) struct Host {
 
 /// An addition to the protocol that changes the frames of the host. A guest gets only those that it asks for.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Feature {
     /// A turn of a replay also has the events that probably follow.
@@ -87,6 +92,7 @@ pub(crate) enum Feature {
 }
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = GuestCall))]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 enum Call {
     Hello {
@@ -131,11 +137,14 @@ enum Call {
 }
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct Connect {
     endpoints: Option<Vec<String>>,
     api_key: Option<String>,
+    #[cfg_attr(test, schema(value_type = Option<String>))]
     ca_certificate: Option<PathBuf>,
+    #[cfg_attr(test, schema(value_type = Option<String>))]
     client_certificate: Option<PathBuf>,
     #[serde(default)]
     has_codec: bool,
@@ -188,13 +197,16 @@ pub fn main() -> ExitCode {
 impl Host {
     fn start() -> Arc<Self> {
         let pipe = Pipe::open();
-        let hello = json!({ "protocols": PROTOCOLS, "features": FEATURES, "version": VERSION });
-        pipe.notify(&json!({ "hello": hello }));
+        pipe.notify(&HostCall::Hello {
+            features: &FEATURES,
+            protocols: &PROTOCOLS,
+            version: VERSION,
+        });
         let logs = Arc::clone(&pipe);
         notice::GUEST_LOG.get_or_init(|| {
             Box::new(move |level, text| {
-                let level = level.as_str().to_lowercase();
-                logs.notify(&json!({ "log": { "level": level, "text": text } }));
+                let level = level.into();
+                logs.notify(&HostCall::Log { level, text });
             })
         });
         Arc::new(Self {

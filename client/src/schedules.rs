@@ -24,6 +24,7 @@ use crate::{
 
 /// What happens to a time that comes while the run of an earlier one is open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = ScheduleOverlap))]
 #[serde(rename_all = "snake_case")]
 pub enum Overlap {
     /// The time starts no run. This is the default.

@@ -34,6 +34,7 @@ use crate::{
 
 /// What a start does if a run with the same id has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = IfEnded))]
 #[serde(rename_all = "snake_case")]
 pub enum Ended {
     /// Return the run that has ended. This is the default.

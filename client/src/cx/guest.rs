@@ -45,6 +45,8 @@ use crate::{
 };
 pub(crate) use entity::handlers;
 use look_ahead::{LookAhead, WrongGuess};
+#[cfg(test)]
+pub(crate) use messages::add_schemas;
 use messages::{Action, Event, Guess, LookedAhead, Outcome, Request, ToGuest};
 pub(crate) use remote::Functions;
 use remote::Remote;

@@ -34,6 +34,7 @@ pub struct Retry(v1::RetryPolicy);
 
 /// What happens when a step has exhausted its retries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum GiveUp {
     /// The run pauses until a person acts, so that no work is lost. This is the default.

@@ -17,6 +17,7 @@ use crate::{error::Cancelled, journal::Digests};
 ///
 /// It can be a part of the state of a [`Cx::fold`](crate::Cx::fold), and stays valid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub struct Mark(u32);
 
 pub(super) fn mark(state: &WorkflowState) -> Mark {

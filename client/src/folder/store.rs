@@ -22,10 +22,12 @@ use crate::notice;
 static USED: Mutex<BTreeMap<String, Store>> = Mutex::new(BTreeMap::new());
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct Store {
     /// As the program has written it.
     pub(super) endpoint: String,
     /// It is absolute.
+    #[cfg_attr(test, schema(value_type = String))]
     pub(super) path: PathBuf,
     id: String,
 }

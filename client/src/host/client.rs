@@ -24,6 +24,7 @@ use crate::{
 };
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = ClientCall))]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum Call {
     Start(NewRun),
@@ -61,6 +62,7 @@ pub(super) enum Call {
 }
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct NewRun {
     workflow: String,
@@ -84,6 +86,7 @@ pub(super) struct NewRun {
 }
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = StartOverlap))]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 enum Overlap {
     Wait,
@@ -120,6 +123,7 @@ impl From<Overlap> for StartOverlap {
 }
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Signal {
     name: String,
@@ -127,6 +131,7 @@ pub(super) struct Signal {
 }
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = GivenFailure))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Failure {
     code: String,
@@ -135,6 +140,7 @@ pub(super) struct Failure {
 
 /// Where a run begins again. Without a step and without `from_failure`, that is its start.
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Restart {
     step: Option<String>,
@@ -142,6 +148,7 @@ pub(super) struct Restart {
 }
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum RunCall {
     Result {
@@ -235,6 +242,7 @@ pub(super) enum RunCall {
 }
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Filter {
     limit: usize,
@@ -261,6 +269,7 @@ pub(super) struct Filter {
 }
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum WaitAnswer {
     Value { value: Payload },

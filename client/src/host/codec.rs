@@ -3,18 +3,23 @@
 use std::sync::{Arc, mpsc};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use serde_json::json;
 
-use super::pipe::Pipe;
+use super::{
+    messages::{CodecMethod, HostCall},
+    pipe::Pipe,
+};
 use crate::codec::Codec;
 
 pub(super) struct GuestCodec(pub(super) Arc<Pipe>);
 
 impl GuestCodec {
     /// Blocks the thread until the guest has answered, as a codec in Rust does while it works.
-    fn call(&self, method: &str, bytes: &[u8]) -> Result<Vec<u8>, String> {
+    fn call(&self, method: CodecMethod, bytes: &[u8]) -> Result<Vec<u8>, String> {
         let (answer, answered) = mpsc::channel();
-        let call = json!({ "codec": { "method": method, "bytes": STANDARD.encode(bytes) } });
+        let call = HostCall::Codec {
+            bytes: STANDARD.encode(bytes),
+            method,
+        };
         let pipe = &self.0;
         pipe.call(pipe.new_id(), &call, move |bytes| drop(answer.send(bytes)));
         let answer = answered.recv().map_err(|cause| cause.to_string())?;
@@ -23,7 +28,7 @@ impl GuestCodec {
         STANDARD.decode(text).map_err(|cause| cause.to_string())
     }
 
-    fn call_or_panic(&self, method: &str, bytes: &[u8]) -> Vec<u8> {
+    fn call_or_panic(&self, method: CodecMethod, bytes: &[u8]) -> Vec<u8> {
         let answer = self.call(method, bytes);
         answer.unwrap_or_else(|why| panic!("the codec of the program has failed: {why}"))
     }
@@ -31,14 +36,14 @@ impl GuestCodec {
 
 impl Codec for GuestCodec {
     fn encode(&self, payload: &[u8]) -> Vec<u8> {
-        self.call_or_panic("encode", payload)
+        self.call_or_panic(CodecMethod::Encode, payload)
     }
 
     fn decode(&self, encoded: &[u8]) -> Result<Vec<u8>, String> {
-        self.call("decode", encoded)
+        self.call(CodecMethod::Decode, encoded)
     }
 
     fn digest_secret(&self) -> Vec<u8> {
-        self.call_or_panic("digest_secret", crate::codec::DIGEST_SECRET)
+        self.call_or_panic(CodecMethod::DigestSecret, crate::codec::DIGEST_SECRET)
     }
 }

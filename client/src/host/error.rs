@@ -25,6 +25,7 @@ pub(super) fn answer_list<M, R: From<M> + Serialize>(messages: Vec<M>) -> Answer
 
 /// What has gone wrong. `docs/internals/guests.md` says what each side does about it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = ErrorKind))]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Kind {
     // How an attempt has ended. Calls of an attempt have some of these too.
@@ -63,20 +64,25 @@ pub(super) enum Kind {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(default)]
 pub(crate) struct CallError {
+    #[cfg_attr(test, schema(required))]
     pub(super) kind: Kind,
     code: Box<str>,
+    #[cfg_attr(test, schema(required))]
     pub(crate) message: String,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schema(nullable = false))]
     details: Option<Box<Payload>>,
-    #[serde(skip_serializing)]
+    // Only guests set this field and the next three.
+    #[serde(skip_serializing_if = "Option::is_none")]
     after_ms: Option<u64>,
-    #[serde(skip_serializing)]
+    #[serde(skip_serializing_if = "str::is_empty")]
     limit: Box<str>,
-    #[serde(skip_serializing)]
+    #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) traceback: String,
-    #[serde(skip_serializing)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_had_effect: bool,
     #[serde(flatten, skip_deserializing)]
     request: Option<Box<RequestFields>>,
@@ -84,8 +90,9 @@ pub(crate) struct CallError {
 
 /// What only the errors of requests have.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(untagged)]
-enum RequestFields {
+pub(super) enum RequestFields {
     Pending { id: String, explanation: String },
     Ended { status: Option<Status> },
 }

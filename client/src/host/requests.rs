@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{
     client::NewRun,
@@ -13,6 +13,7 @@ use super::{
 use crate::{Client, OutgoingRequest, Run, StreamBatch, client::read_batch, codec, time::unix_ms};
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct NewRequest {
     name: String,
@@ -26,10 +27,18 @@ pub(super) struct NewRequest {
 }
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 enum Receiver {
     Run { id: String, entity: Option<String> },
     Start(Box<NewRun>),
+}
+
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+pub(super) struct StoredRequest {
+    id: String,
+    stream_position: String,
 }
 
 impl NewRequest {
@@ -50,7 +59,10 @@ impl NewRequest {
         }
         let sent = request.send().await?;
         let position = sent.stream_position().await?;
-        answer(json!({ "id": sent.id(), "stream_position": position }))
+        answer(StoredRequest {
+            id: sent.id().to_owned(),
+            stream_position: position,
+        })
     }
 }
 
@@ -63,7 +75,8 @@ pub(super) async fn reply(run: &Run<Value>, id: &str, timeout: Option<Ms>) -> An
 }
 
 #[derive(Serialize)]
-struct Page {
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+pub(super) struct Page {
     batches: Vec<Batch>,
     next: String,
     up_to_date: bool,
@@ -72,10 +85,13 @@ struct Page {
 }
 
 #[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Batch {
     position: String,
     at_ms: u64,
+    #[cfg_attr(test, schema(required))]
     entry: Option<u32>,
+    #[cfg_attr(test, schema(required))]
     step: Option<String>,
     retry: bool,
     pieces: Vec<Payload>,
@@ -117,10 +133,29 @@ pub(super) async fn read(
     })
 }
 
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+pub(super) struct StreamToken {
+    expires_ms: u64,
+    token: String,
+}
+
 pub(super) async fn token(run: &Run<Value>, stream: &str, valid_for: Option<Ms>) -> Answer {
     let valid_for = valid_for.map_or(Duration::ZERO, Duration::from);
     let token = run.stream_token_by_name(stream, valid_for).await?;
-    answer(json!({ "token": token.token, "expires_ms": token.expires_unix_ms }))
+    answer(StreamToken {
+        expires_ms: token.expires_unix_ms,
+        token: token.token,
+    })
+}
+
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+pub(super) struct ViewChange {
+    ended: bool,
+    tag: String,
+    #[cfg_attr(test, schema(required))]
+    value: Option<Payload>,
 }
 
 pub(super) async fn watch(run: &Run<Value>, view: &str, after: Option<String>) -> Answer {
@@ -131,10 +166,25 @@ pub(super) async fn watch(run: &Run<Value>, view: &str, after: Option<String>) -
         value.map_err(|cause| CallError::malformed(codec::explain(&change.value, &cause)))
     };
     let value = change.found.then(read).transpose()?;
-    answer(json!({ "value": value, "tag": change.tag, "ended": change.ended }))
+    answer(ViewChange {
+        ended: change.ended,
+        tag: change.tag,
+        value,
+    })
+}
+
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+pub(super) struct StoredState {
+    revision: String,
+    #[cfg_attr(test, schema(required))]
+    state: Option<Payload>,
 }
 
 pub(super) async fn state<O>(run: &Run<O>, entity: Option<&str>) -> Answer {
     let stored = run.state_of_kind(entity).await?;
-    answer(json!({ "state": stored.json.map(Payload), "revision": stored.revision.to_string() }))
+    answer(StoredState {
+        revision: stored.revision.to_string(),
+        state: stored.json.map(Payload),
+    })
 }

@@ -12,6 +12,7 @@ use super::{
 use crate::{Attribute, Client, NewSchedule, Overlap, Schedule};
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = ScheduleCall))]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum Call {
     /// Creates the schedule, or replaces the settings of the one that exists.
@@ -39,6 +40,7 @@ pub(super) enum Call {
 }
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = ScheduleSettings))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Settings {
     workflow: Option<String>,

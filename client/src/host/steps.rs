@@ -10,12 +10,14 @@ use std::{
 use parking_lot::Mutex;
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::sync::oneshot;
 
 use super::{
     Feature, Host,
     error::{Answer, CallError, Kind, answer},
+    messages::HostCall,
+    usage::Role,
     values::{Payload, Raw},
 };
 use crate::{
@@ -40,6 +42,7 @@ pub(super) struct Attempts(Mutex<HashMap<u64, StepCx>>);
 
 /// Where the guest finds the code of a step.
 #[derive(Clone, Copy, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(untagged)]
 pub(crate) enum Body {
     Registered { worker: u64 },
@@ -47,28 +50,33 @@ pub(crate) enum Body {
 }
 
 #[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
-enum ToGuest<'a> {
+pub(super) enum ToGuest<'a> {
     Step {
         #[serde(flatten)]
         body: Body,
         name: &'a str,
         input: &'a str,
         run: &'a str,
+        #[cfg_attr(test, schema(required))]
         item: Option<u32>,
         number: u32,
         key: &'a str,
         /// A string with the number, which may have more digits than a language reads. Protocol 1 has the number.
+        #[cfg_attr(test, schema(value_type = String))]
         fence: Value,
         lease_end_ms: u64,
-        #[serde(skip_serializing_if = "str::is_empty")]
-        role: &'static str,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[cfg_attr(test, schema(nullable = false))]
+        role: Option<Role>,
         #[serde(skip_serializing_if = "Vec::is_empty")]
         lacks: Vec<&'static str>,
     },
 }
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = AttemptCall))]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum Call {
     Heartbeat {
@@ -97,7 +105,7 @@ struct OpenAttempt<'a> {
 
 impl OpenAttempt<'_> {
     fn stop(&self) {
-        let stop = json!({ "stop": { "attempt": self.id } });
+        let stop = HostCall::Stop { attempt: self.id };
         self.host.pipe.notify(&stop);
     }
 }
@@ -136,7 +144,7 @@ impl Host {
                 cx.fence().to_string().into()
             },
             lease_end_ms: lease_end_ms(&cx),
-            role: cx.0.usage.role().unwrap_or_default(),
+            role: cx.0.usage.role(),
             lacks: cx.0.usage.lacks(),
         };
         let (answer, answered) = oneshot::channel();
@@ -185,7 +193,7 @@ impl Host {
     async fn announce_shutdown(&self, attempt: u64, cx: &StepCx) {
         if self.has_feature(Feature::ShuttingDown) {
             cx.wait_for_shutdown().await;
-            let notice = json!({ "shutting_down": { "attempt": attempt } });
+            let notice = HostCall::ShuttingDown { attempt };
             self.pipe.notify(&notice);
         }
     }
@@ -194,8 +202,10 @@ impl Host {
     async fn renew(&self, attempt: u64, cx: &StepCx) {
         loop {
             tokio::time::sleep(RENEW_EVERY).await;
-            let renew =
-                json!({ "renew": { "attempt": attempt, "lease_end_ms": lease_end_ms(cx) } });
+            let renew = HostCall::Renew {
+                attempt,
+                lease_end_ms: lease_end_ms(cx),
+            };
             self.pipe.notify(&renew);
         }
     }

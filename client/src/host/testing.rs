@@ -16,6 +16,7 @@ use crate::{
 };
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = TestCall))]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum Call {
     /// Takes the place of `connect`.

@@ -4,12 +4,21 @@
 //! with the code can report that.
 
 use holdfast_proto::v1;
+use serde::Serialize;
 
 /// The default stands for a step that the worker of its run executes.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Usage {
     purpose: v1::Purpose,
     options: Option<v1::OptionsOfCall>,
+}
+
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Role {
+    Undo,
+    Probe,
 }
 
 impl Usage {
@@ -20,11 +29,11 @@ impl Usage {
         }
     }
 
-    pub(super) fn role(self) -> Option<&'static str> {
+    pub(super) fn role(self) -> Option<Role> {
         match self.purpose {
             v1::Purpose::Unspecified | v1::Purpose::Step => None,
-            v1::Purpose::Undo => Some("undo"),
-            v1::Purpose::Probe => Some("probe"),
+            v1::Purpose::Undo => Some(Role::Undo),
+            v1::Purpose::Probe => Some(Role::Probe),
         }
     }
 

@@ -11,6 +11,7 @@ pub(crate) type Raw = Box<RawValue>;
 
 /// A payload in a frame: a string that contains its JSON, so that no language changes its numbers on the way.
 #[derive(Debug)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(value_type = String))]
 pub(crate) struct Payload(pub(crate) Raw);
 
 impl Payload {
@@ -42,6 +43,7 @@ impl<'de> Deserialize<'de> for Payload {
 
 /// Milliseconds: a duration, or a time since 1970.
 #[derive(Clone, Copy, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(crate) struct Ms(pub(crate) u64);
 
 impl From<Ms> for Duration {

@@ -14,12 +14,12 @@ use bytes::Bytes;
 use futures::FutureExt;
 use holdfast_proto::shape::Shape;
 use serde::Deserialize;
-use serde_json::json;
 use tokio::sync::oneshot;
 
 use super::{
     Host,
     error::{Answer, CallError, answer},
+    messages::{HostCall, Pong},
     steps::Body,
     values::{Ms, With},
 };
@@ -35,6 +35,7 @@ const STALLED_AFTER: Duration = Duration::from_secs(5);
 const FROZEN_AFTER: Duration = Duration::from_secs(60);
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = WorkerSpec))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Spec {
     /// The number by which the guest knows this worker.
@@ -43,26 +44,31 @@ pub(super) struct Spec {
     queue: String,
     workflows: Vec<WorkflowSpec>,
     /// The shapes of the outputs, by the names of the steps.
+    #[cfg_attr(test, schema(value_type = BTreeMap<String, Value>))]
     steps: BTreeMap<String, Shape>,
     #[serde(default)]
     limits: BTreeMap<String, Limit>,
     name: Option<String>,
     slots: Option<usize>,
+    #[cfg_attr(test, schema(value_type = Option<usize>))]
     capacity: Option<std::num::NonZeroUsize>,
     grace_ms: Option<Ms>,
     frozen_after_ms: Option<Ms>,
 }
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct WorkflowSpec {
     name: String,
     version: u32,
+    #[cfg_attr(test, schema(value_type = Value))]
     input: Shape,
     entity: Option<EntitySpec>,
 }
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct EntitySpec {
     handlers: Vec<String>,
@@ -82,6 +88,7 @@ impl EntitySpec {
 }
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct Limit {
     rate: Option<u32>,
@@ -113,7 +120,9 @@ impl Host {
     /// Returns when the worker has shut down.
     pub(super) async fn serve(self: &Arc<Self>, spec: Spec) -> Answer {
         let frozen_after = spec.frozen_after_ms.map_or(FROZEN_AFTER, Duration::from);
-        let notice = json!({ "registered": { "worker": spec.worker } });
+        let notice = HostCall::Registered {
+            worker: spec.worker,
+        };
         let worker = self.worker(spec)?;
         let (registered, is_stalled) = (worker.registered(), worker.stalled_flag());
         let announce = async {
@@ -183,7 +192,7 @@ impl Host {
     async fn guest_frozen(&self, after: Duration, is_stalled: &AtomicBool) {
         loop {
             let (pong, mut answered) = oneshot::channel();
-            let (ping, on_answer) = (json!({ "ping": {} }), move |answer| drop(pong.send(answer)));
+            let (ping, on_answer) = (HostCall::Ping {}, move |answer| drop(pong.send(answer)));
             self.pipe.call(self.pipe.new_id(), &ping, on_answer);
             let (mut used, mut silent) = (None, Duration::ZERO);
             for waits in 1_u32.. {
@@ -210,10 +219,6 @@ impl Host {
 
 /// How long the event loop of the steps has stood still. Guests before release 0.5.0 do not say this.
 fn blocked_for(pong: Answer) -> Duration {
-    #[derive(Deserialize)]
-    struct Pong {
-        blocked_ms: u64,
-    }
     let pong = pong
         .ok()
         .and_then(|pong| serde_json::from_str::<Pong>(pong.get()).ok());

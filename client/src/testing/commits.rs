@@ -8,6 +8,7 @@ use holdfast_scheduler::{
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Moment {
     /// The worker has done its work, and the cluster never receives the result.

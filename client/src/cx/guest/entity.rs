@@ -20,14 +20,18 @@ use crate::{
 };
 
 #[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct EntityStart {
+    #[cfg_attr(test, schema(required))]
     state: Option<Payload>,
+    #[cfg_attr(test, schema(required))]
     request: Option<RequestName>,
     #[serde(skip_serializing_if = "String::is_empty")]
     layout: String,
 }
 
 #[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct RequestName {
     name: String,
     id: String,
@@ -107,6 +111,7 @@ pub(super) fn handled(reply: Payload, state: Payload) -> End {
 
 /// The fields of the actions `request` and `send`.
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct RunRequest {
     run: String,

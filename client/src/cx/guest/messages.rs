@@ -17,6 +17,7 @@ use crate::{
 };
 
 #[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub(super) enum ToGuest<'a> {
     Turn {
@@ -38,6 +39,7 @@ pub(super) enum ToGuest<'a> {
 }
 
 #[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Event {
     Start {
@@ -46,6 +48,7 @@ pub(super) enum Event {
         version: u32,
         run: String,
         input: Payload,
+        #[cfg_attr(test, schema(required))]
         folded: Option<Payload>,
         /// A replay without a lease, which only checks the code.
         is_check: bool,
@@ -53,9 +56,11 @@ pub(super) enum Event {
         #[serde(skip_serializing_if = "std::ops::Not::not")]
         checks_input: bool,
         /// The time zone that the schedule of the run has now.
+        #[cfg_attr(test, schema(required))]
         schedule_zone: Option<String>,
         /// Set for a handler, whose input is that of its request.
         #[serde(skip_serializing_if = "Option::is_none")]
+        #[cfg_attr(test, schema(nullable = false))]
         entity: Option<Box<EntityStart>>,
     },
     Ended {
@@ -72,6 +77,7 @@ pub(super) enum Event {
 
 /// An operation that probably ends in a later turn, named by its key in the journal.
 #[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Guess {
     /// Its position in the list.
     pub(super) id: usize,
@@ -83,14 +89,17 @@ pub(super) struct Guess {
 
 /// The answer to a turn with guesses.
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct LookedAhead {
     pub(super) actions: Vec<Request>,
+    #[cfg_attr(test, schema(value_type = Vec<GuessedTurn>))]
     pub(super) ahead: VecDeque<GuessedTurn>,
 }
 
 /// A turn that the guest has played with a guess: what it has shown the function, and what that has requested.
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct GuessedTurn {
     pub(super) id: usize,
@@ -100,9 +109,11 @@ pub(super) struct GuessedTurn {
 }
 
 #[derive(PartialEq, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Outcome {
     Done(Payload),
+    #[cfg_attr(test, schema(no_recursion))]
     Items(Vec<Outcome>),
     Request {
         name: String,
@@ -113,18 +124,23 @@ pub(super) enum Outcome {
 }
 
 #[derive(Default, PartialEq, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Failure {
     pub(super) code: String,
     pub(super) message: String,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schema(nullable = false))]
     pub(super) details: Option<String>,
     pub(super) attempts: u32,
+    #[cfg_attr(test, schema(required))]
     pub(super) item: Option<usize>,
     /// The id of a child run.
+    #[cfg_attr(test, schema(required))]
     pub(super) run: Option<String>,
 }
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Request {
     /// The number by which the guest knows the operation.
@@ -134,10 +150,12 @@ pub(super) struct Request {
     pub(super) at: String,
     /// An `Action`. It is read later, so that a mistake in it can be named with its line.
     #[serde(rename = "do")]
+    #[cfg_attr(test, schema(value_type = Action))]
     pub(super) action: Raw,
 }
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Refusal {
     pub(super) name: String,
@@ -148,6 +166,7 @@ pub(super) struct Refusal {
 }
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum Action {
     Step(Box<StepRequest>),
@@ -251,4 +270,11 @@ pub(super) enum Action {
     UnreadableState {
         why: String,
     },
+}
+
+/// The schemas of turns, from which the types of guests are generated.
+#[cfg(test)]
+pub(crate) fn add_schemas(schemas: &mut crate::host::guest_types::Schemas) {
+    schemas.add_to::<ToGuest>("HostCall");
+    schemas.add::<LookedAhead>();
 }

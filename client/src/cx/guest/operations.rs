@@ -20,6 +20,7 @@ use crate::{
 };
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct StepRequest {
     name: String,
@@ -30,6 +31,7 @@ pub(super) struct StepRequest {
     /// Stands for the prompt of a step that calls a model.
     fingerprint: Option<String>,
     /// What the function can read. Only a step for another worker needs it.
+    #[cfg_attr(test, schema(value_type = Option<Value>))]
     output: Option<Shape>,
     retry: Option<RetryRequest>,
     timeout_ms: Option<Ms>,
@@ -47,6 +49,7 @@ pub(super) struct StepRequest {
 }
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct MapRequest {
     name: String,
@@ -63,6 +66,7 @@ pub(super) struct MapRequest {
 }
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct ChildRequest {
     workflow: String,
@@ -75,6 +79,7 @@ pub(super) struct ChildRequest {
 }
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 struct RetryRequest {
     #[serde(default)]

@@ -23,11 +23,13 @@ use crate::{
 };
 
 #[derive(Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct WaitRequest {
     signal: String,
     /// What the function can read.
     #[serde(default)]
+    #[cfg_attr(test, schema(value_type = Value))]
     payload: Shape,
     ask: Option<String>,
     /// The token that the function has got.
