@@ -1,6 +1,7 @@
 // The options of steps, maps, child runs and waits, and their format for the host.
 
 import { type Duration, ms } from "./duration.ts";
+import type * as wire from "./host/wire.ts";
 import { idOf, optionalIdOf } from "./ids.ts";
 import { warnOnce } from "./log.ts";
 
@@ -189,7 +190,7 @@ export function withDefaults<Options extends object>(defaults: StepOptions, opti
 }
 
 /** @internal */
-export function retryFields(retry: Retry | undefined): object | undefined {
+export function retryFields(retry: Retry | undefined): wire.RetryRequest | undefined {
   if (retry === undefined) return undefined;
   if (retry === "never") return { never: true };
   if (typeof retry !== "object" || retry === null)
@@ -215,7 +216,7 @@ export function retryFields(retry: Retry | undefined): object | undefined {
 }
 
 /** @internal */
-export function stepFields(options: StepOptions): object {
+export function stepFields(options: StepOptions): Omit<wire.StepRequest, "name" | "input"> {
   const { retry, timeout, limit, heartbeat, queue, movable, atMostOnce, ...rest } = options;
   refuseUnknown("a step", rest);
   return {
@@ -230,7 +231,7 @@ export function stepFields(options: StepOptions): object {
 }
 
 /** @internal */
-export function limitFields(name: string, limit: Limit): object {
+export function limitFields(name: string, limit: Limit): wire.Limit {
   const { rate, per = "1s", burst, concurrency, wholeCluster = false, ...rest } = limit;
   refuseUnknown(`limit ${name}`, rest);
   if (rate === undefined && concurrency === undefined)
@@ -261,7 +262,7 @@ export function bound(name: string, value: number | undefined): number | undefin
  *
  * @internal
  */
-export function count(name: string, value: number | undefined): number | undefined {
+export function count<Value extends number | undefined>(name: string, value: Value): Value {
   if (value === undefined || (Number.isInteger(value) && value >= 0)) return value;
   throw new TypeError(`${name} is ${String(value)}, and has to be a whole number that is not negative`);
 }

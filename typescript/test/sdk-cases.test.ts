@@ -54,7 +54,7 @@ for (const [name, testCase] of cases) {
 
 /** Does what `crashEverywhere` does, but without a new cluster for each of several hundred moments. */
 async function forEachCrash(play: (moment: string) => Promise<void>): Promise<void> {
-  for (const moment of ["before", "after"]) {
+  for (const moment of ["before", "after"] as const) {
     for (let commit = 1; ; commit++) {
       await holdfast.advance();
       await holdfast.control({ crash_at: { commit, moment } });

@@ -345,8 +345,7 @@ describe("streams", () => {
   function withSlowHost() {
     const calls: { pieces: number; answer: () => void }[] = [];
     const emitter = new Emitter(
-      (call) =>
-        new Promise((answer) => calls.push({ pieces: (call as { emit: { pieces: [] } }).emit.pieces.length, answer })),
+      (call) => new Promise((answer) => calls.push({ pieces: call.emit?.pieces.length ?? 0, answer })),
     );
     return { calls, emitter, add: () => emitter.add(texts as never, "x".repeat(128 * 1024 - 2)) };
   }

@@ -28,7 +28,7 @@ test("a notice has exactly the fields of its type, even with an attribute that a
   await holdfast.onTrouble(report);
   // Only clients in other languages can set such an attribute.
   const attributes = { customer: "ada", account: 1e18 };
-  const start = { workflow: "failing", id: "run-1", input: "null", if_ended: "reject", attributes };
+  const start = { workflow: "failing", id: "run-1", input: "null", if_ended: "reject", attributes } as const;
   await holdfast.pipe.call({ client: { call: { start } } });
   const expected: TroubleNotice = {
     run_id: "run-1",

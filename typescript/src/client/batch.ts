@@ -1,5 +1,6 @@
 // `Batch`: one change of many runs.
 
+import type * as wire from "../host/wire.ts";
 import { warnOnce } from "../log.ts";
 import { Changes, type RestartOptions, restartFields } from "./changes.ts";
 import type { Connection } from "./connection.ts";
@@ -13,7 +14,7 @@ export type BatchResult = Map<string, string | null>;
 /** The name of a method that changes runs. */
 export type ChangeName = "signal" | "cancel" | "pause" | "resume" | "retry" | "restart" | "delete";
 
-const PREVIEW_FIELDS: Partial<Record<ChangeName, object>> = {
+const PREVIEW_FIELDS: wire.RunCall = {
   signal: { name: "preview", value: "null" },
   retry: {},
   restart: { from_failure: false },
@@ -45,10 +46,10 @@ function isEmpty(name: string, value: unknown): boolean {
 
 /** Many runs, which {@link Client.batch} selects. Each method applies to every selected run. */
 export class Batch extends Changes<BatchResult> {
-  readonly #ask: <T>(call: object, form?: { is_preview: true }) => Promise<T>;
+  readonly #ask: <T>(call: wire.RunCall, form?: { is_preview: true }) => Promise<T>;
 
   /** @internal */
-  constructor(connection: Connection, fields: object, waiting: Waiting) {
+  constructor(connection: Connection, fields: Pick<wire.ClientCallBatch, "id" | "filter">, waiting: Waiting) {
     super(async (call) => new Map(Object.entries(await this.#ask<Record<string, string | null>>(call))));
     this.#ask = (call, form) => connection.wait({ batch: { ...fields, call, ...form } }, waiting);
   }

@@ -1,6 +1,7 @@
 // `Changes`: what can be done to one run and to a batch.
 
 import type { Signal } from "../definitions/names.ts";
+import type * as wire from "../host/wire.ts";
 import type { OptionalIfVoid } from "../workflow/cx.ts";
 import { only, reasonOf, signalFields } from "./options.ts";
 
@@ -21,10 +22,10 @@ export const NO_REASON = "a program has requested it";
 
 /** What can be done to a {@link Run} and to a {@link Batch}. */
 export abstract class Changes<Result> {
-  readonly #change: (call: object) => Promise<Result>;
+  readonly #change: (call: wire.RunCall) => Promise<Result>;
 
   /** @internal */
-  constructor(change: (call: object) => Promise<Result>) {
+  constructor(change: (call: wire.RunCall) => Promise<Result>) {
     this.#change = change;
   }
 
@@ -94,7 +95,7 @@ export abstract class Changes<Result> {
 }
 
 /** @internal */
-export function restartFields(options: RestartOptions): object {
+export function restartFields(options: RestartOptions): wire.Restart {
   const { step, fromFailure = false } = only("a restart", options, "step", "fromFailure");
   if (step !== undefined && fromFailure) throw new TypeError("a restart takes either step or fromFailure");
   return { step, from_failure: fromFailure };

@@ -4,6 +4,7 @@ import type { AnyEntity, Entity } from "../definitions/entity.ts";
 import { checkKind, type Signal } from "../definitions/names.ts";
 import type { AnyWorkflow, Workflow } from "../definitions/workflow.ts";
 import { ms } from "../duration.ts";
+import type * as wire from "../host/wire.ts";
 import { type Id, idOf, optionalIdOf } from "../ids.ts";
 import { placeOfCall } from "../places.ts";
 import { encode } from "../values/index.ts";
@@ -101,7 +102,7 @@ export class Client implements AsyncDisposable {
     const { at, overlap, withSignal, signalId, request, ifEnded = "return_result", ...others } = options;
     if ("signal" in others) throw new TypeError("a start has no option signal; write withSignal: [signal, value]");
     if (withSignal && !Array.isArray(withSignal)) throw new TypeError("withSignal has the form [signal, value]");
-    const start = {
+    const start: wire.NewRun = {
       ...startFields(workflow, id, input, { ...others, ifEnded }),
       at_ms: timeField(at),
       overlap: overlapField(overlap, others),
@@ -316,7 +317,7 @@ export class Client implements AsyncDisposable {
     checkKind(workflow, "workflow", "client.createSchedule");
     checkString("the name of a schedule", name);
     if (options === undefined) throw new TypeError("createSchedule needs the input, and then { cron } or { every }");
-    const set = {
+    const set: wire.ScheduleSettings = {
       ...scheduleFields({ ...options, zone: options.zone ?? "", overlap: options.overlap ?? "skip" }),
       workflow: workflow.name,
       input: scheduleInput(name, workflow, input, options),
@@ -351,7 +352,7 @@ export class Client implements AsyncDisposable {
     await this.close();
   }
 
-  async #answer(token: string, answer: object, by: string | undefined): Promise<void> {
+  async #answer(token: string, answer: wire.WaitAnswer, by: string | undefined): Promise<void> {
     await this.#connection.ask({ answer: { token: checkString("the token of a wait", token), answer, by } });
   }
 }

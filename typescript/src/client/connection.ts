@@ -5,6 +5,7 @@ import { context, refuseInWorkflow, shared } from "../context.ts";
 import { type Duration, ms } from "../duration.ts";
 import { HostError } from "../errors.ts";
 import { Pipe, type PipeOptions } from "../host/pipe.ts";
+import type * as wire from "../host/wire.ts";
 import { refuseUnknown } from "../options.ts";
 import type { Client } from "./client.ts";
 import { type Codec, checkCodec, serveCodec } from "./codec.ts";
@@ -51,27 +52,22 @@ interface Host {
 /** The host of the test cluster that gets the calls of all clients, for as long as it is open. */
 export const redirection = shared<{ pipe?: Pipe }>("redirection", () => ({}));
 
-/** The data to which a folder as an endpoint has led. Only hosts read its other fields. */
-interface Store {
-  endpoint: string;
-}
-
 /** The stores of all clients, by their endpoints. Each new host gets them. */
-const usedStores = shared("usedStores", () => new Map<string, Store>());
+const usedStores = shared("usedStores", () => new Map<string, wire.Store>());
 
 /** A worker and its clients share the folder in the environment. The next test, in another directory, gets its own. */
-const partners = shared<{ last?: { pipe: Pipe; store: Store; isWorker: boolean } }>("partners", () => ({}));
+const partners = shared<{ last?: { pipe: Pipe; store: wire.Store; isWorker: boolean } }>("partners", () => ({}));
 
 const unreferenced = new FinalizationRegistry<Host>((host) => void host.pipe?.close());
 
 export class Connection {
   readonly timeoutMs: number | undefined;
-  readonly #settings: { endpoints: string[] | undefined; [name: string]: unknown };
+  readonly #settings: wire.Connect;
   readonly #codec: Codec | undefined;
   readonly #host: Host = { pipe: undefined, opening: undefined };
   #testPipe: Pipe | undefined;
   #ownsTestPipe = false;
-  #store: Store | undefined;
+  #store: wire.Store | undefined;
   #connecting: Promise<unknown> = Promise.resolve();
 
   /** Returns the connection to the cluster in this host. Closing it ends the cluster. */
@@ -120,7 +116,7 @@ export class Connection {
   }
 
   /** Makes a call to which the timeout of the client applies. */
-  ask<T>(call: object, signal?: AbortSignal): Promise<T> {
+  ask<T>(call: wire.ClientCall, signal?: AbortSignal): Promise<T> {
     const tooLate = () => {
       const why = `no node has answered within ${this.timeoutMs} ms; the call may or may not have taken effect`;
       return new ClientError("unavailable", "", why);
@@ -129,11 +125,15 @@ export class Connection {
   }
 
   /** Makes a call that may take long. */
-  async wait<T>(call: object, waiting: Waiting): Promise<T> {
+  async wait<T>(call: wire.ClientCall, waiting: Waiting): Promise<T> {
     refuseInWorkflow("a client");
     const attempt = context.attempts.getStore();
     // A callback may outlive its step. The run does not wait for it, so it may send requests to the run.
-    const client = { call, fence: attempt?.fence.toString(), run: attempt?.hasEnded ? undefined : attempt?.runId };
+    const client: wire.GuestCallClient = {
+      call,
+      fence: attempt?.fence.toString(),
+      run: attempt?.hasEnded ? undefined : attempt?.runId,
+    };
     if (this.#testPipe?.isOpen === false) throw new HostError("this test cluster has ended");
     try {
       return await within(waiting, async (signal) => {
@@ -178,9 +178,15 @@ export class Connection {
     const isFromEnvironment = !this.#settings.endpoints;
     const isWorker = pipe.options.hasThread;
     const partner = isFromEnvironment && last?.pipe.isOpen && (isWorker || last.isWorker) ? last : undefined;
-    const stores = { store: this.#store, partner_store: partner?.store, used_stores: [...usedStores.values()] };
+    const stores: wire.Connect = {
+      store: this.#store,
+      partner_store: partner?.store,
+      used_stores: [...usedStores.values()],
+    };
     // A host of an earlier release names no store, and would refuse these fields.
-    const store = await pipe.call<Store | null>({ connect: { ...this.#settings, ...(usedStores.size > 0 && stores) } });
+    const store = await pipe.call<wire.Store | null>({
+      connect: { ...this.#settings, ...(usedStores.size > 0 && stores) },
+    });
     if (!store) return;
     this.#store = store;
     usedStores.set(store.endpoint, store);

@@ -1,6 +1,7 @@
 // `EntityRun`: the handle with which a client sends requests to an entity, and reads its state.
 
 import type { AnyEntity } from "../definitions/entity.ts";
+import type * as wire from "../host/wire.ts";
 import { idOf } from "../ids.ts";
 import { decodeState } from "../values/index.ts";
 import type { Connection } from "./connection.ts";
@@ -65,13 +66,13 @@ export class EntityRun<State = unknown> extends Run {
     return await this.#ask({ discard_dead_letters: { ids: ids.map((id) => idOf("the ID of a request", id)) } });
   }
 
-  #ask<T>(call: object): Promise<T> {
+  #ask<T>(call: wire.RunCall): Promise<T> {
     return this.#connection.ask({ run: { id: this.id, call } });
   }
 
   async #storedState(): Promise<string | null> {
     try {
-      return (await this.#ask<{ state: string | null }>({ state: { entity: this.#entity.name } })).state;
+      return (await this.#ask<wire.StoredState>({ state: { entity: this.#entity.name } })).state;
     } catch (error) {
       if (error instanceof ClientError && error.kind === "not_found") return null;
       throw error;

@@ -2,7 +2,7 @@
 
 import { AssertionError } from "node:assert";
 import { brand, Fail, Stopped, TryAgain } from "../errors.ts";
-import type { ErrorFields } from "../host/protocol.ts";
+import type * as wire from "../host/wire.ts";
 import type { Status } from "./status.ts";
 
 /**
@@ -178,7 +178,7 @@ export class RequestUnanswered extends RequestFailed {
 }
 
 /** @internal */
-export function errorOf({ kind, code = "", message, explanation = "", status = null }: ErrorFields): Error {
+export function errorOf({ kind, code = "", message, explanation = "", status = null }: wire.CallError): Error {
   switch (kind) {
     case "fail":
       return new Fail(code, message);

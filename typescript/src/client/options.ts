@@ -4,6 +4,7 @@ import type { AnyEntity } from "../definitions/entity.ts";
 import { checkKind, type Signal } from "../definitions/names.ts";
 import type { AnyWorkflow } from "../definitions/workflow.ts";
 import { type Duration, epochMs, ms } from "../duration.ts";
+import type * as wire from "../host/wire.ts";
 import { type Id, idOf, optionalIdOf } from "../ids.ts";
 import { count, refuseUnknown } from "../options.ts";
 import { encode, encodeInput, encodeItem } from "../values/index.ts";
@@ -191,7 +192,10 @@ export function reasonOf(reason: string): string {
 }
 
 /** @internal */
-export function runFields(what: string, settings: RunSettings): object {
+export function runFields(
+  what: string,
+  settings: RunSettings,
+): Pick<wire.NewRun, "timeout_ms" | "attributes" | "serial_key" | "priority" | "tenant"> {
   const { timeout, attributes, serialKey, priority, tenant, ...rest } = settings;
   refuseUnknown(what, rest);
   if (priority !== undefined && !Number.isInteger(priority)) {
@@ -207,7 +211,12 @@ export function runFields(what: string, settings: RunSettings): object {
 }
 
 /** @internal */
-export function startFields(workflow: AnyWorkflow | AnyEntity, id: Id, input: unknown, options: EntityOptions) {
+export function startFields(
+  workflow: AnyWorkflow | AnyEntity,
+  id: Id,
+  input: unknown,
+  options: EntityOptions & { ifEnded: IfEnded },
+): wire.NewRun {
   const { ifEnded, traceparent, ...settings } = options;
   return {
     ...runFields("a start", settings),
@@ -220,7 +229,7 @@ export function startFields(workflow: AnyWorkflow | AnyEntity, id: Id, input: un
 }
 
 /** @internal */
-export function overlapField(overlap: StartOverlap | undefined, settings: RunSettings): string | object | undefined {
+export function overlapField(overlap: StartOverlap | undefined, settings: RunSettings): wire.StartOverlap | undefined {
   if (overlap === undefined || overlap === "wait") return undefined;
   requireOptions("a start with overlap", settings, "serialKey");
   if (typeof overlap !== "object" || overlap === null) {
@@ -234,7 +243,7 @@ export function overlapField(overlap: StartOverlap | undefined, settings: RunSet
 }
 
 /** @internal */
-export function collectFields(workflow: AnyWorkflow, id: Id, item: unknown, options: CollectOptions): object {
+export function collectFields(workflow: AnyWorkflow, id: Id, item: unknown, options: CollectOptions): wire.NewRun {
   requireOptions("client.collect", options, "serialKey", "maxItems", "maxWait");
   const { maxItems, maxWait, traceparent, ...settings } = options;
   return {
@@ -254,7 +263,7 @@ function requireOptions<Options>(what: string, options: Options, ...names: (keyo
 }
 
 /** @internal */
-export function signalFields(signal: Signal | string, value: unknown): object {
+export function signalFields(signal: Signal | string, value: unknown): wire.Signal {
   if (typeof signal !== "string") checkKind(signal, "signal", "sending a signal");
   const { name, schema } = typeof signal === "string" ? { name: signal, schema: undefined } : signal;
   return {
@@ -264,7 +273,7 @@ export function signalFields(signal: Signal | string, value: unknown): object {
 }
 
 /** @internal */
-export function filterFields(filter: RunFilter, defaultLimit: number): object {
+export function filterFields(filter: RunFilter, defaultLimit: number): wire.Filter {
   const { limit, status, workflow, version, parent, attributes, retrying, losses, step, code, cause, text, ...others } =
     filter;
   const { tenant, startedAfter, startedBefore, endedAfter, endedBefore, ...rest } = others;
@@ -273,7 +282,7 @@ export function filterFields(filter: RunFilter, defaultLimit: number): object {
     checkKind(workflow, "workflow", "the filter workflow");
   return {
     limit: limit === Number.POSITIVE_INFINITY ? Number.MAX_SAFE_INTEGER : (count("limit", limit) ?? defaultLimit),
-    status: typeof status === "string" ? [status] : status,
+    status: typeof status === "string" ? [status] : (status as Status[] | undefined),
     workflow: typeof workflow === "string" ? workflow : workflow?.name,
     version: count("version", version),
     parent: optionalIdOf("parent", parent),

@@ -1,6 +1,7 @@
 // Lets the cluster recognize the repeat of a call, whether or not the first one had the fields that a schema strips.
 // That depends on the release of its sender, and on HOLDFAST_STORE_ALL_FIELDS.
 
+import type * as wire from "../host/wire.ts";
 import type { Form } from "../values/index.ts";
 import { isPlainObject } from "../values/kinds.ts";
 import { ClientError } from "./errors.ts";
@@ -8,10 +9,8 @@ import { ClientError } from "./errors.ts";
 /** A run ID, a token, an idempotency key or the ID of a request was used with another value. */
 const CONFLICTS = ["HF2001", "HF2006", "HF2007"];
 
-/** A payload as the field of a call. In a frame it is a string. */
-export type Repeatable = string | { alternative: string; toJSON(): string };
-
-export function repeatable(encode: (form: Form) => string): Repeatable {
+/** Returns a payload for a call. If it has an alternative, it is an object that becomes a string in the frame. */
+export function repeatable(encode: (form: Form) => string): wire.Payload {
   let hasAlternative = false;
   const text = encode({
     wantsAlternative() {
@@ -19,16 +18,21 @@ export function repeatable(encode: (form: Form) => string): Repeatable {
       return false;
     },
   });
-  return hasAlternative ? { alternative: encode({ wantsAlternative: () => true }), toJSON: () => text } : text;
+  if (!hasAlternative) return text;
+  const payload: unknown = { alternative: encode({ wantsAlternative: () => true }), toJSON: () => text };
+  return payload as wire.Payload;
 }
 
 /** Makes a call. If stripped fields may be the reason for a conflict, it repeats the call in the other form. */
-export async function orAsReleased<T>(call: object, send: (call: unknown) => Promise<T>): Promise<T> {
+export async function orAsReleased<T>(
+  call: wire.GuestCallClient,
+  send: (call: wire.GuestCallClient) => Promise<T>,
+): Promise<T> {
   try {
     return await send(call);
   } catch (error) {
     if (!(error instanceof ClientError && CONFLICTS.includes(error.code))) throw error;
-    const released = withAlternatives(call);
+    const released = withAlternatives(call) as wire.GuestCallClient;
     if (JSON.stringify(released) === JSON.stringify(call)) throw error;
     return await send(released);
   }

@@ -2,11 +2,11 @@
 
 import type { RequestType } from "../definitions/names.ts";
 import { type Duration, ms } from "../duration.ts";
+import type * as wire from "../host/wire.ts";
 import { decode } from "../values/index.ts";
 import type { Connection } from "./connection.ts";
 import { RequestFailed, RequestPending } from "./errors.ts";
 import { only } from "./options.ts";
-import type { Repeatable } from "./repeats.ts";
 import { type RequestStatus, readRequestStatus } from "./results/requests.ts";
 
 /** The options of {@link Run.sendRequest}. */
@@ -31,11 +31,7 @@ export interface ReplyOptions {
 export interface RequestOptions extends SendOptions, ReplyOptions {}
 
 /** @internal */
-export interface NewRequest {
-  name: string;
-  input: Repeatable;
-  to: { run: { id: string; entity: string | undefined } } | { start: object };
-}
+export type NewRequest = Pick<wire.NewRequest, "name" | "input" | "to">;
 
 /** One request to a run, which {@link Run.sendRequest} or {@link Run.sentRequest} returns. */
 export class SentRequest<Reply = unknown> {
@@ -67,7 +63,7 @@ export class SentRequest<Reply = unknown> {
    */
   async result(options: ReplyOptions = {}): Promise<Reply> {
     const { timeout = "30s", signal } = only("a request", options, "timeout", "signal");
-    let call = this.#call("reply", { timeout_ms: ms(timeout) });
+    let call = this.#call({ reply: { id: this.id, timeout_ms: ms(timeout) } });
     if (this.#fields && (this.#position === undefined || "start" in this.#fields.to)) {
       // Only with its start can the request reach the next generation, in which it has another position.
       this.#position = undefined;
@@ -82,7 +78,7 @@ export class SentRequest<Reply = unknown> {
    * @returns `true` if the request is not handled and never will be, and `false` if the workflow has received it.
    */
   async withdraw(): Promise<boolean> {
-    return await this.#connection.ask(this.#call("withdraw"));
+    return await this.#connection.ask(this.#call({ withdraw: { id: this.id } }));
   }
 
   /** Returns the position after which {@link Run.read} finds all that the run has emitted since the request arrived. */
@@ -92,17 +88,23 @@ export class SentRequest<Reply = unknown> {
 
   /** Returns the state of the request, without waiting for an outcome. */
   async describe(): Promise<RequestStatus> {
-    return readRequestStatus(await this.#connection.ask(this.#call("request_status")));
+    return readRequestStatus(await this.#connection.ask(this.#call({ request_status: { id: this.id } })));
   }
 
   /** @internal */
   async store(): Promise<this> {
-    const request = { ...this.#fields, id: this.id, wait: false, timeout_ms: this.#connection.timeoutMs };
-    this.#position = (await this.#askForOutcome<{ stream_position: string }>({ request })).stream_position;
+    if (!this.#fields) throw new Error("a handle that was made from an ID has no request to store");
+    const request: wire.NewRequest = {
+      ...this.#fields,
+      id: this.id,
+      wait: false,
+      timeout_ms: this.#connection.timeoutMs,
+    };
+    this.#position = (await this.#askForOutcome<wire.StoredRequest>({ request })).stream_position;
     return this;
   }
 
-  async #askForOutcome<T>(call: object, signal?: AbortSignal): Promise<T> {
+  async #askForOutcome<T>(call: wire.ClientCall, signal?: AbortSignal): Promise<T> {
     try {
       return await this.#connection.wait(call, { signal });
     } catch (error) {
@@ -114,7 +116,7 @@ export class SentRequest<Reply = unknown> {
     }
   }
 
-  #call(name: string, fields?: object): object {
-    return { run: { id: this.runId, call: { [name]: { id: this.id, ...fields } } } };
+  #call(call: wire.RunCall): wire.ClientCall {
+    return { run: { id: this.runId, call } };
   }
 }

@@ -7,6 +7,7 @@ import { checkKind, type RequestType, type Stream, type View } from "../definiti
 import type { Step } from "../definitions/step.ts";
 import type { AnyWorkflow } from "../definitions/workflow.ts";
 import { type Duration, ms } from "../duration.ts";
+import type * as wire from "../host/wire.ts";
 import { type Id, idOf } from "../ids.ts";
 import { count } from "../options.ts";
 import { decode, encode } from "../values/index.ts";
@@ -66,7 +67,7 @@ interface RunFields {
   /** The idempotency key of changes. */
   request?: string | undefined;
   /** The start that each request to an entity carries. */
-  start?: { workflow: string };
+  start?: wire.NewRun;
 }
 
 /**
@@ -203,7 +204,7 @@ export class Run<Out = unknown> extends Changes<Status> {
     checkKind(stream, "stream", "run.read");
     const { timeout, signal } = only("read", options, "after", "follow", "timeout", "signal");
     return follow({ timeoutMs: ms(timeout), signal }, (signal) => {
-      const ask = <Page>(call: object): Promise<Page> =>
+      const ask = <Page>(call: wire.RunCall): Promise<Page> =>
         options.follow === false ? this.#ask(call, signal) : this.#connection.wait(this.#call(call), { signal });
       return batchesOf(ask, stream, options);
     });
@@ -225,8 +226,8 @@ export class Run<Out = unknown> extends Changes<Status> {
   async streamToken(stream: Stream, options: { validFor?: Duration | undefined } = {}): Promise<StreamToken> {
     checkKind(stream, "stream", "run.streamToken");
     const { validFor } = only("streamToken", options, "validFor");
-    const call = { stream_token: { stream: stream.name, valid_for_ms: ms(validFor) } };
-    const { token, expires_ms } = await this.#ask<{ token: string; expires_ms: number }>(call);
+    const call: wire.RunCall = { stream_token: { stream: stream.name, valid_for_ms: ms(validFor) } };
+    const { token, expires_ms } = await this.#ask<wire.StreamToken>(call);
     return { token, expires: new Date(expires_ms) };
   }
 
@@ -358,16 +359,16 @@ export class Run<Out = unknown> extends Changes<Status> {
     });
   }
 
-  #ask<T>(call: object, signal?: AbortSignal): Promise<T> {
+  #ask<T>(call: wire.RunCall, signal?: AbortSignal): Promise<T> {
     return this.#connection.ask(this.#call(call), signal);
   }
 
-  #call(call: object): object {
+  #call(call: wire.RunCall): wire.ClientCall {
     return { run: { id: this.id, request: this.#fields.request, call } };
   }
 }
 
-function generationFields(what: string, options: GenerationOptions): object {
+function generationFields(what: string, options: GenerationOptions): wire.RunCallDescribe {
   return { generation: count("generation", only(what, options, "generation").generation) };
 }
 

@@ -2,6 +2,7 @@
 
 import type { AnyWorkflow } from "../definitions/workflow.ts";
 import { type Duration, epochMs, ms } from "../duration.ts";
+import type * as wire from "../host/wire.ts";
 import { encode } from "../values/index.ts";
 import type { Connection } from "./connection.ts";
 import { type RunSettings, reasonOf, runFields } from "./options.ts";
@@ -141,13 +142,13 @@ export class Schedule<In = unknown> {
     await this.#ask({ delete: {} });
   }
 
-  #ask<T>(call: object): Promise<T> {
+  #ask<T>(call: wire.ScheduleCall): Promise<T> {
     return this.#connection.ask({ schedule: { name: this.name, request: this.#request, call } });
   }
 }
 
 /** @internal */
-export function scheduleFields(options: ScheduleOptions): object {
+export function scheduleFields(options: ScheduleOptions): wire.ScheduleSettings {
   const { cron, every, starting, zone, overlap, catchUp, jitter, inputIsTemplate, ...settings } = options;
   return {
     ...runFields("a schedule", settings),

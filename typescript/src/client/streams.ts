@@ -1,6 +1,7 @@
 // Reads the streams of a run and follows its views. The host keeps nothing between two calls of a reader.
 
 import type { Stream, View } from "../definitions/names.ts";
+import type * as wire from "../host/wire.ts";
 import { decode } from "../values/index.ts";
 import type { WaitingOptions } from "./waiting.ts";
 
@@ -55,22 +56,7 @@ export interface StreamToken {
   expires: Date;
 }
 
-interface Page {
-  batches: {
-    pieces: string[];
-    position: string;
-    at_ms: number;
-    step: string | null;
-    entry: number | null;
-    retry: boolean;
-  }[];
-  next: string;
-  up_to_date: boolean;
-  ended: boolean;
-  truncated: boolean;
-}
-
-type Ask = <T>(call: object) => Promise<T>;
+type Ask = <T>(call: wire.RunCall) => Promise<T>;
 
 /** @internal */
 export async function* batchesOf<T>(ask: Ask, stream: Stream<T>, options: ReadOptions): AsyncGenerator<StreamBatch<T>> {
@@ -78,7 +64,7 @@ export async function* batchesOf<T>(ask: Ask, stream: Stream<T>, options: ReadOp
   let after = options.after;
   let isTruncated = false;
   for (;;) {
-    const page = await ask<Page>({ read: { stream: stream.name, after, wait } });
+    const page = await ask<wire.Page>({ read: { stream: stream.name, after, wait } });
     isTruncated ||= page.truncated;
     for (const { pieces, position, at_ms, step, entry, retry } of page.batches) {
       const values = pieces.map((piece) => decode(piece, stream.schema) as T);
@@ -94,7 +80,7 @@ export async function* batchesOf<T>(ask: Ask, stream: Stream<T>, options: ReadOp
 export async function* valuesOf<T>(ask: Ask, view: View<T>): AsyncGenerator<T> {
   let after: string | undefined;
   for (;;) {
-    const seen = await ask<{ value: string | null; tag: string; ended: boolean }>({
+    const seen = await ask<wire.ViewChange>({
       watch: { name: view.name, after },
     });
     if (seen.value !== null) yield decode(seen.value, view.schema) as T;

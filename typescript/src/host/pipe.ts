@@ -10,6 +10,7 @@ import { HostThread } from "../thread/host-thread.ts";
 import { findHost } from "./find.ts";
 import { HostProcess, type Listener, obstacleOf, type Transport } from "./process.ts";
 import { type Answer, FEATURES, type Frame, type HostCalls, PROTOCOL } from "./protocol.ts";
+import type * as wire from "./wire.ts";
 
 const HELLO_WITHIN_MS = 20_000;
 const ADVICE = "use the host of this package, or correct HOLDFAST_HOST";
@@ -106,7 +107,7 @@ export class Pipe {
   }
 
   /** Calls the host. If `signal` is aborted, the host stops working on the call, and it is rejected with the reason. */
-  async call<T = unknown>(call: object, signal?: AbortSignal): Promise<T> {
+  async call<T = unknown>(call: wire.GuestCall, signal?: AbortSignal): Promise<T> {
     refuseInWorkflow("a client");
     signal?.throwIfAborted();
     if (!this.isOpen) throw this.#endError(await this.ended);
@@ -127,7 +128,7 @@ export class Pipe {
   }
 
   /** Calls the host without waiting for its answer. Unlike `call`, this is allowed in the turn of a function. */
-  notify(call: object): void {
+  notify(call: wire.GuestCall): void {
     this.#transport.send(frameText({ id: ++this.#lastId, call }));
   }
 

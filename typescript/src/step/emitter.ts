@@ -4,6 +4,7 @@
 
 import type { Stream } from "../definitions/names.ts";
 import { Fail, Stopped } from "../errors.ts";
+import type * as wire from "../host/wire.ts";
 import { describe } from "../places.ts";
 import { type Deferred, deferred } from "../promises.ts";
 import { BadValue, encode } from "../values/index.ts";
@@ -19,7 +20,7 @@ interface Pieces {
 }
 
 export class Emitter {
-  readonly #callHost: (call: object) => Promise<void>;
+  readonly #callHost: (call: wire.AttemptCall) => Promise<void>;
   #queue: Pieces[] = [];
   #unsentBytes = 0;
   #sending: Promise<void> | undefined;
@@ -27,7 +28,7 @@ export class Emitter {
   #error: unknown;
   #isClosed = false;
 
-  constructor(callHost: (call: object) => Promise<void>) {
+  constructor(callHost: (call: wire.AttemptCall) => Promise<void>) {
     this.#callHost = callHost;
   }
 

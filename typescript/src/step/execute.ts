@@ -4,7 +4,8 @@ import type { StepCode } from "../definitions/step.ts";
 import { ms, parseDuration } from "../duration.ts";
 import { Fail, NotYet, type RetryAfter, Stopped, Throttled, TryAgain, Unsure } from "../errors.ts";
 import { fieldsOf } from "../failures.ts";
-import type { Answer, ErrorFields } from "../host/protocol.ts";
+import type { Answer } from "../host/protocol.ts";
+import type * as wire from "../host/wire.ts";
 import { log } from "../log.ts";
 import { describe, isError, textOf, traceOf } from "../places.ts";
 import { BadValue, decodeInput, encodeOutput } from "../values/index.ts";
@@ -125,7 +126,7 @@ function meantOutcome(error: unknown): Fail | TryAgain | undefined {
   return retries.length === errors.length ? (retries.find((one) => !(one instanceof NotYet)) ?? retries[0]) : undefined;
 }
 
-function explain(attempt: RunningAttempt, error: unknown): ErrorFields {
+function explain(attempt: RunningAttempt, error: unknown): wire.CallError {
   if (hasFollowedStop(attempt, error)) return { kind: "stopped", message: "" };
   if (error instanceof Unsure) return { kind: "unsure", message: textOf(error.message) };
   const traceback = traceOf(error, { withMessages: !attempt.pipe.options.hasCodec });

@@ -1,7 +1,7 @@
 // Joins the options of a step's declaration with those of its code, and reports those that cannot apply.
 
 import type { AnyStep } from "../definitions/step.ts";
-import type { StepCall } from "../host/protocol.ts";
+import type * as wire from "../host/wire.ts";
 import { warnOnce } from "../log.ts";
 import { NOT_FOR_MAPS, type StepOptions, stepFields, withDefaults } from "../options.ts";
 
@@ -44,7 +44,7 @@ export function warnOfRole(step: AnyStep, registered: Registered, role: keyof ty
 }
 
 /** A workflow on another worker may have called a step without knowing the options of its code. */
-export function warnOfAttempt(step: AnyStep, { role, lacks }: StepCall): void {
+export function warnOfAttempt(step: AnyStep, { role, lacks }: wire.HostCallStep): void {
   if (!role && !lacks) return;
   for (const name of namesOf(step)) {
     if (role && name !== "queue") warnOfOption(step, name, ROLES[role]);

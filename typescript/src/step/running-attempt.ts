@@ -6,7 +6,7 @@ import type { AnyStep } from "../definitions/step.ts";
 import { type Duration, ms } from "../duration.ts";
 import { Fail, HostError, Stopped } from "../errors.ts";
 import type { Pipe } from "../host/pipe.ts";
-import type { StepCall } from "../host/protocol.ts";
+import type * as wire from "../host/wire.ts";
 import { type Deferred, deferred, handled } from "../promises.ts";
 import { clearTimeout, monotonicMs, setTimeout } from "../real.ts";
 import { BadValue, decode, encode, type Schema } from "../values/index.ts";
@@ -35,7 +35,7 @@ export class RunningAttempt implements Attempt {
   input: unknown;
   readonly #pipe: Pipe;
   readonly #id: number;
-  readonly #call: StepCall;
+  readonly #call: wire.HostCallStep;
   readonly #definition: AnyStep;
   #hasReadKey = false;
   #leaseEndMs: number;
@@ -49,7 +49,7 @@ export class RunningAttempt implements Attempt {
   #lastSave: Promise<void> | undefined;
   #hasEnded = false;
 
-  constructor(pipe: Pipe, id: number, call: StepCall, definition: AnyStep) {
+  constructor(pipe: Pipe, id: number, call: wire.HostCallStep, definition: AnyStep) {
     this.#call = call;
     this.#definition = definition;
     Object.defineProperty(this, "idempotencyKey", RunningAttempt.#keyProperty);
@@ -59,7 +59,7 @@ export class RunningAttempt implements Attempt {
     this.item = call.item ?? undefined;
     this.#pipe = pipe;
     this.#id = id;
-    this.#leaseEndMs = call.lease_end_ms;
+    this.#leaseEndMs = call.lease_end_ms; // the thread has converted it to the clock of `monotonicMs`
   }
 
   /** Only a step with an effect needs its key. */
@@ -78,7 +78,7 @@ export class RunningAttempt implements Attempt {
     return this.#controller.signal;
   }
 
-  get call(): StepCall {
+  get call(): wire.HostCallStep {
     return this.#call;
   }
 
@@ -240,11 +240,11 @@ export class RunningAttempt implements Attempt {
     return text === null ? undefined : decode(text, schema);
   }
 
-  async #tell(call: object): Promise<void> {
+  async #tell(call: wire.AttemptCall): Promise<void> {
     await this.#ask(call);
   }
 
-  async #ask<T>(call: object): Promise<T> {
+  async #ask<T>(call: wire.AttemptCall): Promise<T> {
     try {
       return await this.#pipe.call<T>({ attempt: { attempt: this.#id, call } });
     } catch (error) {

@@ -10,6 +10,7 @@ import type { AnyWorkflow } from "../definitions/workflow.ts";
 import { type Duration, ms } from "../duration.ts";
 import { HostError } from "../errors.ts";
 import { Pipe } from "../host/pipe.ts";
+import type * as wire from "../host/wire.ts";
 import { report } from "../log.ts";
 import { count, refuseUnknown } from "../options.ts";
 import { clearInterval, setInterval } from "../real.ts";
@@ -239,7 +240,7 @@ export class TestCluster extends Client {
   }
 
   /** @internal */
-  async control<T>(call: object): Promise<T> {
+  async control<T>(call: wire.TestCall): Promise<T> {
     if (!this.#pipe.isOpen) throw new HostError("this test cluster has ended");
     return await this.#pipe.call({ test: { call } });
   }

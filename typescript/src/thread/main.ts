@@ -3,6 +3,7 @@
 import { workerData } from "node:worker_threads";
 import { HostProcess } from "../host/process.ts";
 import type { Frame } from "../host/protocol.ts";
+import type * as wire from "../host/wire.ts";
 import { monotonicMs } from "../real.ts";
 import { HostClock } from "./host-clock.ts";
 import type { FromThread, ThreadData, ToThread } from "./messages.ts";
@@ -43,7 +44,7 @@ function onFrames(frames: Frame[]): void {
   const passed: Frame[] = [];
   for (const frame of frames) {
     if (frame.call?.ping) {
-      host.send(JSON.stringify({ id: frame.id, answer: { blocked_ms: watchdog.blockedMs } }));
+      host.send(JSON.stringify({ id: frame.id, answer: { blocked_ms: watchdog.blockedMs } satisfies wire.Pong }));
     } else if (frame.call) {
       watchdog.observe(frame);
       passed.push(frame);
@@ -67,7 +68,7 @@ function askForClock(): void {
   if (askedMs !== undefined) return;
   askedMs = monotonicMs();
   checksSinceAsking = 0;
-  host.send(JSON.stringify({ id: CLOCK_CALL, call: { clock: {} } }));
+  host.send(JSON.stringify({ id: CLOCK_CALL, call: { clock: {} } satisfies wire.GuestCall }));
 }
 
 function onEnd(how: string): void {

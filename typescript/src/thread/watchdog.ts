@@ -2,6 +2,7 @@
 
 import { writeSync } from "node:fs";
 import type { Frame } from "../host/protocol.ts";
+import type * as wire from "../host/wire.ts";
 import { monotonicMs } from "../real.ts";
 import { killChildren } from "./children.ts";
 import type { HostClock } from "./host-clock.ts";
@@ -92,7 +93,7 @@ export class Watchdog {
       const lease = this.#leases.get(renew.attempt);
       if (lease) lease.endMs = renew.lease_end_ms;
     } else if (turn) {
-      const run = "start" in turn.event ? turn.event.start.run : this.#turns.get(turn.function)?.run;
+      const run = turn.event.start ? turn.event.start.run : this.#turns.get(turn.function)?.run;
       this.#turns.set(turn.function, { id, run });
       this.#answerIfBlamed({ id, run });
     } else if (drop) {
@@ -117,7 +118,8 @@ export class Watchdog {
 
   #keepLeaseOfRun(): void {
     if (this.#read("turn") === 0) return;
-    this.#outlets.send(JSON.stringify({ id: WORKING_CALL, call: { working: { function: this.#read("function") } } }));
+    const call: wire.GuestCall = { working: { function: this.#read("function") } };
+    this.#outlets.send(JSON.stringify({ id: WORKING_CALL, call }));
   }
 
   #checkTurn(): void {

@@ -5,7 +5,7 @@ import { context } from "../context.ts";
 import { type AnyStep, type StepCode, withDeclaredSchemas } from "../definitions/step.ts";
 import * as guard from "../guard/index.ts";
 import type { Pipe } from "../host/pipe.ts";
-import type { Action, GuessedTurn, Start, StepCall, Turn } from "../host/protocol.ts";
+import type * as wire from "../host/wire.ts";
 import { report } from "../log.ts";
 import { traceOf } from "../places.ts";
 import { setImmediate } from "../real.ts";
@@ -46,7 +46,7 @@ export class Guest {
   }
 
   /** Returns the description of the worker for the host. */
-  add(registry: Registry): object {
+  add(registry: Registry): wire.WorkerSpec {
     return registry.describe(this.registries.push(registry) - 1, this.pipe.version);
   }
 
@@ -54,9 +54,8 @@ export class Guest {
     for (const attempt of this.attempts.values()) attempt.stop();
   }
 
-  #onTurn(turn: Turn, id: number): void {
-    if ("start" in turn.event)
-      this.#functions.set(turn.function, this.#createFunction(turn.function, turn.event.start));
+  #onTurn(turn: wire.HostCallTurn, id: number): void {
+    if (turn.event.start) this.#functions.set(turn.function, this.#createFunction(turn.function, turn.event.start));
     const owner = known(this.#functions.get(turn.function), "a function");
     owner.turn(turn, (actions) => {
       if (!turn.ahead) return this.#answerTurn(id, owner, actions);
@@ -67,12 +66,12 @@ export class Guest {
   #answerTurn(
     id: number,
     { broken, thrown, hasHadEffect }: WorkflowFunction,
-    actions: Action[],
-    ahead?: GuessedTurn[],
+    actions: wire.Request[],
+    ahead?: wire.GuessedTurn[],
   ): void {
     const answerBroken = (message: string) => {
       const traceback = traceOf(thrown, { withMessages: !this.pipe.options.hasCodec }) || undefined;
-      const error = { kind: "crashed", message, traceback, has_had_effect: hasHadEffect };
+      const error: wire.CallError = { kind: "crashed", message, traceback, has_had_effect: hasHadEffect };
       // A wrong guess may be the cause, so the host replays the function without guesses.
       this.pipe.answer(id, ahead?.length && !hasHadEffect ? { answer: null } : { error });
     };
@@ -85,7 +84,7 @@ export class Guest {
     }
   }
 
-  #createFunction(number: number, start: Start): WorkflowFunction {
+  #createFunction(number: number, start: wire.EventStart): WorkflowFunction {
     const registry = known(this.registries[start.worker], "a worker");
     return new WorkflowFunction(start, {
       workflow: known(registry.workflow(start.workflow, start.version), "a workflow"),
@@ -103,7 +102,7 @@ export class Guest {
     this.pipe.notify({ broken: { function: number, message: why } });
   }
 
-  #findingsFor({ workflow, is_check, entity }: Start): Surroundings["findings"] {
+  #findingsFor({ workflow, is_check, entity }: wire.EventStart): Surroundings["findings"] {
     if (this.#isStrict || is_check) return "refuse";
     const name = entity?.request ? `${workflow} ${entity.request.name}` : workflow;
     const runs = (this.#runs.get(name) ?? 0) + 1;
@@ -116,7 +115,7 @@ export class Guest {
     this.#functions.delete(number);
   }
 
-  #onStep(call: StepCall, id: number): void {
+  #onStep(call: wire.HostCallStep, id: number): void {
     const { registry, step, caller } = this.#findStep(call);
     warnOfAttempt(step, call);
     const attempt = new RunningAttempt(this.pipe, id, call, step);
@@ -134,17 +133,17 @@ export class Guest {
     else setImmediate(begin);
   }
 
-  #findStep(call: StepCall): { registry: Registry; step: AnyStep; caller?: AsyncResource } {
-    if ("worker" in call) {
+  #findStep(call: wire.HostCallStep): { registry: Registry; step: AnyStep; caller?: AsyncResource } {
+    if (call.worker !== undefined) {
       const registry = known(this.registries[call.worker], "a worker");
       return {
         registry,
         step: withDeclaredSchemas(known(registry.steps.get(call.name), "a step"), registry.queue, call.input),
       };
     }
-    const owner = known(this.#functions.get(call.function), "a function");
+    const owner = known(this.#functions.get(known(call.function, "a function")), "a function");
     const registry = known(this.registries[owner.start.worker], "a worker");
-    return { registry, ...known(owner.closures.get(call.op), "a closure") };
+    return { registry, ...known(owner.closures.get(known(call.op, "a closure")), "a closure") };
   }
 }
 

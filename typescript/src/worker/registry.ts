@@ -5,6 +5,7 @@ import type { AnyStep } from "../definitions/step.ts";
 import type { AnyWorkflow } from "../definitions/workflow.ts";
 import { type Duration, ms } from "../duration.ts";
 import { refuseBun } from "../guard/index.ts";
+import type * as wire from "../host/wire.ts";
 import { count, type Limit, limitFields, refuseUnknown } from "../options.ts";
 import type { AttemptHook } from "../step/execute.ts";
 import { inputShapeOf, shapeOf } from "../values/index.ts";
@@ -52,7 +53,7 @@ export class Registry {
   readonly hook: AttemptHook | undefined;
   readonly blockedAfterMs: number;
   readonly #workflows = new Map<string, AnyWorkflow | AnyEntity>();
-  readonly #fields: object;
+  readonly #fields: Omit<wire.WorkerSpec, "worker" | "sdk">;
 
   /** Throws `TypeError` for a wrong option or definition. */
   constructor(queue: string, settings: WorkerSettings) {
@@ -103,15 +104,15 @@ export class Registry {
   }
 
   /** Returns the fields of the call `serve`. */
-  describe(worker: number, release: string): object {
+  describe(worker: number, release: string): wire.WorkerSpec {
     return { worker, sdk: `typescript/${release}`, ...this.#fields };
   }
 }
 
-function describeWorkflow(definition: AnyWorkflow | AnyEntity): object {
+function describeWorkflow(definition: AnyWorkflow | AnyEntity): wire.WorkflowSpec {
   const { name, version } = definition;
   if (definition.kind === "workflow") return { name, version, input: inputShapeOf(definition.input) };
-  const entity = {
+  const entity: wire.EntitySpec = {
     handlers: Object.keys(definition.handlers),
     idle_timeout_ms: ms(definition.settings.idleTimeout),
     remember_ids_ms: ms(definition.settings.rememberIds),

@@ -9,7 +9,7 @@ import { fieldsOf } from "../failures.ts";
 import { placeOfAwait } from "../guard/awaits.ts";
 import * as guard from "../guard/index.ts";
 import { Losers } from "../guard/losers.ts";
-import type { Action, Outcome, Start, Turn } from "../host/protocol.ts";
+import type * as wire from "../host/wire.ts";
 import { report, warnOnce } from "../log.ts";
 import { currentPlace, describe, textOf } from "../places.ts";
 import { setImmediate } from "../real.ts";
@@ -44,7 +44,7 @@ export interface Surroundings {
 }
 
 export class WorkflowFunction {
-  readonly start: Start;
+  readonly start: wire.EventStart;
   readonly surroundings: Surroundings;
   readonly open = new Map<number, OpenOperation>();
   /** The open waits and receives, which are among `open`. */
@@ -74,7 +74,7 @@ export class WorkflowFunction {
   thrown: unknown;
   /** The recorded values and tokens that the function has not requested yet, by name, with the next one last. */
   #values = new Map<string, (string | null)[]>();
-  #actions: Action[] = [];
+  #actions: wire.Request[] = [];
   #isInTurn = false;
   #idleWaiters: (() => void)[] = [];
   #slices = 0;
@@ -85,7 +85,7 @@ export class WorkflowFunction {
   /** The state of an entity after a turn in which a function of `cx.run` could reach it. */
   #stateAfterTurn: string | undefined;
 
-  constructor(start: Start, surroundings: Surroundings) {
+  constructor(start: wire.EventStart, surroundings: Surroundings) {
     this.start = start;
     this.surroundings = surroundings;
   }
@@ -96,7 +96,7 @@ export class WorkflowFunction {
   }
 
   /** Shows the function an event. If it is `broken` afterwards, its actions do not count. */
-  turn(turn: Omit<Turn, "function">, onEnd: (actions: Action[]) => void): void {
+  turn(turn: Omit<wire.HostCallTurn, "function">, onEnd: (actions: wire.Request[]) => void): void {
     this.#actions = [];
     this.#isInTurn = true;
     this.#slices = 0;
@@ -109,7 +109,7 @@ export class WorkflowFunction {
    * Node runs the microtasks, ticks and handlers of rejections after each immediate, and nothing else between two that
    * were queued together.
    */
-  #slice(begin: () => void, onEnd: (actions: Action[]) => void): void {
+  #slice(begin: () => void, onEnd: (actions: wire.Request[]) => void): void {
     const run = () => {
       try {
         if (!this.isOver) begin();
@@ -149,16 +149,16 @@ export class WorkflowFunction {
     return new Promise((resolve) => this.#idleWaiters.push(resolve));
   }
 
-  #show({ event, recorded, now_ms, values }: Omit<Turn, "function">): void {
+  #show({ event, recorded, now_ms, values }: Omit<wire.HostCallTurn, "function">): void {
     this.turns += 1;
     this.recorded = recorded;
     this.nowMs = now_ms;
     this.isSilent = recorded > 0 || this.start.is_check;
     if (values) this.#values = new Map(Object.entries(values).map(([name, list]) => [name, list.toReversed()]));
     this.#warnOfChangedState();
-    if ("start" in event) void this.#execute();
-    else if ("cancel" in event) this.#cancel(event.cancel.reason);
-    else this.#endOperation(event.ended.op, event.ended);
+    if (event.start) void this.#execute();
+    else if (event.cancel) this.#cancel(event.cancel.reason);
+    else if (event.ended) this.#endOperation(event.ended.op, event.ended);
   }
 
   /** No code of a handler runs between two turns, so a change in that time comes from a step. */
@@ -225,7 +225,7 @@ export class WorkflowFunction {
     }
   }
 
-  #endOperation(op: number, outcome: Outcome): void {
+  #endOperation(op: number, outcome: wire.Outcome): void {
     const operation = this.open.get(op);
     if (!operation) return;
     if (outcome.failed) {
@@ -318,13 +318,13 @@ export class WorkflowFunction {
   }
 
   /** Adds an action that becomes an entry of the journal, and returns its number. */
-  request(action: object, at: string): number {
+  request(action: wire.Action, at: string): number {
     this.recorded -= 1;
     return this.addAction(action, at);
   }
 
   /** Adds an action without counting it as an entry of the journal, and returns its number. */
-  addAction(action: object, at: string): number {
+  addAction(action: wire.Action, at: string): number {
     if (this.#actions.length >= ACTIONS_MAX) {
       this.refuse(`${ACTIONS_MAX} operations without awaiting any`, "await one in each round of its loop");
     }
@@ -345,7 +345,7 @@ export class WorkflowFunction {
   }
 
   /** The host reads nothing after the action that ends the function. */
-  #notify(action: object): void {
+  #notify(action: wire.Action): void {
     this.#actions.splice(this.#actions.length - Number(this.isOver), 0, { at: this.lastPlace, do: action });
   }
 
@@ -371,7 +371,7 @@ export class WorkflowFunction {
     return this.hasValue(`cx.${name}`) || this.recorded <= 0;
   }
 
-  end(action: object, at: string): void {
+  end(action: wire.Action, at: string): void {
     if (!this.isOver) this.#actions.push({ at, do: action });
     this.isOver = true;
   }

@@ -2,7 +2,7 @@
 
 import type { AnyEntity } from "../definitions/entity.ts";
 import type { AnyWorkflow } from "../definitions/workflow.ts";
-import type { Start } from "../host/protocol.ts";
+import type * as wire from "../host/wire.ts";
 import { textOf } from "../places.ts";
 import { readWithSchema } from "../values/fields.ts";
 import { BadValue, decode, decodeInput, decodeState, encode, encodeOutput, encodeState } from "../values/index.ts";
@@ -18,11 +18,14 @@ export interface Invocation {
   snapshot?(): string | undefined;
   call(cx: Cx): unknown;
   /** Returns the last action of a function that has returned. */
-  finish(output: unknown): object;
+  finish(output: unknown): wire.Action;
 }
 
 /** Reads the arguments of the function. If it cannot begin, the result has its only action instead. */
-export function prepare(definition: AnyWorkflow | AnyEntity, start: Start): Invocation | { end: object } {
+export function prepare(
+  definition: AnyWorkflow | AnyEntity,
+  start: wire.EventStart,
+): Invocation | { end: wire.Action } {
   try {
     return definition.kind === "entity" ? prepareHandler(definition, start) : prepareWorkflow(definition, start);
   } catch (error) {
@@ -30,7 +33,7 @@ export function prepare(definition: AnyWorkflow | AnyEntity, start: Start): Invo
   }
 }
 
-function prepareWorkflow(workflow: AnyWorkflow, start: Start): Invocation {
+function prepareWorkflow(workflow: AnyWorkflow, start: wire.EventStart): Invocation {
   const input = decodeInput(workflow, start.input);
   return {
     unreadInput: () => readWithSchema(parse(start.input), workflow.input).unread,
@@ -39,7 +42,7 @@ function prepareWorkflow(workflow: AnyWorkflow, start: Start): Invocation {
   };
 }
 
-function prepareHandler(entity: AnyEntity, start: Start): Invocation | { end: object } {
+function prepareHandler(entity: AnyEntity, start: wire.EventStart): Invocation | { end: wire.Action } {
   if (!start.entity) throw new Error(`holdfast-host has started entity ${entity.name} as a workflow`);
   const { state: stored, request } = start.entity;
   let state: object;
@@ -69,7 +72,7 @@ function prepareHandler(entity: AnyEntity, start: Start): Invocation | { end: ob
   };
 }
 
-function orRefusal(code: string, createAction: () => object): object {
+function orRefusal(code: string, createAction: () => wire.Action): wire.Action {
   try {
     return createAction();
   } catch (error) {

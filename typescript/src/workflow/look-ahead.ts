@@ -1,6 +1,6 @@
 // `LookAhead`: plays further turns of a replay with the events that the host has guessed, and later verifies.
 
-import type { Action, Guess, GuessedTurn, Turn } from "../host/protocol.ts";
+import type * as wire from "../host/wire.ts";
 import type { WorkflowFunction } from "./function.ts";
 
 export class LookAhead {
@@ -15,7 +15,7 @@ export class LookAhead {
   }
 
   /** Notes an operation that the function has just requested. */
-  note(op: number, action: object): void {
+  note(op: number, action: wire.Action): void {
     if (this.#owner.recorded <= 0) {
       if (this.#operations.size > 0) this.#operations.clear();
       return;
@@ -25,11 +25,15 @@ export class LookAhead {
   }
 
   /** Plays the guesses of a turn that has ended with these actions, for as long as they fit. */
-  play({ ahead = [], now_ms }: Turn, actions: Action[], onEnd: (played: GuessedTurn[]) => void): void {
+  play(
+    { ahead = [], now_ms }: wire.HostCallTurn,
+    actions: wire.Request[],
+    onEnd: (played: wire.GuessedTurn[]) => void,
+  ): void {
     const owner = this.#owner;
     const guesses = ahead.values();
-    const played: GuessedTurn[] = [];
-    const playNext = (last: Action[]) => {
+    const played: wire.GuessedTurn[] = [];
+    const playNext = (last: wire.Request[]) => {
       const { recorded } = owner;
       const next = owner.isOver || recorded <= 0 || last.some(hasEventOfHost) ? undefined : this.#findNext(guesses);
       this.isGuessing = next !== undefined;
@@ -43,7 +47,7 @@ export class LookAhead {
   }
 
   /** Skips the operations that were withdrawn, and stops at one that was not requested yet. */
-  #findNext(guesses: Iterator<Guess, undefined>): (Guess & { op: number }) | undefined {
+  #findNext(guesses: Iterator<wire.Guess, undefined>): (wire.Guess & { op: number }) | undefined {
     for (let guess = guesses.next().value; guess; guess = guesses.next().value) {
       const op = this.#operations.get(guess.name)?.[guess.occurrence];
       if (op === undefined) break;
@@ -54,12 +58,12 @@ export class LookAhead {
 }
 
 /** The host follows these actions with events that the journal does not have. */
-function hasEventOfHost(action: Action): boolean {
+function hasEventOfHost(action: wire.Request): boolean {
   return "mark" in action.do || "undo_to" in action.do;
 }
 
-function nameInJournal(action: object): string {
-  const { step, map, wait, child, request, send } = action as Record<string, Record<string, string> | undefined>;
+function nameInJournal(action: wire.Action): string {
+  const { step, map, wait, child, request, send } = action;
   if (request || send) return `request.${(request ?? send)?.name}`;
   if (child) return `child.${child.workflow}`;
   return step?.name ?? map?.name ?? wait?.signal ?? `cx.${"sleep_until" in action ? "sleep" : Object.keys(action)[0]}`;

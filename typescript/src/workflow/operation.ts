@@ -4,7 +4,7 @@ import { AsyncResource } from "node:async_hooks";
 import type { AnyStep } from "../definitions/step.ts";
 import { ChildFailed, type Fail, StepFailed, WaitFailed, WaitTimedOut } from "../errors.ts";
 import { withDetails } from "../failures.ts";
-import type { Failure, Outcome } from "../host/protocol.ts";
+import type * as wire from "../host/wire.ts";
 import { describe, placeOfCall } from "../places.ts";
 import { deferred, never } from "../promises.ts";
 import { BadValue } from "../values/index.ts";
@@ -15,12 +15,12 @@ import type { Scope } from "./scope.ts";
 
 /** What an operation requests, and how its outcome is read. */
 export interface Plan<T> {
-  action: object;
+  action: wire.Action;
   /** Names the operation for people. */
   what: string;
   /** It throws `BadValue` for a payload of another type. */
-  read(outcome: Outcome): T;
-  failure(failed: Failure): Fail;
+  read(outcome: wire.Outcome): T;
+  failure(failed: wire.Failure): Fail;
   /** The step of `cx.run`. */
   closure?: AnyStep;
   /** What a wait or a receive takes, such as "signal approval". */
@@ -116,14 +116,14 @@ function refuseSecondTaker(owner: WorkflowFunction, scope: Scope, at: string, na
   }
 }
 
-export function stepFailure(step: string, { code, message, details, attempts, item }: Failure): StepFailed {
+export function stepFailure(step: string, { code, message, details, attempts, item }: wire.Failure): StepFailed {
   return withDetails(new StepFailed(code, `${step}: ${message}`, { step, attempts, item: item ?? undefined }), details);
 }
 
-export function childFailure({ code, message, details, run }: Failure): ChildFailed {
+export function childFailure({ code, message, details, run }: wire.Failure): ChildFailed {
   return withDetails(new ChildFailed(code, `child run ${run}: ${message}`, { run: run ?? "" }), details);
 }
 
-export function waitFailure(what: string, { code, message }: Failure): WaitFailed {
+export function waitFailure(what: string, { code, message }: wire.Failure): WaitFailed {
   return new (code === "TIMED_OUT" ? WaitTimedOut : WaitFailed)(code, `wait for ${what}: ${message}`);
 }

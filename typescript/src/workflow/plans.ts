@@ -5,7 +5,7 @@ import type { AnyStep } from "../definitions/step.ts";
 import type { AnyWorkflow } from "../definitions/workflow.ts";
 import { ms } from "../duration.ts";
 import type { StepFailed } from "../errors.ts";
-import type { Outcome } from "../host/protocol.ts";
+import type * as wire from "../host/wire.ts";
 import { type Id, idOf, keyNameOf, optionalIdOf } from "../ids.ts";
 import {
   bound,
@@ -56,12 +56,12 @@ export interface AnyCallOptions extends StepOptions {
 }
 
 /** The types of a definition are those of the values that its schema returns. */
-function reader<T>(schema: Schema | undefined): (outcome: Outcome) => T {
+function reader<T>(schema: Schema | undefined): (outcome: wire.Outcome) => T {
   return ({ done = "null" }) => decode(done, schema) as T;
 }
 
 /** Plans an operation that has no output. */
-export function plain(what: string, action: object): Plan<void> {
+export function plain(what: string, action: wire.Action): Plan<void> {
   return { action, what, read: () => {}, failure: (failed) => stepFailure(what, failed) };
 }
 
@@ -93,7 +93,7 @@ export function planStep<Out>(
   const text = readerOfInput ? encodeFor(readerOfInput, input) : encodeInput(step, input, COMPARED);
   checkInputFor(undo, step, input);
   checkInputFor(reconcile, step, input);
-  const fields = {
+  const fields: wire.StepRequest = {
     name,
     input: text,
     inline: isInline || undefined,
@@ -123,7 +123,7 @@ function mapFields(
   items: Iterable<unknown>,
   options: MapOptions | undefined,
   at: string,
-): object {
+): wire.MapRequest {
   checkKind(step, "step", "cx.map");
   warnOfNumber(`the map over ${step.name}`, options);
   const defaults = defaultsOf(step, owner.surroundings.localSteps, "map");
@@ -168,7 +168,7 @@ export function planSettledMap<Out>(
   options: MapOptions | undefined,
   at: string,
 ): Plan<Settled<Out, StepFailed>[]> {
-  const settle = (item: Outcome): Settled<Out, StepFailed> =>
+  const settle = (item: wire.Outcome): Settled<Out, StepFailed> =>
     item.failed
       ? { status: "rejected", reason: stepFailure(step.name, item.failed) }
       : { status: "fulfilled", value: reader<Out>(step.output)(item) };
@@ -193,7 +193,7 @@ export function planChild<Out>(
   const what = `workflow ${workflow.name}`;
   warnOfNumber(what, options);
   const text = encodeInput(workflow, input, COMPARED);
-  const fields = {
+  const fields: wire.ChildRequest = {
     workflow: workflow.name,
     input: text,
     id: optionalIdOf("the ID of a child run", id),
@@ -219,7 +219,7 @@ export function planWait<T>(signal: Signal<T>, options: WaitOptions, token: stri
     // A plain no would arrive as an object, which counts as true.
     throw new TypeError(`a question needs a schema for its answer, as in signal("${name}", yesOrNo)`);
   }
-  const fields = {
+  const fields: wire.WaitRequest = {
     signal: name,
     payload: shapeOf(schema),
     ask,

@@ -3,6 +3,7 @@
 import type { RequestType } from "../definitions/names.ts";
 import { Fail } from "../errors.ts";
 import { fieldsOf } from "../failures.ts";
+import type * as wire from "../host/wire.ts";
 import { placeOfCall, textOf } from "../places.ts";
 import { BadValue, encode } from "../values/index.ts";
 import type { WorkflowFunction } from "./function.ts";
@@ -61,26 +62,26 @@ export function received<In, Reply>(
   const { name } = type;
   let isAnswered = false;
 
-  function answer(at: string, action: "reply" | "refuse", fields: object): void {
+  function answer(at: string, action: wire.Action): void {
     if (!owner.admits(at)) return;
     if (isAnswered) owner.breakWith(`at ${at} it answers request ${name} with the ID ${id} a second time`);
-    else owner.request({ [action]: { name, id, ...fields } }, at);
+    else owner.request(action, at);
     isAnswered = true;
   }
 
   function reply(value: Reply): Reply {
     const at = placeOfCall(reply);
     try {
-      answer(at, "reply", { value: encode(`the reply to request ${name}`, value, type.reply) });
+      answer(at, { reply: { name, id, value: encode(`the reply to request ${name}`, value, type.reply) } });
     } catch (error) {
       if (!(error instanceof BadValue)) throw error;
-      answer(at, "refuse", { code: "REPLY_TYPE", message: textOf(error.message) });
+      answer(at, { refuse: { name, id, code: "REPLY_TYPE", message: textOf(error.message) } });
     }
     return value;
   }
 
   function refuse(code: string, message = "", options?: { details?: unknown }): void {
-    answer(placeOfCall(refuse), "refuse", fieldsOf(new Fail(code, textOf(message), options)));
+    answer(placeOfCall(refuse), { refuse: { name, id, ...fieldsOf(new Fail(code, textOf(message), options)) } });
   }
 
   const is = ((other: RequestType) => other.name === name) as Received<In, Reply>["is"];

@@ -4,6 +4,7 @@ import { checkReceiver, type Handler } from "../definitions/entity.ts";
 import { checkKind, type RequestType } from "../definitions/names.ts";
 import type { AnyWorkflow } from "../definitions/workflow.ts";
 import { ms } from "../duration.ts";
+import type * as wire from "../host/wire.ts";
 import { type Id, idOf, keyNameOf } from "../ids.ts";
 import { refuseUnknown } from "../options.ts";
 import { COMPARED, decode, encode, encodeInput } from "../values/index.ts";
@@ -15,7 +16,7 @@ export function planRequest<Reply>(run: Id, type: RequestType, input: unknown, o
   const fields = fieldsOf("cx.request", run, type, input, delivery);
   if (undo) {
     checkKind(undo, "request", "the option undo of cx.request");
-    checkReceiver(undo, fields.workflow);
+    checkReceiver(undo, fields.workflow ?? undefined);
     // An undo that cannot read the input would be refused only after the request has had its effect.
     encode(`the input of the undo ${undo.name}`, input, undo.input, COMPARED);
   }
@@ -28,17 +29,28 @@ export function planRequest<Reply>(run: Id, type: RequestType, input: unknown, o
   };
 }
 
-export function sendAction(run: Id, type: RequestType, input: unknown, { delay, ...delivery }: CxSendOptions): object {
+export function sendAction(
+  run: Id,
+  type: RequestType,
+  input: unknown,
+  { delay, ...delivery }: CxSendOptions,
+): wire.Action {
   return { send: { ...fieldsOf("cx.send", run, type, input, delivery), delay_ms: ms(delay) } };
 }
 
-export function startAction(workflow: AnyWorkflow, run: Id, input: unknown): object {
+export function startAction(workflow: AnyWorkflow, run: Id, input: unknown): wire.Action {
   checkKind(workflow, "workflow", "cx.start");
   const id = idOf("the ID of the run for cx.start", run);
   return { start: { workflow: workflow.name, id, input: encodeInput(workflow, input, COMPARED) } };
 }
 
-function fieldsOf(caller: string, run: Id, type: RequestType, input: unknown, options: DeliveryOptions) {
+function fieldsOf(
+  caller: string,
+  run: Id,
+  type: RequestType,
+  input: unknown,
+  options: DeliveryOptions,
+): wire.RunRequest {
   const id = idOf(`the ID of the run for ${caller}`, run);
   checkKind(type, "request", caller);
   const { keyName, start, ...rest } = options;

@@ -8,6 +8,7 @@ import type { AnyWorkflow, Workflow } from "../definitions/workflow.ts";
 import { type Duration, epochMs, ms } from "../duration.ts";
 import type { StepFailed } from "../errors.ts";
 import { unchecked } from "../guard/index.ts";
+import type * as wire from "../host/wire.ts";
 import type { Id } from "../ids.ts";
 import {
   type BranchOptions,
@@ -365,7 +366,7 @@ export class ScopedCx implements Cx {
   }
 
   /** A replay does not compare such a value, so one that cannot be recorded only gives the run a warning. */
-  #writeOrLeaveOut(at: string, label: string, createAction: () => object): void {
+  #writeOrLeaveOut(at: string, label: string, createAction: () => wire.Action): void {
     const action = checked(this.#owner, at, () => {
       try {
         return createAction();

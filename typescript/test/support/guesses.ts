@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import type { TestCluster } from "holdfast/testing";
-import type { Guess } from "../../src/host/protocol.ts";
+import type * as wire from "../../src/host/wire.ts";
 
-type Change = (guesses: Guess[]) => Guess[];
+type Change = (guesses: wire.Guess[]) => wire.Guess[];
 
 export const CHANGES: Record<string, Change> = {
   unchanged: (guesses) => guesses,
@@ -32,7 +32,7 @@ export function changeGuesses({ pipe }: TestCluster, ...changes: string[]): Watc
   const started: Watched[] = [];
   let replays = 0;
   pipe.handlers.turn = (turn, id) => {
-    if ("start" in turn.event) {
+    if (turn.event.start) {
       const watched = { isCheck: turn.event.start.is_check, frames: 0 };
       functions.set(turn.function, watched);
       started.push(watched);
