@@ -4,15 +4,16 @@ from typing import Any
 
 from ._context import warn_once
 from ._errors import Fail
+from ._host import wire
 from ._places import describe, text_of
 from ._values import BadValue, converter_for, decode, send
 
 _SENT = frozenset({"code", "message"})
 
 
-def fields_of(fail: Fail) -> dict[str, str]:
+def fields_of(fail: Fail) -> wire.ActionFail:
     """Details that cannot be recorded are left out, since the failure counts all the same."""
-    fields = {"code": text_of(fail.code), "message": text_of(fail.message)}
+    fields: wire.ActionFail = {"code": text_of(fail.code), "message": text_of(fail.message)}
     if not fail._sends_details:
         _warn_of_own_attributes(fail)
         return fields
@@ -25,7 +26,7 @@ def fields_of(fail: Fail) -> dict[str, str]:
     return fields
 
 
-def details_in(fields: dict[str, Any]) -> Any:
+def details_in(fields: wire.Failure | wire.CallError) -> Any:
     return decode(fields["details"], converter_for(Any)) if "details" in fields else None
 
 

@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Literal, TypedDict
+from typing import Any, Literal, TypedDict, cast
 
 from ._context import warn_once
+from ._host import wire
 from ._ids import Id, id_text
 from ._inputs import T
 from ._places import place_of
@@ -57,7 +58,7 @@ class Retry:
         """Returns the policy with which the workflow gets `StepFailed` after the first failure."""
         return Retry(max_attempts=1, then="fail")
 
-    def _request(self) -> dict[str, Any]:
+    def _request(self) -> wire.RetryRequest:
         if self == Retry.never():
             return {"never": True}
         return {
@@ -90,9 +91,14 @@ class Limit:
     concurrency: int | None = None
     whole_cluster: bool = False
 
-    def _request(self) -> dict[str, Any]:
-        numbers = {"rate": self.rate, "per_ms": ms(self.per), "burst": self.burst, "concurrency": self.concurrency}
-        return {**numbers, "whole_cluster": self.whole_cluster}
+    def _request(self) -> wire.Limit:
+        return {
+            "rate": self.rate,
+            "per_ms": ms(self.per),
+            "burst": self.burst,
+            "concurrency": self.concurrency,
+            "whole_cluster": self.whole_cluster,
+        }
 
 
 class MapOptions(TypedDict, total=False):
@@ -341,12 +347,12 @@ def limits_of(limit: str | Sequence[str]) -> list[str]:
     return [id_text(name, "a limit") for name in ([limit] if isinstance(limit, Id) else limit)]
 
 
-def _bounded(maximum: object) -> object:
+def _bounded(maximum: Any) -> Any:
     """Lets `math.inf` and `sys.maxsize` stand for the largest count that the host reads."""
     return min(maximum, _COUNT_MAX) if isinstance(maximum, int | float) else maximum
 
 
-def options_for_host(options: Mapping[str, Any]) -> dict[str, Any]:
+def options_for_host(options: Mapping[str, Any]) -> Any:
     """Returns options as the host reads them. It refuses those that it does not know."""
     request: dict[str, Any] = {}
     for name, value in options.items():
@@ -371,7 +377,7 @@ def options_for_host(options: Mapping[str, Any]) -> dict[str, Any]:
     return request
 
 
-def filter_for_host(limit: int, filters: RunFilter) -> dict[str, Any]:
+def filter_for_host(limit: int, filters: RunFilter) -> wire.Filter:
     request: dict[str, Any] = {
         name: ms(value) if isinstance(value, datetime) else value for name, value in filters.items()
     }
@@ -379,7 +385,7 @@ def filter_for_host(limit: int, filters: RunFilter) -> dict[str, Any]:
         request["status"] = [request["status"]]
     for name in request.keys() & {"tenant", "parent", "code", "text"}:
         request[name] = id_text(request[name], f"the filter {name}")
-    return {**request, "limit": _bounded(limit)}
+    return cast(wire.Filter, {**request, "limit": _bounded(limit)})
 
 
 def check_batch_filter(filters: RunFilter) -> None:
@@ -393,7 +399,7 @@ def check_batch_filter(filters: RunFilter) -> None:
     warn_once("%s, so only the other filters select its runs", problem)
 
 
-def restart_for_host(step: str | None, *, from_failure: bool) -> dict[str, Any]:
+def restart_for_host(step: str | None, *, from_failure: bool) -> wire.Restart:
     if step is not None and from_failure:
         warn_once("the option from_failure has no effect at %s, because the restart names a step", place_of())
     return {"step": step, "from_failure": from_failure}

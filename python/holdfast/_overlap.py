@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 
+from ._host import wire
 from ._options import required
 from ._time import Duration, ms
 
@@ -27,16 +28,19 @@ class Debounce:
     max_wait: Duration
 
 
-def overlap_for_host(overlap: object) -> dict[str, object]:
+def overlap_for_host(overlap: object) -> wire.StartOverlap | None:
     """Returns the fields that a rule adds to a start."""
     match overlap:
         case "wait" | None:
-            return {}
+            return None
         case "skip" | "latest" | "cancel":
-            return {"overlap": overlap}
+            return overlap
         case Debounce(quiet=quiet, max_wait=max_wait):
-            times = {"quiet_ms": ms(required("quiet", quiet)), "max_wait_ms": ms(required("max_wait", max_wait))}
-            return {"overlap": {"debounce": times}}
+            times: wire.StartOverlapFieldsDebounce = {
+                "quiet_ms": ms(required("quiet", quiet)),
+                "max_wait_ms": ms(required("max_wait", max_wait)),
+            }
+            return {"debounce": times}
         case "queue":
             advice = 'it is for schedules, so write "wait" to run every start, or "latest" to run only the newest'
         case "allow":
@@ -48,7 +52,7 @@ def overlap_for_host(overlap: object) -> dict[str, object]:
     raise ValueError(f"a start cannot have overlap={overlap!r}; {advice}")
 
 
-def collect_for_host(max_items: int, max_wait: Duration) -> dict[str, object]:
+def collect_for_host(max_items: int, max_wait: Duration) -> wire.StartOverlap:
     if not isinstance(max_items, int) or not 1 <= max_items <= _ITEMS_MAX:
         raise ValueError(f"max_items is {max_items!r}, but has to be an integer from 1 to {_ITEMS_MAX:,}")
     return {"collect": {"max_items": max_items, "max_wait_ms": ms(required("max_wait", max_wait))}}

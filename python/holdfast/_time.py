@@ -2,6 +2,7 @@
 
 import math
 from datetime import UTC, datetime, timedelta
+from typing import overload
 
 Duration = timedelta | float
 """A time span: a `timedelta`, or a number of seconds."""
@@ -10,6 +11,10 @@ EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _SECONDS_MAX = 1e15
 
 
+@overload
+def ms(time: Duration | datetime) -> int: ...
+@overload
+def ms(time: None) -> None: ...
 def ms(time: Duration | datetime | None) -> int | None:
     """Returns a duration, or a time since 1970, in milliseconds. A part of a millisecond counts as a whole one."""
     if time is None:

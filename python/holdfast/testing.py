@@ -15,6 +15,7 @@ from ._client.connection import Codec, Connection, SharedTestConnection, TestCon
 from ._context import warn_once
 from ._definitions.steps import Step
 from ._definitions.workflows import Workflow
+from ._host import wire
 from ._host.pipe import Pipe
 from ._inputs import In, Inputs, Out, Ts
 from ._mocks import Mocks
@@ -94,7 +95,8 @@ class Cluster(Client):
         Raises:
             ClientError: No worker has registered one of the two, or the handler has another input.
         """
-        self._test({"on_trouble": {"handler": _name_of(handler), "watched": workflow and _name_of(workflow)}})
+        watched = None if workflow is None else _name_of(workflow)
+        self._test({"on_trouble": {"handler": _name_of(handler), "watched": watched}})
 
     def report_losses(self, handler: Workflow[Any, Any] | str) -> None:
         """Adds dead letters and other losses to the notices, as `holdfast cluster set trouble.losses=HANDLER` does.
@@ -227,7 +229,7 @@ class Cluster(Client):
 
         return fail
 
-    def _test(self, call: object) -> Any:
+    def _test(self, call: wire.TestCall) -> Any:
         return self._host.ask({"test": {"call": call}})
 
 
@@ -266,7 +268,7 @@ def crash_everywhere(scenario: Callable[[Cluster], object], *, has_codec: bool =
     return moments
 
 
-def _crashes(cluster: Cluster, scenario: Callable[[Cluster], object], commit: int, moment: str) -> bool:
+def _crashes(cluster: Cluster, scenario: Callable[[Cluster], object], commit: int, moment: wire.Moment) -> bool:
     """Plays the scenario once, and returns whether it has this many commits."""
     with cluster:
         cluster._test({"crash_at": {"commit": commit, "moment": moment}})

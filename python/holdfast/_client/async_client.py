@@ -7,12 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Generator, Sequence
 from datetime import datetime
-from typing import Any, Generic, Literal, Self, Unpack, overload
+from typing import Any, Generic, Literal, Self, Unpack, cast, overload
 
 from .._definitions.entities import EntityType, Handler, State, entity_type_of
 from .._definitions.steps import Step
 from .._definitions.workflows import Workflow
 from .._errors import ClientError, ErrorKind, HostError
+from .._host import wire
 from .._ids import Id, id_text
 from .._inputs import In, Out, T
 from .._names import Readable, Request, Signal
@@ -142,11 +143,11 @@ class AsyncClient:
             BadValue: The input does not match its type, or cannot be stored as JSON without a change.
             ValueError: `overlap` is none of these rules.
         """
-        start = {
-            **self._start_fields(workflow, id, input, options),
-            **overlap_for_host(overlap),
+        start = self._start_fields(workflow, id, input, if_ended, options)
+        if rule := overlap_for_host(overlap):
+            start["overlap"] = rule
+        start |= {
             "at_ms": ms(at),
-            "if_ended": if_ended,
             "signal": signal and _signal_fields(self._connection, *signal),
             "signal_id": id_text(signal_id),
             "request": id_text(request),
@@ -197,8 +198,8 @@ class AsyncClient:
         """
         _refuse_entity(workflow)
         warn_of_unknown("the item", options, CollectOptions)
-        start = {
-            **options_for_host(options),
+        start: wire.NewRun = options_for_host(options)
+        start |= {
             "workflow": workflow.name,
             "id": id_text(id),
             "input": self._connection.send(f"the item for workflow {workflow.name}", item, workflow._item),
@@ -283,7 +284,8 @@ class AsyncClient:
             workflow = Workflow(entity.name)
         elif isinstance(workflow, type):
             raise TypeError(f"the class {workflow.__name__} needs the decorator @entity")
-        start = {**self._start_fields(workflow, id, input, options), "if_ended": if_ended, "traceparent": traceparent}
+        start = self._start_fields(workflow, id, input, if_ended, options)
+        start["traceparent"] = traceparent
         if entity:
             return AsyncEntity(self._connection, id, entity, start)
         return AsyncRun(self._connection, id, workflow, start=start)
@@ -322,7 +324,7 @@ class AsyncClient:
             ```
         """
         check_batch_filter(filters)
-        return AsyncBatch(self._connection, {"id": id_text(id), "filter": filter_for_host(limit, filters)})
+        return AsyncBatch(self._connection, id_text(id), filter_for_host(limit, filters))
 
     async def waits(self, run: Id | None = None) -> list[Question]:
         """Lists the open questions with their tokens.
@@ -374,7 +376,9 @@ class AsyncClient:
             code: With a code, the wait raises `WaitFailed`. The wait needs the option `fallible` for this.
             by: Who has answered. The run records it.
         """
-        answer = {"reject": {"reason": reason}} if code is None else {"fail": {"code": code, "message": reason}}
+        answer: wire.WaitAnswer = (
+            {"reject": {"reason": reason}} if code is None else {"fail": {"code": code, "message": reason}}
+        )
         await self._answer(token, answer, by)
 
     async def heartbeat(self, token: str) -> None:
@@ -429,8 +433,10 @@ class AsyncClient:
         warn_of_unknown("the schedule", options, StartOptions)
         # The placeholders of a template are strings where its runs have other types.
         converter = OWN_CLASS if input_is_template else workflow._input
-        settings = {
-            **options_for_host({**options, "every": every, "catch_up": catch_up, "jitter": jitter}),
+        settings: wire.ScheduleSettings = options_for_host(
+            {**options, "every": every, "catch_up": catch_up, "jitter": jitter}
+        )
+        settings |= {
             "workflow": workflow.name,
             "input": self._connection.send(f"the input of schedule {name}", input, converter),
             "input_is_template": input_is_template,
@@ -469,14 +475,15 @@ class AsyncClient:
         await self.aclose()
 
     def _start_fields(
-        self, workflow: Workflow[Any, Any], id: Id, input: object, options: StartOptions
-    ) -> dict[str, Any]:
+        self, workflow: Workflow[Any, Any], id: Id, input: object, if_ended: IfEnded, options: StartOptions
+    ) -> wire.NewRun:
         _refuse_entity(workflow)
         warn_of_unknown("the start", options, StartOptions)
         text = self._connection.send(f"the input of workflow {workflow.name}", input, workflow._input)
-        return {**options_for_host(options), "workflow": workflow.name, "id": id_text(id), "input": text}
+        fields: wire.NewRun = options_for_host(options)
+        return fields | {"workflow": workflow.name, "id": id_text(id), "input": text, "if_ended": if_ended}
 
-    async def _answer(self, token: str, answer: object, by: str | None) -> None:
+    async def _answer(self, token: str, answer: wire.WaitAnswer, by: str | None) -> None:
         await self._connection.ask_async({"answer": {"token": token, "answer": answer, "by": by}})
 
 
@@ -485,7 +492,7 @@ def _refuse_entity(workflow: object) -> None:
         raise TypeError("an entity begins with its first request, so call client.entity(…).request(…)")
 
 
-def _signal_fields(connection: Connection, signal: Signal[Any] | str, value: object) -> dict[str, str]:
+def _signal_fields(connection: Connection, signal: Signal[Any] | str, value: object) -> wire.Signal:
     name, converter = (signal, OWN_CLASS) if isinstance(signal, str) else (signal.name, signal._sender)
     return {"name": name, "value": connection.send(f"the signal {name}", value, converter)}
 
@@ -495,7 +502,7 @@ class _AsyncChanges(Generic[Out]):
 
     _connection: Connection
 
-    async def _change(self, call: object) -> Out:
+    async def _change(self, call: wire.RunCall) -> Out:
         raise NotImplementedError
 
     async def signal(self, signal: Signal[T] | str, value: T) -> Out:
@@ -559,9 +566,10 @@ class AsyncBatch(_AsyncChanges[dict[str, str | None]]):
     if the run was changed, and otherwise the reason why it was not.
     """
 
-    def __init__(self, connection: Connection, fields: dict[str, Any]) -> None:
+    def __init__(self, connection: Connection, id: str, filter: wire.Filter) -> None:
         self._connection = connection
-        self._fields = fields
+        self._id = id
+        self._filter = filter
 
     async def delete(self, reason: str = "") -> dict[str, str | None]:
         """Deletes the runs that have ended, with their children. Runs that are still open are not deleted.
@@ -579,12 +587,13 @@ class AsyncBatch(_AsyncChanges[dict[str, str | None]]):
         Args:
             change: The name of the method that makes the change.
         """
-        fields: dict[str, dict[str, Any]] = {
+        fields: wire.RunCall = {
             "signal": {"name": "preview", "value": "null"},
             "retry": {},
             "restart": {"from_failure": False},
         }
-        return list(await self._ask({change: fields.get(change, {"reason": ""})}, is_preview=True))
+        call = cast(wire.RunCall, {change: fields.get(change, {"reason": ""})})
+        return list(await self._ask(call, is_preview=True))
 
     async def preview_restart(
         self, step: str | None = None, *, from_failure: bool = False
@@ -598,11 +607,11 @@ class AsyncBatch(_AsyncChanges[dict[str, str | None]]):
         previews = await self._ask({"preview_restart": restart_for_host(step, from_failure=from_failure)})
         return {id: one if isinstance(one, str) else RestartPreview(one) for id, one in previews.items()}
 
-    async def _change(self, call: object) -> dict[str, str | None]:
+    async def _change(self, call: wire.RunCall) -> dict[str, str | None]:
         return dict(await self._ask(call))
 
-    async def _ask(self, call: object, *, is_preview: bool = False) -> Any:
-        batch = {**self._fields, "call": call, "is_preview": is_preview}
+    async def _ask(self, call: wire.RunCall, *, is_preview: bool = False) -> Any:
+        batch: wire.ClientCallBatch = {"id": self._id, "filter": self._filter, "call": call, "is_preview": is_preview}
         return await self._connection.ask_async({"batch": batch}, may_take_long=True)
 
 
@@ -622,7 +631,7 @@ class AsyncRun(_AsyncChanges[Status], AsyncStreamMethods, AsyncRequestMethods, G
         id: Id,
         workflow: Workflow[Any, Out] | None,
         request: Id | None = None,
-        start: dict[str, Any] | None = None,
+        start: wire.NewRun | None = None,
     ) -> None:
         self.id: str = id_text(id)
         self._start = start
@@ -767,20 +776,20 @@ class AsyncRun(_AsyncChanges[Status], AsyncStreamMethods, AsyncRequestMethods, G
             by: The name of the person who has decided.
             reason: The reason, which is stored with the run.
         """
-        failure = {"code": code, "message": message}
+        failure: wire.GivenFailure = {"code": code, "message": message}
         return await self._change({"fail_step": {"step": step, "failure": failure, "by": by, "reason": reason}})
 
     def _read_output(self, text: str) -> Out:
         output: Out = decode(text, self._workflow._output if self._workflow else OWN_CLASS)
         return output
 
-    async def _change(self, call: object) -> Status:
+    async def _change(self, call: wire.RunCall) -> Status:
         return Status(await self._ask(call))
 
-    async def _ask(self, call: object) -> Any:
+    async def _ask(self, call: wire.RunCall) -> Any:
         return await self._connection.ask_async(self._call(call))
 
-    def _call(self, call: object) -> dict[str, Any]:
+    def _call(self, call: wire.RunCall) -> wire.ClientCall:
         return {"run": {"id": self.id, "request": self._request, "call": call}}
 
 
@@ -791,7 +800,7 @@ class AsyncEntity(AsyncRun[None], Generic[State]):
     keeps its state, and rejects requests until `restart`.
     """
 
-    def __init__(self, connection: Connection, id: Id, entity: EntityType, start: dict[str, Any]) -> None:
+    def __init__(self, connection: Connection, id: Id, entity: EntityType, start: wire.NewRun) -> None:
         super().__init__(connection, id, None, start=start)
         self._entity = entity
 
@@ -864,7 +873,8 @@ class AsyncEntity(AsyncRun[None], Generic[State]):
                 added are ignored, but a renamed field is not shown with its default.
         """
         try:
-            text = (await self._ask({"state": {"entity": self._entity.name}}))["state"]
+            stored: wire.StoredState = await self._ask({"state": {"entity": self._entity.name}})
+            text = stored["state"]
         except ClientError as error:
             if error.kind is not ErrorKind.NOT_FOUND:
                 raise
@@ -942,7 +952,7 @@ class AsyncSchedule:
         """
         warn_of_unknown("the update of a schedule", changes, ScheduleChanges)
         others = {name: value for name, value in changes.items() if name != "input"}
-        settings = options_for_host(others)
+        settings: wire.ScheduleSettings = options_for_host(others)
         if "input" in changes:
             has_type = self._workflow and not changes.get("input_is_template")
             converter = self._workflow._input if self._workflow and has_type else OWN_CLASS
@@ -990,6 +1000,6 @@ class AsyncSchedule:
         """Deletes the schedule. Its runs stay."""
         await self._ask({"delete": {}})
 
-    async def _ask(self, call: object) -> Any:
-        schedule = {"name": self.name, "request": self._request, "call": call}
+    async def _ask(self, call: wire.ScheduleCall) -> Any:
+        schedule: wire.ClientCallSchedule = {"name": self.name, "request": self._request, "call": call}
         return await self._connection.ask_async({"schedule": schedule})

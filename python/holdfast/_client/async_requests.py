@@ -7,10 +7,11 @@ from __future__ import annotations
 
 import math
 import uuid
-from typing import Any, Generic, overload
+from typing import Any, Generic, TypedDict, overload
 
 from .._definitions.entities import Handler, check_kind
 from .._errors import RequestFailed, RequestPending
+from .._host import wire
 from .._ids import Id, id_text
 from .._inputs import In, Out, T
 from .._names import Request
@@ -20,11 +21,17 @@ from .._values import OWN_CLASS, decode
 from .connection import Connection
 
 
+class _Content(TypedDict):
+    name: str
+    input: str
+    to: wire.Receiver
+
+
 class AsyncRequestMethods:
     id: str
     _connection: Connection
     _request: str | None
-    _start: dict[str, Any] | None
+    _start: wire.NewRun | None
 
     async def request(
         self,
@@ -95,7 +102,7 @@ class AsyncRequestMethods:
             ```
         """
         sent = self._prepare(request, input, id)
-        stored = await sent._send(wait=False, timeout_ms=ms(self._connection.timeout_s))
+        stored: wire.StoredRequest = await sent._send(wait=False, timeout_ms=ms(self._connection.timeout_s))
         sent._position = stored["stream_position"]
         return sent
 
@@ -118,11 +125,13 @@ class AsyncRequestMethods:
         self, request: Request[Any, T] | Handler[Any, Any, T], input: object, id: Id | None
     ) -> AsyncSentRequest[T]:
         check_kind(request, self._start["workflow"] if self._start else None)
-        kind = {"entity": request._entity.name} if isinstance(request, Handler) and request._entity else {}
-        fields = {
+        run: wire.ReceiverRun = {"id": self.id}
+        if isinstance(request, Handler) and request._entity:
+            run["entity"] = request._entity.name
+        fields: _Content = {
             "name": request.name,
             "input": self._connection.send(f"the input of request {request.name}", input, request._input_sender),
-            "to": {"start": self._start} if self._start else {"run": {"id": self.id, **kind}},
+            "to": {"start": self._start} if self._start else {"run": run},
         }
         id = (self._request or str(uuid.uuid4())) if id is None else id_text(id)
         return AsyncSentRequest(self._connection, self.id, id, request, fields)
@@ -142,7 +151,7 @@ class AsyncSentRequest(Generic[Out]):
         run_id: str,
         id: str,
         kind: Request[Any, Out] | Handler[Any, Any, Out] | None,
-        fields: dict[str, Any] | None = None,
+        fields: _Content | None = None,
     ) -> None:
         self.id = id
         self.run_id = run_id
@@ -171,7 +180,7 @@ class AsyncSentRequest(Generic[Out]):
             self._position = None
             text = await self._send(wait=True, timeout_ms=timeout_ms)
         else:
-            text = await self._ask_for_outcome(self._call("reply", timeout_ms=timeout_ms))
+            text = await self._ask_for_outcome(self._call({"reply": {"id": self.id, "timeout_ms": timeout_ms}}))
         reply: Out = decode(text, self._kind._reply_reader if self._kind else OWN_CLASS)
         return reply
 
@@ -181,7 +190,7 @@ class AsyncSentRequest(Generic[Out]):
         Returns:
             True if the request is not handled and never will be. False if the workflow has received it.
         """
-        return bool(await self._connection.ask_async(self._call("withdraw")))
+        return bool(await self._connection.ask_async(self._call({"withdraw": {"id": self.id}})))
 
     async def stream_position(self) -> str:
         """Returns the position after which `Run.read` finds all that the run has emitted since the request arrived."""
@@ -189,14 +198,14 @@ class AsyncSentRequest(Generic[Out]):
 
     async def describe(self) -> RequestStatus:
         """Returns the state of the request, without waiting for an outcome."""
-        return RequestStatus(await self._connection.ask_async(self._call("request_status")))
+        return RequestStatus(await self._connection.ask_async(self._call({"request_status": {"id": self.id}})))
 
     async def _send(self, *, wait: bool, timeout_ms: int | None) -> Any:
         assert self._fields, "only a handle that was made from an ID lacks the input"
-        request = {**self._fields, "id": self.id, "wait": wait, "timeout_ms": timeout_ms}
+        request: wire.NewRequest = {**self._fields, "id": self.id, "wait": wait, "timeout_ms": timeout_ms}
         return await self._ask_for_outcome({"request": request})
 
-    async def _ask_for_outcome(self, call: object) -> Any:
+    async def _ask_for_outcome(self, call: wire.ClientCall) -> Any:
         try:
             return await self._connection.ask_async(call, may_take_long=True)
         except (RequestFailed, RequestPending) as error:
@@ -204,5 +213,5 @@ class AsyncSentRequest(Generic[Out]):
             error.run_id = self.run_id
             raise
 
-    def _call(self, name: str, **fields: object) -> dict[str, Any]:
-        return {"run": {"id": self.run_id, "call": {name: {"id": self.id, **fields}}}}
+    def _call(self, call: wire.RunCall) -> wire.ClientCall:
+        return {"run": {"id": self.run_id, "call": call}}

@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator
 from datetime import timedelta
 from typing import Any
 
+from .._host import wire
 from .._inputs import T
 from .._names import Readable
 from .._results import StreamBatch, StreamInfo, StreamToken
@@ -22,7 +23,7 @@ class AsyncStreamMethods:
 
     _connection: Connection
 
-    def _call(self, call: object) -> dict[str, Any]:
+    def _call(self, call: wire.RunCall) -> wire.ClientCall:
         raise NotImplementedError
 
     async def read(
@@ -55,7 +56,7 @@ class AsyncStreamMethods:
         is_truncated = False
         while True:
             call = self._call({"read": {"stream": stream.name, "after": after, "wait": follow}})
-            page = await self._connection.ask_async(call, may_take_long=follow)
+            page: wire.Page = await self._connection.ask_async(call, may_take_long=follow)
             is_truncated |= page["truncated"]
             for batch in page["batches"]:
                 yield StreamBatch(
@@ -88,7 +89,7 @@ class AsyncStreamMethods:
             ClientError: The cluster has no API keys, or there is no such run.
         """
         call = self._call({"stream_token": {"stream": stream.name, "valid_for_ms": ms(valid_for)}})
-        created = await self._connection.ask_async(call)
+        created: wire.StreamToken = await self._connection.ask_async(call)
         return StreamToken(created["token"], EPOCH + timedelta(milliseconds=created["expires_ms"]))
 
     async def watch(self, view: Readable[T]) -> AsyncIterator[T]:
@@ -113,7 +114,7 @@ class AsyncStreamMethods:
         tag = None
         while True:
             call = self._call({"watch": {"name": view.name, "after": tag}})
-            seen = await self._connection.ask_async(call, may_take_long=True)
+            seen: wire.ViewChange = await self._connection.ask_async(call, may_take_long=True)
             if seen["value"] is not None:
                 yield decode(seen["value"], view._reader)
             if seen["ended"]:

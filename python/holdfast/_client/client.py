@@ -8,12 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Generator, Sequence
 from datetime import datetime
-from typing import Any, Generic, Literal, Self, Unpack, overload
+from typing import Any, Generic, Literal, Self, Unpack, cast, overload
 
 from .._definitions.entities import EntityType, Handler, State, entity_type_of
 from .._definitions.steps import Step
 from .._definitions.workflows import Workflow
 from .._errors import ClientError, ErrorKind, HostError
+from .._host import wire
 from .._ids import Id, id_text
 from .._inputs import In, Out, T
 from .._names import Readable, Request, Signal
@@ -143,11 +144,11 @@ class Client:
             BadValue: The input does not match its type, or cannot be stored as JSON without a change.
             ValueError: `overlap` is none of these rules.
         """
-        start = {
-            **self._start_fields(workflow, id, input, options),
-            **overlap_for_host(overlap),
+        start = self._start_fields(workflow, id, input, if_ended, options)
+        if rule := overlap_for_host(overlap):
+            start["overlap"] = rule
+        start |= {
             "at_ms": ms(at),
-            "if_ended": if_ended,
             "signal": signal and _signal_fields(self._connection, *signal),
             "signal_id": id_text(signal_id),
             "request": id_text(request),
@@ -198,8 +199,8 @@ class Client:
         """
         _refuse_entity(workflow)
         warn_of_unknown("the item", options, CollectOptions)
-        start = {
-            **options_for_host(options),
+        start: wire.NewRun = options_for_host(options)
+        start |= {
             "workflow": workflow.name,
             "id": id_text(id),
             "input": self._connection.send(f"the item for workflow {workflow.name}", item, workflow._item),
@@ -284,7 +285,8 @@ class Client:
             workflow = Workflow(entity.name)
         elif isinstance(workflow, type):
             raise TypeError(f"the class {workflow.__name__} needs the decorator @entity")
-        start = {**self._start_fields(workflow, id, input, options), "if_ended": if_ended, "traceparent": traceparent}
+        start = self._start_fields(workflow, id, input, if_ended, options)
+        start["traceparent"] = traceparent
         if entity:
             return Entity(self._connection, id, entity, start)
         return Run(self._connection, id, workflow, start=start)
@@ -323,7 +325,7 @@ class Client:
             ```
         """
         check_batch_filter(filters)
-        return Batch(self._connection, {"id": id_text(id), "filter": filter_for_host(limit, filters)})
+        return Batch(self._connection, id_text(id), filter_for_host(limit, filters))
 
     def waits(self, run: Id | None = None) -> list[Question]:
         """Lists the open questions with their tokens.
@@ -373,7 +375,9 @@ class Client:
             code: With a code, the wait raises `WaitFailed`. The wait needs the option `fallible` for this.
             by: Who has answered. The run records it.
         """
-        answer = {"reject": {"reason": reason}} if code is None else {"fail": {"code": code, "message": reason}}
+        answer: wire.WaitAnswer = (
+            {"reject": {"reason": reason}} if code is None else {"fail": {"code": code, "message": reason}}
+        )
         self._answer(token, answer, by)
 
     def heartbeat(self, token: str) -> None:
@@ -428,8 +432,10 @@ class Client:
         warn_of_unknown("the schedule", options, StartOptions)
         # The placeholders of a template are strings where its runs have other types.
         converter = OWN_CLASS if input_is_template else workflow._input
-        settings = {
-            **options_for_host({**options, "every": every, "catch_up": catch_up, "jitter": jitter}),
+        settings: wire.ScheduleSettings = options_for_host(
+            {**options, "every": every, "catch_up": catch_up, "jitter": jitter}
+        )
+        settings |= {
             "workflow": workflow.name,
             "input": self._connection.send(f"the input of schedule {name}", input, converter),
             "input_is_template": input_is_template,
@@ -466,14 +472,15 @@ class Client:
         self.close()
 
     def _start_fields(
-        self, workflow: Workflow[Any, Any], id: Id, input: object, options: StartOptions
-    ) -> dict[str, Any]:
+        self, workflow: Workflow[Any, Any], id: Id, input: object, if_ended: IfEnded, options: StartOptions
+    ) -> wire.NewRun:
         _refuse_entity(workflow)
         warn_of_unknown("the start", options, StartOptions)
         text = self._connection.send(f"the input of workflow {workflow.name}", input, workflow._input)
-        return {**options_for_host(options), "workflow": workflow.name, "id": id_text(id), "input": text}
+        fields: wire.NewRun = options_for_host(options)
+        return fields | {"workflow": workflow.name, "id": id_text(id), "input": text, "if_ended": if_ended}
 
-    def _answer(self, token: str, answer: object, by: str | None) -> None:
+    def _answer(self, token: str, answer: wire.WaitAnswer, by: str | None) -> None:
         self._connection.ask({"answer": {"token": token, "answer": answer, "by": by}})
 
 
@@ -482,7 +489,7 @@ def _refuse_entity(workflow: object) -> None:
         raise TypeError("an entity begins with its first request, so call client.entity(…).request(…)")
 
 
-def _signal_fields(connection: Connection, signal: Signal[Any] | str, value: object) -> dict[str, str]:
+def _signal_fields(connection: Connection, signal: Signal[Any] | str, value: object) -> wire.Signal:
     name, converter = (signal, OWN_CLASS) if isinstance(signal, str) else (signal.name, signal._sender)
     return {"name": name, "value": connection.send(f"the signal {name}", value, converter)}
 
@@ -492,7 +499,7 @@ class _Changes(Generic[Out]):
 
     _connection: Connection
 
-    def _change(self, call: object) -> Out:
+    def _change(self, call: wire.RunCall) -> Out:
         raise NotImplementedError
 
     def signal(self, signal: Signal[T] | str, value: T) -> Out:
@@ -556,9 +563,10 @@ class Batch(_Changes[dict[str, str | None]]):
     if the run was changed, and otherwise the reason why it was not.
     """
 
-    def __init__(self, connection: Connection, fields: dict[str, Any]) -> None:
+    def __init__(self, connection: Connection, id: str, filter: wire.Filter) -> None:
         self._connection = connection
-        self._fields = fields
+        self._id = id
+        self._filter = filter
 
     def delete(self, reason: str = "") -> dict[str, str | None]:
         """Deletes the runs that have ended, with their children. Runs that are still open are not deleted.
@@ -576,12 +584,13 @@ class Batch(_Changes[dict[str, str | None]]):
         Args:
             change: The name of the method that makes the change.
         """
-        fields: dict[str, dict[str, Any]] = {
+        fields: wire.RunCall = {
             "signal": {"name": "preview", "value": "null"},
             "retry": {},
             "restart": {"from_failure": False},
         }
-        return list(self._ask({change: fields.get(change, {"reason": ""})}, is_preview=True))
+        call = cast(wire.RunCall, {change: fields.get(change, {"reason": ""})})
+        return list(self._ask(call, is_preview=True))
 
     def preview_restart(
         self, step: str | None = None, *, from_failure: bool = False
@@ -595,11 +604,11 @@ class Batch(_Changes[dict[str, str | None]]):
         previews = self._ask({"preview_restart": restart_for_host(step, from_failure=from_failure)})
         return {id: one if isinstance(one, str) else RestartPreview(one) for id, one in previews.items()}
 
-    def _change(self, call: object) -> dict[str, str | None]:
+    def _change(self, call: wire.RunCall) -> dict[str, str | None]:
         return dict(self._ask(call))
 
-    def _ask(self, call: object, *, is_preview: bool = False) -> Any:
-        batch = {**self._fields, "call": call, "is_preview": is_preview}
+    def _ask(self, call: wire.RunCall, *, is_preview: bool = False) -> Any:
+        batch: wire.ClientCallBatch = {"id": self._id, "filter": self._filter, "call": call, "is_preview": is_preview}
         return self._connection.ask({"batch": batch}, may_take_long=True)
 
 
@@ -619,7 +628,7 @@ class Run(_Changes[Status], StreamMethods, RequestMethods, Generic[Out]):
         id: Id,
         workflow: Workflow[Any, Out] | None,
         request: Id | None = None,
-        start: dict[str, Any] | None = None,
+        start: wire.NewRun | None = None,
     ) -> None:
         self.id: str = id_text(id)
         self._start = start
@@ -762,20 +771,20 @@ class Run(_Changes[Status], StreamMethods, RequestMethods, Generic[Out]):
             by: The name of the person who has decided.
             reason: The reason, which is stored with the run.
         """
-        failure = {"code": code, "message": message}
+        failure: wire.GivenFailure = {"code": code, "message": message}
         return self._change({"fail_step": {"step": step, "failure": failure, "by": by, "reason": reason}})
 
     def _read_output(self, text: str) -> Out:
         output: Out = decode(text, self._workflow._output if self._workflow else OWN_CLASS)
         return output
 
-    def _change(self, call: object) -> Status:
+    def _change(self, call: wire.RunCall) -> Status:
         return Status(self._ask(call))
 
-    def _ask(self, call: object) -> Any:
+    def _ask(self, call: wire.RunCall) -> Any:
         return self._connection.ask(self._call(call))
 
-    def _call(self, call: object) -> dict[str, Any]:
+    def _call(self, call: wire.RunCall) -> wire.ClientCall:
         return {"run": {"id": self.id, "request": self._request, "call": call}}
 
 
@@ -786,7 +795,7 @@ class Entity(Run[None], Generic[State]):
     keeps its state, and rejects requests until `restart`.
     """
 
-    def __init__(self, connection: Connection, id: Id, entity: EntityType, start: dict[str, Any]) -> None:
+    def __init__(self, connection: Connection, id: Id, entity: EntityType, start: wire.NewRun) -> None:
         super().__init__(connection, id, None, start=start)
         self._entity = entity
 
@@ -859,7 +868,8 @@ class Entity(Run[None], Generic[State]):
                 added are ignored, but a renamed field is not shown with its default.
         """
         try:
-            text = (self._ask({"state": {"entity": self._entity.name}}))["state"]
+            stored: wire.StoredState = self._ask({"state": {"entity": self._entity.name}})
+            text = stored["state"]
         except ClientError as error:
             if error.kind is not ErrorKind.NOT_FOUND:
                 raise
@@ -937,7 +947,7 @@ class Schedule:
         """
         warn_of_unknown("the update of a schedule", changes, ScheduleChanges)
         others = {name: value for name, value in changes.items() if name != "input"}
-        settings = options_for_host(others)
+        settings: wire.ScheduleSettings = options_for_host(others)
         if "input" in changes:
             has_type = self._workflow and not changes.get("input_is_template")
             converter = self._workflow._input if self._workflow and has_type else OWN_CLASS
@@ -985,6 +995,6 @@ class Schedule:
         """Deletes the schedule. Its runs stay."""
         self._ask({"delete": {}})
 
-    def _ask(self, call: object) -> Any:
-        schedule = {"name": self.name, "request": self._request, "call": call}
+    def _ask(self, call: wire.ScheduleCall) -> Any:
+        schedule: wire.ClientCallSchedule = {"name": self.name, "request": self._request, "call": call}
         return self._connection.ask({"schedule": schedule})

@@ -11,6 +11,7 @@ from typing import Any, ClassVar, NamedTuple, Protocol
 
 from .._context import current_attempt
 from .._errors import ClientError, ErrorKind, HostError
+from .._host import wire
 from .._host.pipe import Answer, Pipe, error_frame
 from .._places import describe
 from .._step.threads import in_thread, threads
@@ -21,7 +22,7 @@ from .repeats import as_released, repeatable, warn_of_repeat
 
 Path = str | os.PathLike[str]
 
-_used_stores: dict[str, object] = {}
+_used_stores: dict[str, wire.Store] = {}
 """To which store each endpoint that is a folder has led. Each new host gets them."""
 
 
@@ -29,7 +30,7 @@ class _Partner(NamedTuple):
     """A host whose endpoint is a folder in the environment."""
 
     pipe: Pipe
-    store: object
+    store: wire.Store
     is_worker: bool
 
 
@@ -79,20 +80,20 @@ class Connection:
         timeout: Duration | None = None,
     ) -> None:
         self.has_codec = codec is not None
-        self._settings = {
+        self._settings: wire.Connect = {
             "endpoints": list(endpoints) or None,
             "api_key": api_key,
-            "ca_certificate": ca_certificate and os.fspath(ca_certificate),
-            "client_certificate": client_certificate and os.fspath(client_certificate),
+            "ca_certificate": None if ca_certificate is None else os.fspath(ca_certificate),
+            "client_certificate": None if client_certificate is None else os.fspath(client_certificate),
             "has_codec": self.has_codec,
         }
         self._codec = codec
         self.timeout_s = None if timeout is None else seconds(timeout)
         self._connecting = threading.Lock()
         self._pipe: Pipe | None = None
-        self._store: object = None
+        self._store: wire.Store | None = None
 
-    def ask(self, call: object, *, may_take_long: bool = False) -> Any:
+    def ask(self, call: wire.ClientCall, *, may_take_long: bool = False) -> Any:
         """The timeout of the client does not apply to a call that `may_take_long`."""
         timeout_s = None if may_take_long else self.timeout_s
         try:
@@ -105,7 +106,7 @@ class Connection:
         return answer
 
     def ask_within(
-        self, call: object, timeout_s: float | None, too_late: Callable[[], Exception] = TimeoutError
+        self, call: wire.ClientCall, timeout_s: float | None, too_late: Callable[[], Exception] = TimeoutError
     ) -> Any:
         pipe = self._open_pipe() or self._connect()
         answer = self._call(pipe, call)
@@ -117,7 +118,7 @@ class Connection:
             pipe.abandon(answer)
         return answer.result()
 
-    async def ask_async(self, call: object, *, may_take_long: bool = False) -> Any:
+    async def ask_async(self, call: wire.ClientCall, *, may_take_long: bool = False) -> Any:
         timeout_s = None if may_take_long else self.timeout_s
         try:
             return await self.ask_within_async(call, timeout_s, self._no_answer)
@@ -129,7 +130,7 @@ class Connection:
         return answer
 
     async def ask_within_async(
-        self, call: object, timeout_s: float | None, too_late: Callable[[], Exception] = TimeoutError
+        self, call: wire.ClientCall, timeout_s: float | None, too_late: Callable[[], Exception] = TimeoutError
     ) -> Any:
         pipe = self._open_pipe()
         if pipe is None:
@@ -145,7 +146,7 @@ class Connection:
         finally:
             pipe.abandon(answer)
 
-    def awaiting(self, call: object) -> Generator[Any, None, Any]:
+    def awaiting(self, call: wire.ClientCall) -> Generator[Any, None, Any]:
         """For `__await__`, which both kinds of clients have."""
         return self.ask_async(call, may_take_long=True).__await__()
 
@@ -184,10 +185,14 @@ class Connection:
         is_from_environment, last = self._settings["endpoints"] is None, Connection._last_partner
         is_partner = is_from_environment and last and last.pipe.is_open and (is_worker or last.is_worker)
         partner_store = last.store if last and is_partner else None
-        stores = {"store": self._store, "partner_store": partner_store, "used_stores": list(_used_stores.values())}
+        stores: wire.Connect = {
+            "store": self._store,
+            "partner_store": partner_store,
+            "used_stores": list(_used_stores.values()),
+        }
         try:
             # A host of an earlier release names no store, and would refuse these fields.
-            if store := pipe.ask({"connect": {**self._settings, **(stores if _used_stores else {})}}):
+            if store := pipe.ask({"connect": self._settings | stores if _used_stores else self._settings}):
                 self._store = _used_stores[store["endpoint"]] = store
                 if is_from_environment and (is_worker or not is_partner):
                     Connection._last_partner = _Partner(pipe, store, is_worker)
@@ -214,13 +219,13 @@ class Connection:
                 weakref.finalize(self, self._pipe.kill)
             return self._pipe
 
-    def _call(self, pipe: Pipe, call: object) -> Answer:
+    def _call(self, pipe: Pipe, call: wire.ClientCall) -> Answer:
         attempt = current_attempt.get()
-        sender = {"fence": str(attempt.fence)} if attempt else {}
+        fields: wire.GuestCallClient = {"call": call, "fence": str(attempt.fence)} if attempt else {"call": call}
         # A callback may outlive its step. The run does not wait for it, so it may send requests to the run.
         if attempt and not attempt._has_ended:
-            sender["run"] = attempt.run_id
-        return pipe.call({"client": {"call": call, **sender}})
+            fields["run"] = attempt.run_id
+        return pipe.call({"client": fields})
 
     def _no_answer(self) -> ClientError:
         why = f"no node has answered within {self.timeout_s:g} s; the call may or may not have taken effect"
@@ -261,7 +266,7 @@ class SharedTestConnection(Connection):
         return self._owner._open_pipe()
 
 
-def _start_codec(codec: Any, one_at_a_time: threading.Lock, pipe: Pipe, call: int, fields: dict[str, Any]) -> None:
+def _start_codec(codec: Any, one_at_a_time: threading.Lock, pipe: Pipe, call: int, fields: wire.HostCallCodec) -> None:
     """A codec may block, and the thread that reads the pipe has to go on."""
 
     def job() -> None:
@@ -271,7 +276,7 @@ def _start_codec(codec: Any, one_at_a_time: threading.Lock, pipe: Pipe, call: in
     threads().submit(job)
 
 
-def _use_codec(codec: Any, pipe: Pipe, call: int, fields: dict[str, Any]) -> None:
+def _use_codec(codec: Any, pipe: Pipe, call: int, fields: wire.HostCallCodec) -> None:
     method, data = fields["method"], base64.b64decode(fields["bytes"])
     try:
         if method == "digest_secret" and hasattr(codec, method):

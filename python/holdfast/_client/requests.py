@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import math
 import uuid
-from typing import Any, Generic, overload
+from typing import Any, Generic, TypedDict, overload
 
 from .._definitions.entities import Handler, check_kind
 from .._errors import RequestFailed, RequestPending
+from .._host import wire
 from .._ids import Id, id_text
 from .._inputs import In, Out, T
 from .._names import Request
@@ -21,11 +22,17 @@ from .._values import OWN_CLASS, decode
 from .connection import Connection
 
 
+class _Content(TypedDict):
+    name: str
+    input: str
+    to: wire.Receiver
+
+
 class RequestMethods:
     id: str
     _connection: Connection
     _request: str | None
-    _start: dict[str, Any] | None
+    _start: wire.NewRun | None
 
     def request(
         self,
@@ -96,7 +103,7 @@ class RequestMethods:
             ```
         """
         sent = self._prepare(request, input, id)
-        stored = sent._send(wait=False, timeout_ms=ms(self._connection.timeout_s))
+        stored: wire.StoredRequest = sent._send(wait=False, timeout_ms=ms(self._connection.timeout_s))
         sent._position = stored["stream_position"]
         return sent
 
@@ -117,11 +124,13 @@ class RequestMethods:
 
     def _prepare(self, request: Request[Any, T] | Handler[Any, Any, T], input: object, id: Id | None) -> SentRequest[T]:
         check_kind(request, self._start["workflow"] if self._start else None)
-        kind = {"entity": request._entity.name} if isinstance(request, Handler) and request._entity else {}
-        fields = {
+        run: wire.ReceiverRun = {"id": self.id}
+        if isinstance(request, Handler) and request._entity:
+            run["entity"] = request._entity.name
+        fields: _Content = {
             "name": request.name,
             "input": self._connection.send(f"the input of request {request.name}", input, request._input_sender),
-            "to": {"start": self._start} if self._start else {"run": {"id": self.id, **kind}},
+            "to": {"start": self._start} if self._start else {"run": run},
         }
         id = (self._request or str(uuid.uuid4())) if id is None else id_text(id)
         return SentRequest(self._connection, self.id, id, request, fields)
@@ -141,7 +150,7 @@ class SentRequest(Generic[Out]):
         run_id: str,
         id: str,
         kind: Request[Any, Out] | Handler[Any, Any, Out] | None,
-        fields: dict[str, Any] | None = None,
+        fields: _Content | None = None,
     ) -> None:
         self.id = id
         self.run_id = run_id
@@ -170,7 +179,7 @@ class SentRequest(Generic[Out]):
             self._position = None
             text = self._send(wait=True, timeout_ms=timeout_ms)
         else:
-            text = self._ask_for_outcome(self._call("reply", timeout_ms=timeout_ms))
+            text = self._ask_for_outcome(self._call({"reply": {"id": self.id, "timeout_ms": timeout_ms}}))
         reply: Out = decode(text, self._kind._reply_reader if self._kind else OWN_CLASS)
         return reply
 
@@ -180,7 +189,7 @@ class SentRequest(Generic[Out]):
         Returns:
             True if the request is not handled and never will be. False if the workflow has received it.
         """
-        return bool(self._connection.ask(self._call("withdraw")))
+        return bool(self._connection.ask(self._call({"withdraw": {"id": self.id}})))
 
     def stream_position(self) -> str:
         """Returns the position after which `Run.read` finds all that the run has emitted since the request arrived."""
@@ -188,14 +197,14 @@ class SentRequest(Generic[Out]):
 
     def describe(self) -> RequestStatus:
         """Returns the state of the request, without waiting for an outcome."""
-        return RequestStatus(self._connection.ask(self._call("request_status")))
+        return RequestStatus(self._connection.ask(self._call({"request_status": {"id": self.id}})))
 
     def _send(self, *, wait: bool, timeout_ms: int | None) -> Any:
         assert self._fields, "only a handle that was made from an ID lacks the input"
-        request = {**self._fields, "id": self.id, "wait": wait, "timeout_ms": timeout_ms}
+        request: wire.NewRequest = {**self._fields, "id": self.id, "wait": wait, "timeout_ms": timeout_ms}
         return self._ask_for_outcome({"request": request})
 
-    def _ask_for_outcome(self, call: object) -> Any:
+    def _ask_for_outcome(self, call: wire.ClientCall) -> Any:
         try:
             return self._connection.ask(call, may_take_long=True)
         except (RequestFailed, RequestPending) as error:
@@ -203,5 +212,5 @@ class SentRequest(Generic[Out]):
             error.run_id = self.run_id
             raise
 
-    def _call(self, name: str, **fields: object) -> dict[str, Any]:
-        return {"run": {"id": self.run_id, "call": {name: {"id": self.id, **fields}}}}
+    def _call(self, call: wire.RunCall) -> wire.ClientCall:
+        return {"run": {"id": self.run_id, "call": call}}

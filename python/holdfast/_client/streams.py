@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from datetime import timedelta
 from typing import Any
 
+from .._host import wire
 from .._inputs import T
 from .._names import Readable
 from .._results import StreamBatch, StreamInfo, StreamToken
@@ -23,7 +24,7 @@ class StreamMethods:
 
     _connection: Connection
 
-    def _call(self, call: object) -> dict[str, Any]:
+    def _call(self, call: wire.RunCall) -> wire.ClientCall:
         raise NotImplementedError
 
     def read(self, stream: Readable[T], *, after: str | None = None, follow: bool = True) -> Iterator[StreamBatch[T]]:
@@ -54,7 +55,7 @@ class StreamMethods:
         is_truncated = False
         while True:
             call = self._call({"read": {"stream": stream.name, "after": after, "wait": follow}})
-            page = self._connection.ask(call, may_take_long=follow)
+            page: wire.Page = self._connection.ask(call, may_take_long=follow)
             is_truncated |= page["truncated"]
             for batch in page["batches"]:
                 yield StreamBatch(
@@ -87,7 +88,7 @@ class StreamMethods:
             ClientError: The cluster has no API keys, or there is no such run.
         """
         call = self._call({"stream_token": {"stream": stream.name, "valid_for_ms": ms(valid_for)}})
-        created = self._connection.ask(call)
+        created: wire.StreamToken = self._connection.ask(call)
         return StreamToken(created["token"], EPOCH + timedelta(milliseconds=created["expires_ms"]))
 
     def watch(self, view: Readable[T]) -> Iterator[T]:
@@ -112,7 +113,7 @@ class StreamMethods:
         tag = None
         while True:
             call = self._call({"watch": {"name": view.name, "after": tag}})
-            seen = self._connection.ask(call, may_take_long=True)
+            seen: wire.ViewChange = self._connection.ask(call, may_take_long=True)
             if seen["value"] is not None:
                 yield decode(seen["value"], view._reader)
             if seen["ended"]:

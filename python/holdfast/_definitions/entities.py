@@ -12,6 +12,7 @@ from inspect import Parameter, isfunction
 from types import MethodType
 from typing import TYPE_CHECKING, Any, Generic, Protocol, Self, TypedDict, TypeVar, Unpack, overload
 
+from .._host import wire
 from .._inputs import In, Out, T
 from .._names import Named, Request
 from .._time import Duration, ms
@@ -123,9 +124,9 @@ class EntityType(Named):
                 setattr(cls, attribute, made)
         setattr(cls, _ENTITY, self)
 
-    def describe(self) -> dict[str, Any]:
+    def describe(self) -> wire.WorkflowSpec:
         """Returns an item of `workflows` in the call `serve`."""
-        entity = {
+        entity: wire.EntitySpec = {
             "handlers": list(self.handlers),
             "idle_timeout_ms": ms(self._options.get("idle_timeout")),
             "remember_ids_ms": ms(self._options.get("remember_ids")),

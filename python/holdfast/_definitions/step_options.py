@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from typing import Any, Literal
 
 from .._context import warn_once
+from .._host import wire
 from .._options import NOT_FOR_MAPS, limits_of, options_for_host
 from .steps import Step
 
@@ -46,7 +47,7 @@ def warn_of_role(
             _warn(step, name, _ROLES[role])
 
 
-def warn_of_attempt(step: Step[Any, Any], call: Mapping[str, Any]) -> None:
+def warn_of_attempt(step: Step[Any, Any], call: wire.HostCallStep) -> None:
     """A workflow on another worker may have called a step without knowing the options of its code."""
     if "role" not in call and "lacks" not in call:
         return

@@ -14,7 +14,7 @@ from contextlib import suppress
 from itertools import count
 from pathlib import Path
 from queue import SimpleQueue
-from typing import Any, Literal
+from typing import Any, Literal, TypedDict
 
 from .._context import log, warn_once
 from .._errors import HostError, exception_of
@@ -22,9 +22,10 @@ from .._failures import details_in
 from .._values import dumps, loads
 from .._values.halves import paths_to_halves, well_formed
 from .._workflow.guard import refuse_in_workflow
+from . import wire
 
 PROTOCOL = 2
-FEATURES = ["look_ahead", "shutting_down"]
+FEATURES: list[wire.Feature] = ["look_ahead", "shutting_down"]
 """The additions to the protocol that this package uses if its host has them."""
 HELLO_WITHIN_S = 20
 # A longer first frame is the text of another program.
@@ -35,8 +36,7 @@ READ_BYTES = 64 * 1024
 FRAMES_OF_CALM_READ = 2
 CALM_AFTER_READS = 20
 
-Frame = dict[str, Any]
-Handler = Callable[[Any, dict[str, Any]], None]
+Handler = Callable[[Any, Any], None]
 """Gets the id and the fields of a call of the host, on the thread that reads. It must not wait."""
 GuestErrorKind = Literal[
     "retry", "not_yet", "throttled", "fail", "crashed", "unreadable", "unrecorded", "unsure", "stopped"
@@ -44,6 +44,23 @@ GuestErrorKind = Literal[
 
 _PACKAGE = Path(__file__).parents[1]
 _pipes: "weakref.WeakSet[Pipe]" = weakref.WeakSet()
+
+
+class Frame(TypedDict, total=False):
+    """A call of this program, or its answer to a call of the host."""
+
+    id: int
+    call: wire.GuestCall
+    answer: object
+    error: wire.CallError
+    read_key: bool
+
+
+class _FrameOfHost(TypedDict, total=False):
+    id: int
+    call: wire.HostCall
+    answer: object
+    error: wire.CallError
 
 
 class Answer(Future[Any]):
@@ -95,7 +112,7 @@ class Pipe:
         """Gets the exit code of the host."""
         self.handlers: dict[str, Handler] = {
             "hello": lambda _, fields: self._calls.pop(self._hello.id).set_result(fields),
-            "log": lambda _, line: log.log(logging.getLevelName(line["level"].upper()), "%s", line["text"]),
+            "log": _log,
             "ping": lambda call, _: self.answer(call, {}),
         }
         self.after_frames: Callable[[], None] = lambda: None
@@ -115,11 +132,13 @@ class Pipe:
 
     def _choose_protocol(self) -> None:
         try:
-            host = self._hello.result(HELLO_WITHIN_S)
-            self.version: str = host["version"]
+            host: wire.HostCallHello = self._hello.result(HELLO_WITHIN_S)
+            self.version = host["version"]
             if PROTOCOL in host["protocols"]:
                 features = [feature for feature in FEATURES if feature in host.get("features", ())]
-                self.ask({"hello": {"protocol": PROTOCOL, **({"features": features} if features else {})}})
+                self.ask(
+                    {"hello": {"protocol": PROTOCOL, "features": features} if features else {"protocol": PROTOCOL}}
+                )
                 return
             problem = f"has version {self.version}, which does not speak protocol {PROTOCOL}"
         except (HostError, TimeoutError):
@@ -127,7 +146,7 @@ class Pipe:
         self.process.kill()
         raise HostError(f"the host {self.path} {problem}; use the host of this package, or correct HOLDFAST_HOST")
 
-    def call(self, call: object) -> Answer:
+    def call(self, call: wire.GuestCall) -> Answer:
         refuse_in_workflow("a client")
         answer = Answer(next(self._ids))
         self._calls[answer.id] = answer
@@ -136,7 +155,7 @@ class Pipe:
             self._fail_calls()
         return answer
 
-    def ask(self, call: object) -> Any:
+    def ask(self, call: wire.GuestCall) -> Any:
         return self.call(call).result()
 
     def abandon(self, answer: Answer) -> None:
@@ -227,12 +246,12 @@ class Pipe:
             self._calm_reads = self._calm_reads + 1 if frames <= FRAMES_OF_CALM_READ else 0
             self.after_frames()
 
-    def _dispatch(self, frame: Frame) -> None:
+    def _dispatch(self, frame: _FrameOfHost) -> None:
         if "call" in frame:
             [(name, fields)] = frame["call"].items()
             self.handlers[name](frame.get("id"), fields)
         elif "error" in frame:
-            error = {**frame["error"], "details": details_in(frame["error"])}
+            error: dict[str, Any] = {**frame["error"], "details": details_in(frame["error"])}
             self._calls.pop(frame["id"]).set_exception(exception_of(**error))
         else:
             self._calls.pop(frame["id"]).set_result(frame.get("answer"))
@@ -244,6 +263,10 @@ class Pipe:
                 answer.set_exception(
                     HostError(f"the host {self.path} has ended; a call may or may not have taken effect")
                 )
+
+
+def _log(_: None, line: wire.HostCallLog) -> None:
+    log.log(logging.getLevelName(line["level"].upper()), "%s", line["text"])
 
 
 def _encode(frame: Frame) -> bytes:
@@ -258,8 +281,8 @@ def _encode(frame: Frame) -> bytes:
     return len(body).to_bytes(LENGTH_BYTES, "big") + body
 
 
-def error_frame(kind: GuestErrorKind, message: str, **details: object) -> Frame:
-    return {"error": {"kind": kind, "message": message, **details}}
+def error_frame(kind: GuestErrorKind, message: str) -> Frame:
+    return {"error": {"kind": kind, "message": message}}
 
 
 def _close_in_fork() -> None:

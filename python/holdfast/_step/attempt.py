@@ -10,6 +10,7 @@ from time import CLOCK_MONOTONIC, clock_gettime
 from typing import Any
 
 from .._errors import Fail, Stopped
+from .._host import wire
 from .._host.pipe import Pipe
 from .._inputs import T
 from .._names import Stream
@@ -37,7 +38,7 @@ class Attempt:
             the `grace` of the worker. To continue on another worker, save the progress and raise `Stopped`.
     """
 
-    def __init__(self, pipe: Pipe, call: int, fields: dict[str, Any]) -> None:
+    def __init__(self, pipe: Pipe, call: int, fields: wire.HostCallStep) -> None:
         self.fence = int(fields["fence"])
         self.number: int = fields["number"]
         self.run_id: str = fields["run"]
@@ -163,7 +164,7 @@ class Attempt:
             ```
         """
         with suppress(BadValue):  # it is only a shortcut
-            return self._read("progress", kind)
+            return self._read({"progress": {}}, kind)
         return None
 
     def save(self, value: object) -> None:
@@ -195,7 +196,7 @@ class Attempt:
         Raises:
             BadValue: The value is of another type.
         """
-        return self._read("saved", kind)
+        return self._read({"saved": {}}, kind)
 
     def saved_by_step(self, kind: type[T]) -> T | None:
         """Returns, in an undo, what its step has saved. It is None if the step has saved nothing, or has an output.
@@ -206,7 +207,7 @@ class Attempt:
         Raises:
             BadValue: The value is of another type.
         """
-        return self._read("saved_by_step", kind)
+        return self._read({"saved_by_step": {}}, kind)
 
     def output_of_step(self, kind: type[T]) -> T | None:
         """Returns, in an undo, the output of its step as another type, for example that of an older version.
@@ -217,7 +218,7 @@ class Attempt:
         Raises:
             BadValue: The output is of another type.
         """
-        return self._read("output_of_step", kind)
+        return self._read({"output_of_step": {}}, kind)
 
     def emit(self, stream: Stream[T], piece: T) -> None:
         """Adds a piece to a stream, which `Run.read` reads. It returns at once, unless 1 MiB is unsent.
@@ -264,12 +265,13 @@ class Attempt:
         """Returns the value of the header `traceparent`, with which requests and spans join the trace of the run."""
         return str(self._ask({"traceparent": {}}))
 
-    def _ask(self, call: object) -> Any:
+    def _ask(self, call: wire.AttemptCall) -> Any:
         return self._call_host(call).result()
 
-    def _read(self, name: str, kind: type[T]) -> T | None:
+    def _read(self, call: wire.AttemptCall, kind: type[T]) -> T | None:
+        [name] = call
         self._converters[name] = converter_for(kind)
-        text = self._ask({name: {}})
+        text = self._ask(call)
         return None if text is None else decode(text, self._converters[name])
 
     def _send(self, name: str, value: object) -> str:
@@ -279,7 +281,7 @@ class Attempt:
             return send(what, value, self._converters[name], has_codec=self._pipe.has_codec)
         return send(what, value, OWN_CLASS, has_codec=self._pipe.has_codec)
 
-    def _saving(self, value: object) -> dict[str, Any]:
+    def _saving(self, value: object) -> wire.AttemptCall:
         self._has_saved = True
         try:
             return {"save": {"value": self._send("saved", value)}}
@@ -325,5 +327,5 @@ class Attempt:
                 stop()
 
 
-def _call_host(pipe: Pipe, attempt: int, call: object) -> Future[Any]:
+def _call_host(pipe: Pipe, attempt: int, call: wire.AttemptCall) -> Future[Any]:
     return pipe.call({"attempt": {"attempt": attempt, "call": call}})

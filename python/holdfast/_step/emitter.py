@@ -13,6 +13,7 @@ from functools import partial
 from typing import Any
 
 from .._errors import Stopped
+from .._host import wire
 
 UNSENT_BYTES_MAX = 1024 * 1024
 # A batch has at most 256 KiB, with the brackets of its list.
@@ -29,7 +30,7 @@ class _Pieces:
 class Emitter:
     """All threads of an attempt may use it. It continues on the thread that reads the pipe, so it never waits."""
 
-    def __init__(self, call_host: Callable[[object], Future[Any]]) -> None:
+    def __init__(self, call_host: Callable[[wire.AttemptCall], Future[Any]]) -> None:
         self._call_host = call_host
         self._lock = threading.Lock()
         self._queue: deque[_Pieces] = deque()

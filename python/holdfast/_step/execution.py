@@ -18,6 +18,7 @@ from .._definitions.signature import Signature, is_async
 from .._definitions.steps import Step
 from .._errors import Fail, NotYet, Stopped, Throttled, TryAgain, Unsure, leaves_of
 from .._failures import fields_of
+from .._host import wire
 from .._host.pipe import Frame, error_frame
 from .._inputs import Found, Undo
 from .._places import describe, place_of, place_of_code, place_of_coroutine, text_of, traceback_of
@@ -230,8 +231,9 @@ class Execution:
         traceback = traceback_of(error, with_messages=not self.attempt._pipe.has_codec)
         if meant := _meant_outcome(leaves):
             others = [text_of(one) if isinstance(one, Fail) else describe(one) for one in leaves if one is not meant]
-            return _frame_of(meant, others, traceback)
-        return error_frame("retry" if isinstance(error, Exception) else "crashed", describe(error), traceback=traceback)
+            return {"error": _error_for_host(meant, others, traceback)}
+        kind: wire.ErrorKind = "retry" if isinstance(error, Exception) else "crashed"
+        return {"error": {"kind": kind, "message": describe(error), "traceback": traceback}}
 
 
 def start_in_loop(loop: asyncio.AbstractEventLoop, executions: list[Execution]) -> None:
@@ -267,18 +269,31 @@ def _meant_outcome(errors: list[BaseException]) -> Fail | TryAgain | None:
     return next((error for error in retries if not isinstance(error, NotYet)), retries[0])
 
 
-def _frame_of(error: Fail | TryAgain, others: list[str], traceback: str) -> Frame:
-    fields = fields_of(error) if isinstance(error, Fail) else {"message": text_of(error)}
-    message = "; ".join(filter(None, [fields.pop("message"), *others]))
+def _error_for_host(error: Fail | TryAgain, others: list[str], traceback: str) -> wire.CallError:
+    def with_others(message: str) -> str:
+        return "; ".join(filter(None, [message, *others]))
+
     if isinstance(error, Fail):
-        return error_frame("fail", message, traceback=traceback, **fields)
+        fields = fields_of(error)
+        message = with_others(fields["message"])
+        failure: wire.CallError = {"kind": "fail", "message": message, "traceback": traceback, "code": fields["code"]}
+        if details := fields.get("details"):
+            failure["details"] = details
+        return failure
+    message = with_others(text_of(error))
     after_ms = _delay_ms(error.after)
     if isinstance(error, NotYet):
-        return error_frame("not_yet", message, after_ms=after_ms)
+        return {"kind": "not_yet", "message": message, "after_ms": after_ms}
     if isinstance(error, Throttled):
         after_ms = THROTTLED_BY_DEFAULT_MS if after_ms is None else after_ms
-        return error_frame("throttled", message, limit=text_of(error.limit), after_ms=after_ms, traceback=traceback)
-    return error_frame("retry", message, after_ms=after_ms, traceback=traceback)
+        return {
+            "kind": "throttled",
+            "message": message,
+            "limit": text_of(error.limit),
+            "after_ms": after_ms,
+            "traceback": traceback,
+        }
+    return {"kind": "retry", "message": message, "after_ms": after_ms, "traceback": traceback}
 
 
 def _delay_ms(after: Duration | str | None) -> int | None:

@@ -10,7 +10,8 @@ from typing import Any
 from .._context import name_log_records
 from .._definitions.step_options import warn_of_attempt
 from .._errors import Dropped
-from .._host.pipe import Pipe
+from .._host import wire
+from .._host.pipe import Frame, Pipe
 from .._places import describe
 from .._step.attempt import Attempt
 from .._step.execution import Execution, start_in_loop
@@ -42,11 +43,11 @@ class Guest:
         pipe.after_frames = self._start_async_steps
         pipe.handlers.update(
             turn=self._on_turn,
-            drop=lambda _, fields: self._drop(fields["function"]),
+            drop=self._on_drop,
             step=self._on_step,
             renew=self._on_renew,
             stop=self._on_stop,
-            ping=lambda call, _: pipe.answer(call, {"answer": {"blocked_ms": self.watchdog.blocked_ms()}}),
+            ping=self._on_ping,
             shutting_down=self._on_shutting_down,
         )
         pipe.ended.add_done_callback(self._on_end)
@@ -55,7 +56,7 @@ class Guest:
     def running_steps(self) -> int:
         return len(self.watchdog.executions)
 
-    def add(self, registry: Registry) -> dict[str, Any]:
+    def add(self, registry: Registry) -> wire.WorkerSpec:
         """Returns the description of the worker for the host."""
         self.registries.append(registry)
         return registry.describe(len(self.registries) - 1, self.pipe.version)
@@ -71,17 +72,16 @@ class Guest:
             self._drop(function)
 
     def _registry_of(self, function: Function) -> Registry:
-        number: int = function.start["worker"]
-        return self.registries[number]
+        return self.registries[function.start["worker"]]
 
-    def _on_turn(self, call: int, fields: dict[str, Any]) -> None:
+    def _on_turn(self, call: int, fields: wire.HostCallTurn) -> None:
         if start := fields["event"].get("start"):
             self._functions[fields["function"]] = self._create_function(start)
         threads().submit(partial(self._take_turn, self._functions[fields["function"]], call, fields))
 
-    def _create_function(self, start: dict[str, Any]) -> Function:
+    def _create_function(self, start: wire.EventStart) -> Function:
         registry, name = self.registries[start["worker"]], start["workflow"]
-        request = (start.get("entity") or {}).get("request")
+        request = start["entity"]["request"] if "entity" in start else None
         code = name, request["name"] if request else None
         self._runs[code] += 1
         findings: Findings = None
@@ -95,12 +95,15 @@ class Guest:
             main = partial(execute, workflow=registry.workflows[name, start["version"]], local_steps=registry.steps)
         return Function(start, main, findings=findings, has_codec=self.pipe.has_codec)  # type: ignore[abstract]
 
+    def _on_drop(self, _: None, fields: wire.HostCallDrop) -> None:
+        self._drop(fields["function"])
+
     def _drop(self, number: int) -> None:
         function = self._functions.pop(number)
         if not function.is_over:
             threads().submit(partial(self._take_turn, function, None, None))
 
-    def _take_turn(self, function: Function, call: int | None, fields: dict[str, Any] | None) -> None:
+    def _take_turn(self, function: Function, call: int | None, fields: wire.HostCallTurn | None) -> None:
         blocked_after_s = self._registry_of(function).blocked_after_s
         if not function.in_turn.acquire(timeout=2 * blocked_after_s):
             return  # a function is dropped while it blocks
@@ -115,12 +118,12 @@ class Guest:
         if not self.watchdog.turns.pop(turn, False):
             raise Dropped
         try:
-            frame = turn.failure(function.broken) if function.broken else {"answer": answer}
+            frame: Frame = turn.failure(function.broken) if function.broken else {"answer": answer}
             self.pipe.answer_directly(call, frame, may_wait=True)
         except (TypeError, ValueError) as cause:
             self.pipe.answer(call, turn.failure(f"an option is wrong: {cause} ({function.places_of_requests()})"))
 
-    def _on_step(self, call: int, fields: dict[str, Any]) -> None:
+    def _on_step(self, call: int, fields: wire.HostCallStep) -> None:
         caller = None
         if "worker" in fields:
             registry = self.registries[fields["worker"]]
@@ -149,14 +152,18 @@ class Guest:
         while self._unstarted:
             start_in_loop(*self._unstarted.popitem())
 
-    def _on_renew(self, _: None, fields: dict[str, Any]) -> None:
+    def _on_ping(self, call: int, _: wire.Empty) -> None:
+        pong: wire.Pong = {"blocked_ms": self.watchdog.blocked_ms()}
+        self.pipe.answer(call, {"answer": pong})
+
+    def _on_renew(self, _: None, fields: wire.HostCallRenew) -> None:
         if execution := self.watchdog.executions.get(fields["attempt"]):
             execution.renew(fields["lease_end_ms"])
 
-    def _on_shutting_down(self, _: None, fields: dict[str, Any]) -> None:
+    def _on_shutting_down(self, _: None, fields: wire.HostCallShuttingDown) -> None:
         if execution := self.watchdog.executions.get(fields["attempt"]):
             execution.attempt._announce_shutdown()
 
-    def _on_stop(self, _: None, fields: dict[str, Any]) -> None:
+    def _on_stop(self, _: None, fields: wire.HostCallStop) -> None:
         if execution := self.watchdog.executions.get(fields["attempt"]):
             execution.attempt._stop()

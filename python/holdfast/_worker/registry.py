@@ -10,6 +10,7 @@ from .._context import log
 from .._definitions.entities import EntityType, entity_type_of
 from .._definitions.steps import Step
 from .._definitions.workflows import Workflow
+from .._host import wire
 from .._options import Limit
 from .._step.execution import AttemptHook
 from .._time import Duration, ms, seconds
@@ -119,10 +120,10 @@ class Registry:
         if (path := input.secret_field()) is not None:
             log.warning("the input%s of %s is a secret, %s", path, what, advice)
 
-    def describe(self, number: int, version: str) -> dict[str, Any]:
+    def describe(self, number: int, version: str) -> wire.WorkerSpec:
         """Returns the fields of the call `serve`."""
         options = self._options
-        workflows = [
+        workflows: list[wire.WorkflowSpec] = [
             {"name": workflow.name, "version": workflow.version, "input": workflow._input.input_shape()}
             for workflow in self.workflows.values()
         ]

@@ -19,7 +19,7 @@ from typing import NoReturn
 from .. import _values
 from .._context import current_attempt, log
 from .._errors import Dropped
-from .._host.pipe import Frame, Pipe, error_frame
+from .._host.pipe import Frame, Pipe
 from .._places import place_of
 from .._step.execution import Execution
 from .._step.processes import kill_children
@@ -68,7 +68,7 @@ class Turn:
         """The answer if the function is broken. If a wrong guess may be the cause, the host replays it without any."""
         if self.function.guesses:
             return {"answer": None}
-        return error_frame("crashed", why, traceback=self.function.traceback or "")
+        return {"error": {"kind": "crashed", "message": why, "traceback": self.function.traceback or ""}}
 
     def count_check(self, frame: FrameType) -> bool:
         """Returns False if the time does not count, because Holdfast converts a value, which may be large."""

@@ -17,6 +17,7 @@ from .._definitions.step_options import Registered, defaults_of, warn_of_role
 from .._definitions.steps import Step
 from .._definitions.workflows import Workflow
 from .._errors import Dropped, Fail, StepFailed
+from .._host import wire
 from .._ids import Id, id_text
 from .._inputs import Found, In, Inputs, Out, Probe, T, Ts, Undo
 from .._names import Readable, Request, Signal, Stream, View
@@ -198,14 +199,17 @@ class Cx:
         request = self._step_request(closure, (input, *more_inputs), {**options, "inline": True})
         return self._await({"step": request}, name, closure._output, closure)
 
-    def _step_request(self, step: Step[Any, Any], inputs: Sequence[Any], options: Mapping[str, Any]) -> dict[str, Any]:
+    def _step_request(
+        self, step: Step[Any, Any], inputs: Sequence[Any], options: Mapping[str, Any]
+    ) -> wire.StepRequest:
         input = self._function.send_input(f"the input of step {step.name}", *step._pack(inputs))
         if not options:
             return {"name": step.name, "input": input}
         warn_of_role(options.get("undo"), self._local_steps, "undo", options.get("queue"))
         warn_of_role(options.get("reconcile"), self._local_steps, "probe", options.get("queue"))
         named = {name: value.name if isinstance(value, Step) else value for name, value in options.items()}
-        return {**options_for_host(named), "name": step.name, "input": input}
+        fields: wire.StepRequest = options_for_host(named)
+        return fields | {"name": step.name, "input": input}
 
     @overload
     def map(
@@ -268,9 +272,10 @@ class Cx:
             packed = step._pack(item if step._needs_several else [item])
             inputs.append(self._function.send_input(f"item [{position}] of step {step.name}", *packed))
         defaults = defaults_of(step, self._local_steps, "map")
-        request = {**options_for_host({**defaults, **options}), "name": step.name, "items": inputs}
-        if "max_in_flight" in request:
-            request["max_in_flight"] = at_least_one(request["max_in_flight"], len(inputs))
+        request: wire.MapRequest = options_for_host({**defaults, **options})
+        request |= {"name": step.name, "items": inputs}
+        if (max_in_flight := request.get("max_in_flight")) is not None:
+            request["max_in_flight"] = at_least_one(max_in_flight, len(inputs))
         return self._await({"map": request}, step.name, step._output)
 
     @overload
@@ -321,7 +326,8 @@ class Cx:
     def _child(self, workflow: Workflow[Any, Any], input: object, options: Any, output: Converter) -> Op[Any]:
         what = f"workflow {workflow.name}"
         text = self._function.send_input(f"the input of {what}", input, workflow._input)
-        request = {**options_for_host(options), "workflow": workflow.name, "input": text}
+        request: wire.ChildRequest = options_for_host(options)
+        request |= {"workflow": workflow.name, "input": text}
         return self._await({"child": request}, what, output)
 
     @overload
@@ -389,7 +395,8 @@ class Cx:
         known = self._function.values.get(signal.name)
         with guard.unchecked():
             token = (known and known.popleft()) or secrets.token_hex(16)
-        request = {**options_for_host(options), "signal": signal.name, "payload": signal._reader.shape()}
+        request: wire.WaitRequest = options_for_host(options)
+        request |= {"signal": signal.name, "payload": signal._reader.shape()}
         if has_token:
             request["token"] = token
         if "heartbeat" in options:
@@ -578,10 +585,11 @@ class Cx:
         input: object,
         start: Workflow[Any, Any] | None,
         options: Mapping[str, Any],
-    ) -> dict[str, Any]:
+    ) -> wire.RunRequest:
         check_kind(kind, start.name if start else None)
         text = self._function.send_request_input(f"the input of request {kind.name}", input, kind._input_sender)
-        fields = {**options_for_host(options), "run": id_text(id), "name": kind.name, "input": text}
+        fields: wire.RunRequest = options_for_host(options)
+        fields |= {"run": id_text(id), "name": kind.name, "input": text}
         if started := kind._entity if isinstance(kind, Handler) else start:
             fields["workflow"] = started.name
         return fields
@@ -590,8 +598,9 @@ class Cx:
     def request_id(self) -> str:
         """The ID of the request that this handler executes. In a workflow function, it raises `RuntimeError`."""
         self._require_handler("cx.request_id", "a received request has its own `id`")
-        id: str = self._function.start["entity"]["request"]["id"]
-        return id
+        request = self._function.start["entity"]["request"]
+        assert request, "a handler runs only for a request"
+        return request["id"]
 
     @overload
     def start(self, workflow: Workflow[In | None, Any], id: Id) -> None: ...
@@ -815,7 +824,7 @@ class Cx:
             ```
         """
         text = self._function.send_result("the state of a fold", state, self._state_of_fold)
-        fields = {"state": text, "upgrade": True} if upgrade else {"state": text}
+        fields: wire.ActionFold = {"state": text, "upgrade": True} if upgrade else {"state": text}
         self._function.end({"fold": fields}, place_of())
         raise Dropped
 
@@ -983,7 +992,7 @@ class Cx:
         return guard.unchecked() if allow_io else guard.allowing_clocks()
 
     def _await(
-        self, action: dict[str, Any], what: str, output: Converter | None = None, closure: Step[Any, Any] | None = None
+        self, action: wire.Action, what: str, output: Converter | None = None, closure: Step[Any, Any] | None = None
     ) -> Op[Any]:
         at = place_of()
         unstarted = self._function.oversights.unstarted

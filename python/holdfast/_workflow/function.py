@@ -8,11 +8,12 @@ from collections import Counter, defaultdict, deque
 from collections.abc import AsyncGenerator, Callable, Coroutine
 from contextlib import AbstractContextManager, nullcontext, suppress
 from itertools import count
-from typing import Any, Generic, Literal, NoReturn
+from typing import Any, Generic, Literal, NoReturn, cast
 
 from .._context import log, this_thread
 from .._errors import Cancelled, ChildFailed, Dropped, Fail, StepFailed, WaitFailed, WaitTimedOut, leaves_of
 from .._failures import details_in, fields_of
+from .._host import wire
 from .._inputs import T
 from .._places import describe, place_of, place_of_coroutine, text_of, traceback_of
 from .._time import ms
@@ -32,7 +33,6 @@ from . import guard
 from .loop import Future, Loop
 from .oversights import Oversights
 
-Request = dict[str, Any]
 Findings = Literal["refuse", "warn"] | None
 """What happens if the function reads a clock or a random number."""
 
@@ -50,7 +50,7 @@ class Operation(Future[T], Generic[T]):
     """A request that has an outcome. Cancelling it, or a task that awaits it, withdraws the request."""
 
     def __init__(
-        self, function: "Function", action: dict[str, Any], at: str, what: str = "", output: Converter | None = None
+        self, function: "Function", action: wire.Action, at: str, what: str = "", output: Converter | None = None
     ) -> None:
         """`what` names the operation for people. Without `output`, its result is None."""
         super().__init__(function)
@@ -62,9 +62,9 @@ class Operation(Future[T], Generic[T]):
         self._op = function.request(action, at)
         function.open[self._op] = self
         if self._kind in _WAITS:
-            function.losers.note_wait(_subjects_of(action[self._kind]))
+            function.losers.note_wait(_subjects_of(action))
         if function.recorded > 0:
-            function.replayed[_name_in_journal(self._kind, action[self._kind])].append(self._op)
+            function.replayed[_name_in_journal(action)].append(self._op)
 
     def cancel(self, msg: Any = None) -> bool:
         """Withdraws the operation. Returns False if it has ended before."""
@@ -72,20 +72,20 @@ class Operation(Future[T], Generic[T]):
             self._function.withdraw(self._op, self._at)
         return super().cancel(msg)
 
-    def _read(self, outcome: dict[str, Any]) -> Any:
+    def _read(self, outcome: wire.Outcome) -> Any:
         if "items" in outcome:
             return [self._read(item) for item in outcome["items"]]
         if "failed" in outcome:
             return self._read_failure(outcome["failed"])
         return self._function.receive(outcome["done"], self._output) if self._output else None
 
-    def _read_failure(self, failed: dict[str, Any]) -> Fail:
+    def _read_failure(self, failed: wire.Failure) -> Fail:
         code, message = failed["code"], failed["message"]
         if self._kind in _WAITS:
             return (WaitTimedOut if code == "TIMED_OUT" else WaitFailed)(code, f"wait for {self._what}: {message}")
         if self._kind == "child":
             of_child = ChildFailed(code, f"child run {failed['run']}: {message}", details=details_in(failed))
-            of_child.run = failed["run"]
+            of_child.run = failed["run"] or ""
             return of_child
         of_step = StepFailed(code, f"{self._what}: {message}", details=details_in(failed))
         of_step.step = self._what
@@ -94,22 +94,23 @@ class Operation(Future[T], Generic[T]):
         return of_step
 
 
-def _subjects_of(wait: dict[str, Any]) -> list[str]:
+def _subjects_of(action: wire.Action) -> list[str]:
     """What a wait or a receive could have taken in place of an earlier one. A token is for a question of its own."""
-    if "signal" in wait:
+    if wait := action.get("wait"):
         return [] if "token" in wait else [f"signal {wait['signal']}"]
-    return [f"request {name}" for name in wait["names"]]
+    return [f"request {name}" for name in action["receive"]["names"]]
 
 
-def _name_in_journal(kind: str, fields: dict[str, Any]) -> str:
-    if kind in ("step", "map"):
-        return str(fields["name"])
-    if kind == "wait":
-        return str(fields["signal"])
-    if kind == "child":
-        return f"child.{fields['workflow']}"
-    if kind in ("request", "send"):
-        return f"request.{fields['name']}"
+def _name_in_journal(action: wire.Action) -> str:
+    if step := action.get("step") or action.get("map"):
+        return step["name"]
+    if "wait" in action:
+        return action["wait"]["signal"]
+    if "child" in action:
+        return f"child.{action['child']['workflow']}"
+    if request := action.get("request") or action.get("send"):
+        return f"request.{request['name']}"
+    [kind] = action
     return "cx.sleep" if kind == "sleep_until" else f"cx.{kind}"
 
 
@@ -120,7 +121,7 @@ def watching_to_read(text: str) -> AbstractContextManager[None]:
 class Function(Loop):
     def __init__(
         self,
-        start: dict[str, Any],
+        start: wire.EventStart,
         main: Callable[["Function"], Coroutine[Any, Any, None]],
         *,
         findings: Findings,
@@ -155,42 +156,42 @@ class Function(Loop):
         self._main = main
         self.has_codec = has_codec
         self._ops = count(1)
-        self._requests: list[Request] = []
+        self._requests: list[wire.Request] = []
         self._cancelled: str | None = None
         self._time: float | None = None
         self._format_uses = Counter[str]()
         self._formats: set[str] = set()
         self._checked_failures = 0
 
-    def turn(self, turn: dict[str, Any] | None) -> Any:
+    def turn(self, turn: wire.HostCallTurn | None) -> list[wire.Request] | wire.LookedAhead:
         """Shows the function an event, or drops it without one. If it is `broken` then, its answer does not count."""
         self.guesses = 0
-        answer: Any = []
+        answer: list[wire.Request] | wire.LookedAhead = []
         if turn and not self.is_over:
             self.now_ms = turn["now_ms"]
             if "values" in turn:
                 self.values = {name: deque(values) for name, values in turn["values"].items()}
-            [(kind, event)] = turn["event"].items()
             with guard.running(self):
-                answer = self._show(kind, event, turn["recorded"])
+                answer = actions = self._show(turn["event"], turn["recorded"])
             if "ahead" in turn:
                 with guard.running(self, is_replayed=True):
-                    answer = {"actions": answer, "ahead": self._look_ahead(turn["ahead"])}
+                    answer = {"actions": actions, "ahead": self._look_ahead(turn["ahead"])}
         if self.is_over or not turn:
             self._drop()
         return answer
 
-    def _look_ahead(self, guesses: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    def _look_ahead(self, guesses: list[wire.Guess]) -> list[wire.GuessedTurn]:
         """Plays further turns of a replay with the events that the host has guessed, for as long as they fit."""
-        played = []
+        played: list[wire.GuessedTurn] = []
         for guess in guesses:
             ops, recorded = self.replayed.get(guess["name"], ()), self.recorded
             if self.is_over or recorded <= 0 or guess["occurrence"] >= len(ops) or self._expects_event_of_host():
                 break
-            op = guess["op"] = ops[guess["occurrence"]]
+            op = ops[guess["occurrence"]]
             if op in self.open:  # otherwise it was withdrawn
                 self.guesses += 1
-                actions = self._show("ended", guess, recorded)
+                ended = cast(wire.EventEnded, {**guess, "op": op})
+                actions = self._show({"ended": ended}, recorded)
                 played.append({"id": guess["id"], "op": op, "recorded": recorded, "actions": actions})
         return played
 
@@ -198,7 +199,7 @@ class Function(Loop):
         """The host follows these actions with events that the journal does not have."""
         return any("mark" in request["do"] or "undo_to" in request["do"] for request in self._requests)
 
-    def _show(self, kind: str, event: dict[str, Any], recorded: int) -> list[Request]:
+    def _show(self, event: wire.Event, recorded: int) -> list[wire.Request]:
         self.recorded = recorded
         self.is_silent = recorded > 0 or self.start["is_check"]
         self._time = None
@@ -206,12 +207,12 @@ class Function(Loop):
         if not recorded:
             self.replayed.clear()
         self.oversights.begin_turn()
-        if kind == "start":
+        if "start" in event:
             self._task = self.create_task(self._execute(), context=contextvars.Context())
-        elif kind == "cancel":
-            self._cancel(event["reason"])
-        elif event["op"] in self.open:
-            self._end_operation(event)
+        elif "cancel" in event:
+            self._cancel(event["cancel"]["reason"])
+        elif event["ended"]["op"] in self.open:
+            self._end_operation(event["ended"])
         self.drain(lambda: self.is_over)
         if not (self.is_over or self.open):
             place = place_of_coroutine(self._task.get_coro())
@@ -255,7 +256,7 @@ class Function(Loop):
             elif isinstance(fail := causes[0], Fail):
                 self.end({"fail": fields_of(fail)})
 
-    def _end_operation(self, event: dict[str, Any]) -> None:
+    def _end_operation(self, event: wire.EventEnded) -> None:
         op = event["op"]
         operation = self.open[op]
         if self._cancelled is not None and "failed" in event:
@@ -287,7 +288,7 @@ class Function(Loop):
             for task in list(self.tasks):
                 task.cancel(reason)
 
-    def request(self, action: object, at: str) -> int:
+    def request(self, action: wire.Action, at: str) -> int:
         """Adds a request that becomes an entry of the journal, and returns its number."""
         if self.is_over:
             raise Dropped
@@ -300,18 +301,18 @@ class Function(Loop):
         self._requests.append({"op": op, "at": at, "do": action})
         return op
 
-    def notify(self, action: object, at: str) -> None:
+    def notify(self, action: wire.Action, at: str) -> None:
         """Adds a request that has neither an outcome nor an entry in the journal."""
         self.request(action, at)
         self.recorded += 1
 
-    def send(self, fields: dict[str, Any], at: str) -> None:
+    def send(self, fields: wire.RunRequest, at: str) -> None:
         """Adds the action `send`. That of a handler is not in the journal before the handler has ended."""
         if self.is_handler:
             return self.notify({"send": fields}, at)
         op = self.request({"send": fields}, at)
         if self.recorded > 0:
-            self.replayed[_name_in_journal("send", fields)].append(op)
+            self.replayed[_name_in_journal({"send": fields})].append(op)
 
     def withdraw(self, op: int, at: str) -> None:
         if self._requests and "withdraw" in self._requests[-1]["do"]:
@@ -414,7 +415,7 @@ class Function(Loop):
                 self.notify({"unread_input_fields": {"fields": unread_fields(json.loads(text), value, converter)}}, "")
         return value
 
-    def end(self, action: object, at: str = "") -> None:
+    def end(self, action: wire.Action, at: str = "") -> None:
         if not self.is_over:
             self._requests.append({"at": at, "do": action})
         self.is_over = True

@@ -7,6 +7,7 @@ from functools import partial
 from .._definitions.entities import EntityType
 from .._definitions.step_options import Registered
 from .._errors import Fail
+from .._host import wire
 from .._places import describe, place_of_code
 from .._values import BadValue
 from . import guard
@@ -40,8 +41,10 @@ async def handle(function: Function, entity: EntityType, local_steps: Registered
     with _refusing(function, "STATE_TYPE", "the new state cannot be stored"), guard.unwatched():
         entity.state.refuse_attributes(getattr(state, "__dict__", ()))
         state_text = entity.state.store(state, has_codec=function.has_codec)
-        layout = {"layout": entity.state.layout} if entity.state.layout else {}
-    function.end({"handled": {"reply": reply_text, "state": state_text, **layout}}, at)
+        handled: wire.ActionHandled = {"reply": reply_text, "state": state_text}
+        if entity.state.layout:
+            handled["layout"] = entity.state.layout
+    function.end({"handled": handled}, at)
 
 
 @contextmanager

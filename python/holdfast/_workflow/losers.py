@@ -8,6 +8,7 @@ from collections.abc import Generator, Iterable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from .._host import wire
 from .._inputs import T
 
 if TYPE_CHECKING:
@@ -116,7 +117,7 @@ class Losers:
             elif wait in (loser, getattr(loser, "_fut_waiter", None)) and not _has_listener(loser):
                 self._unread.append(Message(subject, at, loser, waits))
 
-    def end_turn(self, *, is_over: bool) -> Iterator[dict[str, Any]]:
+    def end_turn(self, *, is_over: bool) -> Iterator[wire.Action]:
         """Yields actions. A test fails only once it is certain that no code has seen what the function has missed."""
         self._unread = [message for message in self._unread if message.is_unread]
         for message in self._unread:

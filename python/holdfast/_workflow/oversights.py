@@ -4,6 +4,7 @@ import inspect
 from collections.abc import Callable, Coroutine, Iterator
 from typing import Any
 
+from .._host import wire
 from . import guard
 
 _CHANGED_STATE = (
@@ -28,7 +29,7 @@ class Oversights:
         if self._state_after_turn is not None:
             self._has_state_changed = self._read_state() != self._state_after_turn
 
-    def end_turn(self, *, has_returned: bool, has_closures: bool) -> Iterator[dict[str, Any]]:
+    def end_turn(self, *, has_returned: bool, has_closures: bool) -> Iterator[wire.Action]:
         """Yields actions."""
         if self._has_state_changed:
             self._has_state_changed = False

@@ -7,6 +7,7 @@ from typing import Any, Generic, TypeVar, cast
 
 from .._errors import Fail
 from .._failures import fields_of
+from .._host import wire
 from .._inputs import In, T
 from .._names import Request
 from .._places import place_of
@@ -70,7 +71,7 @@ class Received(Generic[In, T]):
         except BadValue as cause:
             self.refuse("REPLY_TYPE", f"the reply cannot be recorded: {cause}")
         else:
-            self._answer("reply", {"value": text})
+            self._answer({"reply": {"name": self.name, "id": self.id, "value": text}})
         self._function.last_reply = value
         return value
 
@@ -85,12 +86,13 @@ class Received(Generic[In, T]):
         Raises:
             RuntimeError: The request has a reply or a refusal already.
         """
-        self._answer("refuse", fields_of(Fail(code, message, details=details)))
+        failure = fields_of(Fail(code, message, details=details))
+        self._answer({"refuse": {"name": self.name, "id": self.id, **failure}})
 
-    def _answer(self, action: str, fields: dict[str, str]) -> None:
+    def _answer(self, action: wire.Action) -> None:
         if self._is_answered:
             raise RuntimeError(f"request {self.name} with the ID {self.id} has its reply or refusal already")
-        self._function.request({action: {"name": self.name, "id": self.id, **fields}}, place_of())
+        self._function.request(action, place_of())
         self._is_answered = True
 
 
@@ -112,11 +114,11 @@ class Receive(Operation[Received[Any, Any]]):
     def __init__(
         self, function: Function, kinds: dict[str, Request[Any, Any]], timeout: Duration | None, at: str
     ) -> None:
-        action = {"receive": {"names": list(kinds), "timeout_ms": ms(timeout)}}
+        action: wire.Action = {"receive": {"names": list(kinds), "timeout_ms": ms(timeout)}}
         super().__init__(function, action, at, " or ".join(kinds))
         self._kinds = kinds
 
-    def _read(self, outcome: dict[str, Any]) -> Any:
+    def _read(self, outcome: wire.Outcome) -> Any:
         if "request" not in outcome:
             return super()._read(outcome)
         request = outcome["request"]
