@@ -3,13 +3,13 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 from itertools import cycle, pairwise
-from typing import Any
 
 import pytest
 
+from holdfast._host import wire
 from holdfast._worker.guest import Guest
 
-Guesses = list[dict[str, Any]]
+Guesses = list[wire.Guess]
 
 
 def _with_outcome_of_next(guesses: Guesses) -> Guesses:
@@ -40,7 +40,7 @@ def change_guesses(monkeypatch: pytest.MonkeyPatch, *changes: str) -> list[Watch
     functions: dict[tuple[Guest, int], Watched] = {}
     started: list[Watched] = []
 
-    def on_changed_turn(guest: Guest, call: int, fields: dict[str, Any]) -> None:
+    def on_changed_turn(guest: Guest, call: int, fields: wire.HostCallTurn) -> None:
         key = guest, fields["function"]
         if start := fields["event"].get("start"):
             functions[key] = Watched(start["is_check"])

@@ -13,9 +13,11 @@ from pathlib import Path
 import pytest
 
 import holdfast as hf
+from holdfast._host import wire
 from holdfast._workflow.function import Function
 from holdfast.testing import Cluster, crash_everywhere
 from support import Node, echo, output_of, refuse, until
+from turns import START, function_of, play_turn
 
 DAY = 86_400
 
@@ -187,13 +189,15 @@ def test_a_cancellation_is_not_lost_if_an_outcome_arrives_with_it(is_outcome_fir
             except asyncio.CancelledError as error:
                 seen.append(type(error).__name__)
 
-    start = {"run": "run", "workflow": "stubborn", "is_check": False}
-    function = Function(start, stubborn, findings=None, has_codec=False)  # type: ignore[abstract]
-    outcome, cancel = {"ended": {"op": 1, "done": "1"}}, {"cancel": {"reason": "not needed"}}
-    failed = {"code": "CANCELLED", "message": "not needed"}
-    late = [{"ended": {"op": op, "failed": failed}} for op in (2, 3, 4)]
-    for event in [{"start": start}, *([outcome, cancel] if is_outcome_first else [cancel, outcome]), *late]:
-        function.turn({"event": event, "recorded": 0, "now_ms": 0})
+    function = function_of(stubborn)
+    outcome: wire.Event = {"ended": {"op": 1, "done": "1"}}
+    cancel: wire.Event = {"cancel": {"reason": "not needed"}}
+    failed: wire.Failure = {"code": "CANCELLED", "message": "not needed", "attempts": 0, "item": None, "run": None}
+    play_turn(function, {"start": START})
+    for event in [outcome, cancel] if is_outcome_first else [cancel, outcome]:
+        play_turn(function, event)
+    for op in (2, 3, 4):
+        play_turn(function, {"ended": {"op": op, "failed": failed}})
     assert seen == ["1" if is_outcome_first else "Cancelled", "Cancelled", "Cancelled", "CancelledError"]
 
 

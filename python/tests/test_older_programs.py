@@ -14,6 +14,7 @@ from holdfast._values import converter_for, encode_as_released, loads
 from holdfast._workflow.function import Function
 from holdfast.testing import Cluster
 from support import Node, encode, output_of, reason_of, warnings_in
+from turns import START, function_of, play_turn
 
 Log = pytest.LogCaptureFixture
 BERLIN = datetime(2027, 3, 27, 9, tzinfo=ZoneInfo("Europe/Berlin"))
@@ -85,9 +86,8 @@ def test_a_run_that_both_earlier_releases_have_driven_replays_its_inputs() -> No
         for user in (User(name="Ada", password_hash="x1"), User(name="Zoe")):
             inputs.append(function.send_input("the input", user, converter_for(User)))
 
-    start = {"run": "run", "workflow": "load", "is_check": False}
-    function = Function(start, main, findings=None, has_codec=False)  # type: ignore[abstract]
-    function.turn({"now_ms": 0, "recorded": 3, "values": {"cx.format.values": ["0"]}, "event": {"start": {}}})
+    function = function_of(main)
+    play_turn(function, {"start": START}, recorded=3, values={"cx.format.values": ["0"]})
     assert ["$unset" in input for input in inputs] == [False, False, True]
 
 

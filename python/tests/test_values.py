@@ -155,6 +155,6 @@ def test_ordinary_differences_are_read() -> None:
 def test_durations_are_rounded_up_and_a_time_needs_its_zone() -> None:
     assert [ms(0.0001), ms(1.1), ms(-5), ms(timedelta(days=1))] == [1, 1100, 0, 86_400_000]
     with pytest.raises(TypeError, match="write a timedelta"):
-        ms("3d")  # type: ignore[arg-type]
+        ms("3d")  # type: ignore[call-overload]
     with pytest.raises(ValueError, match="has no zone"):
         ms(datetime(2026, 1, 1))  # noqa: DTZ001

@@ -18,6 +18,7 @@ from holdfast._values import converter_for
 from holdfast._workflow.function import Function
 from holdfast.testing import replay
 from support import PACKAGE, PATIENCE_S, Node
+from turns import START, function_of, play_turn
 
 pytestmark = pytest.mark.quick
 
@@ -63,7 +64,7 @@ def test_a_journal_of_the_release_fits_on_the_python_that_has_written_it(name: s
 def test_a_run_of_the_release_changes_to_the_new_form_after_its_journal_and_replays_both() -> None:
     """This test plays the host. Each execution reads 19.90 three times, and the release has recorded one use of it."""
 
-    def execute(recorded: int, values: dict[str, list[str]]) -> tuple[list[str], list[Any]]:
+    def execute(recorded: int, values: dict[str, list[str | None]]) -> tuple[list[str], list[Any]]:
         amounts = []
 
         async def main(function: Function) -> None:
@@ -71,10 +72,8 @@ def test_a_run_of_the_release_changes_to_the_new_form_after_its_journal_and_repl
                 amounts.append(str(function.receive("19.90", converter_for(Decimal))))
                 hf.Cx(function, {}).set_attribute("used", True)
 
-        start = {"run": "run", "workflow": "pay", "is_check": False}
-        function = Function(start, main, findings=None, has_codec=False)  # type: ignore[abstract]
-        requests = function.turn({"event": {"start": start}, "recorded": recorded, "now_ms": 0, "values": values})
-        return amounts, [request["do"] for request in requests]
+        function = function_of(main)
+        return amounts, play_turn(function, {"start": START}, recorded, values)
 
     amounts, requests = execute(1, {})
     assert amounts == ["19.9", "19.90", "19.90"]
