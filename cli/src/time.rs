@@ -5,8 +5,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use holdfast_proto::forms::format_duration;
-pub use holdfast_proto::resources::format::in_two_units;
+pub use holdfast_proto::resources::format::{duration as exact, in_two_units};
 use jiff::{Timestamp, tz::TimeZone};
 
 // The help texts of these values are part of the released interface.
@@ -74,11 +73,6 @@ pub fn to_unix_ms(time: SystemTime) -> u64 {
 
 pub fn to_ms(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
-}
-
-/// A duration in the largest unit that is exact, as it can be typed: `250ms`, `2m`.
-pub fn exact(ms: u64) -> String {
-    format_duration(Duration::from_millis(ms))
 }
 
 /// A duration in whole units for people: `44 s`, `5 min`.

@@ -11,12 +11,12 @@ use holdfast_proto::{
     forms::{duration, duration_or_seconds},
     path,
 };
-use holdfast_scheduler::{
-    ids::Name,
-    rows::{Fault, ReadRows, TypedRows},
-};
+use holdfast_scheduler::rows::{Fault, ReadRows};
 
-use super::{cluster::lifetime_in_words, lifetime_in_cluster};
+use super::{
+    cluster::{lifetime_in_words, stored_value},
+    lifetime_in_cluster,
+};
 
 const TO: &str = "backup.to";
 const EVERY: &str = "backup.every";
@@ -162,14 +162,13 @@ pub(super) fn describe_change(name: &str, value: &str) -> String {
     }
 }
 
-fn text<R: ReadRows + ?Sized>(rows: &R, name: &str) -> Result<Option<String>, Fault> {
-    let bytes = rows.setting(&Name::from_stored(name))?;
-    Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
-}
-
 /// The values that are set in the cluster, in the order of [`NAMES`].
 pub fn stored<R: ReadRows + ?Sized>(rows: &R) -> Result<[Option<String>; 3], Fault> {
-    Ok([text(rows, TO)?, text(rows, EVERY)?, text(rows, KEEP)?])
+    Ok([
+        stored_value(rows, TO)?,
+        stored_value(rows, EVERY)?,
+        stored_value(rows, KEEP)?,
+    ])
 }
 
 /// The schedule in force. `None` if the cluster makes no backups by itself, or if only a newer release understands the
@@ -187,13 +186,13 @@ pub fn schedule<R: ReadRows + ?Sized>(rows: &R) -> Result<Option<BackupSchedule>
 
 /// The node that has begun to make backups in the place of another one.
 pub fn substitute<R: ReadRows + ?Sized>(rows: &R) -> Result<Option<u64>, Fault> {
-    let node = text(rows, SUBSTITUTE)?;
+    let node = stored_value(rows, SUBSTITUTE)?;
     Ok(node.and_then(|node| node.parse().ok()))
 }
 
 /// The last backup, as described by the node that made it.
 pub fn last<R: ReadRows + ?Sized>(rows: &R) -> Result<Option<String>, Fault> {
-    text(rows, LAST)
+    stored_value(rows, LAST)
 }
 
 #[cfg(test)]
