@@ -13,7 +13,7 @@ use std::{
 
 use holdfast_local::cluster::{WITHOUT_DISK_MARKS, claim_ports};
 
-use crate::new::build_examples;
+use crate::{new::build_examples, support::root};
 
 /// Long enough for a slow machine, and for a lease to expire.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -240,10 +240,6 @@ fn last_change(folder: &Path) -> Option<SystemTime> {
         }
     });
     times.max().flatten()
-}
-
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
 /// The folder with the binary, in which Cargo also creates the folder `examples`.

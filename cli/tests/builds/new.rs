@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::support::{CommandOutput, TIMEOUT, holdfast};
+use crate::support::{CommandOutput, TIMEOUT, holdfast, root};
 
 /// The project `greeter` in a temporary folder.
 struct Project {
@@ -24,7 +24,7 @@ impl Project {
         ];
         create_greeter(folder.path()).exits_with(0, &printed);
         // With the versions of this workspace, Cargo downloads nothing.
-        let lock = Path::new(env!("CARGO_MANIFEST_DIR")).join("../Cargo.lock");
+        let lock = root().join("Cargo.lock");
         std::fs::copy(lock, folder.path().join("greeter/Cargo.lock")).unwrap();
         let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().unwrap();
         let target = target.to_owned();

@@ -31,26 +31,17 @@ async fn work(cx: StepCx, n: u32) -> Result<u32, StepError> {
     Ok(n)
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other tests"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let client = worker_client().await;
-        let worker = Worker::new(&client, "jobs").workflow(JOB, job);
-        worker.step(WORK, work).run().await.unwrap();
-    });
-}
-
-pub fn call_with(test: &TestCluster, key: &str, line: &str) -> CommandOutput {
-    let args: Vec<&str> = line.split(' ').collect();
-    let mut command = test.holdfast(&args);
-    CommandOutput::of(&command.env("HOLDFAST_KEY", key).output().unwrap())
+async fn worker_process() {
+    let client = worker_client().await;
+    let worker = Worker::new(&client, "jobs").workflow(JOB, job);
+    worker.step(WORK, work).run().await.unwrap();
 }
 
 /// Creates a key and returns its text.
 pub fn create(test: &TestCluster, with: &str, what: &str) -> String {
-    let created = call_with(test, with, &format!("key create {what}"));
+    let created = test.call_with(with, &format!("key create {what}"));
     created.exits_with(0, &["not shown again"]);
     let key = created.stdout.trim_end();
     assert!(key.starts_with("hf_") && key.len() == 67, "{key}");
@@ -61,7 +52,7 @@ pub fn create(test: &TestCluster, with: &str, what: &str) -> String {
 async fn wait_refused(test: &TestCluster, key: &str, code: &str) -> CommandOutput {
     let refused = test
         .wait_until("the command is refused", async |test| {
-            let output = call_with(test, key, "limit list");
+            let output = test.call_with(key, "limit list");
             (output.code != Some(0)).then_some(output)
         })
         .await;
@@ -109,7 +100,8 @@ async fn a_run_continues_on_another_worker_after_the_key_of_its_worker_is_revoke
     let run = test.client.start(JOB, "job-1", 7).await.unwrap();
     test.wait_recorded("job-1", "work").await;
     let _second = start_worker("second");
-    call_with(&test, &admin, "key revoke first").exits_with(0, &["Revoked key first"]);
+    test.call_with(&admin, "key revoke first")
+        .exits_with(0, &["Revoked key first"]);
     assert_eq!(run.result_within(TIMEOUT).await.unwrap(), 7);
     test.wait_until("the first worker says what to do", async |_| {
         let log = first.log_tail(20);
@@ -132,7 +124,8 @@ async fn a_refused_worker_is_named_and_continues_when_its_key_is_replaced_in_the
     let env = [("HOLDFAST_KEY_FILE", file.to_str().unwrap())];
     let _worker = test.worker_with_env("job", "shop", &env);
     test.wait_served("job", 1).await;
-    call_with(&test, &admin, "key revoke old").exits_with(0, &["Revoked key old"]);
+    test.call_with(&admin, "key revoke old")
+        .exits_with(0, &["Revoked key old"]);
     test.client.start(JOB, "job-1", 7).await.unwrap();
     test.wait_until("the refused worker is named", async |test| {
         let explained = test.call("run explain job-1").stdout;
@@ -157,9 +150,10 @@ async fn from_the_first_key_on_every_command_needs_one() {
     wait_refused(&test, "", "HF4001")
         .await
         .exits_with(9, &["HOLDFAST_KEY"]);
-    call_with(&test, "", "doctor healthcheck").exits_with(0, &[]);
-    call_with(&test, &admin, "limit set erp --concurrency 3").exits_with(0, &[]);
-    let audit = call_with(&test, &admin, "audit -o json").json();
+    test.call_with("", "doctor healthcheck").exits_with(0, &[]);
+    test.call_with(&admin, "limit set erp --concurrency 3")
+        .exits_with(0, &[]);
+    let audit = test.call_with(&admin, "audit -o json").json();
     let change = &audit[0];
     assert_eq!(
         (&change["by"], &change["action"], &change["subject"]),
@@ -168,15 +162,17 @@ async fn from_the_first_key_on_every_command_needs_one() {
     assert!(change["from"].as_str().unwrap().starts_with("127.0.0.1:"));
 
     let viewer = create(&test, &admin, "eve --role viewer");
-    call_with(&test, &viewer, "limit list").exits_with(0, &["erp"]);
-    call_with(&test, &viewer, "limit set erp --concurrency 4")
+    test.call_with(&viewer, "limit list")
+        .exits_with(0, &["erp"]);
+    test.call_with(&viewer, "limit set erp --concurrency 4")
         .exits_with(9, &["HF4006", "eve has the role viewer"]);
-    call_with(&test, &admin, "key revoke eve").exits_with(0, &["Revoked key eve"]);
+    test.call_with(&admin, "key revoke eve")
+        .exits_with(0, &["Revoked key eve"]);
     wait_refused(&test, &viewer, "HF4005").await;
-    let listed = call_with(&test, &admin, "key list");
+    let listed = test.call_with(&admin, "key list");
     listed.exits_with(0, &["ada", "revoked"]);
     assert!(!listed.stdout.contains("hf_"), "{listed:?}");
-    call_with(&test, &admin, "key create max --role viewer --grace 1h")
+    test.call_with(&admin, "key create max --role viewer --grace 1h")
         .exits_with(2, &["only the first key can have a grace time"]);
     create_in_file(&test, &admin);
     create_on_a_full_disk(&test, &admin);
@@ -187,13 +183,14 @@ async fn from_the_first_key_on_every_command_needs_one() {
 fn create_in_file(test: &TestCluster, admin: &str) {
     let path = |name: &str| test.folder().join(name).display().to_string();
     let (lee, kim) = (path("lee.key"), path("kim.key"));
-    let create = |what: &str| call_with(test, admin, &format!("key create {what}"));
+    let create = |what: &str| test.call_with(admin, &format!("key create {what}"));
     let created = create(&format!("lee --role viewer --to {lee}"));
     created.exits_with(0, &["HOLDFAST_KEY_FILE"]);
     assert_eq!(created.stdout, "");
     create(&format!("kim --role viewer --to {lee}")).exits_with(1, &["File exists", "--to"]);
     let key = std::fs::read_to_string(&lee).unwrap();
-    call_with(test, key.trim(), "limit list").exits_with(0, &["erp"]);
+    test.call_with(key.trim(), "limit list")
+        .exits_with(0, &["erp"]);
     create(&format!("ada --role admin --to {kim}")).exits_with(2, &["there is a key ada already"]);
     assert!(!Path::new(&kim).exists());
 }
@@ -227,7 +224,8 @@ async fn create_with_recovery_key(test: &TestCluster) {
     test.cluster.wait_ready(TIMEOUT).await.unwrap();
     test.wait_logged(1, "access.recovery_key is set").await;
     let next = create(test, &recovery, "mia --role admin");
-    call_with(test, &next, "key revoke ada").exits_with(0, &["Revoked key ada"]);
+    test.call_with(&next, "key revoke ada")
+        .exits_with(0, &["Revoked key ada"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -256,7 +254,7 @@ async fn the_first_key_is_printed_although_the_leader_dies_before_it_replies() {
     node.restart().unwrap();
     let created = CommandOutput::of(&created.await.unwrap().unwrap());
     let key = created.exits_with(0, &["not shown again"]).stdout.trim();
-    call_with(&test, key, "key list").exits_with(0, &["ada"]);
+    test.call_with(key, "key list").exits_with(0, &["ada"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -275,15 +273,17 @@ async fn without_a_quorum_a_key_shows_the_state_of_the_cluster_and_collects_a_bu
         test.cluster.node(id).kill9().unwrap();
     }
     test.wait_until("the node has lost its quorum", async |test| {
-        let status = call_with(test, &admin, "cluster status");
+        let status = test.call_with(&admin, "cluster status");
         (status.code == Some(7)).then_some(())
     })
     .await;
     let file = test.folder().join("bundle.tar.gz").display().to_string();
     let bundle = format!("debug bundle --to {file}");
-    call_with(&test, &admin, &bundle).exits_with(0, &["node 2 is missing", "node 3 is missing"]);
+    test.call_with(&admin, &bundle)
+        .exits_with(0, &["node 2 is missing", "node 3 is missing"]);
     let unknown = format!("hf_{}", "0".repeat(64));
-    call_with(&test, &unknown, "cluster status").exits_with(9, &["HF4003"]);
+    test.call_with(&unknown, "cluster status")
+        .exits_with(9, &["HF4003"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -291,7 +291,8 @@ async fn json_output_of_keys_and_changes_equals_the_response_of_the_http_api() {
     let test = TestCluster::one_node().await;
     let admin = create(&test, "", "ada --role admin");
     wait_refused(&test, "", "HF4001").await; // from then on, changes are recorded
-    call_with(&test, &admin, "limit set erp --rate 10/s").exits_with(0, &[]);
+    test.call_with(&admin, "limit set erp --rate 10/s")
+        .exits_with(0, &[]);
     create(
         &test,
         &admin,
@@ -303,7 +304,7 @@ async fn json_output_of_keys_and_changes_equals_the_response_of_the_http_api() {
         let request = reqwest::Client::new().get(url).bearer_auth(&admin);
         let response = request.send().await.unwrap().text().await.unwrap();
         let response: Value = serde_json::from_str(&response).unwrap();
-        let printed = call_with(&test, &admin, &format!("{line} -o json")).json();
+        let printed = test.call_with(&admin, &format!("{line} -o json")).json();
         assert_eq!(printed, response[list], "{line}");
         assert_eq!(printed.as_array().unwrap().len(), 2, "{line}");
     }
@@ -398,7 +399,7 @@ async fn the_role_of_a_group_is_granted_replaced_listed_and_revoked() {
     let test = TestCluster::one_node().await;
     let admin = create(&test, "", "ada --role admin");
     wait_refused(&test, "", "HF4001").await;
-    let call = |line: &str| call_with(&test, &admin, line);
+    let call = |line: &str| test.call_with(&admin, line);
     call("people grant CN=ops,DC=example --role admin").exits_with(0, &["all workflows"]);
     call("people grant CN=ops,DC=example --role viewer --payloads --workflow job,order")
         .exits_with(0, &[]);

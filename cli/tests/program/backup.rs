@@ -18,7 +18,7 @@ use crate::{
     support::{
         ClusterOptions, CommandOutput, TIMEOUT, TestCluster, call_args,
         chains::{self, Load},
-        holdfast, record, worker_client, worker_kind,
+        holdfast, record, root, worker_client, worker_kind,
     },
     terminal::TerminalCommand,
 };
@@ -41,20 +41,17 @@ async fn charge(cx: StepCx, n: u32) -> Result<u32, StepError> {
     Ok(n)
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other tests"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let client = worker_client().await;
-        let worker = match worker_kind().as_str() {
-            "chain" => chains::worker(&client, Duration::from_millis(20)),
-            _ => Worker::new(&client, "orders")
-                .workflow(ORDER, order)
-                .step(CHARGE, charge),
-        };
-        worker.run().await.unwrap();
-    });
+async fn worker_process() {
+    let client = worker_client().await;
+    let worker = match worker_kind().as_str() {
+        "chain" => chains::worker(&client, Duration::from_millis(20)),
+        _ => Worker::new(&client, "orders")
+            .workflow(ORDER, order)
+            .step(CHARGE, charge),
+    };
+    worker.run().await.unwrap();
 }
 
 /// Calls the program while other tasks continue.
@@ -204,7 +201,7 @@ async fn the_steps_that_may_run_again_are_exactly_those_that_were_open() {
 
 /// The commands in the section of `docs/operate/backup.md` about practising a restore, for this place, folder and free ports.
 fn documented_drill(place: &Path, data: &Path) -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operate/backup.md");
+    let path = root().join("docs/operate/backup.md");
     let page = fs::read_to_string(path).unwrap();
     let (_, section) = page.split_once("## Practise a restore\n").unwrap();
     let (section, _) = section.split_once("\n## ").unwrap();

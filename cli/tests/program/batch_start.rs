@@ -58,17 +58,14 @@ fn parsed<'de, T: FromStr<Err: Display> + Display, D: Deserializer<'de>>(
 
 const PAYMENT: Workflow<Payment, Payment> = Workflow::new("payment");
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other tests"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let client = worker_client().await;
-        let echo = async |_: Cx, invoice: Invoice| Ok::<_, Fail>(invoice);
-        let worker = Worker::new(&client, "billing").workflow(INVOICE, echo);
-        let pay = async |_: Cx, payment: Payment| Ok::<_, Fail>(payment);
-        worker.workflow(PAYMENT, pay).run().await.unwrap();
-    });
+async fn worker_process() {
+    let client = worker_client().await;
+    let echo = async |_: Cx, invoice: Invoice| Ok::<_, Fail>(invoice);
+    let worker = Worker::new(&client, "billing").workflow(INVOICE, echo);
+    let pay = async |_: Cx, payment: Payment| Ok::<_, Fail>(payment);
+    worker.workflow(PAYMENT, pay).run().await.unwrap();
 }
 
 /// Writes a file, and returns the command that starts its rows.

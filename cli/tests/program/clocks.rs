@@ -15,14 +15,11 @@ use crate::support::{
 
 const HOUR: Duration = Duration::from_hours(1);
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other tests"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let client = worker_client().await;
-        chains::worker(&client, Duration::ZERO).run().await.unwrap();
-    });
+async fn worker_process() {
+    let client = worker_client().await;
+    chains::worker(&client, Duration::ZERO).run().await.unwrap();
 }
 
 /// Runs the command that `cluster status` shows if the clocks of most nodes have jumped.

@@ -20,17 +20,14 @@ async fn sleep(cx: Cx, ms: u64) -> Result<u64, Fail> {
     Ok(ms)
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other test"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let client = worker_client().await;
-        let worker = Worker::new(&client, "runs")
-            .workflow(KEEP, async |_, _: String| Ok(()))
-            .workflow(SLEEP, sleep);
-        worker.run().await.unwrap();
-    });
+async fn worker_process() {
+    let client = worker_client().await;
+    let worker = Worker::new(&client, "runs")
+        .workflow(KEEP, async |_, _: String| Ok(()))
+        .workflow(SLEEP, sleep);
+    worker.run().await.unwrap();
 }
 
 async fn serve(test: &TestCluster) -> Process {

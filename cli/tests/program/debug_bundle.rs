@@ -26,15 +26,12 @@ async fn charge(_: StepCx, card: String) -> Result<String, StepError> {
     Err(StepError::retryable(format!("no bank accepts {card}")))
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other tests"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let client = worker_client().await;
-        let worker = Worker::new(&client, "payments").workflow(PAYMENT, payment);
-        worker.step(CHARGE, charge).run().await.unwrap();
-    });
+async fn worker_process() {
+    let client = worker_client().await;
+    let worker = Worker::new(&client, "payments").workflow(PAYMENT, payment);
+    worker.step(CHARGE, charge).run().await.unwrap();
 }
 
 fn log_of(test: &TestCluster, node: u16) -> String {

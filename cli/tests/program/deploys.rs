@@ -13,36 +13,36 @@ use crate::support::{
     is_first, record, worker_client, worker_kind,
 };
 
-const ORDER: Workflow<u32, String> = Workflow::new("order");
+pub const ORDER: Workflow<u32, String> = Workflow::new("order");
 const MONTH: Workflow<u32, String> = Workflow::new("month");
 const CALLS: Workflow<u32, u32> = Workflow::new("calls");
 const FLAKY: Workflow<u32, u32> = Workflow::new("flaky");
 const SALE: Workflow<String, String> = Workflow::new("sale");
 
-const CHARGE: Step<u32, u32> = Step::new("charge");
-const SHIP: Step<String, ()> = Step::new("ship");
+pub const CHARGE: Step<u32, u32> = Step::new("charge");
+pub const SHIP: Step<String, ()> = Step::new("ship");
 const CALL: Step<u32, u32> = Step::new("call");
 const TRY: Step<u32, u32> = Step::new("try");
 const PAY: Step<String, String> = Step::new("pay");
 const REFUND: Step<Undo<String, String>, ()> = Step::new("refund");
 const PACK: Step<String, ()> = Step::new("pack");
 
-const APPROVAL: Signal<bool> = Signal::new("approval");
+pub const APPROVAL: Signal<bool> = Signal::new("approval");
 
 // ---- the worker processes
 
-async fn order(cx: Cx, n: u32, version: &str) -> Result<String, Fail> {
+pub(crate) async fn order(cx: Cx, n: u32, version: &str) -> Result<String, Fail> {
     cx.step(CHARGE, n).await?;
     cx.wait(APPROVAL).await?;
     cx.step(SHIP, version.to_owned()).await?;
     Ok(version.to_owned())
 }
 
-async fn order_v1(cx: Cx, n: u32) -> Result<String, Fail> {
+pub(crate) async fn order_v1(cx: Cx, n: u32) -> Result<String, Fail> {
     order(cx, n, "v1").await
 }
 
-async fn order_v2(cx: Cx, n: u32) -> Result<String, Fail> {
+pub(crate) async fn order_v2(cx: Cx, n: u32) -> Result<String, Fail> {
     order(cx, n, "v2").await
 }
 
@@ -158,14 +158,11 @@ fn worker(kind: &str, client: &Client) -> Worker {
     }
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other tests"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let client = worker_client().await;
-        worker(&worker_kind(), &client).run().await.unwrap();
-    });
+async fn worker_process() {
+    let client = worker_client().await;
+    worker(&worker_kind(), &client).run().await.unwrap();
 }
 
 // ---- deploys and restarts

@@ -106,40 +106,37 @@ async fn release(cx: StepCx, _: Undo<u64, ()>) -> Result<(), StepError> {
     Ok(())
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other tests"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let worker = Worker::new(&worker_client().await, "bank")
-            .step(RESERVE, reserve)
-            .step(RELEASE, release);
-        let worker = match worker_kind().as_str() {
-            "payer" => worker.workflow(PAY, pay).workflow(SPREAD, spread),
-            "function" => worker.workflow(Workflow::new("account").version(2), spread),
-            "texts" => {
-                let deposit = async |_: &mut Account, _: Cx, _: String| Ok(());
-                worker.entity(ACCOUNT.version(2).on(ACCOUNT.handler("deposit"), deposit))
-            }
-            "renamed" => {
-                let count = async |state: &mut Renamed, _: Cx, (): ()| Ok(state.amounts.len());
-                worker.entity(RENAMED.on(RENAMED.handler("count"), count))
-            }
-            _ => worker
-                .entity(
-                    ACCOUNT
-                        .on(DEPOSIT, Account::deposit)
-                        .on(HOLD, Account::hold)
-                        .on(FORWARD, Account::forward),
-                )
-                .entity(
-                    VAULT
-                        .on(VAULT.handler("deposit"), Account::deposit)
-                        .on(VAULT.handler("forward"), Account::forward),
-                ),
-        };
-        worker.run().await.unwrap();
-    });
+async fn worker_process() {
+    let worker = Worker::new(&worker_client().await, "bank")
+        .step(RESERVE, reserve)
+        .step(RELEASE, release);
+    let worker = match worker_kind().as_str() {
+        "payer" => worker.workflow(PAY, pay).workflow(SPREAD, spread),
+        "function" => worker.workflow(Workflow::new("account").version(2), spread),
+        "texts" => {
+            let deposit = async |_: &mut Account, _: Cx, _: String| Ok(());
+            worker.entity(ACCOUNT.version(2).on(ACCOUNT.handler("deposit"), deposit))
+        }
+        "renamed" => {
+            let count = async |state: &mut Renamed, _: Cx, (): ()| Ok(state.amounts.len());
+            worker.entity(RENAMED.on(RENAMED.handler("count"), count))
+        }
+        _ => worker
+            .entity(
+                ACCOUNT
+                    .on(DEPOSIT, Account::deposit)
+                    .on(HOLD, Account::hold)
+                    .on(FORWARD, Account::forward),
+            )
+            .entity(
+                VAULT
+                    .on(VAULT.handler("deposit"), Account::deposit)
+                    .on(VAULT.handler("forward"), Account::forward),
+            ),
+    };
+    worker.run().await.unwrap();
 }
 
 /// A cluster with two partitions, in which the account `ada` has one deposit of 10.
@@ -204,8 +201,7 @@ impl Bank {
     }
 
     fn call_with(&self, key: &str, line: &str) -> CommandOutput {
-        let mut command = self.test.holdfast(&line.split(' ').collect::<Vec<_>>());
-        CommandOutput::of(&command.env("HOLDFAST_KEY", key).output().unwrap())
+        self.test.call_with(key, line)
     }
 
     fn shows(&self, line: &str, texts: &[&str]) {

@@ -81,14 +81,11 @@ fn steps(client: &Client) -> Worker {
         })
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other test"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let client = worker_client().await;
-        orders(&client).run().await.unwrap();
-    });
+async fn worker_process() {
+    let client = worker_client().await;
+    orders(&client).run().await.unwrap();
 }
 
 async fn get(test: &TestCluster, path: &str) -> Value {

@@ -87,20 +87,17 @@ async fn transfer(_: StepCx, _: u64) -> Result<(), StepError> {
     Err(StepError::terminal("DECLINED", "the bank declines it"))
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other tests"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let version = ACCOUNT.version(if has("v2") { 2 } else { 1 });
-        let worker = Worker::new(&worker_client().await, "accounts");
-        worker
-            .workflow(version, account)
-            .step(TRANSFER, transfer)
-            .run()
-            .await
-            .unwrap();
-    });
+async fn worker_process() {
+    let version = ACCOUNT.version(if has("v2") { 2 } else { 1 });
+    let worker = Worker::new(&worker_client().await, "accounts");
+    worker
+        .workflow(version, account)
+        .step(TRANSFER, transfer)
+        .run()
+        .await
+        .unwrap();
 }
 
 /// A cluster in which the account `ada` has 1,000 cents.

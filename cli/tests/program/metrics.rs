@@ -5,7 +5,6 @@ mod capacity;
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::Write,
-    path::{Path, PathBuf},
     process::{Command, Stdio},
     time::Duration,
 };
@@ -15,7 +14,7 @@ use holdfast_local::cluster::{Process, ProcessSpec, free_port};
 use holdfast_node::metrics::catalogue::SECTIONS;
 use serde_json::Value;
 
-use crate::support::{ClusterOptions, TIMEOUT, TestCluster, worker_client, worker_kind};
+use crate::support::{ClusterOptions, TIMEOUT, TestCluster, root, worker_client, worker_kind};
 
 const ORDER: Workflow<u32, u32> = Workflow::new("order");
 const SHIPMENT: Workflow<u32, ()> = Workflow::new("shipment");
@@ -53,24 +52,17 @@ async fn order(cx: Cx, n: u32) -> Result<u32, Fail> {
     Ok(paid)
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other tests"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let client = worker_client().await;
-        let worker = match worker_kind().as_str() {
-            "orders" => Worker::new(&client, "orders")
-                .workflow(ORDER, order)
-                .step(PAY, pay),
-            _ => capacity::worker(&client),
-        };
-        worker.run().await.unwrap();
-    });
-}
-
-fn repository_file(path: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)
+async fn worker_process() {
+    let client = worker_client().await;
+    let worker = match worker_kind().as_str() {
+        "orders" => Worker::new(&client, "orders")
+            .workflow(ORDER, order)
+            .step(PAY, pay),
+        _ => capacity::worker(&client),
+    };
+    worker.run().await.unwrap();
 }
 
 // ---- docs/reference/metrics.md
@@ -85,7 +77,7 @@ struct DocumentedMetrics {
 
 impl DocumentedMetrics {
     fn read() -> Self {
-        let page = std::fs::read_to_string(repository_file("docs/reference/metrics.md")).unwrap();
+        let page = std::fs::read_to_string(root().join("docs/reference/metrics.md")).unwrap();
         let (nodes, workers) = page.split_once("## In your workers").unwrap();
         let rows = |text: &str| {
             let rows = text.lines().filter_map(|line| {
@@ -104,7 +96,7 @@ impl DocumentedMetrics {
 
 #[test]
 fn docs_metrics_md_has_the_descriptions_of_the_code() {
-    let path = repository_file("docs/reference/metrics.md");
+    let path = root().join("docs/reference/metrics.md");
     let committed = std::fs::read_to_string(&path).unwrap();
     let mut page = committed.clone();
     for (title, metrics) in &SECTIONS {
@@ -318,7 +310,7 @@ async fn docs_metrics_md_lists_exactly_what_nodes_export_and_nothing_else_is_use
         "docs/operate/monitor.md",
         "README.md",
     ] {
-        let text = std::fs::read_to_string(repository_file(path)).unwrap();
+        let text = std::fs::read_to_string(root().join(path)).unwrap();
         used.extend(mentioned(&text));
     }
     assert!(used.len() > 30, "{used:?}");
@@ -474,7 +466,7 @@ async fn a_removed_node_is_not_ready_and_logs_why() {
 
 #[test]
 fn every_alert_has_a_test_and_a_row_that_says_what_to_do() {
-    let read = |path: &str| std::fs::read_to_string(repository_file(path)).unwrap();
+    let read = |path: &str| std::fs::read_to_string(root().join(path)).unwrap();
     let (alerts, tests) = (
         read("deploy/monitoring/alerts.yml"),
         read("deploy/monitoring/alerts.test.yml"),
@@ -520,11 +512,12 @@ impl Prometheus {
         let targets: Vec<String> = targets
             .map(|id| format!("\"127.0.0.1:{}\"", test.cluster.ports(id).admin))
             .collect();
-        let alerts = repository_file("deploy/monitoring/alerts.yml")
+        let alerts = root()
+            .join("deploy/monitoring/alerts.yml")
             .canonicalize()
             .unwrap();
         let config =
-            std::fs::read_to_string(repository_file("deploy/monitoring/prometheus.yml")).unwrap();
+            std::fs::read_to_string(root().join("deploy/monitoring/prometheus.yml")).unwrap();
         let config = config
             .replace("5s", "1s")
             .replace("alerts.yml", &alerts.display().to_string())
@@ -564,7 +557,7 @@ async fn prometheus_has_data_for_the_whole_dashboard_and_raises_the_expected_ale
     .await;
     run_orders(&test).await;
     use_http_api(&test).await;
-    let dashboard = repository_file("deploy/monitoring/grafana/holdfast-overview.json");
+    let dashboard = root().join("deploy/monitoring/grafana/holdfast-overview.json");
     let dashboard = std::fs::read_to_string(dashboard).unwrap();
     let queries = dashboard_queries(&serde_json::from_str(&dashboard).unwrap());
     assert!(queries.len() > 40, "{queries:?}");

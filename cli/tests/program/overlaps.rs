@@ -31,23 +31,20 @@ async fn client_with_codec(endpoint: &str) -> Client {
     builder.codec(Inverted).connect().await.unwrap()
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other tests"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let client = match worker_kind().as_str() {
-            "codec" => client_with_codec(&std::env::var("TEST_ENDPOINTS").unwrap()).await,
-            _ => worker_client().await,
-        };
-        let worker = Worker::new(&client, "events")
-            .workflow(EXPORT, async |_: Cx, rows: Vec<String>| Ok(rows))
-            .workflow(FAILS, async |_: Cx, _: u32| {
-                Err(Fail::new("DECLINED", "no funds"))
-            })
-            .workflow(REPORT, async |_: Cx, _: Vec<TroubleNotice>| Ok(()));
-        worker.run().await.unwrap();
-    });
+async fn worker_process() {
+    let client = match worker_kind().as_str() {
+        "codec" => client_with_codec(&std::env::var("TEST_ENDPOINTS").unwrap()).await,
+        _ => worker_client().await,
+    };
+    let worker = Worker::new(&client, "events")
+        .workflow(EXPORT, async |_: Cx, rows: Vec<String>| Ok(rows))
+        .workflow(FAILS, async |_: Cx, _: u32| {
+            Err(Fail::new("DECLINED", "no funds"))
+        })
+        .workflow(REPORT, async |_: Cx, _: Vec<TroubleNotice>| Ok(()));
+    worker.run().await.unwrap();
 }
 
 async fn cluster_with_worker(kind: &str) -> (TestCluster, Process) {

@@ -9,13 +9,9 @@ use std::{
 use holdfast_local::cluster::{Process, ProcessSpec, WITHOUT_DISK_MARKS, free_port};
 use tokio::net::UnixDatagram;
 
-use crate::support::{CommandOutput, TIMEOUT, TestCluster, call_args};
+use crate::support::{CommandOutput, TIMEOUT, TestCluster, call_args, root};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_holdfast");
-
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
-}
 
 /// Waits until a node reports this state to its supervisor, and returns the whole message.
 async fn await_state(supervisor: &UnixDatagram, node: &Process, state: &str) -> String {

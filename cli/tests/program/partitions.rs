@@ -7,19 +7,16 @@ use crate::support::{ClusterOptions, TestCluster, worker_client};
 
 const JOB: Workflow<u32, u32> = Workflow::new("job");
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other tests"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let client = worker_client().await;
-        let echo = async |_: Cx, n: u32| Ok::<_, Fail>(n);
-        Worker::new(&client, "jobs")
-            .workflow(JOB, echo)
-            .run()
-            .await
-            .unwrap();
-    });
+async fn worker_process() {
+    let client = worker_client().await;
+    let echo = async |_: Cx, n: u32| Ok::<_, Fail>(n);
+    Worker::new(&client, "jobs")
+        .workflow(JOB, echo)
+        .run()
+        .await
+        .unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

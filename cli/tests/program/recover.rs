@@ -30,15 +30,12 @@ async fn work(cx: StepCx, kind: String) -> Result<String, StepError> {
     Ok(format!("{kind} is done"))
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other tests"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let client = worker_client().await;
-        let worker = Worker::new(&client, "jobs").workflow(JOB, job);
-        worker.step(WORK, work).run().await.unwrap();
-    });
+async fn worker_process() {
+    let client = worker_client().await;
+    let worker = Worker::new(&client, "jobs").workflow(JOB, job);
+    worker.step(WORK, work).run().await.unwrap();
 }
 
 /// Starts a run whose id is its kind.

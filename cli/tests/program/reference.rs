@@ -5,9 +5,7 @@ use std::{fmt::Write, path::PathBuf};
 use holdfast_node::settings::Settings;
 use holdfast_proto::codes;
 
-fn root() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..")
-}
+use crate::support::root;
 
 fn read(page: &str) -> String {
     std::fs::read_to_string(root().join(page)).unwrap()

@@ -40,14 +40,11 @@ async fn cart(cx: Cx, first: Option<u32>) -> Result<u32, Fail> {
     }
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other tests"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let worker = Worker::new(&worker_client().await, "carts");
-        worker.workflow(CART, cart).run().await.unwrap();
-    });
+async fn worker_process() {
+    let worker = Worker::new(&worker_client().await, "carts");
+    worker.workflow(CART, cart).run().await.unwrap();
 }
 
 /// Starts a cluster with the run `cart-7`, whose first request `first` has added two items to ten.
@@ -57,12 +54,8 @@ async fn cluster_with_cart() -> (TestCluster, Process) {
     let worker = test.worker("carts");
     test.wait_served("cart", 1).await;
     let first = "run request cart-7 add 2 --request-id first --start cart --start-input 10";
-    assert_eq!(printed(&test, first), "12\n");
+    assert_eq!(test.printed(first), "12\n");
     (test, worker)
-}
-
-fn printed(test: &TestCluster, line: &str) -> String {
-    test.call(line).exits_with(0, &[]).stdout.clone()
 }
 
 /// Sends the request `held`, which the workflow receives and does not reply to before the signal `go`.
@@ -81,21 +74,21 @@ async fn hold(test: &TestCluster) {
 async fn a_request_is_handled_once_also_after_a_fold_and_after_the_end_of_its_run() {
     let (test, _worker) = cluster_with_cart().await;
     let repeat = "run request cart-7 add 2 --request-id first";
-    assert_eq!(printed(&test, repeat), "12\n");
+    assert_eq!(test.printed(repeat), "12\n");
     test.call("run request cart-7 add 3 --request-id first")
         .exits_with(8, &["[HF2007]"]);
     test.call("run request cart-7 tell fold --request-id folds").fails_with(
         5,
         "[HF2011] request folds of run cart-7 may have been handled in part: the workflow has received it, and has folded without a reply",
     );
-    assert_eq!(printed(&test, repeat), "12\n");
-    assert_eq!(printed(&test, "run request cart-7 add 1"), "13\n");
+    assert_eq!(test.printed(repeat), "12\n");
+    assert_eq!(test.printed("run request cart-7 add 1"), "13\n");
     test.call("run request cart-7 tell end").exits_with(
         5,
         &["[HF2011]", "the run has ended without a reply: completed"],
     );
-    assert_eq!(printed(&test, repeat), "12\n");
-    assert_eq!(printed(&test, "run reply cart-7 first"), "12\n");
+    assert_eq!(test.printed(repeat), "12\n");
+    assert_eq!(test.printed("run reply cart-7 first"), "12\n");
 
     let late = "run request cart-7 add 5 --request-id late";
     let advice = "--start WORKFLOW --if-ended new-generation";
@@ -105,7 +98,7 @@ async fn a_request_is_handled_once_also_after_a_fold_and_after_the_end_of_its_ru
         assert_eq!(unhandled.stdout, "");
     }
     let again = format!("{late} --start cart --if-ended new-generation");
-    assert_eq!(printed(&test, &again), "5\n");
+    assert_eq!(test.printed(&again), "5\n");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -171,8 +164,8 @@ async fn a_pending_request_says_how_to_go_on_and_can_be_withdrawn_until_it_is_re
     test.call(queued)
         .exits_with(8, &["[HF2009]", "not handled"]);
     test.call("run signal cart-7 go").exits_with(0, &[]);
-    assert_eq!(printed(&test, "run reply cart-7 held"), "12\n");
-    assert_eq!(printed(&test, "run request cart-7 add 0"), "12\n");
+    assert_eq!(test.printed("run reply cart-7 held"), "12\n");
+    assert_eq!(test.printed("run request cart-7 add 0"), "12\n");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -219,13 +212,13 @@ async fn the_journal_the_tree_and_the_export_of_a_run_have_its_requests() {
     assert_eq!(resource, serde_json::from_str::<Value>(&response).unwrap());
     assert_eq!(resource["reply"], 12);
 
-    let redacted = printed(&test, "run export cart-7 --redact");
+    let redacted = test.printed("run export cart-7 --redact");
     assert!(redacted.contains(r#""request": "tell""#), "{redacted}");
     for data in ["secret", "first", "the cart is empty"] {
         assert!(!redacted.contains(data), "{data}: {redacted}");
     }
     let file = test.folder().join("cart-7.json");
-    std::fs::write(&file, printed(&test, "run export cart-7")).unwrap();
+    std::fs::write(&file, test.printed("run export cart-7")).unwrap();
     let worker = format!(
         "TEST_ENDPOINTS=$HOLDFAST_ENDPOINTS '{}' --ignored --exact requests::worker_process",
         std::env::current_exe().unwrap().display()
@@ -252,7 +245,7 @@ async fn a_view_is_followed_until_its_run_ends_and_its_next_value_can_be_awaited
     let following =
         TerminalCommand::start(test.holdfast(&["run", "view", "cart-7", "items", "--follow"]));
     let following = following.wait_for("12\n");
-    assert_eq!(printed(&test, "run request cart-7 add 1"), "13\n");
+    assert_eq!(test.printed("run request cart-7 add 1"), "13\n");
     let following = following.wait_for("12\n13\n");
 
     let mut next = test.holdfast(&["run", "view", "cart-7", "items", "--next"]);
@@ -272,7 +265,7 @@ async fn a_view_is_followed_until_its_run_ends_and_its_next_value_can_be_awaited
 
     test.call("run request cart-7 tell end").exits_with(5, &[]);
     test.wait_status("cart-7", Status::Completed).await;
-    let (all, last) = (following.finish(), printed(&test, "run view cart-7 items"));
+    let (all, last) = (following.finish(), test.printed("run view cart-7 items"));
     assert!(all.exits_with(0, &[]).stdout.ends_with(&last), "{all:?}");
     test.call("run view cart-7 items --next")
         .exits_with(8, &["has ended, so view \"items\" keeps its value"]);

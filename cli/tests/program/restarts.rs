@@ -33,40 +33,37 @@ async fn order(cx: Cx, (): ()) -> Result<(), Fail> {
     Ok(())
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other tests"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let client = worker_client().await;
-        let worker = Worker::new(&client, "shop")
-            .workflow(NEWSLETTER, newsletter)
-            .workflow(ORDER, order)
-            .step(MAIL, async |cx: StepCx, reader: u32| {
-                if reader == 18 && is_first(cx.run_id()) {
-                    record(&cx, "refused");
-                    return Err(StepError::terminal("NO_SUCH_ADDRESS", "550"));
-                }
-                record(&cx, &format!("mail to {reader}"));
-                Ok(())
-            })
-            .step(CHARGE, async |cx: StepCx, (): ()| {
-                record(&cx, "charge");
-                Ok(())
-            })
-            .step(REFUND, async |cx: StepCx, _: Undo<(), ()>| {
-                record(&cx, "refund");
-                Ok(())
-            })
-            .step(SHIP, async |cx: StepCx, (): ()| {
-                record(&cx, "ship");
-                if is_first(cx.run_id()) {
-                    return Err(StepError::retryable("no answer"));
-                }
-                Ok(())
-            });
-        worker.run().await.unwrap();
-    });
+async fn worker_process() {
+    let client = worker_client().await;
+    let worker = Worker::new(&client, "shop")
+        .workflow(NEWSLETTER, newsletter)
+        .workflow(ORDER, order)
+        .step(MAIL, async |cx: StepCx, reader: u32| {
+            if reader == 18 && is_first(cx.run_id()) {
+                record(&cx, "refused");
+                return Err(StepError::terminal("NO_SUCH_ADDRESS", "550"));
+            }
+            record(&cx, &format!("mail to {reader}"));
+            Ok(())
+        })
+        .step(CHARGE, async |cx: StepCx, (): ()| {
+            record(&cx, "charge");
+            Ok(())
+        })
+        .step(REFUND, async |cx: StepCx, _: Undo<(), ()>| {
+            record(&cx, "refund");
+            Ok(())
+        })
+        .step(SHIP, async |cx: StepCx, (): ()| {
+            record(&cx, "ship");
+            if is_first(cx.run_id()) {
+                return Err(StepError::retryable("no answer"));
+            }
+            Ok(())
+        });
+    worker.run().await.unwrap();
 }
 
 async fn cluster_with_worker() -> (TestCluster, Process) {

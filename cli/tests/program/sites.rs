@@ -35,17 +35,14 @@ async fn pay(cx: StepCx, (): ()) -> Result<(), StepError> {
     Ok(())
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other tests"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let client = worker_client().await;
-        let worker = Worker::new(&client, "shop")
-            .workflow(ORDER, order)
-            .step(PAY, pay);
-        worker.run().await.unwrap();
-    });
+async fn worker_process() {
+    let client = worker_client().await;
+    let worker = Worker::new(&client, "shop")
+        .workflow(ORDER, order)
+        .step(PAY, pay);
+    worker.run().await.unwrap();
 }
 
 /// A step that runs at most once, and has begun.

@@ -77,20 +77,17 @@ async fn dictate(cx: StepCx, (): ()) -> Result<usize, StepError> {
     }
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other tests"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let worker = Worker::new(&worker_client().await, "chats")
-            .workflow(CHAT, chat)
-            .workflow(DICTATION, async |cx: Cx, ()| {
-                Ok(cx.step(DICTATE, ()).await?)
-            })
-            .step(ANSWER, answer)
-            .step(DICTATE, dictate);
-        worker.run().await.unwrap();
-    });
+async fn worker_process() {
+    let worker = Worker::new(&worker_client().await, "chats")
+        .workflow(CHAT, chat)
+        .workflow(DICTATION, async |cx: Cx, ()| {
+            Ok(cx.step(DICTATE, ()).await?)
+        })
+        .step(ANSWER, answer)
+        .step(DICTATE, dictate);
+    worker.run().await.unwrap();
 }
 
 async fn cluster_with_chat() -> (TestCluster, Process) {
@@ -113,10 +110,6 @@ async fn ask(test: &TestCluster, question: &str) -> String {
     request.stream_position().await.unwrap()
 }
 
-fn printed(test: &TestCluster, line: &str) -> String {
-    test.call(line).exits_with(0, &[]).stdout.clone()
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stream_is_printed_while_it_is_emitted_and_cannot_control_the_terminal() {
     let (test, _worker) = cluster_with_chat().await;
@@ -127,7 +120,7 @@ async fn a_stream_is_printed_while_it_is_emitted_and_cannot_control_the_terminal
     let following = following.wait_for("You said hi. ");
     let second = ask(&test, "\u{1b}[2J").await;
     let rest = format!("run follow chat-7 --after {second} --no-wait");
-    assert_eq!(printed(&test, &rest), "You said \u{1b}[2J. ");
+    assert_eq!(test.printed(&rest), "You said \u{1b}[2J. ");
     ask(&test, "bye").await;
     let shown = following.finish();
     assert_eq!(
@@ -135,7 +128,7 @@ async fn a_stream_is_printed_while_it_is_emitted_and_cannot_control_the_terminal
         "You said hi. You said \\u{1b}[2J. \n"
     );
     assert_eq!(
-        printed(&test, "run follow chat-7"),
+        test.printed("run follow chat-7"),
         "You said hi. You said \u{1b}[2J. "
     );
 
@@ -166,17 +159,14 @@ async fn the_streams_of_a_run_are_listed_shown_exported_and_read_with_a_token() 
     assert_eq!(batch.json()["pieces"], json!([{ "secret": 1 }]));
     let streams = test.call("run streams chat-7 -o json").json();
     assert_eq!(streams[0]["last"], batch.json()["position"]);
-    assert_eq!(
-        printed(&test, "run streams chat-7 -o id"),
-        "events\ntokens\n"
-    );
+    assert_eq!(test.printed("run streams chat-7 -o id"), "events\ntokens\n");
     let shown = [
         "stream  events: 1 batch, 1 kB",
         r#"emitted to events: [{"secret":1}]"#,
     ];
     test.call("run show chat-7 --journal --payloads")
         .exits_with(0, &shown);
-    let redacted = printed(&test, "run export chat-7 --redact");
+    let redacted = test.printed("run export chat-7 --redact");
     assert!(
         redacted.contains(r#""stream": "events""#) && !redacted.contains("secret"),
         "{redacted}"
@@ -192,9 +182,8 @@ async fn the_streams_of_a_run_are_listed_shown_exported_and_read_with_a_token() 
 
     test.call("run token chat-7 events")
         .exits_with(9, &["holdfast key create"]);
-    let key = printed(&test, "key create ada --role admin");
-    let mut command = test.holdfast(&["run", "token", "chat-7", "events", "--valid-for", "1m"]);
-    let token = CommandOutput::of(&command.env("HOLDFAST_KEY", key.trim()).output().unwrap());
+    let key = test.printed("key create ada --role admin");
+    let token = test.call_with(key.trim(), "run token chat-7 events --valid-for 1m");
     let token = token
         .exits_with(0, &["can read stream events"])
         .stdout

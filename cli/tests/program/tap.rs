@@ -40,23 +40,20 @@ async fn charge(cx: StepCx, n: u32) -> Result<u32, StepError> {
     Ok(n)
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other tests"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let client = worker_client().await;
-        let erp = LimitSpec::rate(10_000, Duration::from_secs(1)).concurrency(1);
-        Worker::new(&client, "shop")
-            .limit("erp", erp)
-            .workflow(ORDER, order)
-            .step(CHARGE, charge)
-            .step(REFUND, async |_: StepCx, _: Undo<u32, u32>| Ok(()))
-            .step(SHIP, async |_: StepCx, _: u32| Ok(()))
-            .run()
-            .await
-            .unwrap();
-    });
+async fn worker_process() {
+    let client = worker_client().await;
+    let erp = LimitSpec::rate(10_000, Duration::from_secs(1)).concurrency(1);
+    Worker::new(&client, "shop")
+        .limit("erp", erp)
+        .workflow(ORDER, order)
+        .step(CHARGE, charge)
+        .step(REFUND, async |_: StepCx, _: Undo<u32, u32>| Ok(()))
+        .step(SHIP, async |_: StepCx, _: u32| Ok(()))
+        .run()
+        .await
+        .unwrap();
 }
 
 /// Starts three nodes with taps, a worker, and four orders that wait for approval. Then node 1 is killed and restarted,

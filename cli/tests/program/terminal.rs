@@ -22,18 +22,15 @@ async fn order(cx: Cx, input: String) -> Result<String, Fail> {
     Ok(paid)
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other tests"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let client = worker_client().await;
-        let worker = Worker::new(&client, "orders")
-            .name("desk-1")
-            .workflow(ORDER, order)
-            .step(PAY, async |_, input: String| Ok(format!("paid {input}")));
-        worker.run().await.unwrap();
-    });
+async fn worker_process() {
+    let client = worker_client().await;
+    let worker = Worker::new(&client, "orders")
+        .name("desk-1")
+        .workflow(ORDER, order)
+        .step(PAY, async |_, input: String| Ok(format!("paid {input}")));
+    worker.run().await.unwrap();
 }
 
 /// Starts a cluster with a worker and three runs that wait for approval.

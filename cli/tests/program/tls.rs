@@ -15,19 +15,16 @@ use crate::{
     support::{
         ClusterOptions, CommandOutput, TIMEOUT, TestCluster, call_args,
         chains::{self, Load},
-        holdfast, restart_with, worker_client,
+        holdfast, restart_with, root, worker_client,
     },
 };
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other tests"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let client = worker_client().await;
-        let worker = chains::worker(&client, Duration::from_millis(20));
-        worker.run().await.unwrap();
-    });
+async fn worker_process() {
+    let client = worker_client().await;
+    let worker = chains::worker(&client, Duration::from_millis(20));
+    worker.run().await.unwrap();
 }
 
 // ---- the change of a running cluster
@@ -413,7 +410,7 @@ fn keys_are_private_and_no_file_is_ever_replaced() {
 
 /// The commands and the settings in the section about starting a cluster.
 fn documented_start() -> (Vec<String>, String) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operate/configure.md");
+    let path = root().join("docs/operate/configure.md");
     let page = std::fs::read_to_string(path).unwrap();
     let (_, section) = page.split_once("## Start a cluster\n").unwrap();
     let (section, _) = section.split_once("\n## ").unwrap();

@@ -61,17 +61,14 @@ async fn hold(cx: StepCx, (): ()) -> Result<(), StepError> {
     Err(StepError::Stopped)
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other tests"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let client = worker_client().await;
-        let worker = Worker::new(&client, "orders").workflow(ORDER, order);
-        let worker = worker.step(PAY, pay).step(SHIP, ship);
-        let worker = worker.workflow(HELD, held).step(HOLD, hold);
-        worker.run().await.unwrap();
-    });
+async fn worker_process() {
+    let client = worker_client().await;
+    let worker = Worker::new(&client, "orders").workflow(ORDER, order);
+    let worker = worker.step(PAY, pay).step(SHIP, ship);
+    let worker = worker.workflow(HELD, held).step(HOLD, hold);
+    worker.run().await.unwrap();
 }
 
 /// Keeps the spans that it receives, each with the name of the service that sent it.

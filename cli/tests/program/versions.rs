@@ -6,31 +6,15 @@ use std::{
     time::Instant,
 };
 
-use holdfast::{Client, Cx, Fail, Run, Signal, Status, Step, StepCx, Worker, Workflow, wire};
+use holdfast::{Client, Cx, Fail, Run, Status, Step, StepCx, Worker, wire};
 use rustix::process::{Pid, kill_process};
 
-use crate::support::{CommandOutput, TIMEOUT, TestCluster, record, worker_client, worker_kind};
+use crate::{
+    deploys::{APPROVAL, CHARGE, ORDER, SHIP, order, order_v1, order_v2},
+    support::{CommandOutput, TIMEOUT, TestCluster, record, worker_client, worker_kind},
+};
 
-const ORDER: Workflow<u32, String> = Workflow::new("order");
-const CHARGE: Step<u32, u32> = Step::new("charge");
 const PACK: Step<u32, u32> = Step::new("pack");
-const SHIP: Step<String, ()> = Step::new("ship");
-const APPROVAL: Signal<bool> = Signal::new("approval");
-
-async fn order(cx: Cx, n: u32, version: &str) -> Result<String, Fail> {
-    cx.step(CHARGE, n).await?;
-    cx.wait(APPROVAL).await?;
-    cx.step(SHIP, version.to_owned()).await?;
-    Ok(version.to_owned())
-}
-
-async fn order_v1(cx: Cx, n: u32) -> Result<String, Fail> {
-    order(cx, n, "v1").await
-}
-
-async fn order_v2(cx: Cx, n: u32) -> Result<String, Fail> {
-    order(cx, n, "v2").await
-}
 
 /// Does not fit the journals of the other versions.
 async fn order_v3(cx: Cx, n: u32) -> Result<String, Fail> {
@@ -53,35 +37,32 @@ async fn order_that_tells(cx: Cx, n: u32) -> Result<String, Fail> {
     Ok(String::new())
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other tests"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let client = match std::env::var_os("TEST_ENDPOINTS") {
-            Some(_) => worker_client().await,
-            None => Client::from_env().await.unwrap(), // `holdfast replay` has started this process
-        };
-        let worker = Worker::new(&client, "shop")
-            .step(CHARGE, async |cx: StepCx, n: u32| {
-                record(&cx, "charge");
-                Ok(n)
-            })
-            .step(PACK, async |_: StepCx, n: u32| Ok(n))
-            .step(SHIP, async |cx: StepCx, _: String| {
-                record(&cx, "ship");
-                Ok(())
-            });
-        let worker = match worker_kind().as_str() {
-            "v1" => worker.workflow(ORDER, order_v1),
-            "v2" => worker.workflow(ORDER.version(2), order_v2),
-            "v3" => worker.workflow(ORDER.version(3), order_v3),
-            "clock" => worker.workflow(ORDER, order_by_the_clock),
-            "tells" => worker.workflow(ORDER, order_that_tells),
-            other => panic!("no worker {other}"),
-        };
-        worker.run().await.unwrap();
-    });
+async fn worker_process() {
+    let client = match std::env::var_os("TEST_ENDPOINTS") {
+        Some(_) => worker_client().await,
+        None => Client::from_env().await.unwrap(), // `holdfast replay` has started this process
+    };
+    let worker = Worker::new(&client, "shop")
+        .step(CHARGE, async |cx: StepCx, n: u32| {
+            record(&cx, "charge");
+            Ok(n)
+        })
+        .step(PACK, async |_: StepCx, n: u32| Ok(n))
+        .step(SHIP, async |cx: StepCx, _: String| {
+            record(&cx, "ship");
+            Ok(())
+        });
+    let worker = match worker_kind().as_str() {
+        "v1" => worker.workflow(ORDER, order_v1),
+        "v2" => worker.workflow(ORDER.version(2), order_v2),
+        "v3" => worker.workflow(ORDER.version(3), order_v3),
+        "clock" => worker.workflow(ORDER, order_by_the_clock),
+        "tells" => worker.workflow(ORDER, order_that_tells),
+        other => panic!("no worker {other}"),
+    };
+    worker.run().await.unwrap();
 }
 
 /// Waits until a worker has registered this version, and replays journals.

@@ -12,22 +12,19 @@ use crate::{
 const ACCOUNT: Entity<u64> = Entity::new("account");
 const RENEW: Handler<u64, (), ()> = ACCOUNT.handler("renew");
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other tests"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let account = ACCOUNT.on(RENEW, async |_, cx, ()| {
-            cx.request(cx.run_id(), RENEW, ())
-                .send_after(Duration::from_secs(86_400));
-            Ok(())
-        });
-        Worker::new(&worker_client().await, "bank")
-            .entity(account)
-            .run()
-            .await
-            .unwrap();
+async fn worker_process() {
+    let account = ACCOUNT.on(RENEW, async |_, cx, ()| {
+        cx.request(cx.run_id(), RENEW, ())
+            .send_after(Duration::from_secs(86_400));
+        Ok(())
     });
+    Worker::new(&worker_client().await, "bank")
+        .entity(account)
+        .run()
+        .await
+        .unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

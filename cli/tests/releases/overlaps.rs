@@ -17,15 +17,12 @@ const RELEASE: &str = "0.3.0";
 /// The worker `office` of the release has a workflow with this name, which sleeps.
 const LUNCH: Workflow<Value, Value> = Workflow::new("lunch");
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other tests"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let worker = Worker::new(&worker_client().await, "office");
-        let worker = worker.workflow(LUNCH, async |_: Cx, input: Value| Ok(input));
-        worker.run().await.unwrap();
-    });
+async fn worker_process() {
+    let worker = Worker::new(&worker_client().await, "office");
+    let worker = worker.workflow(LUNCH, async |_: Cx, input: Value| Ok(input));
+    worker.run().await.unwrap();
 }
 
 /// Uses HTTP, because other clients choose the node, and try for a while.

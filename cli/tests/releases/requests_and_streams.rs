@@ -39,19 +39,16 @@ async fn lunch(cx: Cx, kind: String) -> Result<(), Fail> {
     Ok(cx.wait(GO).await?)
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other tests"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let worker = Worker::new(&worker_client().await, "office")
-            .workflow(LUNCH, lunch)
-            .step(SPEAK, async |cx: StepCx, ()| {
-                record(&cx, "speak");
-                cx.emit(WORDS, "from the step".to_owned()).await
-            });
-        worker.run().await.unwrap();
-    });
+async fn worker_process() {
+    let worker = Worker::new(&worker_client().await, "office")
+        .workflow(LUNCH, lunch)
+        .step(SPEAK, async |cx: StepCx, ()| {
+            record(&cx, "speak");
+            cx.emit(WORDS, "from the step".to_owned()).await
+        });
+    worker.run().await.unwrap();
 }
 
 /// Starts a run whose id is its kind.
@@ -60,10 +57,6 @@ async fn start(test: &TestCluster, kind: &str) {
         .start(LUNCH, kind, kind.to_owned())
         .await
         .unwrap();
-}
-
-fn printed(test: &TestCluster, line: &str) -> String {
-    test.call(line).exits_with(0, &[]).stdout.clone()
 }
 
 /// The commands run at the same time, because each of them tries for a while.
@@ -91,7 +84,7 @@ fn assert_refused(test: &TestCluster) {
         );
     }
     test.call("run show plain").exits_with(0, &["go: waiting"]);
-    assert_eq!(printed(test, "run view plain stage"), "\"plain\"\n");
+    assert_eq!(test.printed("run view plain stage"), "\"plain\"\n");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -128,7 +121,7 @@ async fn requests_and_streams_are_refused_while_an_old_node_is_a_member_and_begi
     replace_program(&test, 3, current).await;
     test.wait_newest_level().await;
     // None of the refused requests is handled.
-    assert_eq!(printed(&test, "run request receives add 1"), "1\n");
+    assert_eq!(test.printed("run request receives add 1"), "1\n");
     test.call("run show entity").exits_with(3, &[]);
     test.call("run signal function-emits go").exits_with(0, &[]);
     test.call("run retry step-emits"); // Its next attempt may be some time away.
@@ -137,7 +130,7 @@ async fn requests_and_streams_are_refused_while_an_old_node_is_a_member_and_begi
         ("function-emits", "from the function"),
     ] {
         test.result(run).await.unwrap();
-        assert_eq!(printed(&test, &format!("run follow {run}")), text);
+        assert_eq!(test.printed(&format!("run follow {run}")), text);
     }
 }
 
@@ -169,7 +162,7 @@ async fn an_old_worker_never_gets_a_run_whose_journal_has_requests_or_streams() 
             .exits_with(0, &["for a worker of a newer release"]);
     }
     let export = test.folder().join("receives.json");
-    std::fs::write(&export, printed(&test, "run export receives")).unwrap();
+    std::fs::write(&export, test.printed("run export receives")).unwrap();
     let [office, export] = [&office, &export].map(|path| path.to_str().unwrap());
     test.call_args(&["replay", "--worker", office, export])
         .exits_with(
@@ -178,6 +171,6 @@ async fn an_old_worker_never_gets_a_run_whose_journal_has_requests_or_streams() 
         );
 
     let _current = test.worker_named("office", "again");
-    assert_eq!(printed(&test, "run reply receives r-1"), "1\n");
+    assert_eq!(test.printed("run reply receives r-1"), "1\n");
     test.result("function-emits").await.unwrap();
 }

@@ -14,7 +14,7 @@ use holdfast_local::cluster::{Process, ProcessSpec, free_port};
 use crate::support::{
     ClusterOptions, CommandOutput, TIMEOUT, TestCluster, call_args,
     chains::{self, Load},
-    worker_client,
+    root, worker_client,
 };
 
 const CURRENT: &str = env!("CARGO_BIN_EXE_holdfast");
@@ -24,7 +24,7 @@ const LOWER_LEVEL: &str = "0.4.0";
 
 /// Runs `scripts/released`, which returns a program of a release. The first call on a machine builds it.
 pub fn build_released(args: &[&str]) -> PathBuf {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/released");
+    let script = root().join("scripts/released");
     let build = Command::new(script)
         .args(args)
         .stderr(Stdio::inherit())
@@ -42,15 +42,12 @@ fn shown_release(program: &Path) -> String {
     )
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other tests"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let client = worker_client().await;
-        let worker = chains::worker(&client, Duration::from_millis(10));
-        worker.run().await.unwrap();
-    });
+async fn worker_process() {
+    let client = worker_client().await;
+    let worker = chains::worker(&client, Duration::from_millis(10));
+    worker.run().await.unwrap();
 }
 
 /// Shuts a node down and restarts it with another program.

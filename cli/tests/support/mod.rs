@@ -198,6 +198,17 @@ impl TestCluster {
         self.call_args(&line.split(' ').collect::<Vec<_>>())
     }
 
+    /// Executes a command line with an API key.
+    pub fn call_with(&self, key: &str, line: &str) -> CommandOutput {
+        let mut command = self.holdfast(&line.split(' ').collect::<Vec<_>>());
+        CommandOutput::of(&command.env("HOLDFAST_KEY", key).output().unwrap())
+    }
+
+    /// Executes a command line that has to succeed, and returns its standard output.
+    pub fn printed(&self, line: &str) -> String {
+        self.call(line).exits_with(0, &[]).stdout.clone()
+    }
+
     pub fn call_args(&self, args: &[&str]) -> CommandOutput {
         CommandOutput::of(&self.holdfast(args).output().unwrap())
     }
@@ -391,6 +402,11 @@ pub fn worker_kind() -> String {
 
 pub fn worker_name() -> String {
     std::env::var("TEST_WORKER_NAME").unwrap()
+}
+
+/// The root of the repository.
+pub fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
 pub fn unix_ms() -> u64 {

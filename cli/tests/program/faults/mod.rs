@@ -99,14 +99,11 @@ fn worker(kind: &str, client: &Client) -> Worker {
     }
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other tests"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let client = worker_client().await;
-        worker(&worker_kind(), &client).run().await.unwrap();
-    });
+async fn worker_process() {
+    let client = worker_client().await;
+    worker(&worker_kind(), &client).run().await.unwrap();
 }
 
 /// Starts a run of the workflow `shop`. Its id is its kind.

@@ -5,8 +5,8 @@ use std::process::Command;
 use holdfast::{Client, Cx, Fail, Step, StepCx, StepError, Worker, Workflow};
 use holdfast_local::cluster::Process;
 
-use super::{Prometheus, repository_file, wait_sums};
-use crate::support::{ClusterOptions, TIMEOUT, TestCluster, worker_kind, worker_name};
+use super::{Prometheus, wait_sums};
+use crate::support::{ClusterOptions, TIMEOUT, TestCluster, root, worker_kind, worker_name};
 
 const BOOK: Workflow<u32, ()> = Workflow::new("book");
 const PRINT: Workflow<(), ()> = Workflow::new("print");
@@ -182,7 +182,7 @@ async fn a_queue_without_workers_counts_its_steps_at_limits() {
 
 /// The content of a file, with single blanks.
 fn words_of(path: &str) -> String {
-    let text = std::fs::read_to_string(repository_file(path)).unwrap();
+    let text = std::fs::read_to_string(root().join(path)).unwrap();
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
@@ -204,7 +204,7 @@ fn the_manual_and_the_example_for_keda_have_the_query_that_is_tested() {
 #[test]
 #[ignore = "needs a Prometheus: make test-monitoring"]
 fn prometheus_passes_the_test_cases_of_the_query_for_autoscalers() {
-    let cases = repository_file("deploy/monitoring/autoscale.test.yml");
+    let cases = root().join("deploy/monitoring/autoscale.test.yml");
     let output = Command::new("promtool")
         .args(["test", "rules"])
         .arg(cases)

@@ -75,23 +75,20 @@ async fn pay(cx: StepCx, kind: String) -> Result<String, StepError> {
     Ok(format!("paid {kind}"))
 }
 
-#[test]
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "a worker process of the other tests"]
-fn worker_process() {
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(async {
-        let client = worker_client().await;
-        let payments = LimitSpec::rate(1_000, Duration::from_secs(1)).burst(100);
-        let worker = Worker::new(&client, "orders")
-            .limit("payments", payments)
-            .workflow(ORDER, order)
-            .step(PAY, pay);
-        let worker = match worker_kind().as_str() {
-            "v2" => worker.workflow(ORDER.version(2), order),
-            _ => worker,
-        };
-        worker.run().await.unwrap();
-    });
+async fn worker_process() {
+    let client = worker_client().await;
+    let payments = LimitSpec::rate(1_000, Duration::from_secs(1)).burst(100);
+    let worker = Worker::new(&client, "orders")
+        .limit("payments", payments)
+        .workflow(ORDER, order)
+        .step(PAY, pay);
+    let worker = match worker_kind().as_str() {
+        "v2" => worker.workflow(ORDER.version(2), order),
+        _ => worker,
+    };
+    worker.run().await.unwrap();
 }
 
 async fn cluster_with_worker() -> (TestCluster, Process) {

@@ -12,7 +12,6 @@ use holdfast_local::proxy::{Link, Proxy};
 
 use super::{Access, PAYMENT, Shop};
 use crate::{
-    access::call_with,
     support::{ClusterOptions, TestCluster},
     traces::Collector,
 };
@@ -50,7 +49,9 @@ async fn open_shop(env: &[(&str, &str)]) -> Shop {
     }
     let shop = Shop::in_cluster(test, Access::WithKeys, env).await;
     let set = format!("cluster set backup.to={}", backups.display());
-    call_with(&shop.test, shop.key.as_deref().unwrap(), &set).exits_with(0, &[]);
+    shop.test
+        .call_with(shop.key.as_deref().unwrap(), &set)
+        .exits_with(0, &[]);
     shop.wait_for_status("a backup is made", |status| {
         status.last_backup_unix_ms > Some(0)
     })
