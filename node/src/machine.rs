@@ -5,6 +5,8 @@ mod rows;
 mod run_index;
 pub mod stopped;
 pub mod tap;
+#[cfg(test)]
+pub(crate) mod test_commands;
 
 use std::{cell::RefCell, fmt, mem, sync::Arc};
 

@@ -12,3 +12,23 @@ mod proxy;
 mod selftest;
 mod sim;
 mod sink;
+
+use std::path::Path;
+
+/// The folders with the tests that the pages name.
+const CRATES: [&str; 10] = [
+    "common",
+    "scheduler",
+    "proto",
+    "codec",
+    "raft",
+    "node",
+    "client",
+    "local",
+    "cli",
+    "jepsen",
+];
+
+fn workspace() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
+}

@@ -4,27 +4,12 @@ use std::{collections::HashSet, path::Path};
 
 use holdfast_jepsen::nemesis::FAULTS;
 
+use crate::{CRATES, workspace};
+
 /// Pages that list mistakes together with the tests that find them.
 const PAGES_OF_MISTAKES: [&str; 2] = ["docs/internals/pitfalls.md", "docs/internals/catalogue.md"];
 /// The page with all faults.
 const PAGE_OF_FAULTS: &str = "docs/internals/fault-tests.md";
-/// The folders with the tests that the pages name.
-const CRATES: [&str; 10] = [
-    "common",
-    "scheduler",
-    "proto",
-    "codec",
-    "raft",
-    "node",
-    "client",
-    "local",
-    "cli",
-    "jepsen",
-];
-
-fn workspace() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
-}
 
 /// Appends the text of all Rust files in a folder.
 fn append_sources(folder: &Path, sources: &mut String) {

@@ -2,16 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
+
+use crate::{CRATES, workspace};
 
 /// The number of rows in docs/internals/pitfalls.md.
 const PITFALLS: usize = 55;
 /// The number of rows in docs/internals/catalogue.md.
 const CATALOGUE_BUGS: usize = 53;
-
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
-}
 
 /// Adds the names of all tests in a folder.
 fn collect_tests(folder: &Path, tests: &mut BTreeSet<String>) {
@@ -76,19 +74,9 @@ fn find_errors(table: &str, expected_rows: usize, tests: &BTreeSet<String>) -> V
 
 #[test]
 fn every_pitfall_and_every_bug_of_the_catalogue_names_an_existing_test_or_a_reason() {
-    let root = root();
+    let root = workspace();
     let mut tests = BTreeSet::new();
-    for part in [
-        "common",
-        "scheduler",
-        "proto",
-        "raft",
-        "node",
-        "client",
-        "cli",
-        "jepsen",
-        "local",
-    ] {
+    for part in CRATES {
         collect_tests(&root.join(part), &mut tests);
     }
     for (file, rows) in [

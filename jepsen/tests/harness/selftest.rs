@@ -2,8 +2,6 @@
 //!
 //! `jepsen selftest` checks that the bugs are found.
 
-use std::path::Path;
-
 use holdfast_jepsen::{
     selftest::{
         BUG_VARIABLE,
@@ -14,12 +12,10 @@ use holdfast_jepsen::{
     sim::core_simulation::{INVARIANTS, PLANTED_SEEDS_FILE, kept_seeds, seeds_in},
 };
 
+use crate::workspace;
+
 /// The page that explains the invariants of the core simulation.
 const PAGE: &str = "docs/internals/core-simulation.md";
-
-fn workspace() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
-}
 
 fn read(file: &str) -> String {
     std::fs::read_to_string(workspace().join(file)).unwrap()

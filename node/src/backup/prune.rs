@@ -177,6 +177,7 @@ mod tests {
     use crate::backup::{
         S3Settings,
         manifest::{GroupPosition, StoredFile},
+        tests::names,
     };
 
     const HOUR_MS: u64 = 3_600_000;
@@ -202,11 +203,6 @@ mod tests {
             files: files.collect(),
             ..Manifest::default()
         }
-    }
-
-    async fn names(repository: &Repository, folder: &str) -> Vec<String> {
-        let listed = repository.list(folder).await.unwrap();
-        listed.into_iter().map(|object| object.name).collect()
     }
 
     #[tokio::test]

@@ -41,7 +41,7 @@ fn open(s3: &S3) -> Repository {
     place().open(&settings).unwrap()
 }
 
-async fn names(repository: &Repository, folder: &str) -> Vec<String> {
+pub(super) async fn names(repository: &Repository, folder: &str) -> Vec<String> {
     let listed = repository.list(folder).await.unwrap();
     listed.into_iter().map(|object| object.name).collect()
 }

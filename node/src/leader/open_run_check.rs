@@ -133,14 +133,10 @@ pub(super) fn check_part<R: ReadRows + ?Sized>(
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
     use holdfast_scheduler::{
         apply::apply,
-        entry::{
-            Attach, BecomeLeader, Body, ChangeRun, ClientCommand, Command, Entry, IfEnded,
-            RunAction, RunOrder, Start,
-        },
-        ids::{Digest, Epoch, LogIndex, Name, NodeId, ProcessId, Protocol, RequestId, Version},
+        entry::{BecomeLeader, Body, ChangeRun, Command, Entry, RunAction},
+        ids::{Epoch, LogIndex, NodeId, RequestId},
         levels,
         memory_indexes::MemoryIndexes,
         rows::MemRows,
@@ -148,52 +144,16 @@ mod tests {
     };
 
     use super::*;
-
-    fn name(text: &str) -> Name {
-        Name::from_stored(text)
-    }
-
-    fn start(run: &str) -> ClientCommand {
-        ClientCommand::Start(Start {
-            run: RunId::from_stored(run),
-            workflow: name("order"),
-            input: Bytes::new(),
-            digest: Digest(0),
-            value_digest: None,
-            at: None,
-            timeout: None,
-            if_ended: IfEnded::ReturnResult,
-            signal: None,
-            attributes: Vec::new(),
-            warnings: Vec::new(),
-            parent: None,
-            request: None,
-            order: RunOrder::default(),
-        })
-    }
+    use crate::machine::test_commands::{attach, name, start};
 
     /// Two runs that were started at second 10, without a worker that takes them. A person has paused the second one.
     fn rows_of_two_runs() -> MemRows {
-        let attach = ClientCommand::Attach(Attach {
-            session: None,
-            process: ProcessId::from_stored("p"),
-            worker: name("w"),
-            queue: name("orders"),
-            workflows: vec![(name("order"), Version(1))],
-            shapes: Vec::new(),
-            steps: Vec::new(),
-            limits: Vec::new(),
-            slots: 1,
-            protocol: Protocol::FIRST,
-            entities: Vec::new(),
-            capacity: None,
-        });
         let pause = RunAction::Pause.command(ChangeRun {
             run: RunId::from_stored("paused"),
             reason: "lunch".to_owned(),
             request: RequestId::from_stored("1"),
         });
-        let commands = [attach, start("ready"), start("paused"), pause];
+        let commands = [attach(), start("ready", None), start("paused", None), pause];
         let bodies = [
             Body::BecomeLeader(BecomeLeader {
                 node: NodeId(1),

@@ -310,7 +310,10 @@ mod tests {
     };
 
     use super::*;
-    use crate::machine::run_index::tests::{Replica, attach, name, start};
+    use crate::machine::{
+        run_index::tests::Replica,
+        test_commands::{attach, name, start},
+    };
 
     #[test]
     fn a_row_that_an_entry_writes_several_times_is_read_and_stored_as_it_was_written_last() {

@@ -176,14 +176,17 @@ pub(super) mod tests {
         state::{GroupState, StateDb, ToApply},
     };
     use holdfast_scheduler::{
-        entry::{Attach, ChangeRun, ClientCommand, IfEnded, RunAction, RunOrder, Start},
-        ids::{Digest, Name, ProcessId, Protocol, RequestId, Version},
+        entry::{ChangeRun, ClientCommand, RunAction},
+        ids::RequestId,
     };
 
     use super::*;
     use crate::{
         events::Events,
-        machine::{Engine, Proposal},
+        machine::{
+            Engine, Proposal,
+            test_commands::{attach, start},
+        },
     };
 
     pub(in crate::machine) struct Replica {
@@ -235,48 +238,8 @@ pub(super) mod tests {
         }
     }
 
-    pub(in crate::machine) fn name(text: &str) -> Name {
-        Name::from_stored(text)
-    }
-
     fn run(id: &str) -> RunId {
         RunId::from_stored(id)
-    }
-
-    pub(in crate::machine) fn attach() -> ClientCommand {
-        ClientCommand::Attach(Attach {
-            session: None,
-            process: ProcessId::from_stored("p"),
-            worker: name("w"),
-            queue: name("orders"),
-            workflows: vec![(name("order"), Version(1))],
-            shapes: Vec::new(),
-            steps: Vec::new(),
-            limits: Vec::new(),
-            slots: 1,
-            protocol: Protocol::FIRST,
-            entities: Vec::new(),
-            capacity: None,
-        })
-    }
-
-    pub(in crate::machine) fn start(id: &str, at: Option<Timestamp>) -> ClientCommand {
-        ClientCommand::Start(Start {
-            run: run(id),
-            workflow: name("order"),
-            input: Bytes::new(),
-            digest: Digest(0),
-            value_digest: None,
-            at,
-            timeout: None,
-            if_ended: IfEnded::ReturnResult,
-            signal: None,
-            attributes: Vec::new(),
-            warnings: Vec::new(),
-            parent: None,
-            request: None,
-            order: RunOrder::default(),
-        })
     }
 
     fn terminate(id: &str) -> ClientCommand {

@@ -6,7 +6,9 @@ use holdfast_proto::v1::{
 
 use crate::{
     codes,
-    harness::{Cluster, Worker, advance, approve, charge, done, hello, wait_for_approval},
+    harness::{
+        Cluster, Worker, advance, approve, attempt_outcome, charge, done, hello, wait_for_approval,
+    },
     worker_with_protocol_3,
 };
 
@@ -50,11 +52,7 @@ async fn waiting_run(cluster: &Cluster) -> Worker {
     let grant = charged.await.grants.remove(0);
     let large = v1::attempt_outcome::Kind::Done(vec![b'1'; OUTPUT_BYTES].into());
     let result = v1::StepResult {
-        outcome: Some(v1::AttemptOutcome {
-            kind: Some(large),
-            traceback: String::new(),
-            read_key: false,
-        }),
+        outcome: Some(attempt_outcome(large)),
         ..done(&grant)
     };
     let waits = advance(&drive, 2, vec![result], vec![wait_for_approval(1)]);

@@ -6,7 +6,10 @@ use holdfast_proto::v1::{
 };
 
 use crate::{
-    harness::{Cluster, Worker, advance, charge, complete, done, get, hello, intent, start},
+    harness::{
+        Cluster, Worker, advance, attempt_outcome, charge, complete, done, get, hello, intent,
+        start,
+    },
     worker_with_protocol_3,
     workers::next_report_outcome,
 };
@@ -54,11 +57,7 @@ async fn a_saved_value_is_acknowledged_and_comes_with_the_next_attempt() {
 
     let stopped = v1::attempt_outcome::Kind::Stopped(v1::Empty {});
     let stopped = v1::StepResult {
-        outcome: Some(v1::AttemptOutcome {
-            kind: Some(stopped),
-            traceback: String::new(),
-            read_key: false,
-        }),
+        outcome: Some(attempt_outcome(stopped)),
         ..done(&grant)
     };
     let second = worker.advance(advance(&drive, 2, vec![stopped], vec![]));
@@ -99,11 +98,7 @@ async fn a_large_output_comes_back_whole_to_workers_and_people() {
     let output = vec![b'1'; 3_000_000];
     let large = v1::attempt_outcome::Kind::Done(output.clone().into());
     let result = v1::StepResult {
-        outcome: Some(v1::AttemptOutcome {
-            kind: Some(large),
-            traceback: String::new(),
-            read_key: false,
-        }),
+        outcome: Some(attempt_outcome(large)),
         ..done(&grant)
     };
     let wait = v1::WaitIntent {
@@ -225,11 +220,7 @@ async fn a_run_with_a_large_output_leaves_a_worker_of_an_older_release_for_a_cur
         run: execute.run,
         entry: execute.entry,
         fence: execute.fence,
-        outcome: Some(v1::AttemptOutcome {
-            kind: Some(large),
-            traceback: String::new(),
-            read_key: false,
-        }),
+        outcome: Some(attempt_outcome(large)),
     };
     bank.send(From::Report(report)).await;
     let reported = next_report_outcome(&mut bank).await;

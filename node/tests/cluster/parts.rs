@@ -9,7 +9,7 @@ use holdfast_proto::{
 use prost::Message;
 
 use crate::{
-    harness::{Cluster, PATIENCE, Worker, advance, charge, done, hello},
+    harness::{Cluster, PATIENCE, Worker, advance, attempt_outcome, charge, done, hello},
     worker_with_protocol_3,
 };
 
@@ -42,11 +42,7 @@ async fn heartbeats_are_echoed_while_a_large_message_is_on_its_way() {
     let output = vec![b'1'; 3_000_000];
     let large = v1::attempt_outcome::Kind::Done(output.clone().into());
     let result = v1::StepResult {
-        outcome: Some(v1::AttemptOutcome {
-            kind: Some(large),
-            traceback: String::new(),
-            read_key: false,
-        }),
+        outcome: Some(attempt_outcome(large)),
         ..done(&grant)
     };
     let next = advance(&drive, 2, vec![result], vec![charge(1)]);

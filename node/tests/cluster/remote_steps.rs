@@ -9,7 +9,7 @@ use tonic::{Code, Response, Status, transport::Channel};
 
 use crate::{
     codes,
-    harness::{Cluster, PATIENCE, Worker, advance, charge, complete, paid, start},
+    harness::{Cluster, PATIENCE, Worker, advance, attempt_outcome, charge, complete, paid, start},
     short_leases, status_of,
 };
 
@@ -348,11 +348,7 @@ async fn heartbeats_keep_the_leases_that_they_name_and_say_when_a_step_has_to_st
     let stopped = v1::attempt_outcome::Kind::Stopped(v1::Empty {});
     let stopped = v1::ReportRequest {
         lease: held.lease.clone(),
-        outcome: Some(v1::AttemptOutcome {
-            kind: Some(stopped),
-            traceback: String::new(),
-            read_key: false,
-        }),
+        outcome: Some(attempt_outcome(stopped)),
     };
     steps(&cluster, node).report(stopped).await.unwrap();
     let run = cluster.result("order-1").await;

@@ -8,8 +8,8 @@ use holdfast_proto::v1::{self, from_worker::Message as From, to_worker::Message 
 
 use crate::{
     harness::{
-        Cluster, PATIENCE, Worker, advance, approve, charge, complete, done, hello, paid,
-        wait_for_approval,
+        Cluster, PATIENCE, Worker, advance, approve, attempt_outcome, charge, complete, done,
+        hello, paid, wait_for_approval,
     },
     short_leases, status_of, worker_with_protocol_3,
 };
@@ -463,11 +463,7 @@ async fn a_worker_learns_when_a_failed_step_is_tried_again() {
         after_ms: 12_000,
         not_yet: false,
     });
-    let outcome = Some(v1::AttemptOutcome {
-        kind: Some(overloaded),
-        traceback: String::new(),
-        read_key: false,
-    });
+    let outcome = Some(attempt_outcome(overloaded));
 
     let failed = v1::StepResult {
         outcome: outcome.clone(),
@@ -568,11 +564,7 @@ async fn a_cancelled_run_undoes_its_completed_steps() {
         run: undo.run.clone(),
         entry: undo.entry,
         fence: undo.fence,
-        outcome: Some(v1::AttemptOutcome {
-            kind: Some(undone),
-            traceback: String::new(),
-            read_key: false,
-        }),
+        outcome: Some(attempt_outcome(undone)),
     };
     worker.send(From::Report(report)).await;
     let run = cluster.result("order-1").await;

@@ -12,9 +12,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use crate::support::{entry, log_id, take_image};
+use crate::support::{entry, log_id, take_image, wait_for_exit};
 use futures::FutureExt;
 use holdfast_raft::StorageFault;
 use holdfast_raft::log::rocks::{OnFailure, RocksLog};
@@ -499,7 +499,7 @@ async fn a_failed_write_of_the_log_ends_the_process_before_any_acknowledgement()
     let folder = tempfile::tempdir().unwrap();
     // Writes beyond the limit fail. The trap ignores the signal that would end the process first.
     let script = "trap '' XFSZ; ulimit -c 0; ulimit -f 256; exec \"$@\"";
-    let mut child = Command::new("sh")
+    let child = Command::new("sh")
         .args(["-c", script, "sh"])
         .arg(std::env::current_exe().unwrap())
         .args([
@@ -512,18 +512,7 @@ async fn a_failed_write_of_the_log_ends_the_process_before_any_acknowledgement()
         .stderr(std::process::Stdio::null())
         .spawn()
         .unwrap();
-    let began = Instant::now();
-    let exit = loop {
-        if let Some(exit) = child.try_wait().unwrap() {
-            break exit;
-        }
-        if began.elapsed() > Duration::from_secs(60) {
-            child.kill().unwrap();
-            child.wait().unwrap();
-            panic!("the process continues although it cannot write its log");
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    };
+    let exit = wait_for_exit(child, Duration::from_secs(60));
     let signal = std::os::unix::process::ExitStatusExt::signal(&exit);
     assert_eq!(signal, Some(6), "the process did not abort: {exit}");
     let acked = fs::read_to_string(folder.path().join("acked")).unwrap();

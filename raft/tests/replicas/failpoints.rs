@@ -2,10 +2,10 @@
 
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::support::cluster::{Cluster, NodeOptions};
-use crate::support::{Armed, POLL_INTERVAL, Register, TIMEOUT, add, arm, new_id, wait_until};
+use crate::support::{Armed, Register, TIMEOUT, add, arm, new_id, wait_for_exit, wait_until};
 use holdfast_raft::{LogRetention, Replica, failpoints};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -131,24 +131,13 @@ async fn die_at_the_third_apply() {
 #[test]
 fn a_failpoint_armed_with_kill_ends_the_process() {
     let folder = tempfile::tempdir().unwrap(); // The process cannot delete its data itself.
-    let mut child = Command::new(std::env::current_exe().unwrap())
+    let child = Command::new(std::env::current_exe().unwrap())
         .args(["--exact", "failpoints::die_at_the_third_apply", "--ignored"])
         .env("TMPDIR", folder.path())
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .spawn()
         .unwrap();
-    let began = Instant::now();
-    let exit = loop {
-        if let Some(exit) = child.try_wait().unwrap() {
-            break exit;
-        }
-        if began.elapsed() > TIMEOUT * 2 {
-            child.kill().unwrap();
-            child.wait().unwrap();
-            panic!("the process is still alive");
-        }
-        std::thread::sleep(POLL_INTERVAL);
-    };
+    let exit = wait_for_exit(child, TIMEOUT * 2);
     assert_eq!(exit.signal(), Some(9), "{exit}");
 }

@@ -20,7 +20,7 @@ use crate::support::{
     cluster::{Cluster, Node, NodeOptions},
     count, counters,
     load::Load,
-    new_id, wait_until,
+    new_id, wait_for_exit, wait_until,
 };
 
 const GROUP: GroupId = GroupId(1);
@@ -200,9 +200,9 @@ async fn panic_in_one_group() {
     tokio::time::sleep(TIMEOUT).await;
 }
 
-#[tokio::test]
-async fn a_panic_in_one_group_ends_the_process() {
-    assert_aborts("faults::panic_in_one_group").await;
+#[test]
+fn a_panic_in_one_group_ends_the_process() {
+    assert_aborts("faults::panic_in_one_group");
 }
 
 /// Runs in a process of its own. The next test starts it.
@@ -219,14 +219,14 @@ async fn panic_in_one_state_machine() {
     tokio::time::sleep(TIMEOUT).await;
 }
 
-#[tokio::test]
-async fn a_panic_in_the_task_that_applies_entries_ends_the_process() {
-    assert_aborts("faults::panic_in_one_state_machine").await;
+#[test]
+fn a_panic_in_the_task_that_applies_entries_ends_the_process() {
+    assert_aborts("faults::panic_in_one_state_machine");
 }
 
-async fn assert_aborts(test: &str) {
+fn assert_aborts(test: &str) {
     let folder = tempfile::tempdir().unwrap(); // The process cannot delete its data itself.
-    let mut child = Process::new("sh")
+    let child = Process::new("sh")
         .args(["-c", "ulimit -c 0; exec \"$@\"", "sh"])
         .arg(std::env::current_exe().unwrap())
         .args(["--exact", test, "--ignored"])
@@ -235,18 +235,7 @@ async fn assert_aborts(test: &str) {
         .stderr(Stdio::null())
         .spawn()
         .unwrap();
-    let began = Instant::now();
-    let exit = loop {
-        if let Some(exit) = child.try_wait().unwrap() {
-            break exit;
-        }
-        if began.elapsed() > TIMEOUT * 2 {
-            child.kill().unwrap();
-            child.wait().unwrap();
-            panic!("the process is still alive");
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    };
+    let exit = wait_for_exit(child, TIMEOUT * 2);
     assert_eq!(exit.signal(), Some(6), "the process did not abort: {exit}");
 }
 

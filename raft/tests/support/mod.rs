@@ -13,6 +13,7 @@ use std::ffi::OsStr;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::process::{Child, ExitStatus};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -43,6 +44,22 @@ pub async fn wait_until(what: &str, condition: impl Fn() -> bool) {
     while !condition() {
         assert!(began.elapsed() < TIMEOUT, "this never happened: {what}");
         tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Waits for a process that has to end by itself. Kills it, and fails, if it does not.
+pub fn wait_for_exit(mut child: Child, within: Duration) -> ExitStatus {
+    let began = Instant::now();
+    loop {
+        if let Some(exit) = child.try_wait().unwrap() {
+            return exit;
+        }
+        if began.elapsed() > within {
+            child.kill().unwrap();
+            child.wait().unwrap();
+            panic!("the process is still alive after {within:?}");
+        }
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 

@@ -10,8 +10,8 @@ use super::{create, http_post, key, new_key, problem, protect, protect_with_grac
 use crate::{
     codes,
     harness::{
-        Cluster, Worker, advance, approve, charge, get, hello, intent, paid, start,
-        wait_for_approval,
+        Cluster, Worker, advance, approve, attempt_outcome, charge, get, hello, intent, paid,
+        start, wait_for_approval,
     },
     worker_with_protocol_3,
 };
@@ -99,11 +99,7 @@ async fn run_with_quoted_payload(cluster: &Cluster) {
     let failed = v1::StepResult {
         entry: 1,
         fence: begun.grants[0].fence,
-        outcome: Some(v1::AttemptOutcome {
-            kind: Some(retryable),
-            traceback: String::new(),
-            read_key: false,
-        }),
+        outcome: Some(attempt_outcome(retryable)),
     };
     let ignored = v1::Unreadable {
         entry: 0,

@@ -24,8 +24,10 @@ use tempfile::TempDir;
 use tokio::runtime::{Builder, Runtime};
 use tonic::transport::{Channel, Endpoint};
 
-#[allow(unused_imports, reason = "each test binary uses its own part")]
-pub use worker::{Worker, advance, charge, complete, done, hello, intent, paid, wait_for_approval};
+pub use worker::{
+    Worker, advance, attempt_outcome, charge, complete, done, hello, intent, paid,
+    wait_for_approval,
+};
 
 /// The longest wait for anything. It is long enough for a slow machine.
 pub const PATIENCE: Duration = Duration::from_secs(20);

@@ -253,12 +253,15 @@ pub fn done(grant: &v1::Grant) -> v1::StepResult {
     }
 }
 
+pub fn attempt_outcome(kind: v1::attempt_outcome::Kind) -> v1::AttemptOutcome {
+    v1::AttemptOutcome {
+        kind: Some(kind),
+        ..v1::AttemptOutcome::default()
+    }
+}
+
 /// The outcome of a successful charge.
 pub fn paid() -> v1::AttemptOutcome {
     let kind = v1::attempt_outcome::Kind::Done(b"\"paid\"".as_slice().into());
-    v1::AttemptOutcome {
-        kind: Some(kind),
-        traceback: String::new(),
-        read_key: false,
-    }
+    attempt_outcome(kind)
 }

@@ -4,7 +4,7 @@ use holdfast_proto::{error_texts::ErrorTexts, v1};
 use holdfast_scheduler::values::cause::first_quote;
 
 use super::*;
-use crate::harness::{advance, charge};
+use crate::harness::{advance, attempt_outcome, charge};
 
 /// A cluster in which the step `charge` of two runs has failed, and is retried in an hour. A third run is cancelled.
 async fn api_with_an_outage() -> (TestApi, Worker) {
@@ -26,11 +26,7 @@ async fn api_with_an_outage() -> (TestApi, Worker) {
         let failed = v1::StepResult {
             entry: 0,
             fence: begun.grants[0].fence,
-            outcome: Some(v1::AttemptOutcome {
-                kind: Some(refused),
-                traceback: String::new(),
-                read_key: false,
-            }),
+            outcome: Some(attempt_outcome(refused)),
         };
         worker
             .advance(advance(&drive, 2, vec![failed], vec![]))

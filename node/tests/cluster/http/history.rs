@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::{
     TestApi,
-    harness::{advance, charge, intent},
+    harness::{advance, attempt_outcome, charge, intent},
 };
 
 pub(super) async fn a_restarted_run_shows_its_earlier_generation_with_its_failed_attempts(
@@ -25,10 +25,7 @@ pub(super) async fn a_restarted_run_shows_its_earlier_generation_with_its_failed
     let failed = v1::StepResult {
         entry: 0,
         fence: begun.grants[0].fence,
-        outcome: Some(v1::AttemptOutcome {
-            kind: Some(Outcome::Terminal(failure)),
-            ..Default::default()
-        }),
+        outcome: Some(attempt_outcome(Outcome::Terminal(failure))),
     };
     worker
         .advance(advance(&drive, 2, vec![failed], vec![]))

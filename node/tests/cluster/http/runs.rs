@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::{
     Answer, TestApi,
-    harness::{Worker, advance, charge, complete, intent},
+    harness::{Worker, advance, attempt_outcome, charge, complete, intent},
 };
 
 pub(super) async fn a_repeated_start_returns_the_same_run(api: &TestApi) {
@@ -352,11 +352,7 @@ async fn start_failing_step(api: &TestApi, worker: &mut Worker, run: &str) {
     let failed = v1::StepResult {
         entry: grant.entry,
         fence: grant.fence,
-        outcome: Some(v1::AttemptOutcome {
-            kind: Some(no_connection),
-            traceback: String::new(),
-            read_key: false,
-        }),
+        outcome: Some(attempt_outcome(no_connection)),
     };
     let failed = advance(&drive, 2, vec![failed], vec![]);
     let reply = worker.advance(failed).await;
