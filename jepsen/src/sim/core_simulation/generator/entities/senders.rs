@@ -137,10 +137,11 @@ impl Generator {
         let key_name = self.key_name(40);
         let cents = self.dice.between(1, 99).to_string();
         let input = payload(key_name.as_ref().unwrap_or(&cents));
+        let step = name(&format!("request.{}", spec.name));
         StepSpec {
             key_name,
             request: Some(Arc::new(spec)),
-            ..StepSpec::new(name(&format!("request.{}", spec.name)), input)
+            ..StepSpec::new(step, input)
         }
     }
 
