@@ -102,10 +102,14 @@ class Failure(Resource):
     Attributes:
         code: A short name of the cause for programs.
         message: A description of the cause for people.
+        text: The message without its details, if it has any.
+        details: The details of a `Fail`, as JSON.
     """
 
     code: str
     message: str
+    text: str | None
+    details: Any
 
 
 class RunError(Resource):
@@ -453,6 +457,8 @@ class FailedAttempt(Resource):
         attempt: The number of the attempt, from 1.
         wait_ms: The planned delay until the next attempt, if there is one.
         code: The code of a `Fail`, or `RETRYABLE`, `THROTTLED`, `PANICKED`, `UNSURE`, `TIMED_OUT` or `LOST`.
+        text: The message without its details, if it has any.
+        details: The details of a `Fail`, as JSON.
         traceback: Where the attempt has failed. Only the newest 100 attempts have one.
     """
 
@@ -467,6 +473,8 @@ class FailedAttempt(Resource):
     worker: str | None
     code: str
     message: str
+    text: str | None
+    details: Any
     traceback: str | None
 
 
@@ -557,10 +565,17 @@ class Question(Resource):
 
 
 class Refusal(Resource):
-    """Why a workflow has refused a request."""
+    """Why a workflow has refused a request.
+
+    Attributes:
+        text: The message without its details, if it has any.
+        details: The details of a `Fail`, as JSON.
+    """
 
     code: str
     message: str
+    text: str | None
+    details: Any
 
 
 class RequestStatus(Resource):
