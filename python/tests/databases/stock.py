@@ -84,6 +84,11 @@ class Stock:
         node.processes.append(Process([*command, *arguments], node.folder / f"{len(node.processes)}.log", **variables))
         return node.processes[-1]
 
+    def deploy(self, **variables):
+        self.worker.process.terminate()
+        self.worker.exit_code()
+        self.worker = self.start(**variables)
+
     def add_item(self):
         sku = f"{self.name}-{next(self._numbers)}"
         self.db.execute(f"INSERT INTO stock VALUES ('{sku}', 10)")

@@ -15,6 +15,7 @@ from pathlib import Path
 import holdfast as hf
 
 LIBRARY, SQLITE, NAME = os.environ["LIBRARY"], os.environ["SQLITE"], os.environ["NAME"]
+OPTIONS = {"idle_timeout": 3, "from_start": "FROM_START" in os.environ}
 
 
 @dataclass
@@ -64,13 +65,13 @@ if LIBRARY == "django":
                 cursor.execute(sql)
 
     @hf.step
-    @hf.once(database, idle_timeout=3)
+    @hf.once(database, **OPTIONS)
     def take(sku: str) -> Receipt:
         execute(statements(sku, "take", -1))
         return receipt(sku)
 
     @hf.step
-    @hf.once(database, idle_timeout=3)
+    @hf.once(database, **OPTIONS)
     def give(undo: hf.Undo[str, Receipt]) -> None:
         execute(statements(undo.input, "give", 1))
 
@@ -94,13 +95,13 @@ else:
 if LIBRARY == "sqlalchemy":
 
     @hf.step
-    @hf.once(database, idle_timeout=3)
+    @hf.once(database, **OPTIONS)
     def take(session, sku: str) -> Receipt:
         execute_in(session, statements(sku, "take", -1))
         return receipt(sku)
 
     @hf.step
-    @hf.once(database, idle_timeout=3)
+    @hf.once(database, **OPTIONS)
     def give(session, undo: hf.Undo[str, Receipt]) -> None:
         execute_in(session, statements(undo.input, "give", 1))
 
@@ -108,13 +109,13 @@ elif LIBRARY == "sqlalchemy_async":
     sessions = async_sessionmaker(create_async_engine(url.replace("sqlite:", "sqlite+aiosqlite:")))
 
     @hf.step
-    @hf.once(sessions, idle_timeout=3)
+    @hf.once(sessions, **OPTIONS)
     async def take(session, sku: str) -> Receipt:
         await session.run_sync(execute_in, statements(sku, "take", -1))
         return receipt(sku)
 
     @hf.step
-    @hf.once(sessions, idle_timeout=3)
+    @hf.once(sessions, **OPTIONS)
     async def give(session, undo: hf.Undo[str, Receipt]) -> None:
         await session.run_sync(execute_in, statements(undo.input, "give", 1))
 

@@ -75,6 +75,16 @@ class InEachDatabase:
         stock.node.command("step", "complete", run.id, "give").check_returncode()
         assert stock.outcome(run) == ("failed", 9)
 
+    def test_an_undo_in_doubt_is_skipped_after_the_advised_deploy_with_from_start(self, stock):
+        run = stock.order({"before-plain": "fail"}, plain=True)
+        assert stock.outcome(run) == ("paused", 10)
+        stock.deploy(FROM_START="1")
+        try:
+            run.resume()
+            assert (stock.outcome(run), stock.row(run, "state")) == (("failed", 10), "undone")
+        finally:
+            stock.deploy()
+
     def test_a_missing_table_is_reported_with_the_sql_that_creates_it(self, stock):
         stock.db.execute("DROP TABLE holdfast_steps")
         run = stock.order()

@@ -75,6 +75,7 @@ ROWS: dict[str, Row] = {
     "unless_held": (True, "result_unless_held"),
     "allow_io": Path("test_wrong_code.py"),
     "around_attempt": Path("test_steps.py"),
+    "backups_kept": Path("databases/stock_worker.py"),
     "blocked_after": Path("test_wrong_code.py"),
     "client": Path("test_processes.py"),
     "codec": Path("test_client.py"),
@@ -364,7 +365,9 @@ def test_each_public_function_with_options_is_among_the_places() -> None:
 @pytest.mark.parametrize("function", TESTED_ELSEWHERE)
 def test_the_options_of_the_other_functions_have_tests_of_their_own(function: Any) -> None:
     for option in options_of(function) - (options_of(testing.Cluster.serve) - WORKER.keys()):
-        assert is_tested_in(ROWS[option], option)
+        # Entities have another option with the name `idle_timeout`.
+        row = Path("databases/stock_worker.py") if function is hf.once else ROWS[option]
+        assert is_tested_in(row, option)
 
 
 def test_a_misspelled_value_of_if_stuck_gets_a_warning(caplog: pytest.LogCaptureFixture) -> None:

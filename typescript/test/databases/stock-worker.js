@@ -5,7 +5,7 @@ import { Client, Fail, fromDrizzle, fromKysely, once, pruneSteps, serve, step, u
 import pg from "pg";
 import { z } from "zod";
 
-const { LIBRARY, SQLITE, NAME, FOLDER } = process.env;
+const { LIBRARY, SQLITE, NAME, FOLDER, FROM_START } = process.env;
 const pool = new pg.Pool({ allowExitOnIdle: true });
 pool.on("error", console.error).on("connect", (connection) => connection.on("error", console.error));
 
@@ -45,7 +45,7 @@ const counting = (sku, name, change) => async (tx) => {
 };
 
 const output = z.object({ price: z.string(), at: z.date() });
-const options = { idleTimeout: "3s" };
+const options = { idleTimeout: "3s", fromStart: FROM_START !== undefined };
 const take = step("take", { output }, (sku) => once(database, counting(sku, "take", -1), options));
 const give = undo("give", take, ({ input }) => once(database, counting(input, "give", 1), options));
 const plain = step("plain", { output }, (sku) => database.transaction(counting(sku, "plain", -1)));
